@@ -52,7 +52,7 @@ struct ReplicaConfig {
   // (core/replica/digest_watch.h), and when they are idle. The same on all nodes, or they compare at common multiples
   // only. Not 0.
   std::uint64_t digest_interval = 256;
-  // Of the history of keys (core/kv/history.h), what is older than this, or beyond so many bytes,
+  // Of the history of keys (core/kv/mvcc/history.h), what is older than this, or beyond so many bytes,
   // is forgotten: 0 sets no such bound. The leader's count.
   Duration history_age = Seconds(24 * 3600);
   std::uint64_t history_bytes = 0;
@@ -64,7 +64,7 @@ struct ReplicaConfig {
   std::uint64_t data_bytes_max = 0;
   // They are also refused once the index reaches this size in memory. History is compacted first.
   std::uint64_t index_bytes_max = 0;
-  // Size limit of the cache of stored values (core/kv/value_cache.h).
+  // Size limit of the cache of stored values (core/kv/mvcc/value_cache.h).
   std::uint64_t cache_bytes = 64 << 20;
   // Transactions wait while more than this was applied since the checkpoint in flight began.
   std::uint64_t backlog_bytes_max = 64 << 20;
@@ -82,7 +82,7 @@ struct ReplicaConfig {
   std::uint64_t large_read_bytes = 64 << 10;
   std::uint64_t load_bytes = 1 << 20;  // of one load, about
   // A step does about this much work of each kind: applying, short reads, long reads, live watches and watches that
-  // are behind. A unit is a visit of one key (core/kv/work.h). Not 0.
+  // are behind. A unit is a visit of one key (core/kv/mvcc/work.h). Not 0.
   std::uint64_t slice_units = 1024;
   Duration maintenance_interval = Seconds(1);  // 0: there is none
   std::uint64_t segment_bytes = kv::kSegmentBytes;

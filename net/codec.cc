@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "core/message_scratch.h"
+#include "core/base/message_scratch.h"
 #include "core/raft/membership.h"
 #include "core/request.h"
 #include "net/proto/peer.pb.h"

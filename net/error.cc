@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "core/kv/sessions.h"
+#include "core/kv/machine/sessions.h"
 
 namespace lockstep::net {
 namespace {

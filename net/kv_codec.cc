@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "core/kv/requests.h"
-#include "core/kv/sessions.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/sessions.h"
 
 namespace lockstep::net {
 namespace {

@@ -6,7 +6,7 @@
 //     id              INTEGER  primary key: the ID of the block's first row, with its highest bit flipped, since
 //                              SQLite's integers are signed
 //     rows            BLOB     by ID, ascending: the ID (8 bytes), the sizes of the head and of the value (4 each),
-//                              the row's digest (8) if it has a value, and the head (core/kv/row_values.h)
+//                              the row's digest (8) if it has a value, and the head (core/kv/format/row_values.h)
 //     values_checksum INTEGER  of id and of the block's row in values_a; 0 if it has none
 //     checksum        INTEGER  of the three
 //   values_a        one row per block that has values
@@ -29,7 +29,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "core/kv/row_values.h"
+#include "core/kv/format/row_values.h"
 #include "storage/sqlite.h"
 #include "storage/state_tables.h"
 

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine.h"
-#include "core/kv/successor.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/machine/recovered_state.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {

@@ -10,9 +10,9 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine_marker.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine_marker.h"
 #include "core/state_machine.h"
 #include "storage/state_jobs.h"
 #include "storage/status.h"

@@ -17,8 +17,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/bytes.h"
-#include "core/kv/command_view.h"
-#include "core/kv/machine.h"
+#include "core/kv/command/command_view.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "storage/state_store.h"
 

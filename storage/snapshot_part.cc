@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/kv/part.h"
+#include "core/kv/format/part.h"
 #include "storage/compression.h"
 
 namespace lockstep::storage {

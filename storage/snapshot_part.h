@@ -1,4 +1,4 @@
-// Parts of snapshots as they travel (core/kv/part.h). From cluster version 5 on, a part is one Zstandard frame if that
+// Parts of snapshots as they travel (core/kv/format/part.h). From cluster version 5 on, a part is one Zstandard frame if that
 // makes it smaller. No uncompressed part begins as a frame does.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_PART_H_

@@ -4,7 +4,7 @@
 // INVARIANTS
 //   (1) The rows of a block have lower ids than those of the next one.
 //   (2) Rows whose ids differ in the highest byte are in different blocks. Those of one table of
-//       the data (core/kv/tables.h) are then changed without writing those of another.
+//       the data (core/kv/format/tables.h) are then changed without writing those of another.
 //   (3) At least a quarter of each block is in use, and where there is less than 8 KiB in one, there
 //       is much more or much less in its neighbours. This may be restored later if the disk lacks space.
 

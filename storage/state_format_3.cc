@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/kv/codec.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
 #include "storage/checksum.h"
 #include "storage/state_rows.h"
 #include "storage/status.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "storage/joined_delta.h"
 
 namespace lockstep::storage {

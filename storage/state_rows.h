@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/kv/rows.h"
 #include "storage/block_format.h"
 #include "storage/sqlite.h"

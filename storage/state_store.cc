@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "storage/database_file.h"
 #include "storage/free_space.h"
 #include "storage/raw_file.h"

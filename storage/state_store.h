@@ -38,7 +38,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
 #include "core/stored_state.h"
@@ -58,7 +58,7 @@ inline constexpr std::uint64_t kStateFormatVersion = 7;
 inline constexpr std::size_t kLoaders = 4;
 
 using TakeRow = std::function<absl::Status(kv::Row)>;
-// Takes a row without its value (core/kv/row_values.h), and the reason why that cannot be read.
+// Takes a row without its value (core/kv/format/row_values.h), and the reason why that cannot be read.
 using TakeCorruptRow =
     std::function<absl::Status(const kv::RowView& head, const absl::Status& why)>;
 

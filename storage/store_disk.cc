@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "storage/free_space.h"
 #include "storage/status.h"
 

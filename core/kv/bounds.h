@@ -53,7 +53,7 @@ struct Bounds {
   friend bool operator==(const Bounds&, const Bounds&) = default;
 };
 
-// The maximum size of a memory segment that holds versions of keys (core/kv/versions.h).
+// The maximum size of a memory segment that holds versions of keys (core/kv/mvcc/versions.h).
 // What malloc adds to this leaves a whole number of pages.
 inline constexpr std::size_t kSegmentBytes = (256 << 10) - 64;
 

@@ -1,6 +1,6 @@
-core_src += files('audit.cc', 'auth.cc', 'auth_rows.cc', 'authorize.cc', 'key_set.cc', 'small_rows.cc',
-  'codec.cc', 'command_codec.cc', 'digest.cc', 'history.cc', 'hosted_machine.cc', 'leases.cc', 'machine.cc', 'part.cc', 'payload.cc', 'requests.cc', 'sessions.cc',
-  'needed_values.cc', 'row_values.cc', 'selection.cc', 'store.cc', 'successor.cc', 'tables.cc', 'value_cache.cc', 'versions.cc', 'work.cc')
+core_src += files('auth/audit.cc', 'auth/auth.cc', 'auth/auth_rows.cc', 'auth/authorize.cc', 'auth/key_set.cc', 'format/small_rows.cc',
+  'format/codec.cc', 'command/command_codec.cc', 'format/digest.cc', 'mvcc/history.cc', 'machine/hosted_machine.cc', 'mvcc/leases.cc', 'machine/machine.cc', 'format/part.cc', 'command/payload.cc', 'command/requests.cc', 'machine/sessions.cc',
+  'mvcc/needed_values.cc', 'format/row_values.cc', 'mvcc/selection.cc', 'mvcc/store.cc', 'machine/recovered_state.cc', 'format/tables.cc', 'mvcc/value_cache.cc', 'mvcc/versions.cc', 'mvcc/work.cc')
 
 foreach base : ['command', 'snapshot']
   generated = custom_target('core_kv_' + base,

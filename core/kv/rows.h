@@ -1,5 +1,5 @@
 // The replicated state as rows. Checkpoints, snapshots, files and recovery carry rows and do not
-// look inside: what a row means is known to core/kv alone (core/kv/tables.h), so that a new kind of
+// look inside: what a row means is known to core/kv alone (core/kv/format/tables.h), so that a new kind of
 // data changes nothing elsewhere.
 
 #ifndef LOCKSTEP_CORE_KV_ROWS_H_
@@ -27,7 +27,7 @@ struct Row {
 struct RowView {
   std::uint64_t id = 0;
   std::string_view content;
-  // If `content` lacks the row's value (core/kv/row_values.h): its size, and the digest of the whole row.
+  // If `content` lacks the row's value (core/kv/format/row_values.h): its size, and the digest of the whole row.
   std::uint64_t value_bytes = 0;
   std::uint64_t digest = 0;
 };

@@ -112,7 +112,7 @@ using Operation = std::variant<Get, Put, Delete, Range, DeleteRange, Nested>;
 
 // If all conditions hold, `then` is executed, else `otherwise`: in order, each operation seeing the
 // ones before it, all at one revision. Every write there is is a transaction: a plain put has no
-// conditions and one operation (core/kv/requests.h builds the common ones).
+// conditions and one operation (core/kv/command/requests.h builds the common ones).
 struct Transaction {
   std::vector<Condition> conditions;
   std::vector<Operation> then;
@@ -195,7 +195,7 @@ struct Transact {
   std::uint64_t sequence = 0;      // unique in the session; the first is 1
   std::uint64_t acknowledged = 0;  // the client has the replies of all sequences up to this one
   Transaction transaction;
-  // In place of the transaction, which is empty then. Its result: InvocationResult() in core/kv/requests.h.
+  // In place of the transaction, which is empty then. Its result: InvocationResult() in core/kv/command/requests.h.
   std::optional<Invocation> invocation = {};
   friend bool operator==(const Transact&, const Transact&) = default;
 };
@@ -307,7 +307,7 @@ using CommandResult =
     std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed, Compacted,
                  LeaseGranted, LeaseRevoked, LeaseRenewed, AuthChanged, TokenIssued, AlarmSet>;
 
-// The rows of the state (core/kv/tables.h), opened.
+// The rows of the state (core/kv/format/tables.h), opened.
 
 struct SessionRow {
   SessionId id;
@@ -337,7 +337,7 @@ struct HistoryRow {
   Revision compacted;  // what Compact() said last; 0 if nothing was forgotten yet
   // Versions before this one are looked through: what may be forgotten is. 0: all of them are.
   std::uint64_t sweep = 0;
-  // The highest ID of an erased row that had a carry (core/kv/tables.h), so that it is not reused.
+  // The highest ID of an erased row that had a carry (core/kv/format/tables.h), so that it is not reused.
   std::uint64_t erased_carry = 0;
   friend bool operator==(const HistoryRow&, const HistoryRow&) = default;
 };
@@ -374,7 +374,7 @@ struct Summary {
 };
 
 // A row's identity: the revision that wrote it, and its position among that revision's changes.
-// Positions are consecutive. They start at 0, except just after a very large revision (core/kv/tables.h).
+// Positions are consecutive. They start at 0, except just after a very large revision (core/kv/format/tables.h).
 // Later writes have later identities, so that checkpoints append.
 struct RowId {
   Revision revision;

@@ -51,7 +51,7 @@ inline constexpr std::uint32_t kRulesWithOrigin = 2;
 inline constexpr std::uint32_t kRulesWithOwners = 2;
 // Whoever knows these reads snapshots whose rows have no kinds (core/kv/rows.h).
 inline constexpr std::uint32_t kRulesWithRows = 3;
-// Whoever knows these keeps the history of keys (core/kv/history.h), and knows leases.
+// Whoever knows these keeps the history of keys (core/kv/mvcc/history.h), and knows leases.
 inline constexpr std::uint32_t kRulesWithHistory = 4;
 // A compaction can advance the revision (kv::Compact::advances).
 inline constexpr std::uint32_t kRulesWithAdvance = 5;

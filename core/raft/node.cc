@@ -4,9 +4,9 @@
 #include <type_traits>
 
 #include "core/assert.h"
-#include "core/buggify.h"
+#include "core/base/buggify.h"
+#include "core/base/take.h"
 #include "core/raft/quorum.h"
-#include "core/take.h"
 
 namespace lockstep::raft {
 namespace {

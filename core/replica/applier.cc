@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/kv/command_view.h"
+#include "core/kv/command/command_view.h"
 
 namespace lockstep {
 namespace {

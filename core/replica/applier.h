@@ -7,8 +7,8 @@
 #include <optional>
 #include <vector>
 
-#include "core/kv/machine.h"
-#include "core/kv/task.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/mvcc/task.h"
 #include "core/raft/node.h"
 #include "core/replica/requests.h"
 #include "core/replica/slice.h"

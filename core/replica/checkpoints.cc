@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/buggify.h"
+#include "core/base/buggify.h"
 
 namespace lockstep {
 namespace {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "core/disk_space.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "core/stored_state.h"
 #include "core/types.h"

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
 #include "core/replica/digest_watch.h"

@@ -11,7 +11,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/replica/administration.h"

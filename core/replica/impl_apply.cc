@@ -7,9 +7,9 @@
 #include <variant>
 
 #include "absl/strings/escaping.h"
-#include "core/buggify.h"
+#include "core/base/buggify.h"
 #include "core/kv/codec.h"
-#include "core/kv/machine_marker.h"
+#include "core/kv/machine/machine_marker.h"
 #include "core/replica/impl.h"
 
 namespace lockstep {

@@ -9,8 +9,8 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "core/kv/needed_values.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/mvcc/needed_values.h"
 #include "core/replica/impl.h"
 
 namespace lockstep {

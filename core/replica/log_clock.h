@@ -6,7 +6,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
 #include "core/types.h"

@@ -8,8 +8,8 @@
 #include <optional>
 #include <variant>
 
-#include "core/kv/command_view.h"
-#include "core/kv/machine.h"
+#include "core/kv/command/command_view.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/log.h"
 #include "core/raft/message.h"
 #include "core/types.h"

@@ -9,7 +9,7 @@
 #include <deque>
 #include <optional>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/types.h"
 
 namespace lockstep {

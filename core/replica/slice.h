@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "core/kv/work.h"
+#include "core/kv/mvcc/work.h"
 
 namespace lockstep {
 

@@ -1,4 +1,4 @@
-// Loads the values that reads, log entries and watches wait for from state.db (core/kv/work.h).
+// Loads the values that reads, log entries and watches wait for from state.db (core/kv/mvcc/work.h).
 
 #ifndef LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
 #define LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/work.h"
+#include "core/kv/mvcc/work.h"
 #include "core/stored_state.h"
 #include "core/types.h"
 

@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "core/kv/codec.h"
-#include "core/kv/payload.h"
-#include "core/kv/selection.h"
-#include "core/kv/task.h"
+#include "core/kv/command/payload.h"
+#include "core/kv/mvcc/selection.h"
+#include "core/kv/mvcc/task.h"
 
 namespace lockstep {
 namespace {

@@ -16,7 +16,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/replica/read_budget.h"
 #include "core/replica/requests.h"

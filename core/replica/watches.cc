@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "core/kv/versions.h"
+#include "core/kv/mvcc/versions.h"
 
 namespace lockstep {
 namespace {

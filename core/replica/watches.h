@@ -18,9 +18,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine.h"
-#include "core/kv/range_index.h"
-#include "core/kv/task.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/mvcc/range_index.h"
+#include "core/kv/mvcc/task.h"
 #include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 #include "core/types.h"

@@ -8,7 +8,7 @@
 #include <memory>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/liveness_phase.h"
 #include "sim/check/fail.h"

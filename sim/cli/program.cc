@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "sim/cli/commands.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/check_command.h"

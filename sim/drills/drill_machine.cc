@@ -3,7 +3,7 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/base/start_failure.h"

@@ -17,8 +17,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "core/kv/canonical_writer.h"
-#include "core/kv/machine.h"
+#include "core/kv/format/canonical_writer.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/member_directory.h"

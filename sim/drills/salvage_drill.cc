@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine.h"
-#include "core/kv/successor.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/machine/recovered_state.h"
 #include "server/node/base/settings.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"

@@ -9,8 +9,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "storage/node_store.h"

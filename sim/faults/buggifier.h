@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "core/buggify.h"
+#include "core/base/buggify.h"
 #include "core/random.h"
 #include "sim/machine/machine.h"
 

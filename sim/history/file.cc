@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "core/tools/spelling.h"
-#include "core/utf8.h"
+#include "core/base/parsing.h"
+#include "core/base/utf8.h"
 
 namespace lockstep::sim::history {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "sim/hunt/version.h"
 #include "sim/plan/format/text.h"
 #include "sim/trace/user_text.h"

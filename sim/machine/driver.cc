@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/trace_sink.h"

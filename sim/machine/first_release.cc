@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "core/kv/part.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/part.h"
+#include "core/kv/format/tables.h"
 #include "core/raft/membership.h"
 #include "sim/base/violation.h"
 #include "storage/compression.h"

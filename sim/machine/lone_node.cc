@@ -7,7 +7,7 @@
 #include <variant>
 
 #include "absl/status/status.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "storage/state_jobs.h"
 
 namespace lockstep::sim {

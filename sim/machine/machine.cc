@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/buggify.h"
+#include "core/base/buggify.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/machine/launcher.h"

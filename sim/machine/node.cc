@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/kv/machine.h"
-#include "core/kv/part.h"
-#include "core/kv/requests.h"
-#include "core/kv/tables.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/part.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/raft/state_sink.h"
 #include "server/node/datadir/divergence.h"

@@ -3,7 +3,7 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/machine/node.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/runtime/shutdown.h"

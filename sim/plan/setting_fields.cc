@@ -2,8 +2,8 @@
 
 #include <type_traits>
 
-#include "core/buggify.h"
-#include "core/config_field.h"
+#include "core/base/buggify.h"
+#include "core/base/config_field.h"
 #include "sim/plan/plan.h"
 #include "storage/page_size.h"
 

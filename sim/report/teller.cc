@@ -3,7 +3,7 @@
 #include <string_view>
 #include <utility>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/check/model/judge.h"
 #include "sim/machine/node.h"

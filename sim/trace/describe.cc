@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/audit.h"
+#include "core/kv/auth/audit.h"
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "net/error.h"
 #include "sim/history/history.h"
 #include "sim/trace/user_text.h"

@@ -4,7 +4,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "net/kv_codec.h"
 #include "net/status.h"
 #include "sim/base/violation.h"

@@ -1,6 +1,6 @@
 // Single keys: reads of any consistency, puts, deletes, and conditional puts.
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/workload/actions.h"
 
 namespace lockstep::sim {

@@ -1,4 +1,4 @@
-// The sessions that clients write in (core/kv/sessions.h), as net::Client uses them
+// The sessions that clients write in (core/kv/machine/sessions.h), as net::Client uses them
 // (net/client/session.h): which session and sequence a command gets, which replies nobody waits for
 // any more, and when the next command may begin.
 

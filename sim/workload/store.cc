@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "net/proto/kv.pb.h"
 #include "sim/base/pick.h"
 #include "sim/workload/actions.h"
@@ -104,7 +104,7 @@ StoreRequest Advance(User& user) {
   return CallOf("/lockstep.v1.Kv/AdvanceRevision", std::move(advance));
 }
 
-// 41^3 puts: more changes than the row IDs of one revision hold without a carry (core/kv/tables.h).
+// 41^3 puts: more changes than the row IDs of one revision hold without a carry (core/kv/format/tables.h).
 StoreRequest LargeRevision(User&) {
   constexpr int kWidth = 41;
   pb::TxnRequest txn;

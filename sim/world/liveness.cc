@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "server/node/base/contact.h"
 #include "sim/base/violation.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "sim/base/violation.h"
 #include "sim/faults/faults.h"
 #include "sim/machine/node_services.h"

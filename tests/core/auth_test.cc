@@ -9,8 +9,8 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/auth/key_set.h"
 #include "core/kv/codec.h"
-#include "core/kv/key_set.h"
 #include "core/random.h"
 #include "tests/core/kv_log.h"
 #include "tests/core/replicas.h"

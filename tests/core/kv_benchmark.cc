@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 
 namespace lockstep::kv {

@@ -9,11 +9,11 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/history.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/mvcc/history.h"
+#include "core/kv/mvcc/versions.h"
 #include "core/kv/types.h"
-#include "core/kv/versions.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
 #include "core/types.h"

@@ -3,9 +3,9 @@
 #include <rapidcheck/gtest.h>
 
 #include "core/kv/codec.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_log.h"

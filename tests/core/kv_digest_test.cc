@@ -6,7 +6,7 @@
 #include <functional>
 #include <set>
 
-#include "core/kv/digest.h"
+#include "core/kv/format/digest.h"
 #include "tests/core/kv_generators.h"
 
 namespace lockstep::kv {

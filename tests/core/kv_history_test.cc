@@ -10,9 +10,9 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/digest.h"
-#include "core/kv/requests.h"
-#include "core/kv/store.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/mvcc/store.h"
 #include "sim/check/model/plain_store.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_open_image.h"

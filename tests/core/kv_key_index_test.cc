@@ -5,8 +5,8 @@
 #include <map>
 #include <string>
 
-#include "core/kv/digest.h"
-#include "core/kv/key_index.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/mvcc/key_index.h"
 
 namespace lockstep::kv {
 namespace {

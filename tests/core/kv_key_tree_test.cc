@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/key_tree.h"
+#include "core/kv/mvcc/key_tree.h"
 #include "core/random.h"
 
 namespace lockstep::kv {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "core/kv/types.h"
 #include "core/raft/message.h"
 

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
 
 namespace lockstep::kv {
 

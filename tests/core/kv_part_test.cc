@@ -4,7 +4,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "core/kv/part.h"
+#include "core/kv/format/part.h"
 #include "tests/core/kv_open_image.h"
 
 namespace lockstep::kv {

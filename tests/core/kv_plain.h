@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
-#include "core/kv/sessions.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/sessions.h"
 #include "core/kv/types.h"
 #include "tests/core/kv_open_image.h"
 

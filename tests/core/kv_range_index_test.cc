@@ -8,7 +8,7 @@
 #include <tuple>
 #include <vector>
 
-#include "core/kv/range_index.h"
+#include "core/kv/mvcc/range_index.h"
 #include "tests/core/kv_generators.h"
 
 namespace lockstep::kv {

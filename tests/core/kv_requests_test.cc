@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "core/kv/requests.h"
-#include "core/kv/store.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/mvcc/store.h"
 
 namespace lockstep::kv {
 namespace {

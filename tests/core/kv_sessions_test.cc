@@ -4,9 +4,9 @@
 
 #include <limits>
 
-#include "core/kv/digest.h"
-#include "core/kv/requests.h"
-#include "core/kv/sessions.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/machine/sessions.h"
 #include "tests/core/kv_log.h"
 #include "tests/core/kv_open_image.h"
 

@@ -5,9 +5,9 @@
 #include <stdexcept>
 #include <tuple>
 
-#include "core/kv/digest.h"
-#include "core/kv/requests.h"
-#include "core/kv/store.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/mvcc/store.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_open_image.h"
 #include "tests/core/kv_plain.h"

@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
-#include "core/kv/row_values.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/row_values.h"
+#include "core/kv/machine/machine.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_log.h"
 #include "tests/core/kv_open_image.h"

@@ -13,8 +13,8 @@
 #include <variant>
 
 #include "core/assert.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/membership.h"
 #include "core/random.h"
 #include "core/replica.h"

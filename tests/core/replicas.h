@@ -19,10 +19,10 @@
 #include <vector>
 
 #include "core/assert.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine.h"
-#include "core/kv/part.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/part.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
 #include "tests/core/kv_open_image.h"

@@ -1,10 +1,10 @@
 // Times, sizes, switches and encodings as people write them.
 
-#include "core/tools/spelling.h"
-
 #include <gtest/gtest.h>
 
 #include <string>
+
+#include "core/base/parsing.h"
 
 namespace lockstep {
 namespace {

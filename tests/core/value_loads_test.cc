@@ -9,7 +9,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/needed_values.h"
+#include "core/kv/mvcc/needed_values.h"
 #include "core/replica/proposed_commands.h"
 #include "tests/core/replicas.h"
 

@@ -11,7 +11,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_log.h"
 #include "tests/core/kv_open_image.h"

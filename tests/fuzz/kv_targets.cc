@@ -6,9 +6,9 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine.h"
 #include "tests/fuzz/target.h"
 
 namespace lockstep::fuzz {

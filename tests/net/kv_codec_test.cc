@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/requests.h"
-#include "core/kv/sessions.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/sessions.h"
 
 namespace lockstep::net {
 namespace {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "tests/scenarios/cluster.h"
 
 namespace lockstep {

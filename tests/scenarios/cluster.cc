@@ -8,8 +8,8 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "sim/machine/node_services.h"
 #include "sim/plan/format/validate.h"
 #include "sim/world/liveness.h"

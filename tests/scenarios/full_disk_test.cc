@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "tests/scenarios/cluster.h"
 

@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 
 namespace lockstep::server {
 namespace {

@@ -17,7 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"

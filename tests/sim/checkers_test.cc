@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_split.h"
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/plan/plan.h"
 #include "sim/world/world.h"
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/requests.h"
-#include "core/kv/sessions.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/sessions.h"
 #include "core/random.h"
 #include "sim/check/model/kept_replies.h"
 

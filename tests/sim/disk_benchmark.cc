@@ -10,7 +10,7 @@
 #include <ctime>
 #include <string>
 
-#include "core/kv/digest.h"
+#include "core/kv/format/digest.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"
 #include "tests/sim/disk_db.h"

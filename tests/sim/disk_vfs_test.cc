@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "core/assert.h"
-#include "core/kv/digest.h"
+#include "core/kv/format/digest.h"
 #include "core/random.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"

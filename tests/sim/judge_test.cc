@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "core/raft/node.h"
 #include "core/random.h"
 #include "sim/base/violation.h"

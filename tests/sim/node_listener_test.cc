@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "core/raft/node.h"
 #include "sim/disk/vfs.h"
 #include "sim/machine/node.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/check/kv/lease_ends.h"

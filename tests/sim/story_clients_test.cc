@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/check/kv/watch_answers.h"
 #include "sim/check/kv/watch_events.h"
 #include "sim/plan/format/text.h"

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine.h"
 #include "sim/base/violation.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/exactly_once.h"

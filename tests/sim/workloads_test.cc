@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/base/violation.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/sessions.h"

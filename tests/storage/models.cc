@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "core/kv/codec.h"
-#include "core/kv/machine.h"
-#include "core/kv/part.h"
+#include "core/kv/format/part.h"
+#include "core/kv/machine/machine.h"
 #include "tests/core/kv_open_image.h"
 
 namespace lockstep::storage {

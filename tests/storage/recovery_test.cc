@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "tests/core/kv_open_image.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"

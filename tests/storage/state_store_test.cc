@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/random.h"
 #include "storage/sqlite.h"
 #include "tests/storage/models.h"

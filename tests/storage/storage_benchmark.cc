@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
 #include "core/random.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"

@@ -11,10 +11,10 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine.h"
-#include "core/kv/successor.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+#include "core/kv/machine/machine.h"
+#include "core/kv/machine/recovered_state.h"
 #include "core/request_limits.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
@@ -54,7 +54,7 @@ struct Survey {
   Revision last;            // of the file
   Revision compacted;
   bool is_swept = true;             // what is older than that is gone
-  bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
+  bool has_large_revision = false;  // a row ID has a carry (core/kv/format/tables.h)
   std::map<std::uint64_t, Duration> leases;
   kv::AuthRows auth;
   // The missing leases of existing keys, by the row IDs of the keys.

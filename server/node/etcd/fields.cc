@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/assert.h"
-#include "core/kv/canonical_writer.h"
+#include "core/kv/format/canonical_writer.h"
 #include "core/kv/types.h"
 #include "net/proto/etcd/kv.pb.h"
 

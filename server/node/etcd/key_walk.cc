@@ -5,7 +5,7 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/payload.h"
+#include "core/kv/command/payload.h"
 #include "server/node/etcd/errors.h"
 
 namespace lockstep::server::etcd {

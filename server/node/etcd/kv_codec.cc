@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "core/assert.h"
-#include "core/kv/payload.h"
+#include "core/kv/command/payload.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
 

@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "core/assert.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/etcd/large_range.h"

@@ -7,7 +7,7 @@
 #include <variant>
 
 #include "absl/status/statusor.h"
-#include "core/kv/payload.h"
+#include "core/kv/command/payload.h"
 #include "server/node/etcd/key_walk.h"
 #include "server/node/etcd/kv_codec.h"
 

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/canonical_writer.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/canonical_writer.h"
+#include "core/kv/format/tables.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"

@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "core/kv/auth_rows.h"
+#include "core/kv/auth/auth_rows.h"
 #include "net/proto/etcd/auth.pb.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/bolt_writer.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/etcd_files/auth_records.h"
 #include "server/node/etcd_files/bolt_writer.h"

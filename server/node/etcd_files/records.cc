@@ -1,6 +1,6 @@
 #include "server/node/etcd_files/records.h"
 
-#include "core/kv/canonical_writer.h"
+#include "core/kv/format/canonical_writer.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
 

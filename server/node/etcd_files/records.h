@@ -19,7 +19,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/kv/tables.h"
+#include "core/kv/format/tables.h"
 #include "core/types.h"
 
 namespace lockstep::server::etcd_files {

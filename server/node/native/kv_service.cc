@@ -10,7 +10,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "core/request_limits.h"
 #include "net/error.h"
 #include "net/kv_codec.h"

@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "core/assert.h"
-#include "core/buggify.h"
-#include "core/kv/digest.h"
-#include "core/kv/machine.h"
-#include "core/kv/payload.h"
+#include "core/base/buggify.h"
+#include "core/kv/command/payload.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "server/node/runtime/promise.h"
 #include "server/node/runtime/request_scheduler.h"

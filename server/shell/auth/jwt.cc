@@ -14,7 +14,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/auth/signing_method.h"
 #include "server/shell/os/read_file.h"
 #include "server/shell/rpc/pem_files.h"

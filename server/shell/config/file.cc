@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/read_file.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 
 namespace lockstep::server {
 namespace {

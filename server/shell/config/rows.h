@@ -14,7 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "core/config_field.h"
+#include "core/base/config_field.h"
 #include "core/types.h"
 #include "server/node/base/settings.h"
 #include "server/shell/config/table.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "net/system_environment.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/node_files.h"

@@ -30,7 +30,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/replica.h"
 #include "server/node/runtime/replica_loop.h"
 #include "server/shell/os/mailbox.h"

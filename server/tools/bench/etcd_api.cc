@@ -1,4 +1,4 @@
-#include "core/kv/canonical_reader.h"
+#include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/tools/bench/api.h"
 

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 
 namespace lockstep::server::bench {
 namespace {

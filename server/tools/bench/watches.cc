@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/canonical_reader.h"
+#include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"

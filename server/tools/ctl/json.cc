@@ -3,7 +3,7 @@
 #include <charconv>
 
 #include "absl/strings/escaping.h"
-#include "core/utf8.h"
+#include "core/base/utf8.h"
 #include "server/node/base/text.h"
 
 namespace lockstep::server::ctl {

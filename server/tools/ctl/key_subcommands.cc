@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/os/read_file.h"
 #include "server/tools/ctl/range_flags.h"
 #include "server/tools/ctl/subcommands.h"

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
 #include "server/tools/ctl/completion.h"

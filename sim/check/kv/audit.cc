@@ -1,6 +1,6 @@
 // Checks a node's audit records against the model.
 
-#include "core/kv/audit.h"
+#include "core/kv/auth/audit.h"
 
 #include <map>
 #include <optional>

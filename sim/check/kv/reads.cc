@@ -9,7 +9,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "net/error.h"
 #include "sim/check/checker.h"
 #include "sim/check/model/key_value_text.h"

@@ -10,7 +10,7 @@
 #include <variant>
 
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "core/state_machine.h"
 #include "sim/check/checker.h"
 

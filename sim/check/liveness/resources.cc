@@ -9,8 +9,8 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/history.h"
-#include "core/kv/versions.h"
+#include "core/kv/mvcc/history.h"
+#include "core/kv/mvcc/versions.h"
 #include "core/sizes.h"
 #include "core/watch.h"
 #include "sim/check/checker.h"

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/trace/describe.h"

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "core/kv/machine.h"
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/check/fail.h"
 #include "sim/check/model/majorities.h"

@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 
 namespace lockstep::sim {
 namespace {

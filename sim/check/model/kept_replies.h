@@ -1,5 +1,5 @@
 // What the cluster must remember of its clients, reckoned from the committed log by the rules that
-// core/kv/sessions.h states, without a line of its code: who has a session, which replies are kept
+// core/kv/machine/sessions.h states, without a line of its code: who has a session, which replies are kept
 // for it, and so which commands may be refused. Part of the Reference.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_

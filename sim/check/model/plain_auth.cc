@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "core/state_machine.h"
 
 namespace lockstep::sim {

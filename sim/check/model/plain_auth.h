@@ -1,5 +1,5 @@
 // Users, roles, tokens and alarms in the plainest way, from the rules in docs/reference/auth.md. Shares no code with
-// core/kv/auth.h and core/kv/authorize.h.
+// core/kv/auth/auth.h and core/kv/auth/authorize.h.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "core/kv/auth.h"
+#include "core/kv/auth/auth.h"
 #include "core/kv/types.h"
 #include "core/types.h"
 #include "sim/check/model/plain_store.h"

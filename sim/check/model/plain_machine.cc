@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/machine_marker.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/machine/machine_marker.h"
 #include "sim/base/violation.h"
 #include "sim/trace/user_text.h"
 

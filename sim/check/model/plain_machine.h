@@ -1,4 +1,4 @@
-// What a user's state machine is to do to the store (core/kv/hosted_machine.h), in the plainest way: one instance
+// What a user's state machine is to do to the store (core/kv/machine/hosted_machine.h), in the plainest way: one instance
 // applies all commands. It also checks the user's code: an instance that is loaded from the rows must behave the same.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_

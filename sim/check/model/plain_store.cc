@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "core/kv/digest.h"
+#include "core/kv/format/digest.h"
 #include "core/raft/membership.h"
 
 namespace lockstep::sim {

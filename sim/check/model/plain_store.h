@@ -1,4 +1,4 @@
-// What a store is to do (core/kv/store.h), in the plainest way: the list of all changes, and what came
+// What a store is to do (core/kv/mvcc/store.h), in the plainest way: the list of all changes, and what came
 // of them. It forgets nothing, so that what replicas said long ago can still be judged. Shares no code
 // with core/kv's stores, and is what their tests compare them with.
 

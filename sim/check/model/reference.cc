@@ -5,7 +5,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "core/kv/requests.h"
+#include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
 #include "sim/trace/user_text.h"
 

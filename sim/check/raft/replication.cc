@@ -8,7 +8,7 @@
 #include <utility>
 #include <variant>
 
-#include "core/kv/part.h"
+#include "core/kv/format/part.h"
 #include "sim/check/checker.h"
 #include "storage/compression.h"
 #include "storage/snapshot_part.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "core/buggify.h"
+#include "core/base/buggify.h"
 #include "core/random.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"

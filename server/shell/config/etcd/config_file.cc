@@ -17,7 +17,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/etcd/values.h"
 #include "server/shell/os/read_file.h"

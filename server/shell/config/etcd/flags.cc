@@ -5,7 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/config/exit_code_help.h"
 
 namespace lockstep::server::etcd {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "core/tools/spelling.h"
+#include "core/base/parsing.h"
 #include "server/shell/config/etcd/flags.h"
 
 namespace lockstep::server::etcd {

@@ -1,0 +1,135 @@
+#include "core/kv/auth/authorize.h"
+
+#include <algorithm>
+#include <string>
+#include <variant>
+
+#include "core/state_machine.h"
+
+namespace lockstep::kv {
+namespace {
+
+using Denial = Authorizer::Denial;
+constexpr Permission::Type kRead = Permission::Type::kRead;
+constexpr Permission::Type kWrite = Permission::Type::kWrite;
+
+}  // namespace
+
+Denial Authorizer::RequireUser() const {
+  if (sender_.error.has_value()) return sender_.error;
+  return sender_.is_root || !sender_.name.empty() ? Denial() : CommandError::kNoCredentials;
+}
+
+Denial Authorizer::RequireRoot() const {
+  if (const Denial denial = RequireUser(); denial || sender_.is_root) return denial;
+  return auth_.FindUser(sender_.name) == nullptr ? CommandError::kUserNotFound
+                                                 : CommandError::kPermissionDenied;
+}
+
+Denial Authorizer::Check(Permission::Type type, std::string_view key, std::string_view end) const {
+  if (const Denial denial = RequireUser()) return denial;
+  if (sender_.has_old_revision) return CommandError::kOldAuthRevision;
+  return sender_.is_root || auth_.Permits(sender_.name, type, key, end)
+             ? Denial()
+             : CommandError::kPermissionDenied;
+}
+
+Denial Authorizer::Check(Permission::Type type, LeaseId lease) const {
+  if (const Denial denial = RequireUser(); denial || sender_.is_root || !leases_.Holds(lease))
+    return denial;
+  const Leases::Keys& keys = leases_.KeysOf(lease);
+  // One permission usually covers all of them.
+  if (keys.empty() || !Check(type, *keys.begin(), std::string(*keys.rbegin()) + '\0'))
+    return std::nullopt;
+  for (const std::string_view key : keys) {
+    if (const Denial denial = Check(type, key, {})) return denial;
+  }
+  return std::nullopt;
+}
+
+Denial Authorizer::Check(const OperationView& operation, const TransactionView& whole) const {
+  using Kind = OperationView::Kind;
+  if (operation.kind == Kind::kNested) return Check(whole.nested[operation.more]);
+  if (operation.kind == Kind::kGet) return Check(kRead, operation.key, {});
+  if (operation.kind == Kind::kRange) {
+    const KeyRange& keys = whole.ranges[operation.more].keys;
+    return Check(kRead, keys.key, keys.end);
+  }
+  Denial denial = Check(kWrite, operation.key, operation.end);
+  if (!denial && operation.lease != LeaseId()) denial = Check(kWrite, operation.lease);
+  if (!denial && !operation.without_previous) denial = Check(kRead, operation.key, operation.end);
+  return denial;
+}
+
+// Both branches count, so that a denial tells nothing of the data.
+Denial Authorizer::Check(const TransactionView& transaction) const {
+  for (const ConditionView& condition : transaction.conditions) {
+    if (const Denial denial = Check(kRead, condition.key, condition.end)) return denial;
+  }
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const OperationView& operation : *branch) {
+      if (const Denial denial = Check(operation, transaction)) return denial;
+    }
+  }
+  return sender_.error;
+}
+
+Denial Authorizer::Check(const CommandView& command) const {
+  if (std::holds_alternative<LogIn>(command)) return RequireMember();
+  if (sender_.is_root && !sender_.has_old_revision) return std::nullopt;
+  if (const InvocationView* const invocation = InvocationOf(command)) {
+    const std::string rows = RowPrefixOf(invocation->machine);
+    const std::string end = RowsEndOf(invocation->machine);
+    const Denial denial = Check(kWrite, rows, end);
+    return denial ? denial : Check(kRead, rows, end);
+  }
+  if (const auto* transact = std::get_if<TransactView>(&command)) {
+    const Denial denial = transact->session == SessionId() ? Denial() : RequireUser();
+    return denial ? denial : Check(transact->transaction);
+  }
+  if (const auto* revoke = std::get_if<RevokeLease>(&command)) return Check(kWrite, revoke->lease);
+  if (const auto* renew = std::get_if<RenewLease>(&command)) return Check(kWrite, renew->lease);
+  const bool is_for_all = std::holds_alternative<OpenSession>(command) ||
+                          std::holds_alternative<CloseSession>(command) ||
+                          std::holds_alternative<GrantLease>(command) ||
+                          std::holds_alternative<RenewToken>(command);
+  return is_for_all ? RequireUser() : RequireRoot();
+}
+
+Denial Authorizer::Check(const AuthQuery& query) const {
+  using Kind = AuthQuery::Kind;
+  if (query.kind == Kind::kStatus) {
+    return sender_.error == CommandError::kInvalidToken ? sender_.error : Denial();
+  }
+  if (query.kind == Kind::kPasswordHash) return RequireMember();
+  const UserRow* const user = auth_.FindUser(sender_.name);
+  const bool is_own = (query.kind == Kind::kUser && query.name == sender_.name) ||
+                      (query.kind == Kind::kRole && user != nullptr &&
+                       std::binary_search(user->roles.begin(), user->roles.end(), query.name));
+  return query.kind == Kind::kRequireUser || is_own ? RequireUser() : RequireRoot();
+}
+
+Denial Authorizer::Check(const Read& read) const {
+  if (read.auth) return Check(*read.auth);
+  if (sender_.is_root && !sender_.has_old_revision) return std::nullopt;
+  if (read.range) return Check(kRead, read.range->keys.key, read.range->keys.end);
+  if (read.transaction) return Check(TransactionView(*read.transaction));
+  if (read.query)
+    return Check(kRead, RowPrefixOf(read.query->machine), RowsEndOf(read.query->machine));
+  if (read.sessions) return RequireRoot();
+  if (read.lease) return read.without_keys ? RequireUser() : Check(kRead, *read.lease);
+  if (read.leases) {
+    Denial denial;
+    leases_.ForEach([&](LeaseId lease) {
+      denial = Check(kRead, lease);
+      return !denial;
+    });
+    if (denial) return denial;
+  }
+  for (const std::string& key : read.keys) {
+    if (const Denial denial = Check(kRead, key, {})) return denial;
+  }
+  return RequireUser();
+}
+
+}  // namespace lockstep::kv

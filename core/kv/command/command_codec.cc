@@ -1,0 +1,740 @@
+// The half of codec.h that is about commands. They are written and read without protobuf, which
+// would take several times as long.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <variant>
+#include <vector>
+
+#include "core/assert.h"
+#include "core/kv/codec.h"
+#include "core/kv/command.pb.h"
+#include "core/kv/command/command_view.h"
+#include "core/kv/format/canonical_reader.h"
+#include "core/kv/format/canonical_writer.h"
+#include "core/raft/membership.h"
+
+namespace lockstep::kv {
+namespace {
+
+// Enums have the same numbers in messages.
+static_assert(static_cast<int>(Target::kValue) == format::TARGET_VALUE);
+static_assert(static_cast<int>(Target::kVersion) == format::TARGET_VERSION);
+static_assert(static_cast<int>(Target::kCreateRevision) == format::TARGET_CREATE_REVISION);
+static_assert(static_cast<int>(Target::kModRevision) == format::TARGET_MOD_REVISION);
+static_assert(static_cast<int>(Target::kLease) == format::TARGET_LEASE);
+static_assert(static_cast<int>(Comparison::kEqual) == format::COMPARISON_EQUAL);
+static_assert(static_cast<int>(Comparison::kNotEqual) == format::COMPARISON_NOT_EQUAL);
+static_assert(static_cast<int>(Comparison::kLess) == format::COMPARISON_LESS);
+static_assert(static_cast<int>(Comparison::kGreater) == format::COMPARISON_GREATER);
+
+// The first version that has what each says.
+
+std::uint32_t VersionOfBody(const OpenSession& open) { return open.owner.empty() ? 1 : 2; }
+std::uint32_t VersionOfBody(const CloseSession&) { return 2; }
+std::uint32_t VersionOfBody(const Compact& compact) {
+  return compact.advances ? raft::kRulesWithAdvance : raft::kRulesWithHistory;
+}
+std::uint32_t VersionOfBody(const GrantLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const RevokeLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const RenewLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const AuthChange&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const LogIn&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
+
+std::uint32_t VersionOf(const OperationView& operation) {
+  const bool is_new = operation.kind > OperationView::Kind::kDelete || operation.keeps_value ||
+                      operation.keeps_lease || operation.lease != LeaseId();
+  return is_new ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
+}
+std::uint32_t VersionOf(const Operation& operation) {
+  if (const auto* put = std::get_if<Put>(&operation)) {
+    const bool is_new = put->keeps_value || put->keeps_lease || put->lease != LeaseId();
+    return is_new ? raft::kRulesWithHistory : put->without_previous ? 2 : 1;
+  }
+  const bool is_old =
+      std::holds_alternative<Get>(operation) || std::holds_alternative<Delete>(operation);
+  return is_old ? 1 : raft::kRulesWithHistory;
+}
+
+template <class AnyTransact>
+std::uint32_t VersionOfBody(const AnyTransact& transact) {
+  if (transact.invocation.has_value()) return raft::kRulesWithInvocations;
+  const auto& transaction = transact.transaction;
+  std::uint32_t version = 1;
+  for (const auto& condition : transaction.conditions) {
+    const bool is_new = condition.target == Target::kLease || !condition.end.empty();
+    if (is_new) version = raft::kRulesWithHistory;
+  }
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const auto& operation : *branch) version = std::max(version, VersionOf(operation));
+  }
+  return version;
+}
+
+// Of a command, or of a view of one.
+template <class AnyCommand>
+std::uint32_t VersionOfAny(const AnyCommand& command) {
+  return std::visit([](const auto& body) { return VersionOfBody(body); }, command);
+}
+
+template <class AnyCommand>
+std::uint32_t VersionOfEntry(const AnyCommand& command, bool has_credentials) {
+  return std::max(VersionOfAny(command), has_credentials ? raft::kRulesWithAuth : 1);
+}
+
+// Writes the parts of a command, each after its size, which is counted first.
+template <class Out>
+class CommandWriter {
+ public:
+  explicit CommandWriter(Out* out) : out_(out) {}
+
+  void Write(const Command& command, const Credentials& credentials) {
+    using Fields = format::Command;
+    const bool has_credentials = credentials.proof != Credentials::Proof::kNone;
+    out_.Number(Fields::kVersionFieldNumber, VersionOfEntry(command, has_credentials));
+    if (const auto* open = std::get_if<OpenSession>(&command)) {
+      WriteMessage(Fields::kOpenSessionFieldNumber, *open);
+    } else if (const auto* transact = std::get_if<Transact>(&command)) {
+      WriteMessage(Fields::kTransactFieldNumber, *transact);
+    } else if (const auto* close = std::get_if<CloseSession>(&command)) {
+      WriteMessage(Fields::kCloseSessionFieldNumber, *close);
+    } else if (const auto* compact = std::get_if<Compact>(&command)) {
+      WriteMessage(Fields::kCompactFieldNumber, *compact);
+    } else if (const auto* grant = std::get_if<GrantLease>(&command)) {
+      WriteMessage(Fields::kGrantLeaseFieldNumber, *grant);
+    } else if (const auto* revoke = std::get_if<RevokeLease>(&command)) {
+      WriteMessage(Fields::kRevokeLeaseFieldNumber, *revoke);
+    } else if (const auto* renew = std::get_if<RenewLease>(&command)) {
+      WriteMessage(Fields::kRenewLeaseFieldNumber, *renew);
+    } else if (const auto* change = std::get_if<AuthChange>(&command)) {
+      WriteMessage(Fields::kAuthChangeFieldNumber, *change);
+    } else if (const auto* log_in = std::get_if<LogIn>(&command)) {
+      WriteMessage(Fields::kLogInFieldNumber, *log_in);
+    } else if (std::holds_alternative<RenewToken>(command)) {
+      out_.Message(Fields::kRenewTokenFieldNumber, 0);
+    } else {
+      WriteMessage(Fields::kSetAlarmFieldNumber, std::get<SetAlarm>(command));
+    }
+    if (has_credentials) WriteMessage(Fields::kCredentialsFieldNumber, credentials);
+  }
+
+  void Write(const Credentials& credentials) {
+    using Fields = format::Credentials;
+    out_.Number(Fields::kProofFieldNumber, static_cast<std::uint64_t>(credentials.proof))
+        .Bytes(Fields::kNameFieldNumber, credentials.name)
+        .Number(Fields::kNumberFieldNumber, credentials.number);
+  }
+
+  void Write(const AuthChange& change) {
+    using Fields = format::AuthChange;
+    out_.Number(Fields::kActionFieldNumber, static_cast<std::uint64_t>(change.action))
+        .Bytes(Fields::kUserFieldNumber, change.user)
+        .Bytes(Fields::kRoleFieldNumber, change.role)
+        .Bytes(Fields::kPasswordHashFieldNumber, change.password_hash)
+        .Number(Fields::kNoPasswordFieldNumber, change.no_password ? 1 : 0)
+        .Bytes(Fields::kKeyFieldNumber, change.permission.key)
+        .Bytes(Fields::kEndFieldNumber, change.permission.end)
+        .Number(Fields::kPermissionTypeFieldNumber,
+                static_cast<std::uint64_t>(change.permission.type));
+  }
+
+  void Write(const LogIn& log_in) {
+    using Fields = format::LogIn;
+    out_.Bytes(Fields::kUserFieldNumber, log_in.user)
+        .Bytes(Fields::kPasswordHashFieldNumber, log_in.password_hash)
+        .Bytes(Fields::kTokenDigestFieldNumber, log_in.token_digest)
+        .Number(Fields::kTimeToLiveNsFieldNumber,
+                static_cast<std::uint64_t>(log_in.time_to_live.ns));
+  }
+
+  void Write(const SetAlarm& set) {
+    using Fields = format::SetAlarm;
+    out_.Number(Fields::kMemberFieldNumber, set.alarm.member.value)
+        .Number(Fields::kTypeFieldNumber, static_cast<std::uint64_t>(set.alarm.type))
+        .Number(Fields::kIsActiveFieldNumber, set.is_active ? 1 : 0);
+  }
+
+  void Write(const OpenSession& open) {
+    using Fields = format::OpenSession;
+    out_.Number(Fields::kTimeToLiveNsFieldNumber, static_cast<std::uint64_t>(open.time_to_live.ns))
+        .Bytes(Fields::kOwnerFieldNumber, open.owner);
+  }
+
+  void Write(const CloseSession& close) {
+    out_.Number(format::CloseSession::kSessionFieldNumber, close.session.value);
+  }
+
+  void Write(const Compact& compact) {
+    out_.Number(format::Compact::kRevisionFieldNumber, compact.revision.value)
+        .Number(format::Compact::kAdvancesFieldNumber, compact.advances ? 1 : 0);
+  }
+
+  void Write(const GrantLease& grant) {
+    using Fields = format::GrantLease;
+    out_.Number(Fields::kLeaseFieldNumber, grant.lease.value)
+        .Number(Fields::kTimeToLiveNsFieldNumber,
+                static_cast<std::uint64_t>(grant.time_to_live.ns));
+  }
+
+  void Write(const RevokeLease& revoke) {
+    out_.Number(format::RevokeLease::kLeaseFieldNumber, revoke.lease.value);
+  }
+
+  void Write(const RenewLease& renew) {
+    out_.Number(format::RenewLease::kLeaseFieldNumber, renew.lease.value);
+  }
+
+  void Write(const Transact& transact) {
+    using Fields = format::Transact;
+    out_.Number(Fields::kSessionFieldNumber, transact.session.value)
+        .Number(Fields::kSequenceFieldNumber, transact.sequence)
+        .Number(Fields::kAcknowledgedFieldNumber, transact.acknowledged);
+    const Transaction& transaction = transact.transaction;
+    WriteMessages(Fields::kConditionsFieldNumber, transaction.conditions);
+    WriteMessages(Fields::kThenFieldNumber, transaction.then);
+    WriteMessages(Fields::kOtherwiseFieldNumber, transaction.otherwise);
+    if (transact.invocation.has_value())
+      WriteMessage(Fields::kInvocationFieldNumber, *transact.invocation);
+  }
+
+  void Write(const Invocation& invocation) {
+    out_.Bytes(format::Invocation::kMachineFieldNumber, invocation.machine)
+        .Bytes(format::Invocation::kInputFieldNumber, invocation.input);
+  }
+
+  void Write(const Condition& condition) {
+    using Fields = format::Condition;
+    out_.Bytes(Fields::kKeyFieldNumber, condition.key)
+        .Number(Fields::kTargetFieldNumber, static_cast<std::uint64_t>(condition.target))
+        .Number(Fields::kComparisonFieldNumber, static_cast<std::uint64_t>(condition.comparison))
+        .Bytes(Fields::kValueFieldNumber, condition.value)
+        .Number(Fields::kNumberFieldNumber, condition.number)
+        .Bytes(Fields::kEndFieldNumber, condition.end);
+  }
+
+  void Write(const Operation& operation) {
+    using Fields = format::Operation;
+    if (const auto* get = std::get_if<Get>(&operation)) {
+      out_.Present(Fields::kGetKeyFieldNumber, get->key);
+    } else if (const auto* put = std::get_if<Put>(&operation)) {
+      WriteMessage(Fields::kPutFieldNumber, *put);
+    } else if (const auto* removal = std::get_if<Delete>(&operation)) {
+      out_.Present(Fields::kDeleteKeyFieldNumber, removal->key);
+    } else if (const auto* range = std::get_if<Range>(&operation)) {
+      WriteMessage(Fields::kRangeFieldNumber, *range);
+    } else if (const auto* range_removal = std::get_if<DeleteRange>(&operation)) {
+      WriteMessage(Fields::kDeleteRangeFieldNumber, *range_removal);
+    } else {
+      WriteMessage(Fields::kNestedFieldNumber, std::get<Nested>(operation));
+    }
+  }
+
+  void Write(const Range& range) {
+    using Fields = format::Range;
+    out_.Bytes(Fields::kKeyFieldNumber, range.keys.key)
+        .Bytes(Fields::kEndFieldNumber, range.keys.end)
+        .Number(Fields::kRevisionFieldNumber, range.revision.value)
+        .Number(Fields::kLimitFieldNumber, range.limit)
+        .Number(Fields::kOrderFieldNumber, static_cast<std::uint64_t>(range.order))
+        .Number(Fields::kTargetFieldNumber, static_cast<std::uint64_t>(range.target))
+        .Number(Fields::kModRevisionMinFieldNumber, range.mod_revision_min.value)
+        .Number(Fields::kModRevisionMaxFieldNumber, range.mod_revision_max.value)
+        .Number(Fields::kCreateRevisionMinFieldNumber, range.create_revision_min.value)
+        .Number(Fields::kCreateRevisionMaxFieldNumber, range.create_revision_max.value)
+        .Number(Fields::kKeysOnlyFieldNumber, range.keys_only ? 1 : 0)
+        .Number(Fields::kCountOnlyFieldNumber, range.count_only ? 1 : 0);
+  }
+
+  void Write(const DeleteRange& removal) {
+    using Fields = format::DeleteRange;
+    out_.Bytes(Fields::kKeyFieldNumber, removal.keys.key)
+        .Bytes(Fields::kEndFieldNumber, removal.keys.end)
+        .Number(Fields::kWithoutPreviousFieldNumber, removal.without_previous ? 1 : 0);
+  }
+
+  void Write(const Nested& nested) {
+    using Fields = format::Nested;
+    for (const Transaction& transaction : nested.transaction) {
+      WriteMessages(Fields::kConditionsFieldNumber, transaction.conditions);
+      WriteMessages(Fields::kThenFieldNumber, transaction.then);
+      WriteMessages(Fields::kOtherwiseFieldNumber, transaction.otherwise);
+    }
+  }
+
+  void Write(const Put& put) {
+    using Fields = format::Put;
+    out_.Bytes(Fields::kKeyFieldNumber, put.key)
+        .Bytes(Fields::kValueFieldNumber, put.value)
+        .Number(Fields::kWithoutPreviousFieldNumber, put.without_previous ? 1 : 0)
+        .Number(Fields::kLeaseFieldNumber, put.lease.value)
+        .Number(Fields::kKeepsValueFieldNumber, put.keeps_value ? 1 : 0)
+        .Number(Fields::kKeepsLeaseFieldNumber, put.keeps_lease ? 1 : 0);
+  }
+
+ private:
+  template <class Value>
+  void WriteMessage(unsigned field, const Value& value) {
+    ByteCount size;
+    CommandWriter<ByteCount>(&size).Write(value);
+    out_.Message(field, size.size());
+    if constexpr (std::is_same_v<Out, ByteCount>) {
+      out_.Skip(size.size());
+    } else {
+      Write(value);
+    }
+  }
+
+  template <class Values>
+  void WriteMessages(unsigned field, const Values& values) {
+    for (const auto& value : values) WriteMessage(field, value);
+  }
+
+  CanonicalWriterTo<Out> out_;
+};
+
+// ---- Reading
+
+bool IsTarget(std::uint64_t number) {
+  return number >= format::TARGET_VALUE && number <= format::TARGET_LEASE;
+}
+
+bool IsComparison(std::uint64_t number) {
+  return number >= format::COMPARISON_EQUAL && number <= format::COMPARISON_GREATER;
+}
+
+bool Read(CanonicalReader in, ConditionView& condition) {
+  using Fields = format::Condition;
+  condition.key = in.Bytes(Fields::kKeyFieldNumber);
+  const std::uint64_t target = in.Number(Fields::kTargetFieldNumber);
+  const std::uint64_t comparison = in.Number(Fields::kComparisonFieldNumber);
+  condition.value = in.Bytes(Fields::kValueFieldNumber);
+  condition.number = in.Number(Fields::kNumberFieldNumber);
+  condition.end = in.Bytes(Fields::kEndFieldNumber);
+  if (!IsTarget(target) || !IsComparison(comparison)) return false;
+  condition.target = static_cast<Target>(target);
+  condition.comparison = static_cast<Comparison>(comparison);
+  return in.Done();
+}
+
+bool ReadPut(CanonicalReader in, OperationView& put) {
+  using Fields = format::Put;
+  put.key = in.Bytes(Fields::kKeyFieldNumber);
+  put.value = in.Bytes(Fields::kValueFieldNumber);
+  if (!in.Flag(Fields::kWithoutPreviousFieldNumber, put.without_previous)) return false;
+  if (in.Done()) return true;  // as nearly always
+  put.lease = {in.Number(Fields::kLeaseFieldNumber)};
+  return in.Flag(Fields::kKeepsValueFieldNumber, put.keeps_value) &&
+         in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
+}
+
+bool Read(CanonicalReader in, Range& range) {
+  using Fields = format::Range;
+  range.keys.key = in.Bytes(Fields::kKeyFieldNumber);
+  range.keys.end = in.Bytes(Fields::kEndFieldNumber);
+  range.revision = {in.Number(Fields::kRevisionFieldNumber)};
+  range.limit = in.Number(Fields::kLimitFieldNumber);
+  const std::uint64_t order = in.Number(Fields::kOrderFieldNumber);
+  const std::uint64_t target = in.Number(Fields::kTargetFieldNumber);
+  range.mod_revision_min = {in.Number(Fields::kModRevisionMinFieldNumber)};
+  range.mod_revision_max = {in.Number(Fields::kModRevisionMaxFieldNumber)};
+  range.create_revision_min = {in.Number(Fields::kCreateRevisionMinFieldNumber)};
+  range.create_revision_max = {in.Number(Fields::kCreateRevisionMaxFieldNumber)};
+  if (order > static_cast<std::uint64_t>(SortOrder::kDescending) ||
+      target > static_cast<std::uint64_t>(SortTarget::kValue)) {
+    return false;
+  }
+  range.order = static_cast<SortOrder>(order);
+  range.target = static_cast<SortTarget>(target);
+  return in.Flag(Fields::kKeysOnlyFieldNumber, range.keys_only) &&
+         in.Flag(Fields::kCountOnlyFieldNumber, range.count_only) && in.Done();
+}
+
+bool ReadDeleteRange(CanonicalReader in, OperationView& removal) {
+  using Fields = format::DeleteRange;
+  removal.key = in.Bytes(Fields::kKeyFieldNumber);
+  removal.end = in.Bytes(Fields::kEndFieldNumber);
+  return in.Flag(Fields::kWithoutPreviousFieldNumber, removal.without_previous) && in.Done();
+}
+
+bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth);
+
+// `whole` is the transaction of the operation, and within `depth` others.
+bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, int depth) {
+  using Fields = format::Operation;
+  using Kind = OperationView::Kind;
+  if (const auto get = in.Present(Fields::kGetKeyFieldNumber)) {
+    operation = {.kind = Kind::kGet, .key = *get};
+  } else if (const auto put = in.Present(Fields::kPutFieldNumber)) {
+    operation.kind = Kind::kPut;
+    if (!ReadPut(CanonicalReader(*put), operation)) return false;
+    whole.is_plain &=
+        operation.lease == LeaseId() && !operation.keeps_value && !operation.keeps_lease;
+  } else if (const auto deleted = in.Present(Fields::kDeleteKeyFieldNumber)) {
+    operation = {.kind = Kind::kDelete, .key = *deleted};
+  } else {
+    whole.is_plain = false;
+    if (const auto range = in.Present(Fields::kRangeFieldNumber)) {
+      operation = {.kind = Kind::kRange, .more = whole.ranges.size()};
+      if (!Read(CanonicalReader(*range), whole.ranges.emplace_back())) return false;
+    } else if (const auto range_removal = in.Present(Fields::kDeleteRangeFieldNumber)) {
+      operation.kind = Kind::kDeleteRange;
+      if (!ReadDeleteRange(CanonicalReader(*range_removal), operation)) return false;
+    } else if (const auto nested = in.Present(Fields::kNestedFieldNumber)) {
+      operation = {.kind = Kind::kNested, .more = whole.nested.size()};
+      if (depth == kCommandNestingMax) return false;
+      TransactionView inner;
+      if (!ReadNested(CanonicalReader(*nested), inner, depth + 1)) return false;
+      whole.nested.push_back(std::move(inner));
+    } else {
+      return false;
+    }
+  }
+  return in.Done();
+}
+
+bool ReadConditions(CanonicalReader& in, unsigned field, TransactionView& transaction) {
+  auto& conditions = transaction.conditions;
+  while (const auto bytes = in.Present(field)) {
+    if (conditions.size() == kCommandOperationsMax) return false;
+    if (!Read(CanonicalReader(*bytes), conditions.emplace_back())) return false;
+  }
+  return true;
+}
+
+template <class Operations>
+bool ReadOperations(CanonicalReader& in, unsigned field, Operations& operations,
+                    TransactionView& transaction, int depth) {
+  while (const auto bytes = in.Present(field)) {
+    if (operations.size() == kCommandOperationsMax) return false;
+    if (!Read(CanonicalReader(*bytes), operations.emplace_back(), transaction, depth)) return false;
+  }
+  return true;
+}
+
+bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth) {
+  using Fields = format::Nested;
+  return ReadConditions(in, Fields::kConditionsFieldNumber, transaction) &&
+         ReadOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, depth) &&
+         ReadOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
+                        depth) &&
+         in.Done();
+}
+
+bool Read(CanonicalReader in, InvocationView& invocation) {
+  invocation.machine = in.Bytes(format::Invocation::kMachineFieldNumber);
+  invocation.input = in.Bytes(format::Invocation::kInputFieldNumber);
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, TransactView& transact) {
+  using Fields = format::Transact;
+  transact.session = SessionId{in.Number(Fields::kSessionFieldNumber)};
+  transact.sequence = in.Number(Fields::kSequenceFieldNumber);
+  transact.acknowledged = in.Number(Fields::kAcknowledgedFieldNumber);
+  if (const auto invocation = in.Present(Fields::kInvocationFieldNumber)) {
+    return Read(CanonicalReader(*invocation), transact.invocation.emplace()) && in.Done();
+  }
+  TransactionView& transaction = transact.transaction;
+  return ReadConditions(in, Fields::kConditionsFieldNumber, transaction) &&
+         ReadOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, 0) &&
+         ReadOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction, 0) &&
+         in.Done();
+}
+
+bool Read(CanonicalReader in, Compact& compact) {
+  compact.revision = {in.Number(format::Compact::kRevisionFieldNumber)};
+  return in.Flag(format::Compact::kAdvancesFieldNumber, compact.advances) && in.Done();
+}
+
+bool Read(CanonicalReader in, GrantLease& grant) {
+  grant.lease = {in.Number(format::GrantLease::kLeaseFieldNumber)};
+  const std::uint64_t time_to_live = in.Number(format::GrantLease::kTimeToLiveNsFieldNumber);
+  grant.time_to_live = {static_cast<std::int64_t>(time_to_live)};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, RevokeLease& revoke) {
+  revoke.lease = {in.Number(format::RevokeLease::kLeaseFieldNumber)};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, RenewLease& renew) {
+  renew.lease = {in.Number(format::RenewLease::kLeaseFieldNumber)};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, OpenSession& open_session) {
+  const std::uint64_t time_to_live = in.Number(format::OpenSession::kTimeToLiveNsFieldNumber);
+  open_session.time_to_live = Duration{static_cast<std::int64_t>(time_to_live)};
+  open_session.owner = in.Bytes(format::OpenSession::kOwnerFieldNumber);
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, CloseSession& close_session) {
+  close_session.session = SessionId{in.Number(format::CloseSession::kSessionFieldNumber)};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, AuthChange& change) {
+  using Fields = format::AuthChange;
+  using Action = AuthChange::Action;
+  if (!in.OneOf(Fields::kActionFieldNumber, Action::kEnable, Action::kRevokePermission,
+                change.action))
+    return false;
+  change.user = in.Bytes(Fields::kUserFieldNumber);
+  change.role = in.Bytes(Fields::kRoleFieldNumber);
+  change.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
+  if (!in.Flag(Fields::kNoPasswordFieldNumber, change.no_password)) return false;
+  change.permission.key = in.Bytes(Fields::kKeyFieldNumber);
+  change.permission.end = in.Bytes(Fields::kEndFieldNumber);
+  return in.OneOf(Fields::kPermissionTypeFieldNumber, Permission::Type::kRead,
+                  Permission::Type::kReadWrite, change.permission.type) &&
+         in.Done();
+}
+
+bool Read(CanonicalReader in, LogIn& log_in) {
+  using Fields = format::LogIn;
+  log_in.user = in.Bytes(Fields::kUserFieldNumber);
+  log_in.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
+  log_in.token_digest = in.Bytes(Fields::kTokenDigestFieldNumber);
+  log_in.time_to_live = {static_cast<std::int64_t>(in.Number(Fields::kTimeToLiveNsFieldNumber))};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, SetAlarm& set) {
+  using Fields = format::SetAlarm;
+  set.alarm.member = {in.Number(Fields::kMemberFieldNumber)};
+  return in.OneOf(Fields::kTypeFieldNumber, Alarm::Type::kNoSpace, Alarm::Type::kCorrupt,
+                  set.alarm.type) &&
+         in.Flag(Fields::kIsActiveFieldNumber, set.is_active) && in.Done();
+}
+
+bool Read(CanonicalReader in, Credentials& credentials) {
+  using Fields = format::Credentials;
+  using Proof = Credentials::Proof;
+  if (!in.OneOf(Fields::kProofFieldNumber, Proof::kMember, Proof::kInvalid, credentials.proof))
+    return false;
+  credentials.name = in.Bytes(Fields::kNameFieldNumber);
+  credentials.number = in.Number(Fields::kNumberFieldNumber);
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, CommandView& command, Credentials& credentials) {
+  using Fields = format::Command;
+  const std::uint64_t version = in.Number(Fields::kVersionFieldNumber);
+  bool read = false;
+  if (const auto open_session = in.Present(Fields::kOpenSessionFieldNumber)) {
+    read = Read(CanonicalReader(*open_session), command.emplace<OpenSession>());
+  } else if (const auto transact = in.Present(Fields::kTransactFieldNumber)) {
+    read = Read(CanonicalReader(*transact), command.emplace<TransactView>());
+  } else if (const auto close_session = in.Present(Fields::kCloseSessionFieldNumber)) {
+    read = Read(CanonicalReader(*close_session), command.emplace<CloseSession>());
+  } else if (const auto compact = in.Present(Fields::kCompactFieldNumber)) {
+    read = Read(CanonicalReader(*compact), command.emplace<Compact>());
+  } else if (const auto grant = in.Present(Fields::kGrantLeaseFieldNumber)) {
+    read = Read(CanonicalReader(*grant), command.emplace<GrantLease>());
+  } else if (const auto revoke = in.Present(Fields::kRevokeLeaseFieldNumber)) {
+    read = Read(CanonicalReader(*revoke), command.emplace<RevokeLease>());
+  } else if (const auto renew = in.Present(Fields::kRenewLeaseFieldNumber)) {
+    read = Read(CanonicalReader(*renew), command.emplace<RenewLease>());
+  } else if (const auto change = in.Present(Fields::kAuthChangeFieldNumber)) {
+    read = Read(CanonicalReader(*change), command.emplace<AuthChange>());
+  } else if (const auto log_in = in.Present(Fields::kLogInFieldNumber)) {
+    read = Read(CanonicalReader(*log_in), command.emplace<LogIn>());
+  } else if (const auto renew_token = in.Present(Fields::kRenewTokenFieldNumber)) {
+    command.emplace<RenewToken>();
+    read = renew_token->empty();
+  } else if (const auto alarm = in.Present(Fields::kSetAlarmFieldNumber)) {
+    read = Read(CanonicalReader(*alarm), command.emplace<SetAlarm>());
+  }
+  const auto shown = in.Present(Fields::kCredentialsFieldNumber);
+  if (shown) {
+    read = read && Read(CanonicalReader(*shown), credentials);
+  } else if (credentials.proof != Credentials::Proof::kNone) {
+    credentials = {};
+  }
+  return read && in.Done() && version == VersionOfEntry(command, shown.has_value());
+}
+
+// ---- Views and what they show
+
+Transaction ToTransaction(const TransactionView& view);
+
+Operation ToOperation(const OperationView& view, const TransactionView& whole) {
+  switch (view.kind) {
+    case OperationView::Kind::kGet:
+      return Get{std::string(view.key)};
+    case OperationView::Kind::kPut:
+      return Put{std::string(view.key), std::string(view.value), view.without_previous, view.lease,
+                 view.keeps_value,      view.keeps_lease};
+    case OperationView::Kind::kDelete:
+      return Delete{std::string(view.key)};
+    case OperationView::Kind::kRange:
+      return whole.ranges[view.more];
+    case OperationView::Kind::kDeleteRange:
+      return DeleteRange{{std::string(view.key), std::string(view.end)}, view.without_previous};
+    case OperationView::Kind::kNested:
+      return Nested{{ToTransaction(whole.nested[view.more])}};
+  }
+  CORE_ASSERT(false);
+}
+
+Transaction ToTransaction(const TransactionView& view) {
+  Transaction transaction;
+  for (const ConditionView& each : view.conditions) {
+    transaction.conditions.push_back({std::string(each.key), each.target, each.comparison,
+                                      std::string(each.value), each.number, std::string(each.end)});
+  }
+  for (const OperationView& each : view.then) {
+    transaction.then.push_back(ToOperation(each, view));
+  }
+  for (const OperationView& each : view.otherwise) {
+    transaction.otherwise.push_back(ToOperation(each, view));
+  }
+  return transaction;
+}
+
+Command ToCommand(const CommandView& view) {
+  return std::visit(
+      [](const auto& body) -> Command {
+        if constexpr (std::is_same_v<std::decay_t<decltype(body)>, TransactView>) {
+          Transact transact{body.session, body.sequence, body.acknowledged,
+                            ToTransaction(body.transaction)};
+          if (body.invocation.has_value()) {
+            transact.invocation = {std::string(body.invocation->machine),
+                                   std::string(body.invocation->input)};
+          }
+          return transact;
+        } else {
+          return body;
+        }
+      },
+      view);
+}
+
+// Adds what the view cannot hold itself to `whole`.
+OperationView OperationViewOf(const Operation& operation, TransactionView& whole) {
+  using Kind = OperationView::Kind;
+  if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};
+  if (const auto* removal = std::get_if<Delete>(&operation)) {
+    return {.kind = Kind::kDelete, .key = removal->key};
+  }
+  if (const auto* put = std::get_if<Put>(&operation)) {
+    whole.is_plain &= VersionOf(operation) < raft::kRulesWithHistory;
+    return {.kind = Kind::kPut,
+            .without_previous = put->without_previous,
+            .keeps_value = put->keeps_value,
+            .keeps_lease = put->keeps_lease,
+            .key = put->key,
+            .value = put->value,
+            .lease = put->lease};
+  }
+  whole.is_plain = false;
+  if (const auto* range = std::get_if<Range>(&operation)) {
+    whole.ranges.push_back(*range);
+    return {.kind = Kind::kRange, .more = whole.ranges.size() - 1};
+  }
+  if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
+    return {.kind = Kind::kDeleteRange,
+            .without_previous = removal->without_previous,
+            .key = removal->keys.key,
+            .end = removal->keys.end};
+  }
+  whole.nested.emplace_back(std::get<Nested>(operation).transaction.front());
+  return {.kind = Kind::kNested, .more = whole.nested.size() - 1};
+}
+
+bool Puts(const TransactionView& transaction) {
+  const auto is_put = [](const OperationView& each) {
+    return each.kind == OperationView::Kind::kPut;
+  };
+  return std::any_of(transaction.then.begin(), transaction.then.end(), is_put) ||
+         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_put) ||
+         std::any_of(transaction.nested.begin(), transaction.nested.end(), Puts);
+}
+
+}  // namespace
+
+std::uint32_t VersionOf(const Command& command) { return VersionOfAny(command); }
+std::uint32_t VersionOf(const CommandView& command) { return VersionOfAny(command); }
+
+Bytes EncodeCommand(const Command& command, const Credentials& credentials) {
+  ByteCount size;
+  CommandWriter<ByteCount>(&size).Write(command, credentials);
+  return Bytes::Make(size.size(), [&](char* to) {
+    Cursor cursor(to);
+    CommandWriter<Cursor>(&cursor).Write(command, credentials);
+    CORE_ASSERT(cursor.next() == to + size.size());
+  });
+}
+
+bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials) {
+  Credentials ignored;
+  return bytes.size() <= kCommandBytesMax &&
+         Read(CanonicalReader(bytes), view, credentials == nullptr ? ignored : *credentials);
+}
+
+std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials) {
+  CommandView view;
+  return ReadCommand(bytes, view, credentials) ? std::optional(ToCommand(view)) : std::nullopt;
+}
+
+TransactionView::TransactionView(const Transaction& transaction) {
+  for (const Condition& each : transaction.conditions) {
+    conditions.push_back(
+        {each.key, each.target, each.comparison, each.value, each.number, each.end});
+  }
+  for (const Operation& each : transaction.then) then.push_back(OperationViewOf(each, *this));
+  for (const Operation& each : transaction.otherwise)
+    otherwise.push_back(OperationViewOf(each, *this));
+}
+
+bool CanWrite(const TransactionView& transaction) {
+  using Kind = OperationView::Kind;
+  const auto writes = [&transaction](const OperationView& operation) {
+    return operation.kind == Kind::kNested
+               ? CanWrite(transaction.nested[operation.more])
+               : operation.kind != Kind::kGet && operation.kind != Kind::kRange;
+  };
+  return std::any_of(transaction.then.begin(), transaction.then.end(), writes) ||
+         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), writes);
+}
+
+bool CanWrite(const TransactView& command) {
+  return command.invocation.has_value() || CanWrite(command.transaction);
+}
+
+const InvocationView* InvocationOf(const CommandView& command) {
+  const auto* transact = std::get_if<TransactView>(&command);
+  return transact != nullptr && transact->invocation.has_value() ? &*transact->invocation : nullptr;
+}
+
+CommandView ViewOf(const Command& command) {
+  return std::visit(
+      [](const auto& body) -> CommandView {
+        if constexpr (std::is_same_v<std::decay_t<decltype(body)>, Transact>) {
+          TransactView view{body.session, body.sequence, body.acknowledged, body.transaction};
+          if (body.invocation.has_value())
+            view.invocation = {body.invocation->machine, body.invocation->input};
+          return view;
+        } else {
+          return body;
+        }
+      },
+      command);
+}
+
+bool AddsData(const CommandView& command) {
+  const auto* transact = std::get_if<TransactView>(&command);
+  return std::holds_alternative<GrantLease>(command) ||
+         (transact != nullptr && (transact->invocation.has_value() || Puts(transact->transaction)));
+}
+
+}  // namespace lockstep::kv

@@ -1,0 +1,28 @@
+// Separates the row of a key from its value, and joins them again. Storage keeps the two apart, so that a start
+// reads the index without the values.
+
+#ifndef LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_
+#define LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "core/kv/rows.h"
+
+namespace lockstep::kv {
+
+struct SplitRow {
+  RowView head;
+  std::string_view value;  // of head.value_bytes
+};
+
+// A row without a value is its own head. The result points into `row` and `buffer`.
+SplitRow Split(const RowView& row, std::string* buffer);
+
+// The content of the whole row. Nullopt if the value is not the one that the head was split from.
+std::optional<std::string> Join(const SplitRow& row);
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_

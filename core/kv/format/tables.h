@@ -1,0 +1,108 @@
+// What the rows of the state mean: each table's ids and contents. Both are formats on disk and
+// between nodes.
+//
+// IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
+// second) above 16 bits of `sub`. Later puts have higher ids, so
+// that a checkpoint appends. For all other tables the bit is 1; 7 bits of Table and 56 bits of
+// number follow.
+//
+// CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
+// much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
+// in the order of changes. From raft::kRulesWithLargeRevisions on.
+//
+// CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent, and
+// those of core/kv/auth/auth_rows.h.
+
+#ifndef LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
+#define LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/kv/auth/auth_rows.h"
+#include "core/kv/rows.h"
+#include "core/kv/types.h"
+
+namespace lockstep::kv {
+
+inline constexpr std::uint64_t kRevisionMax = (std::uint64_t{1} << 47) - 1;
+inline constexpr int kRowSubBits = 16;
+inline constexpr std::uint32_t kRowSubMax =
+    (std::uint32_t{1} << kRowSubBits) - 1;  // without a carry
+
+// Of rows that are no key's. Numbers are part of the format.
+enum class Table : std::uint8_t {
+  kSessions = 0,
+  kHistory,
+  kLeases,
+  kAuth,
+  kUsers,
+  kRoles,
+  kTokens,
+  kAlarms
+};
+inline constexpr std::uint64_t kRowNumberMax = (std::uint64_t{1} << 56) - 1;
+
+inline std::uint32_t CarryOf(const RowId& id) { return id.sub >> kRowSubBits; }
+// REQUIRES: id.revision + CarryOf(id) <= kRevisionMax.
+std::uint64_t RowIdOf(const RowId& id);
+// The way back. REQUIRES: `row_id` is that of a key's row with this carry.
+RowId KeyRowIdOf(std::uint64_t row_id, std::uint32_t carry = 0);
+// The first identity in `revision` whose ID is above `last_row_id`.
+RowId FirstFreeId(Revision revision, std::uint64_t last_row_id);
+// REQUIRES: number <= kRowNumberMax.
+std::uint64_t RowIdOf(Table table, std::uint64_t number);
+// REQUIRES: the row is no key's.
+Table TableOf(std::uint64_t id);
+
+// What the row of a key says, as its bytes hold it: what a put has made of the key or, with version 0,
+// that it was deleted.
+struct KeyRowView {
+  RowId id;  // its revision is the key's mod revision
+  std::string_view key;
+  Revision create_revision;
+  std::uint64_t version = 0;
+  LeaseId lease;
+  std::string_view value;
+};
+KeyRowView ViewOf(const KeyRow& row);
+
+void AppendContent(const KeyRowView& row, std::string* content);
+Row ToRow(const KeyRowView& row);
+inline Row ToRow(const KeyRow& row) { return ToRow(ViewOf(row)); }
+Row ToRow(const SessionRow& row);
+Row ToRow(const HistoryRow& row);
+Row ToRow(const LeaseRow& row);
+
+// Nullopt for a row that ToRow() cannot have made. REQUIRES: its id is that of a key's row.
+std::optional<KeyRowView> ReadKeyRow(const RowView& row);
+
+// All rows of a state, by what they mean.
+struct Contents {
+  std::vector<KeyRow> keys;          // by id, rising
+  std::vector<SessionRow> sessions;  // by id, rising
+  std::optional<HistoryRow> history = {};
+  std::vector<LeaseRow> leases = {};  // by number, rising
+  AuthRows auth = {};
+
+  friend bool operator==(const Contents&, const Contents&) = default;
+};
+
+// Nullopt, with `error` naming the row, for a row that ToRow() cannot have made. Frees each row
+// once it is read, so that a state is not in memory twice.
+std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error);
+// The same for those that are no key's.
+std::optional<Contents> ReadOtherRows(std::span<const Row> rows, std::string* error);
+std::vector<Row> ToRows(const Contents& contents);
+
+// The state with this data, with the digest that belongs to it.
+Image MakeImage(Summary summary, raft::MembershipAt membership, const Contents& contents);
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_FORMAT_TABLES_H_

@@ -1,0 +1,56 @@
+#include "core/kv/machine/recovered_state.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "core/assert.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+
+namespace lockstep::kv {
+
+void RevokeJwts(AuthRows& auth) {
+  constexpr std::uint64_t kChangesMax = 1'000'000'000;
+  // Without the row there never were users, and the data stays readable for releases without them.
+  if (!auth.state.has_value()) return;
+  auth.state->revision = std::max(auth.state->revision, auth.state->revision + kChangesMax);
+  for (UserRow& user : auth.users) user.password_revision = auth.state->revision;
+}
+
+Image SuccessorOf(const Image& old, Succession next) {
+  CORE_ASSERT(next.revision >= old.summary.revision);
+  std::string error;
+  std::optional<Contents> contents = ReadRows(old.rows, &error);
+  CORE_ASSERT(contents.has_value());
+  const std::uint64_t left_out =
+      old.summary.digest - DigestOf(old.summary, old.membership, *contents);
+  contents->sessions.clear();
+  contents->auth.tokens.clear();
+  contents->auth.alarms.clear();
+  RevokeJwts(contents->auth);
+  const std::uint64_t skipped = next.revision.value - old.summary.revision.value;
+  const auto move = [&](Revision& revision) {
+    revision.value += revision > next.certain ? skipped : 0;
+  };
+  for (KeyRow& row : contents->keys) {
+    move(row.id.revision);
+    move(row.key_value.mod_revision);
+    move(row.key_value.create_revision);
+  }
+  // Clients may have seen revisions that are lost. A read or watch from there must fail as compacted
+  // instead of returning another history. Data of release 0.1 gets its first history row here.
+  contents->history = HistoryRow{.compacted = next.revision, .sweep = 1};
+  // Renewals may be lost too, and no lease may expire before its holder expects it.
+  for (LeaseRow& lease : contents->leases) lease.renewed = old.summary.time;
+  Summary summary = old.summary;
+  summary.applied_index = next.begins_at;
+  summary.revision = next.revision;
+  Image image = MakeImage(summary, {next.begins_at, std::move(next.membership)}, *contents);
+  image.summary.digest += left_out;
+  return image;
+}
+
+}  // namespace lockstep::kv

@@ -1,0 +1,506 @@
+#include "core/kv/mvcc/history.h"
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <utility>
+
+#include "core/assert.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+
+namespace lockstep::kv {
+namespace {
+
+// Whether there is another number of keys after it than before.
+bool IsTurn(const Version& version) { return version.version() <= 1; }
+
+auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) {
+  return std::partition_point(turns.begin(), turns.end(), [revision](const Version* turn) {
+    return turn->revision() <= revision;
+  });
+}
+
+// Why `row` cannot be what became of a key after `before`, which is null if that is not known; null
+// if it can.
+const char* Contradiction(const KeyRowView& row, const Version* before) {
+  if (row.version == 0) {
+    return before != nullptr && before->is_delete() ? "deletes a key that does not exist" : nullptr;
+  }
+  if (row.create_revision <= Revision{1}) return "was created before the first revision";
+  if (row.create_revision > row.id.revision) return "was modified before it was created";
+  const bool is_new = row.create_revision == row.id.revision;
+  if (row.version < (is_new ? 1U : 2U)) return "has a version that is too small";
+  if (before == nullptr) return nullptr;
+  const bool follows = before->is_delete() ? row.version == 1
+                                           : row.version == before->version() + 1 &&
+                                                 row.create_revision == before->create_revision();
+  return follows ? nullptr : "does not follow the version before it";
+}
+
+// Reads some rows ahead, so that what the index has for each is fetched from memory meanwhile.
+class RowsAhead {
+ public:
+  RowsAhead(const History& history, const NextRow& next) : history_(history), next_(next) {}
+
+  const RowView* Next() {
+    while (!has_ended_ && read_ < given_ + kRows) {
+      const RowView* const row = next_();
+      has_ended_ = row == nullptr;
+      if (!has_ended_) Keep(*row);
+    }
+    if (given_ == read_) return nullptr;
+    history_.ExpectKey(At(given_ + kRows / 2).hash);
+    history_.ExpectVersion(At(given_ + kRows / 4).hash);
+    const Kept& kept = At(given_++);
+    view_ = kept.row;
+    view_.content = kept.content;
+    return &view_;
+  }
+
+ private:
+  static constexpr std::uint64_t kRows = 16;
+  struct Kept {
+    RowView row;
+    std::string content;
+    std::uint64_t hash = 0;
+  };
+
+  Kept& At(std::uint64_t number) { return kept_[number % (kRows + 1)]; }
+  void Keep(const RowView& row) {
+    Kept& kept = At(read_++);
+    kept.row = row;
+    kept.content.assign(row.content);
+    const std::optional<KeyRowView> read = ReadKeyRow(row);
+    kept.hash = read.has_value() ? History::HashOf(read->key) : 0;
+    history_.Expect(kept.hash);
+  }
+
+  const History& history_;
+  const NextRow& next_;
+  std::array<Kept, kRows + 1> kept_;  // one more than are read ahead: that which was given last
+  std::uint64_t read_ = 0;
+  std::uint64_t given_ = 0;
+  bool has_ended_ = false;
+  RowView view_;
+};
+
+}  // namespace
+
+std::uint64_t History::HashOf(std::string_view key) { return ChecksumOf(key); }
+
+History& History::operator=(History&& other) noexcept {
+  if (this == &other) return *this;
+  std::swap(versions_, other.versions_);
+  std::swap(cache_, other.cache_);
+  std::swap(key_bytes_, other.key_bytes_);
+  std::swap(index_, other.index_);
+  std::swap(tree_, other.tree_);
+  std::swap(shortcuts_, other.shortcuts_);
+  keeps_history_ = other.keeps_history_;
+  compacted_ = other.compacted_;
+  sweep_ = other.sweep_;
+  sweep_at_ = std::exchange(other.sweep_at_, nullptr);
+  turns_ = std::exchange(other.turns_, {});
+  compacted_turns_ = other.compacted_turns_;
+  last_change_ = other.last_change_;
+  moves_ = other.moves_;
+  appended_ = other.appended_;
+  live_bytes_ = other.live_bytes_;
+  live_name_bytes_ = other.live_name_bytes_;
+  past_bytes_ = other.past_bytes_;
+  erased_bytes_ = other.erased_bytes_;
+  last_carry_ = other.last_carry_;
+  erased_carry_ = other.erased_carry_;
+  digest_ = other.digest_;
+  delta_id_ = other.delta_id_;
+  removed_ = std::exchange(other.removed_, {});
+  return *this;
+}
+
+History::~History() {
+  for (auto at = tree_.From({}); !at.AtEnd();) {
+    Key* const key = at.entry();
+    at.Next();
+    Key::Free(key);
+  }
+}
+
+// ---- Changes
+
+const Version* History::Put(const Place& at, const RowId& id, std::string_view value,
+                            const Bytes* source, LeaseId lease) {
+  Key* key = const_cast<Key*>(FindKey(at));
+  KeyRowView row{.id = id,
+                 .key = at.key,
+                 .create_revision = id.revision,
+                 .version = 1,
+                 .lease = lease,
+                 .value = value};
+  if (key == nullptr) {
+    key = MakeKey(at.key);
+    const Version* const made = Append(key, row, source);
+    index_.Insert(key);
+    tree_.Insert(key, true);
+    return made;
+  }
+  Version* const before = key->newest;
+  if (before->is_delete()) {
+    tree_.SetLiving(at.key, true);
+    return Append(key, row, source);
+  }
+  row.create_revision = before->create_revision();
+  row.version = before->version() + 1;
+  const Version* const put = Append(key, row, source);
+  if (!keeps_history_) Erase(before);
+  return put;
+}
+
+void History::Delete(const Place& at, const RowId& id) {
+  Key* const key = const_cast<Key*>(FindKey(at));
+  CORE_ASSERT(key != nullptr && !key->newest->is_delete());
+  if (!keeps_history_) {
+    Erase(key->newest);
+    Forget(key);
+    return;
+  }
+  tree_.SetLiving(at.key, false);
+  Append(key, {.id = id, .key = at.key, .create_revision = {}, .lease = {}, .value = {}}, nullptr);
+}
+
+Key* History::MakeKey(std::string_view bytes) {
+  key_bytes_ += kKeyOverheadBytes + bytes.size();
+  return Key::Make(bytes);
+}
+
+const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* source,
+                               const RowView* stored) {
+  if (key->newest != nullptr && !key->newest->is_delete()) {
+    live_bytes_ -= key->newest->bytes();
+    live_name_bytes_ -= key->key().size();
+    past_bytes_ += key->newest->bytes();
+  }
+  Version* const added = versions_.Append(key, row.id, row.create_revision, row.version, row.lease);
+  if (stored != nullptr && stored->value_bytes != 0) {
+    cache_.AddAbsent(added, stored->value_bytes);
+    added->digest = stored->digest;
+  } else {
+    cache_.Add(added, source == nullptr ? Bytes::Copy(row.value) : source->Part(row.value));
+    added->digest = DigestOf(row);
+  }
+  digest_ += added->digest;
+  last_change_ = row.id.revision;
+  appended_ += stored == nullptr ? 1 : 0;
+  (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
+  live_name_bytes_ += added->is_delete() ? 0 : key->key().size();
+  if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
+  if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
+  if (added->is_shortcut()) shortcuts_.insert({key->key(), row.id.revision, added->row_id()});
+  return added;
+}
+
+void History::Erase(Version* version) {
+  const std::uint64_t id = version->row_id();
+  digest_ -= version->digest;
+  if (id <= delta_id_) removed_.push_back(id);
+  const bool is_past = version->newer != nullptr || version->is_delete();
+  (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
+  live_name_bytes_ -= is_past ? 0 : version->key->key().size();
+  if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
+  erased_bytes_ += version->bytes();
+  moves_ += keeps_history_ ? 0 : 1;
+  if (version->is_shortcut()) shortcuts_.erase({version->key->key(), version->revision(), id});
+  cache_.Remove(version);
+  versions_.Erase(version);
+}
+
+void History::Forget(Key* key) {
+  tree_.Erase(key->key());
+  index_.Erase(key);
+  key_bytes_ -= kKeyOverheadBytes + key->key().size();
+  Key::Free(key);
+}
+
+void History::KeepHistory(Revision revision) {
+  if (keeps_history_) return;
+  keeps_history_ = true;
+  compacted_ = revision > Revision{1} ? revision : Revision();
+}
+
+void History::Compact(Revision revision) {
+  CORE_ASSERT(keeps_history_ && revision > compacted_);
+  // From what the last time has left, or has kept because it was of the compacted revision itself.
+  sweep_ = sweep_ == 0 ? KeptFrom() : std::min(sweep_, KeptFrom());
+  sweep_at_ = nullptr;
+  compacted_ = revision;
+  const auto kept = FirstTurnAfter(turns_, revision);
+  compacted_turns_ += static_cast<std::uint64_t>(kept - turns_.cbegin());
+  turns_.erase(turns_.cbegin(), kept);
+}
+
+// In the order of their ids, so that of a key's versions all but the newest are gone already when a
+// later one is visited. What was changed at the compacted revision itself stays until the next time:
+// who follows the changes may begin there.
+std::size_t History::Sweep(std::size_t versions) {
+  const std::size_t versions_max = versions;
+  if (sweep_ != 0) {
+    if (sweep_at_ == nullptr) sweep_at_ = versions_.First(sweep_);
+    const auto is_due = [this] {
+      return sweep_at_ != nullptr && sweep_at_->revision() <= compacted_;
+    };
+    for (; versions > 0 && is_due(); --versions) {
+      Version* const next = Versions::Next(sweep_at_);
+      SweepAt(sweep_at_);
+      sweep_at_ = next;
+    }
+    sweep_ = is_due() ? sweep_at_->row_id() : 0;
+    if (sweep_ == 0) sweep_at_ = nullptr;
+  }
+  const std::size_t bytes = versions_.bytes();
+  moves_ += versions_.Tidy(SettledBefore()) ? 1U : 0U;
+  // A segment that is given back was mostly empty.
+  const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
+  return versions_max - versions + freed / sizeof(Version) / 4;
+}
+
+std::uint64_t History::SettledBefore() const {
+  // History may begin with the revision of the last delta, whose rows must keep their order.
+  if (!keeps_history_) return delta_id_ >> kRowSubBits << kRowSubBits;
+  return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
+}
+
+// The first row that is still looked at once more is compacted. No row has an id below 1.
+std::uint64_t History::KeptFrom() const {
+  return std::max(RowIdOf({compacted_, 0}), std::uint64_t{1});
+}
+
+std::uint64_t History::LastIdOf(Revision revision) const {
+  return std::max(RowIdOf({revision, kRowSubMax}), last_carry_);
+}
+
+void History::SweepAt(Version* version) {
+  if (version->older != nullptr && version->older->revision() < compacted_) Erase(version->older);
+  if (!version->is_delete() || version->revision() == compacted_) return;
+  Key* const key = version->key;
+  Erase(version);
+  if (key->newest == nullptr) Forget(key);
+}
+
+// ---- Reading
+
+const Key* History::FindKey(const Place& at) const {
+  Key* const* const found = at.hash == 0 ? index_.Find(at.key) : index_.Find(at.key, at.hash);
+  return found == nullptr ? nullptr : *found;
+}
+
+const Version* History::Find(const Place& at) const {
+  const Key* const key = FindKey(at);
+  return key == nullptr || key->newest->is_delete() ? nullptr : key->newest;
+}
+
+const Version* History::FindAt(std::string_view key, Revision revision) const {
+  if (revision == Revision()) return Find(key);
+  const Key* const found = FindKey({key});
+  Work work(*this);
+  return found == nullptr ? nullptr : VersionAt(*found, revision, work);
+}
+
+const Version* History::OlderAt(const Version& later, Revision revision, Work& work) const {
+  const Version* version = &later;
+  while (version != nullptr && version->revision() > revision) {
+    if (version->is_shortcut()) {
+      // The key's oldest shortcut after `revision`. It is not compacted, so First() finds it.
+      const auto oldest = shortcuts_.lower_bound({later.key->key(), revision.Next(), 0});
+      version = versions_.First(oldest->row_id);
+    }
+    version = version->older;
+    work.Spend(1);
+  }
+  return version;
+}
+
+Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work& work) const {
+  if (keys.end.empty()) return FindAt(keys.key, revision) == nullptr ? 0U : 1U;
+  const bool is_endless = keys.end == kNoEnd;
+  if (!is_endless && keys.end <= keys.key) return 0U;
+  const std::uint64_t now = tree_.CountLiving(
+      keys.key, is_endless ? std::nullopt : std::optional<std::string_view>(keys.end));
+  if (revision == Revision() || revision >= last_change_) return now;
+  return CountPast(keys, revision, now, work);
+}
+
+Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
+                                       Work& work) const {
+  const auto later = static_cast<std::uint64_t>(turns_.cend() - FirstTurnAfter(turns_, revision));
+  std::uint64_t count = 0;
+  if (later > now) {
+    const auto add = [&count](const Version&) { return ++count > 0; };
+    co_await Walk(keys.key, keys.end, revision, work, add);
+    co_return count;
+  }
+  count = now;
+  const bool is_endless = keys.end == kNoEnd;
+  // Turns that come during a pause are not in `now`.
+  const std::uint64_t end = compacted_turns_ + turns_.size();
+  for (std::uint64_t next = end - later; next < end; ++next) {
+    co_await work.Pause();
+    work.CountItem();
+    const Version* const turn = turns_[next - compacted_turns_];
+    const std::string_view key = turn->key->key();
+    if (key < keys.key || (!is_endless && key >= keys.end)) continue;
+    count += turn->is_delete() ? 1 : -std::uint64_t{1};
+  }
+  co_return count;
+}
+
+const Version* History::ChangeFrom(const RowId& id) const {
+  const auto is_earlier = [&id](const Version* version) {
+    return version != nullptr && version->id() < id;
+  };
+  // Rows of earlier revisions may have carried into this one's IDs: they are skipped in strides.
+  constexpr std::uint64_t kStride = 1024;
+  const Version* change = versions_.First(RowIdOf(id));
+  for (const Version* ahead = change; is_earlier(ahead);
+       ahead = versions_.First(ahead->row_id() + kStride)) {
+    change = ahead;
+  }
+  while (is_earlier(change)) change = Versions::Next(change);
+  return change;
+}
+
+std::optional<std::vector<const Version*>> History::ChangesOf(std::string_view key,
+                                                              Revision revision,
+                                                              std::size_t max) const {
+  std::vector<const Version*> changes;
+  const Key* const found = FindKey({key});
+  for (const Version* version = found == nullptr ? nullptr : found->newest;
+       version != nullptr && version->revision() >= revision; version = version->older) {
+    if (changes.size() == max) return std::nullopt;
+    changes.push_back(version);
+  }
+  std::reverse(changes.begin(), changes.end());
+  return changes;
+}
+
+// Decided by rule and not by what is still in memory, which a sweep under way has not come to yet.
+const Version* History::Before(const Version& change) const {
+  if (change.revision() <= compacted_) return nullptr;
+  if (change.create_revision() == change.revision()) return nullptr;
+  const Version* before = change.older;
+  while (before != nullptr && before->revision() == change.revision()) before = before->older;
+  return before == nullptr || before->is_delete() ? nullptr : before;
+}
+
+// ---- Rows
+
+std::optional<History> History::FromRows(Revision revision, const std::optional<HistoryRow>& kept,
+                                         std::size_t rows, const NextRow& next,
+                                         std::string* error) {
+  History history;
+  if (kept.has_value()) {
+    history.keeps_history_ = true;
+    history.compacted_ = kept->compacted;
+    history.sweep_ = kept->sweep;
+    history.erased_carry_ = kept->erased_carry;
+    history.last_carry_ = kept->erased_carry;
+  }
+  history.index_.Reserve(rows);
+  std::vector<std::pair<Key*, bool>> keys;
+  bool is_read = true;
+  std::uint64_t last_id = 0;
+  RowsAhead ahead(history, next);
+  while (const RowView* const row = ahead.Next()) {
+    const std::optional<KeyRowView> read = ReadKeyRow(*row);
+    if (!read.has_value()) {
+      *error = "row " + std::to_string(row->id) + " cannot be decoded";
+    } else if (const char* const why = row->id <= last_id
+                                           ? "is out of order or duplicated"
+                                           : history.Load(*read, *row, revision, keys)) {
+      *error = "key row " + std::to_string(read->id.revision.value) + "." +
+               std::to_string(read->id.sub) + " " + why;
+    } else {
+      last_id = row->id;
+      continue;
+    }
+    is_read = false;
+    break;
+  }
+  if (is_read &&
+      (history.compacted_ > revision || history.sweep_ > history.LastIdOf(history.compacted_) ||
+       history.erased_carry_ >> kRowSubBits > revision.value + kRowSubMax)) {
+    *error = "the compacted revision is above the current revision";
+    is_read = false;
+  }
+  while (!history.turns_.empty() && history.turns_.front()->revision() <= history.compacted_) {
+    history.turns_.pop_front();
+  }
+
+  for (auto& [key, is_living] : keys) is_living = !key->newest->is_delete();
+  // A merge sort compares less, and first of all keys that are neighbours in memory.
+  std::stable_sort(keys.begin(), keys.end(),
+                   [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
+  history.tree_.Build(keys);
+  history.delta_id_ = history.LastIdOf(revision);
+  history.cache_.Stored(history.delta_id_);
+  return is_read ? std::optional(std::move(history)) : std::nullopt;
+}
+
+// What is wrong with the row; null if nothing is. A new key is added to `keys`.
+const char* History::Load(const KeyRowView& row, const RowView& stored, Revision revision,
+                          std::vector<std::pair<Key*, bool>>& keys) {
+  if (row.id.revision > revision) return "is newer than the state's revision";
+  const Key* const found = FindKey({row.key});
+  if (found != nullptr && !keeps_history_) return "has the key of another row";
+  if (const char* const why = Contradiction(row, found == nullptr ? nullptr : found->newest)) {
+    return why;
+  }
+  if (row.version == 0 && !keeps_history_) return "is a tombstone, but no history is kept";
+
+  Key* const key = found == nullptr ? MakeKey(row.key) : const_cast<Key*>(found);
+  Append(key, row, nullptr, &stored);
+  if (found == nullptr) {
+    index_.Insert(key);
+    keys.emplace_back(key, true);
+  }
+  return nullptr;
+}
+
+std::vector<Row> History::Rows(std::uint64_t after) const {
+  std::vector<const Version*> versions;
+  for (auto at = tree_.From({}); !at.AtEnd(); at.Next()) {
+    for (const Version* version = at.entry()->newest;
+         version != nullptr && version->row_id() > after; version = version->older) {
+      versions.push_back(version);
+    }
+  }
+  std::sort(versions.begin(), versions.end(),
+            [](const Version* a, const Version* b) { return a->row_id() < b->row_id(); });
+  std::vector<Row> rows;
+  rows.reserve(versions.size());
+  for (const Version* version : versions) rows.push_back(ToRow(version->view()));
+  return rows;
+}
+
+std::optional<HistoryRow> History::Kept() const {
+  return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_, erased_carry_})
+                        : std::nullopt;
+}
+
+void History::TakeRows(Delta& delta) {
+  std::sort(removed_.begin(), removed_.end());
+  delta.removed.insert(delta.removed.end(), removed_.begin(), removed_.end());
+  removed_.clear();
+  for (const Version* version = versions_.First(delta_id_ + 1); version != nullptr;
+       version = Versions::Next(version)) {
+    delta.added.push_back(ToRow(version->view()));
+    delta_id_ = version->row_id();
+  }
+  appended_ = 0;
+}
+
+void History::TakeDelta(Revision revision, Delta& delta) {
+  TakeRows(delta);
+  delta_id_ = LastIdOf(revision);
+}
+
+}  // namespace lockstep::kv

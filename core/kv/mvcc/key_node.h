@@ -1,0 +1,323 @@
+// The nodes of a KeyTree: up to 64 keys in order, among which one is found by reading a single
+// other.
+//
+// A binary search would wait for another key at each step, the more so where keys resemble each
+// other, as /registry/pods/... do. So a node knows in which bit each key differs from the one
+// before (the bit tree of Ferguson, 1992). These bits alone lead to the key that has most in
+// common with the one looked for.
+
+#ifndef LOCKSTEP_CORE_KV_MVCC_KEY_NODE_H_
+#define LOCKSTEP_CORE_KV_MVCC_KEY_NODE_H_
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <string_view>
+
+namespace lockstep::kv {
+
+// The number of a bit of a key, from 1. Each byte has sixteen numbers and uses nine: the first bit
+// says that the key is long enough to have the byte.
+using KeyBit = std::uint16_t;
+inline constexpr KeyBit kNoBit = 0;
+inline constexpr KeyBit kFarBit = 0xffff;  // any bit behind the bytes that have numbers
+inline constexpr std::size_t kBytesNumbered = 4095;
+
+// REQUIRES: `bit` is neither kNoBit nor kFarBit, or the key has no more than the numbered bytes.
+inline bool IsSet(std::string_view key, KeyBit bit) {
+  const std::size_t byte = bit / 16U;
+  if (byte >= key.size()) return false;
+  return ((0x100U | static_cast<unsigned char>(key[byte])) << bit % 16U & 0x200U) != 0;
+}
+
+// The first bit in which two keys differ; kNoBit if they are equal. When all numbered bytes are the
+// same, kFarBit, whatever follows.
+inline KeyBit Difference(std::string_view a, std::string_view b) {
+  const std::size_t size = std::min({a.size(), b.size(), kBytesNumbered});
+  std::size_t at = 0;
+  while (at + 8 <= size && std::memcmp(a.data() + at, b.data() + at, 8) == 0) at += 8;
+  while (at < size && a[at] == b[at]) at += 1;
+  if (at == kBytesNumbered) return kFarBit;
+  if (at < size) {
+    const auto differing = static_cast<unsigned char>(a[at] ^ b[at]);
+    return static_cast<KeyBit>(at * 16 + 2 + static_cast<unsigned>(std::countl_zero(differing)));
+  }
+  return a.size() == b.size() ? kNoBit : static_cast<KeyBit>(at * 16 + 1);
+}
+
+// Where a key is, or belongs, among those of a node.
+struct KeyPlace {
+  std::size_t at;  // the first that is not below it
+  bool found;
+  // If it is not there: in which bits it differs from its neighbours. kNoBit where it has none.
+  KeyBit before = kNoBit;
+  KeyBit behind = kNoBit;
+};
+
+// What leaves and inner nodes have in common.
+template <class Entry>
+struct KeyNode {
+  static constexpr std::size_t kWidth = 64;
+
+  // REQUIRES: entries[at] has most in common with `key`, and is the first of those that do.
+  KeyPlace FindNear(std::size_t at, std::string_view key) const {
+    const KeyBit bit = Difference(entries[at]->key(), key);
+    if (bit == kNoBit) return {at, true};
+    if (bit == kFarBit) return FindFar(at, key);
+    if (!IsSet(key, bit)) {
+      while (bits[at] > bit) at -= 1;
+      return {at, false, bits[at], bit};
+    }
+    do at += 1;
+    while (at < size && bits[at] > bit);
+    return {at, false, bit, BitAt(at)};
+  }
+
+  void AddKey(const KeyPlace& place, Entry* entry) {
+    MakeGap(entries, place.at);
+    MakeGap(bits, place.at);
+    entries[place.at] = entry;
+    bits[place.at] = place.before;
+    size += 1;
+    if (place.at + 1 < size) bits[place.at + 1] = place.behind;
+  }
+  void RemoveKey(std::size_t at) {
+    if (at + 1 < size) bits[at + 1] = std::min(bits[at], bits[at + 1]);
+    CloseGap(entries, at);
+    CloseGap(bits, at);
+    size -= 1;
+  }
+  // REQUIRES: its key is above all here.
+  void AppendKey(Entry* entry) {
+    bits[size] = size == 0 ? kNoBit : Difference(entries[size - 1]->key(), entry->key());
+    entries[size] = entry;
+    size += 1;
+  }
+  // Moves those from `from` on behind what `to` has. REQUIRES: there are some.
+  void MoveKeys(std::size_t from, KeyNode& to) {
+    const std::size_t joint = to.size;
+    to.AppendKey(entries[from]);
+    std::copy(entries.data() + from + 1, entries.data() + size, to.entries.data() + joint + 1);
+    std::copy(bits.data() + from + 1, bits.data() + size, to.bits.data() + joint + 1);
+    to.size = joint + size - from;
+    size = from;
+  }
+
+  KeyBit BitAt(std::size_t at) const { return at < size ? bits[at] : kNoBit; }
+
+  // For whatever else a node has for each key.
+  template <class T>
+  void MakeGap(std::array<T, kWidth>& values, std::size_t at) const {
+    std::copy_backward(values.data() + at, values.data() + size, values.data() + size + 1);
+  }
+  template <class T>
+  void CloseGap(std::array<T, kWidth>& values, std::size_t at) const {
+    std::copy(values.data() + at + 1, values.data() + size, values.data() + at);
+  }
+
+  std::size_t size = 0;
+  std::array<KeyBit, kWidth>
+      bits{};  // in which each differs from the one before; kNoBit for the first
+  std::array<Entry*, kWidth> entries{};
+
+ private:
+  // Where bits have no numbers, keys are read one after the other.
+  KeyPlace FindFar(std::size_t at, std::string_view key) const {
+    do {
+      const int order = entries[at]->key().compare(key);
+      if (order == 0) return {at, true};
+      if (order > 0) return {at, false, bits[at], kFarBit};
+      at += 1;
+    } while (BitAt(at) == kFarBit);
+    return {at, false, kFarBit, BitAt(at)};
+  }
+};
+
+// How many entries there are somewhere, and how many of them live.
+struct KeyTally {
+  KeyTally& operator+=(const KeyTally& other) {
+    entries += other.entries;
+    living += other.living;
+    return *this;
+  }
+  KeyTally& operator-=(const KeyTally& other) {
+    entries -= other.entries;
+    living -= other.living;
+    return *this;
+  }
+
+  std::size_t entries = 0;
+  std::size_t living = 0;
+};
+
+template <class Entry>
+struct KeyLeaf : KeyNode<Entry> {
+  using KeyNode<Entry>::kWidth;
+
+  // Goes behind `left`, if there is one.
+  explicit KeyLeaf(KeyLeaf* left) : previous(left), next(left != nullptr ? left->next : nullptr) {
+    if (previous != nullptr) previous->next = this;
+    if (next != nullptr) next->previous = this;
+  }
+  ~KeyLeaf() {
+    if (previous != nullptr) previous->next = next;
+    if (next != nullptr) next->previous = previous;
+  }
+  KeyLeaf(const KeyLeaf&) = delete;
+  KeyLeaf& operator=(const KeyLeaf&) = delete;
+
+  // `above`: in which bit the key differs from the first one here, if that is below it and this is
+  // known.
+  KeyPlace Find(std::string_view key, KeyBit above) const {
+    if (this->size == 0) return {0, false};
+    std::size_t nearest = 0;
+    std::size_t i = 1;
+    KeyBit end = kNoBit;
+    if (above != kNoBit && above != kFarBit) {
+      while (this->BitAt(i) > above) i += 1;
+      if (this->BitAt(i) < above) return {i, false, above, this->BitAt(i)};
+      nearest = i++;
+      end = above;
+    }
+    const std::string_view numbered = key.substr(0, kBytesNumbered);
+    while (this->BitAt(i) > end) {
+      const KeyBit bit = this->bits[i];
+      if (IsSet(numbered, bit)) {
+        nearest = i++;
+      } else {
+        // Those that follow have the bit, until one differs in an earlier one.
+        do i += 1;
+        while (this->BitAt(i) > bit);
+      }
+    }
+    return this->FindNear(nearest, key);
+  }
+
+  bool Lives(std::size_t at) const { return (living >> at & 1) != 0; }
+  // Of those before `at`.
+  std::uint64_t LivingBelow(std::size_t at) const {
+    return at == kWidth ? living : living & ((std::uint64_t{1} << at) - 1);
+  }
+
+  // What the entries before `at` come to.
+  KeyTally Below(std::size_t at) const {
+    return {std::min(at, this->size), static_cast<std::size_t>(std::popcount(LivingBelow(at)))};
+  }
+
+  void Add(const KeyPlace& place, Entry* entry, bool lives) {
+    const std::uint64_t below = LivingBelow(place.at);
+    living = below | (living ^ below) << 1 | std::uint64_t{lives} << place.at;
+    this->AddKey(place, entry);
+  }
+  void Append(Entry* entry, bool lives) {
+    living |= std::uint64_t{lives} << this->size;
+    this->AppendKey(entry);
+  }
+  void Remove(std::size_t at) {
+    living = LivingBelow(at) | living >> at >> 1 << at;
+    this->RemoveKey(at);
+  }
+  // As MoveKeys().
+  void Move(std::size_t from, KeyLeaf& to) {
+    to.living |= living >> from << to.size;
+    living = LivingBelow(from);
+    this->MoveKeys(from, to);
+  }
+
+  std::uint64_t living = 0;  // a bit for each entry
+  KeyLeaf* previous;
+  KeyLeaf* next;
+};
+
+// Above the leaves. Its keys are the first ones of its children.
+template <class Entry>
+struct KeyInner : KeyNode<Entry> {
+  using Node = KeyNode<Entry>;
+  using Node::kWidth;
+
+  KeyPlace Find(std::string_view key) const {
+    if (this->size == 0) return {0, false};
+    const std::string_view numbered = key.substr(0, kBytesNumbered);
+    std::size_t nearest = 0;
+    for (std::size_t i = forks[0].set; i != 0;) {
+      const bool set = IsSet(numbered, this->bits[i]);
+      if (set) nearest = i;
+      i = set ? forks[i].set : forks[i].clear;
+    }
+    return this->FindNear(nearest, key);
+  }
+
+  // What the children before `at` come to.
+  KeyTally Below(std::size_t at) const {
+    KeyTally sum;
+    for (std::size_t i = 0; i < std::min(at, this->size); ++i) sum += tallies[i];
+    return sum;
+  }
+
+  void Add(Node* child, const KeyTally& tally) {
+    const KeyPlace place = Find(child->entries[0]->key());
+    this->MakeGap(children, place.at);
+    this->MakeGap(tallies, place.at);
+    children[place.at] = child;
+    tallies[place.at] = tally;
+    this->AddKey(place, child->entries[0]);
+    Fork();
+  }
+  void Append(Node* child, const KeyTally& tally) {
+    children[this->size] = child;
+    tallies[this->size] = tally;
+    this->AppendKey(child->entries[0]);
+    Fork();
+  }
+  void Remove(std::size_t at) {
+    this->CloseGap(children, at);
+    this->CloseGap(tallies, at);
+    this->RemoveKey(at);
+    Fork();
+  }
+  // As MoveKeys().
+  void Move(std::size_t from, KeyInner& to) {
+    std::copy(&children[from], children.data() + this->size, to.children.data() + to.size);
+    std::copy(&tallies[from], tallies.data() + this->size, to.tallies.data() + to.size);
+    this->MoveKeys(from, to);
+    Fork();
+    to.Fork();
+  }
+  // The child at `at` begins with another entry now.
+  void Rename(std::size_t at, Entry* first) {
+    this->RemoveKey(at);
+    Fork();
+    this->AddKey(Find(first->key()), first);
+    Fork();
+  }
+
+  // Finds the forks again, after a change of the keys.
+  void Fork() {
+    std::array<std::uint8_t, kWidth> open;  // those that may get a fork behind them
+    std::size_t depth = 0;
+    for (std::size_t i = 0; i < this->size; ++i) {
+      std::uint8_t passed = 0;
+      while (depth > 0 && this->bits[open[depth - 1]] > this->bits[i]) passed = open[--depth];
+      forks[i] = {passed, 0};
+      if (depth > 0) forks[open[depth - 1]].set = static_cast<std::uint8_t>(i);
+      open[depth++] = static_cast<std::uint8_t>(i);
+    }
+  }
+
+  // The bits as a tree, which begins with forks[0].set: the next of them to look at after bits[i]
+  // was clear or set; 0 if there is none.
+  struct Next {
+    std::uint8_t clear = 0;
+    std::uint8_t set = 0;
+  };
+  std::array<Next, kWidth> forks{};
+  std::array<Node*, kWidth> children{};
+  std::array<KeyTally, kWidth> tallies{};
+};
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_MVCC_KEY_NODE_H_

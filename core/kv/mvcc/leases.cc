@@ -1,0 +1,177 @@
+#include "core/kv/mvcc/leases.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "core/assert.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/tables.h"
+
+namespace lockstep::kv {
+namespace {
+
+// Clients take it for a signed number.
+constexpr std::uint64_t kLeaseIdMax = std::numeric_limits<std::int64_t>::max();
+
+bool IsBefore(const LeaseRow& a, const LeaseRow& b) { return a.number < b.number; }
+
+}  // namespace
+
+std::optional<Leases> Leases::FromRows(const Summary& summary, const std::vector<LeaseRow>& rows,
+                                       std::string* error) {
+  Leases leases;
+  leases.delta_number_ = summary.applied_index;
+  Index last;
+  for (const LeaseRow& row : rows) {
+    const char* why = nullptr;
+    if (row.number <= last || row.number > summary.applied_index) {
+      why = "is out of order, or newer than the state";
+    } else if (row.lease == LeaseId() || leases.Holds(row.lease)) {
+      why = "has a missing or duplicate ID";
+    } else if (row.time_to_live <= Duration() || row.renewed > summary.time) {
+      why = "has invalid times";
+    }
+    if (why != nullptr) {
+      *error = "lease row " + std::to_string(row.number.value) + " " + why;
+      return std::nullopt;
+    }
+    last = row.number;
+    leases.Add(row);
+  }
+  return leases;
+}
+
+void Leases::Add(const LeaseRow& row) {
+  leases_.emplace(row.lease, Lease{.row = row, .keys = {}});
+  expiries_.insert(ExpiryOf(row));
+  digest_ += DigestOf(row);
+}
+
+Leases::Expiry Leases::ExpiryOf(const LeaseRow& row) {
+  const std::uint64_t left = std::numeric_limits<std::uint64_t>::max() - row.renewed.value;
+  const auto time_to_live = static_cast<std::uint64_t>(row.time_to_live.ns);
+  return {{row.renewed.value + std::min(time_to_live, left)}, row.lease};
+}
+
+std::optional<LeaseId> Leases::Grant(Index number, const GrantLease& command, ClusterTime now) {
+  LeaseId lease = command.lease;
+  if (lease == LeaseId()) {
+    // Looks drawn, and is the same on all replicas.
+    Hasher hasher(number.value);
+    do {
+      lease = {hasher.Number(now.value).Finish() & kLeaseIdMax};
+    } while (lease == LeaseId() || Holds(lease));
+  } else if (Holds(lease)) {
+    return std::nullopt;
+  }
+  Add({.number = number, .lease = lease, .time_to_live = command.time_to_live, .renewed = now});
+  MarkChanged(lease);
+  return lease;
+}
+
+const LeaseRow* Leases::Find(LeaseId lease) const {
+  const auto found = leases_.find(lease);
+  return found == leases_.end() ? nullptr : &found->second.row;
+}
+
+bool Leases::Renew(LeaseId lease, ClusterTime now) {
+  const auto found = leases_.find(lease);
+  if (found == leases_.end()) return false;
+  Lease& renewed = found->second;
+  expiries_.erase(ExpiryOf(renewed.row));
+  digest_ -= DigestOf(renewed.row);
+  renewed.row.renewed = now;
+  digest_ += DigestOf(renewed.row);
+  expiries_.insert(ExpiryOf(renewed.row));
+  MarkChanged(lease);
+  return true;
+}
+
+void Leases::MarkChanged(LeaseId lease) {
+  if (!std::exchange(leases_.at(lease).is_changed, true)) changed_.push_back(lease);
+}
+
+void Leases::End(LeaseId lease) {
+  const auto found = leases_.find(lease);
+  CORE_ASSERT(found != leases_.end() && found->second.keys.empty());
+  const LeaseRow& row = found->second.row;
+  expiries_.erase(ExpiryOf(row));
+  digest_ -= DigestOf(row);
+  if (row.number <= delta_number_) removed_.push_back(row.number);
+  leases_.erase(found);
+}
+
+void Leases::Attach(LeaseId lease, std::string_view key) { leases_.at(lease).keys.insert(key); }
+
+void Leases::Detach(LeaseId lease, std::string_view key) { leases_.at(lease).keys.erase(key); }
+
+const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return leases_.at(lease).keys; }
+
+std::optional<LeaseId> Leases::Due(ClusterTime now) const {
+  const bool is_due = !expiries_.empty() && expiries_.begin()->at <= now;
+  return is_due ? std::optional(expiries_.begin()->lease) : std::nullopt;
+}
+
+std::optional<ClusterTime> Leases::NextExpiry() const {
+  return expiries_.empty() ? std::nullopt : std::optional(expiries_.begin()->at);
+}
+
+Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
+                        std::vector<LeaseInfo>* to) const {
+  const auto found = leases_.find(lease);
+  if (found == leases_.end()) co_return {};
+  const Lease& described = found->second;
+  to->push_back({.lease = lease,
+                 .time_to_live = described.row.time_to_live,
+                 .ends = ExpiryOf(described.row).at});
+  if (!with_keys) co_return {};
+  to->back().keys.reserve(described.keys.size());
+  for (const std::string_view key : described.keys) {
+    co_await work.Pause();
+    work.CountItem();
+    to->back().keys.emplace_back(key);
+  }
+  co_return {};
+}
+
+Task<> Leases::List(Work& work, std::vector<LeaseInfo>* to) const {
+  to->reserve(leases_.size());
+  for (const Expiry& expiry : expiries_) {
+    co_await work.Pause();
+    work.CountItem();
+    to->push_back({.lease = expiry.lease,
+                   .time_to_live = leases_.at(expiry.lease).row.time_to_live,
+                   .ends = expiry.at});
+  }
+  co_return {};
+}
+
+std::vector<LeaseRow> Leases::Rows() const {
+  std::vector<LeaseRow> rows;
+  rows.reserve(leases_.size());
+  for (const auto& [id, lease] : leases_) rows.push_back(lease.row);
+  std::sort(rows.begin(), rows.end(), IsBefore);
+  return rows;
+}
+
+void Leases::TakeDelta(Index last, Delta& delta) {
+  std::sort(removed_.begin(), removed_.end());
+  for (const Index number : std::exchange(removed_, {})) {
+    delta.removed.push_back(RowIdOf(Table::kLeases, number.value));
+  }
+  std::vector<LeaseRow> rows;
+  for (const LeaseId lease : std::exchange(changed_, {})) {
+    const auto found = leases_.find(lease);
+    // One with the same id may have been granted since.
+    if (found == leases_.end() || !std::exchange(found->second.is_changed, false)) continue;
+    rows.push_back(found->second.row);
+  }
+  std::sort(rows.begin(), rows.end(), IsBefore);
+  for (const LeaseRow& row : rows) {
+    (row.number > delta_number_ ? delta.added : delta.changed).push_back(ToRow(row));
+  }
+  delta_number_ = last;
+}
+
+}  // namespace lockstep::kv

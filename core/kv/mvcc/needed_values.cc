@@ -1,0 +1,65 @@
+#include "core/kv/mvcc/needed_values.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "core/kv/mvcc/selection.h"
+
+namespace lockstep::kv {
+namespace {
+
+bool SortsTooMany(const Store& store, const TransactionView& transaction, std::uint64_t bytes_max,
+                  Work& work) {
+  for (const Range& range : transaction.ranges) {
+    if (range.target != SortTarget::kValue || range.count_only || store.Refuses(range)) continue;
+    const bool sorts_all = range.limit == 0 || NeedsAll(range);
+    std::uint64_t keys = 0;
+    std::uint64_t bytes = 0;
+    const Task<> walk = store.history().Walk(range.keys.key, range.keys.end, range.revision, work,
+                                             [&](const Version& version) {
+                                               bytes += version.value_size();
+                                               return sorts_all || ++keys <= range.limit;
+                                             });
+    if (!walk.is_done() || bytes > bytes_max) return true;
+  }
+  return std::any_of(
+      transaction.nested.begin(), transaction.nested.end(),
+      [&](const TransactionView& nested) { return SortsTooMany(store, nested, bytes_max, work); });
+}
+
+}  // namespace
+
+void PrefetchValues(const Store& store, const TransactionView& transaction, bool wants_results,
+                    Work& work) {
+  using Kind = OperationView::Kind;
+  const auto prefetch = [&](std::string_view key) {
+    if (const Version* const version = store.history().Find(key)) work.Want(*version, nullptr);
+  };
+  bool succeeds = true;
+  for (const ConditionView& condition : transaction.conditions) {
+    if (!condition.end.empty()) continue;
+    if (condition.target == Target::kValue) prefetch(condition.key);
+    succeeds = succeeds && store.HoldsNow(condition, {}).value_or(true);
+  }
+  for (const OperationView& operation : succeeds ? transaction.then : transaction.otherwise) {
+    if (operation.kind == Kind::kRange) {
+      const Range& range = transaction.ranges[operation.more];
+      if (wants_results && range.keys.end.empty() && !range.keys_only && !range.count_only) {
+        prefetch(range.keys.key);
+      }
+    } else if (operation.kind != Kind::kNested && operation.end.empty() &&
+               (operation.keeps_value || (wants_results && !operation.without_previous))) {
+      prefetch(operation.key);
+    }
+  }
+}
+
+bool SortsTooManyValues(const Store& store, const TransactionView& transaction,
+                        std::uint64_t bytes_max) {
+  const History& history = store.history();
+  if (history.live_bytes() + history.past_bytes() <= bytes_max) return false;
+  Work work(history, {}, {.slice = kSortedKeysMax});
+  return SortsTooMany(store, transaction, bytes_max, work);
+}
+
+}  // namespace lockstep::kv

@@ -1,0 +1,134 @@
+// Finds the ranges that hold a key, without looking at the others.
+//
+// A treap (Seidel and Aragon, 1996) by the ranges' beginnings, in which each node knows the highest end
+// below it. Priorities are hashes of the ranges, so that its shape depends on what it holds alone.
+
+#ifndef LOCKSTEP_CORE_KV_MVCC_RANGE_INDEX_H_
+#define LOCKSTEP_CORE_KV_MVCC_RANGE_INDEX_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "core/kv/format/digest.h"
+#include "core/kv/types.h"
+
+namespace lockstep::kv {
+
+// Each range belongs to an owner, and is told apart from equal ones by the owner's number.
+template <class Owner>
+class RangeIndex {
+ public:
+  // REQUIRES: the range is not empty and has an end; no other has its beginning and number.
+  void Insert(const KeyRange& range, std::uint64_t number, Owner* owner) {
+    auto node = std::make_unique<Node>();
+    node->range = range;
+    node->number = number;
+    node->owner = owner;
+    node->priority = Hasher(number).Text(range.key).Finish();
+    Update(*node);
+    Insert(root_, std::move(node));
+  }
+
+  // REQUIRES: it is here.
+  void Erase(const KeyRange& range, std::uint64_t number) { Erase(root_, range.key, number); }
+
+  // `visit` is told the owner of each range that holds the key, by (beginning, number).
+  template <class Visit>
+  void ForEach(std::string_view key, const Visit& visit) const {
+    ForEach(root_.get(), key, visit);
+  }
+
+  bool empty() const { return root_ == nullptr; }
+
+ private:
+  struct Node {
+    KeyRange range;
+    std::uint64_t number = 0;
+    std::uint64_t priority = 0;
+    Owner* owner = nullptr;
+    std::string_view
+        last_end;  // the highest of this node and those below it; kNoEnd is higher than all
+    std::unique_ptr<Node> left;
+    std::unique_ptr<Node> right;
+  };
+  using Link = std::unique_ptr<Node>;
+
+  static bool IsBefore(std::string_view key, std::uint64_t number, const Node& node) {
+    return std::pair(key, number) < std::pair(std::string_view(node.range.key), node.number);
+  }
+  static std::string_view Later(std::string_view a, std::string_view b) {
+    return a == kNoEnd || b == kNoEnd ? kNoEnd : std::max(a, b);
+  }
+  static void Update(Node& node) {
+    node.last_end = node.range.end;
+    if (node.left != nullptr) node.last_end = Later(node.last_end, node.left->last_end);
+    if (node.right != nullptr) node.last_end = Later(node.last_end, node.right->last_end);
+  }
+
+  static void Insert(Link& at, Link node) {
+    if (at == nullptr) {
+      at = std::move(node);
+      return;
+    }
+    const bool goes_left = IsBefore(node->range.key, node->number, *at);
+    Link& child = goes_left ? at->left : at->right;
+    Insert(child, std::move(node));
+    if (child->priority > at->priority) {
+      Lift(at, goes_left);
+    } else {
+      Update(*at);
+    }
+  }
+
+  // The child takes the place of its parent.
+  static void Lift(Link& at, bool is_left) {
+    Link child = std::move(is_left ? at->left : at->right);
+    Link& handed_over = is_left ? child->right : child->left;
+    (is_left ? at->left : at->right) = std::move(handed_over);
+    Update(*at);
+    handed_over = std::move(at);
+    at = std::move(child);
+    Update(*at);
+  }
+
+  static void Erase(Link& at, std::string_view key, std::uint64_t number) {
+    if (at->number == number && at->range.key == key) {
+      at = Join(std::move(at->left), std::move(at->right));
+      return;
+    }
+    Erase(IsBefore(key, number, *at) ? at->left : at->right, key, number);
+    Update(*at);
+  }
+
+  static Link Join(Link left, Link right) {
+    if (left == nullptr || right == nullptr)
+      return left == nullptr ? std::move(right) : std::move(left);
+    Link& upper = left->priority > right->priority ? left : right;
+    if (&upper == &left) {
+      left->right = Join(std::move(left->right), std::move(right));
+    } else {
+      right->left = Join(std::move(left), std::move(right->left));
+    }
+    Update(*upper);
+    return std::move(upper);
+  }
+
+  template <class Visit>
+  static void ForEach(const Node* node, std::string_view key, const Visit& visit) {
+    if (node == nullptr || (node->last_end != kNoEnd && node->last_end <= key)) return;
+    ForEach(node->left.get(), key, visit);
+    if (node->range.key > key) return;
+    if (node->range.end == kNoEnd || node->range.end > key) visit(node->owner);
+    ForEach(node->right.get(), key, visit);
+  }
+
+  Link root_;
+};
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_MVCC_RANGE_INDEX_H_

@@ -1,0 +1,165 @@
+#include "core/kv/mvcc/selection.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <utility>
+
+#include "absl/container/btree_set.h"
+
+namespace lockstep::kv {
+namespace {
+
+bool IsWithin(Revision revision, Revision min, Revision max) {
+  return revision >= min && (max == Revision() || revision <= max);
+}
+
+bool Passes(const Version& version, const Range& range) {
+  return IsWithin(version.revision(), range.mod_revision_min, range.mod_revision_max) &&
+         IsWithin(version.create_revision(), range.create_revision_min, range.create_revision_max);
+}
+
+Revision RevisionOf(const Range& range, const Work& work) {
+  return range.revision == Revision() ? work.revision() : range.revision;
+}
+
+std::uint64_t BytesOf(const Version& version, const Range& range) {
+  return version.key->key().size() + (range.keys_only ? 0 : version.value_size());
+}
+
+// What it is sorted by, unless that is its value.
+std::uint64_t RankOf(const Version& version, SortTarget target) {
+  return target == SortTarget::kVersion          ? version.version()
+         : target == SortTarget::kCreateRevision ? version.create_revision().value
+         : target == SortTarget::kModRevision    ? version.revision().value
+                                                 : 0;
+}
+
+// `keys` are in their own order, which breaks ties. Leaves one more than the limit.
+Task<> Sort(const History& history, std::vector<const Key*>& keys, const Range& range, Work& work) {
+  const Revision revision = RevisionOf(range, work);
+  std::vector<Bytes> values;
+  if (range.target == SortTarget::kValue) {
+    values.reserve(keys.size());
+    for (const Key* key : keys) {
+      co_await work.Pause();
+      work.CountItem();
+      work.Want(*history.VersionAt(*key, revision, work), &values.emplace_back());
+    }
+    co_await work.Load();
+  }
+  struct Ranked {
+    std::uint64_t rank;
+    const Bytes* value;
+    const Key* key;
+  };
+  const auto less = [descends = range.order == SortOrder::kDescending](const Ranked& a,
+                                                                       const Ranked& b) {
+    const Ranked& low = descends ? b : a;
+    const Ranked& high = descends ? a : b;
+    return low.value == nullptr ? low.rank < high.rank : low.value->view() < high.value->view();
+  };
+  absl::btree_multiset<Ranked, decltype(less)> sorted(less);
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    co_await work.Pause();
+    work.CountItem();
+    work.Spend(2);
+    work.SpendBytes(values.empty() ? 0 : values[i].size());
+    sorted.insert({RankOf(*history.VersionAt(*keys[i], revision, work), range.target),
+                   values.empty() ? nullptr : &values[i], keys[i]});
+    if (range.limit != 0 && sorted.size() - 1 > range.limit) sorted.erase(std::prev(sorted.end()));
+  }
+  keys.clear();
+  for (const Ranked& each : sorted) {
+    co_await work.Pause();
+    work.CountItem();
+    keys.push_back(each.key);
+  }
+  co_return {};
+}
+
+Task<> SelectMany(const History& history, const Range& range, Work& work, RangeResult* result) {
+  if (range.count_only) {
+    result->count = co_await history.Count(range.keys, RevisionOf(range, work), work);
+    co_return {};
+  }
+  const Choice choice = co_await Choose(history, range, work);
+  result->count = choice.count;
+  result->more = choice.more;
+  co_await work.Reserve(choice.bytes, choice.keys.size());
+  result->found.reserve(choice.keys.size());
+  for (const Key* key : choice.keys) {
+    co_await work.Pause();
+    work.CountItem();
+    work.Fill(*history.VersionAt(*key, RevisionOf(range, work), work),
+              &result->found.emplace_back(), !range.keys_only);
+  }
+  co_return {};
+}
+
+}  // namespace
+
+bool NeedsAll(const Range& range) {
+  const bool has_bounds =
+      range.mod_revision_min != Revision() || range.mod_revision_max != Revision() ||
+      range.create_revision_min != Revision() || range.create_revision_max != Revision();
+  return range.order != SortOrder::kNone || has_bounds;
+}
+
+// Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
+Task<Choice> Choose(const History& history, const Range& range, Work& work) {
+  const Revision revision = RevisionOf(range, work);
+  const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;
+  const bool needs_all = range.limit == 0 || (NeedsAll(range) && !is_by_key);
+  Choice choice;
+  choice.count = co_await history.Count(range.keys, revision, work);
+  std::vector<const Key*>& keys = choice.keys;
+  const std::uint64_t keys_max = needs_all ? choice.count : std::min(choice.count, range.limit) + 1;
+  constexpr std::uint64_t kChosenKeyBytes = 8;
+  co_await work.Reserve(keys_max * kChosenKeyBytes);
+  keys.reserve(keys_max);
+  std::uint64_t value_bytes = 0;
+  const auto choose = [&](const Version& version) {
+    if (!Passes(version, range)) return true;
+    keys.push_back(version.key);
+    value_bytes += version.value_size();
+    const bool is_returned = range.limit == 0 || keys.size() <= range.limit;
+    choice.bytes += is_returned ? BytesOf(version, range) : 0;
+    return needs_all || is_returned;
+  };
+  co_await history.Walk(range.keys.key, range.keys.end, revision, work, choose);
+
+  if (range.target != SortTarget::kKey) {
+    const std::uint64_t held = range.target == SortTarget::kValue ? value_bytes : 0;
+    co_await work.Reserve(held);
+    co_await Sort(history, keys, range, work);
+    work.Release(held);
+  } else if (!is_by_key) {
+    std::reverse(keys.begin(), keys.end());
+  }
+  choice.more = range.limit != 0 && keys.size() > range.limit;
+  if (choice.more) keys.resize(range.limit);
+  if (choice.more && !is_by_key) {
+    choice.bytes = 0;
+    for (const Key* key : keys) {
+      co_await work.Pause();
+      work.CountItem();
+      choice.bytes += BytesOf(*history.VersionAt(*key, revision, work), range);
+    }
+  }
+  work.Release(keys_max * kChosenKeyBytes);
+  co_return std::move(choice);
+}
+
+Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result) {
+  if (!range.keys.end.empty()) return SelectMany(history, range, work, result);
+  const Version* const version = history.FindAt(range.keys.key, RevisionOf(range, work));
+  result->count = version == nullptr ? 0 : 1;
+  if (version != nullptr && !range.count_only && Passes(*version, range)) {
+    work.Hold(BytesOf(*version, range));
+    work.Fill(*version, &result->found.emplace_back(), !range.keys_only);
+  }
+  return Done();
+}
+
+}  // namespace lockstep::kv

@@ -1,0 +1,34 @@
+// Which keys a range returns: its filters, its order and its limit.
+
+#ifndef LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
+#define LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "core/kv/mvcc/history.h"
+#include "core/kv/mvcc/task.h"
+#include "core/kv/mvcc/work.h"
+#include "core/kv/types.h"
+
+namespace lockstep::kv {
+
+// Whether all keys of the range must be looked at to know which the response holds.
+bool NeedsAll(const Range& range);
+
+struct Choice {
+  // In the order of the response. Unlike its versions, a key does not move while the task pauses.
+  std::vector<const Key*> keys;
+  std::uint64_t bytes = 0;  // of the keys and values in the response
+  std::uint64_t count = 0;  // RangeResult::count
+  bool more = false;
+};
+
+// Both read at the range's revision, or else at that of `work`. REQUIRES: it can be read.
+Task<Choice> Choose(const History& history, const Range& range, Work& work);
+// `result` has its values after Work::Load().
+Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result);
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_MVCC_SELECTION_H_

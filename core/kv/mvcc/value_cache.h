@@ -1,0 +1,63 @@
+// The values of keys that are in memory. All others are only in state.db, and are loaded when they are needed
+// (core/kv/mvcc/work.h).
+//
+// A new value stays until a checkpoint has stored it. Stored values are evicted first in, first out, with a second
+// chance for those that were read. What is cached is not part of the replicated state.
+
+#ifndef LOCKSTEP_CORE_KV_MVCC_VALUE_CACHE_H_
+#define LOCKSTEP_CORE_KV_MVCC_VALUE_CACHE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+
+#include "core/bytes.h"
+
+namespace lockstep::kv {
+
+class Version;
+
+struct CachedValue {
+  Version* owner = nullptr;  // null once the version is erased
+  Bytes value;
+  bool was_read = false;
+  bool is_stored = false;
+};
+
+class ValueCache {
+ public:
+  // What a value costs beyond its size: its CachedValue and its allocation.
+  static constexpr std::uint64_t kOverheadBytes = 80;
+
+  // Gives a new version its value. REQUIRES: versions are added in the order of their IDs.
+  void Add(Version* version, Bytes value);
+  // Gives it a value of this size that is only in state.db.
+  void AddAbsent(Version* version, std::size_t size);
+  // REQUIRES: `value` is that of the version, and is not in memory.
+  void Restore(const Version& version, Bytes value);
+  void Remove(Version* version);
+
+  // state.db durably holds the rows up to this ID.
+  void Stored(std::uint64_t row_id) { stored_id_ = row_id; }
+  // Evicts stored values until they take at most `bytes_max`.
+  void Trim(std::uint64_t bytes_max);
+
+  // Memory used by stored values, as of the last Trim() or Restore().
+  std::uint64_t bytes() const { return bytes_; }
+  // Whether the value of every version is in memory.
+  bool has_all() const { return absent_ == 0; }
+
+ private:
+  void Keep(CachedValue value);
+
+  // Versions point to the elements: a deque never moves them.
+  std::deque<CachedValue> unstored_;
+  std::deque<CachedValue> stored_;
+  std::uint64_t stored_id_ = 0;
+  std::uint64_t bytes_ = 0;  // of stored_
+  std::uint64_t absent_ = 0;
+};
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_MVCC_VALUE_CACHE_H_

@@ -1,0 +1,302 @@
+#include "core/kv/mvcc/versions.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <iterator>
+#include <new>
+
+#include "core/assert.h"
+
+namespace lockstep::kv {
+namespace {
+
+constexpr std::size_t kWord = 8;
+// A search for an id walks through about so much of a segment.
+constexpr std::size_t kMarkBytes = 4096;
+
+// Moving what lives in a segment costs as much as it frees where this share of it lives.
+constexpr std::size_t kWorthKeepingPercent = 60;
+
+}  // namespace
+
+Key* Key::Make(std::string_view bytes) {
+  void* const memory = ::operator new(sizeof(Key) + bytes.size());
+  Key* const key = new (memory) Key(bytes.size());
+  bytes.copy(reinterpret_cast<char*>(key + 1), bytes.size());
+  return key;
+}
+
+void Key::Free(Key* key) {
+  key->~Key();
+  ::operator delete(key);
+}
+
+LeaseId Version::lease() const {
+  LeaseId lease;
+  if (has_lease_ != 0) std::memcpy(&lease.value, this + 1, sizeof(lease.value));
+  return lease;
+}
+
+std::uint32_t Version::carry() const {
+  std::uint32_t stored = 0;
+  std::memcpy(&stored, reinterpret_cast<const char*>(this) + room() - kWord, sizeof(stored));
+  return stored;
+}
+
+const Bytes& Version::value() const {
+  static const Bytes empty;
+  CORE_ASSERT(has_value());
+  return cached() == nullptr ? empty : cached()->value;
+}
+
+const Bytes& Version::ReadValue() const {
+  if (cached() != nullptr) cached()->was_read = true;
+  return value();
+}
+
+KeyRowView Version::view() const {
+  return {.id = id(),
+          .key = key->key(),
+          .create_revision = create_revision(),
+          .version = version(),
+          .lease = lease(),
+          .value = value()};
+}
+
+KeyValue Version::ToKeyValue(bool with_value) const {
+  KeyValue key_value;
+  key_value.key = key->key();
+  if (with_value) key_value.value = ReadValue();
+  key_value.create_revision = create_revision();
+  key_value.mod_revision = revision();
+  key_value.version = version();
+  key_value.lease = lease();
+  return key_value;
+}
+
+// Versions follow it.
+struct Versions::Segment {
+  static Segment* Make(std::size_t bytes) {
+    return new (::operator new(bytes)) Segment{.size = static_cast<std::uint32_t>(bytes)};
+  }
+  static void Release(Segment* segment) {
+    segment->~Segment();
+    ::operator delete(segment);
+  }
+
+  Segment* previous = nullptr;
+  Segment* next = nullptr;
+  std::uint64_t number = 0;
+  std::uint64_t first_id = 0;  // the last two: of ordered_ alone
+  std::uint64_t last_id = 0;
+  std::uint32_t size = 0;                // bytes
+  std::uint32_t used = sizeof(Segment);  // the same
+  std::uint32_t living = 0;              // the same, of versions that are not erased
+  bool is_ordered = false;
+  bool is_sparse = false;  // it is in sparse_
+  // Of ordered_ alone: the places of a version in each kMarkBytes, in words.
+  std::uint16_t mark_count = 0;
+  std::array<std::uint16_t, kSegmentBytes / kMarkBytes + 1> marks{};
+
+  Version* At(std::size_t place) {
+    return reinterpret_cast<Version*>(reinterpret_cast<char*>(this) + place);
+  }
+  // A place before which all versions have lower ids. Erased versions keep theirs.
+  std::size_t PlaceBefore(std::uint64_t row_id) {
+    const auto after = std::partition_point(
+        marks.begin(), marks.begin() + mark_count,
+        [&](std::uint16_t mark) { return At(mark * kWord)->row_id() <= row_id; });
+    return after == marks.begin() ? sizeof(Segment) : *std::prev(after) * kWord;
+  }
+  Sparse sparse() const { return {is_ordered ? last_id : 0, number}; }
+};
+
+Versions::Segment* Versions::SegmentOf(const Version* version) {
+  const char* const at = reinterpret_cast<const char*>(version);
+  return reinterpret_cast<Segment*>(const_cast<char*>(at - version->place_ * kWord));
+}
+
+Versions& Versions::operator=(Versions&& other) noexcept {
+  if (this == &other) return *this;
+  FreeAll();
+  ordered_ = std::exchange(other.ordered_, {});
+  settled_ = std::exchange(other.settled_, {});
+  by_first_id_ = std::exchange(other.by_first_id_, {});
+  sparse_ = std::exchange(other.sparse_, {});
+  last_number_ = other.last_number_;
+  segment_bytes_ = other.segment_bytes_;
+  bytes_ = std::exchange(other.bytes_, 0);
+  return *this;
+}
+
+Versions::~Versions() { FreeAll(); }
+
+void Versions::FreeAll() {
+  for (const List& list : {ordered_, settled_}) {
+    for (Segment* segment = list.first; segment != nullptr;) {
+      Segment::Release(std::exchange(segment, segment->next));
+    }
+  }
+}
+
+Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
+                          std::uint64_t version, LeaseId lease) {
+  const std::uint64_t row_id = RowIdOf(id);
+  const std::uint32_t carry = CarryOf(id);
+  CORE_ASSERT(ordered_.last == nullptr || row_id > ordered_.last->last_id);
+  Version shape;
+  shape.row_id_ = row_id;
+  shape.create_revision_ = create_revision.value;
+  shape.version_ = version;
+  shape.has_lease_ = lease == LeaseId() ? 0 : 1;
+  shape.has_carry_ = carry == 0 ? 0 : 1;
+  if (key->newest != nullptr) shape.ordinal_ = (key->newest->ordinal_ + 1U) % kVersionsPerShortcut;
+
+  Version* const to = Room(ordered_, shape.room());
+  Segment* const segment = ordered_.last;
+  if (segment->first_id == 0) {
+    segment->first_id = row_id;
+    by_first_id_.emplace_hint(by_first_id_.end(), row_id, segment);
+  }
+  segment->last_id = row_id;
+  if (to->place_ * kWord >= segment->mark_count * kMarkBytes) {
+    segment->marks[segment->mark_count++] = static_cast<std::uint16_t>(to->place_);
+  }
+
+  shape.place_ = to->place_;
+  new (to) Version(shape);
+  if (lease != LeaseId())
+    std::memcpy(static_cast<void*>(to + 1), &lease.value, sizeof(lease.value));
+  if (carry != 0) {
+    std::memcpy(reinterpret_cast<char*>(to) + to->room() - kWord, &carry, sizeof(carry));
+  }
+  to->key = key;
+  to->older = key->newest;
+  if (to->older != nullptr) to->older->newer = to;
+  key->newest = to;
+  return to;
+}
+
+void Versions::Erase(Version* version) {
+  (version->newer == nullptr ? version->key->newest : version->newer->older) = version->older;
+  if (version->older != nullptr) version->older->newer = version->newer;
+  version->key = nullptr;
+  Segment* const segment = SegmentOf(version);
+  segment->living -= static_cast<std::uint32_t>(version->room());
+  if (segment != ordered_.last && segment != settled_.last) Closed(segment);
+}
+
+void Versions::SetSegmentBytes(std::size_t bytes) {
+  CORE_ASSERT(bytes <= kSegmentBytes);
+  segment_bytes_ = bytes;
+}
+
+std::size_t Versions::bytes() const {
+  std::size_t bytes = bytes_;
+  for (const List* const list : {&ordered_, &settled_}) {
+    if (list->last != nullptr) bytes -= list->last->size - list->last->living;
+  }
+  return bytes;
+}
+
+Version* Versions::First(std::uint64_t row_id) {
+  auto after = by_first_id_.upper_bound(row_id);
+  Segment* segment = after == by_first_id_.begin() ? ordered_.first : std::prev(after)->second;
+  for (; segment != nullptr; segment = segment->next) {
+    if (segment->last_id < row_id) continue;
+    Version* version = LivingFrom(segment, segment->PlaceBefore(row_id));
+    while (version != nullptr && version->row_id_ < row_id) {
+      version = LivingFrom(segment, version->place_ * kWord + version->room());
+    }
+    if (version != nullptr) return version;
+  }
+  return nullptr;
+}
+
+Version* Versions::Next(Version* version) {
+  Segment* segment = SegmentOf(version);
+  Version* next = LivingFrom(segment, version->place_ * kWord + version->room());
+  while (next == nullptr) {
+    segment = segment->next;
+    if (segment == nullptr) return nullptr;
+    next = LivingFrom(segment, sizeof(Segment));
+  }
+  return next;
+}
+
+// The first version that is not erased, from this place in the segment on.
+Version* Versions::LivingFrom(Segment* segment, std::size_t place) {
+  while (place < segment->used) {
+    Version* const version = segment->At(place);
+    if (version->key != nullptr) return version;
+    place += version->room();
+  }
+  return nullptr;
+}
+
+Version* Versions::Room(List& list, std::size_t bytes) {
+  Segment* segment = list.last;
+  if (segment == nullptr ||
+      segment->used + bytes > std::min<std::size_t>(segment->size, segment_bytes_)) {
+    Segment* const full = segment;
+    segment = Segment::Make(std::max(segment_bytes_, sizeof(Segment) + bytes));
+    bytes_ += segment->size;
+    segment->number = ++last_number_;
+    segment->is_ordered = &list == &ordered_;
+    segment->previous = full;
+    (full == nullptr ? list.first : full->next) = segment;
+    list.last = segment;
+    if (full != nullptr) Closed(full);
+  }
+  Version* const room = new (segment->At(segment->used)) Version();
+  room->place_ = segment->used / kWord;
+  segment->used += static_cast<std::uint32_t>(bytes);
+  segment->living += static_cast<std::uint32_t>(bytes);
+  return room;
+}
+
+// A segment that takes no more has fewer living versions than before.
+void Versions::Closed(Segment* segment) {
+  if (segment->living == 0) {
+    Free(segment);
+  } else if (!segment->is_sparse && segment->living * 100 < segment->used * kWorthKeepingPercent) {
+    segment->is_sparse = true;
+    sparse_.emplace(segment->sparse(), segment);
+  }
+}
+
+void Versions::Free(Segment* segment) {
+  List& list = segment->is_ordered ? ordered_ : settled_;
+  (segment->previous == nullptr ? list.first : segment->previous->next) = segment->next;
+  (segment->next == nullptr ? list.last : segment->next->previous) = segment->previous;
+  if (segment->is_ordered) by_first_id_.erase(segment->first_id);
+  if (segment->is_sparse) sparse_.erase(segment->sparse());
+  bytes_ -= segment->size;
+  Segment::Release(segment);
+}
+
+bool Versions::Tidy(std::uint64_t row_id) {
+  if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return false;
+  Segment* const segment = sparse_.begin()->second;
+  for (std::size_t place = sizeof(Segment); place < segment->used;) {
+    Version* const version = segment->At(place);
+    place += version->room();
+    if (version->key != nullptr) Move(version);
+  }
+  Free(segment);
+  return true;
+}
+
+void Versions::Move(Version* from) {
+  Version* const to = Room(settled_, from->room());
+  const std::uint64_t place = to->place_;
+  new (to) Version(*from);
+  to->place_ = place & 0x7fff;
+  std::memcpy(static_cast<void*>(to + 1), from + 1, from->extra_bytes());
+  if (CachedValue* const cached = to->cached()) cached->owner = to;
+  (to->newer == nullptr ? to->key->newest : to->newer->older) = to;
+  if (to->older != nullptr) to->older->newer = to;
+}
+
+}  // namespace lockstep::kv

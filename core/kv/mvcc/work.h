@@ -1,0 +1,147 @@
+// The context of one read, log entry or watch response while it is computed.
+//
+// Such a computation is a task (core/kv/mvcc/task.h). It pauses when its slice is used up, when it needs values that are
+// only on disk, and before it takes much memory. Its owner resumes it. No result depends on where it has paused.
+
+#ifndef LOCKSTEP_CORE_KV_MVCC_WORK_H_
+#define LOCKSTEP_CORE_KV_MVCC_WORK_H_
+
+#include <coroutine>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "absl/container/btree_map.h"
+#include "core/bytes.h"
+#include "core/kv/types.h"
+
+namespace lockstep::kv {
+
+class History;
+class Version;
+
+inline constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
+
+// How much has been done. A unit is about the time that it takes to visit one key.
+struct Effort {
+  std::uint64_t items = 0;  // keys, changes, entries and reads: a task can pause after each
+  std::uint64_t units = 0;  // of those, and of what cannot be divided
+
+  Effort& operator+=(const Effort& other) {
+    items += other.items;
+    units += other.units;
+    return *this;
+  }
+};
+
+class Work {
+ public:
+  struct Limits {
+    std::uint64_t slice = kUnlimited;        // units until the first pause
+    std::uint64_t load_bytes = kUnlimited;   // of one load, about
+    std::uint64_t large_bytes = kUnlimited;  // Reserve() pauses from here on
+  };
+  enum class State : std::uint8_t { kRunning, kOutOfTime, kLoading, kReserving };
+
+  class [[nodiscard]] Suspension {
+   public:
+    Suspension(Work* work, State state) : work_(work), state_(state) {}
+    bool await_ready() const { return state_ == State::kRunning; }
+    void await_suspend(std::coroutine_handle<> task) {
+      work_->paused_ = task;
+      work_->state_ = state_;
+    }
+    void await_resume() const {}
+
+   private:
+    Work* work_;
+    State state_;
+  };
+
+  // Never pauses while all values are in memory.
+  explicit Work(const History& history) : history_(history) {}
+  // The task sees the keys as they were at `revision`; with 0, as they are. The history that it needs must not be
+  // compacted before it ends.
+  Work(const History& history, Revision revision, const Limits& limits)
+      : history_(history), revision_(revision), limits_(limits), slice_(limits.slice) {}
+  Work(const Work&) = delete;
+  Work& operator=(const Work&) = delete;
+
+  // ---- For the task
+
+  Revision revision() const { return revision_; }
+
+  void CountItem() { effort_ += {1, 1}; }
+  void Spend(std::uint64_t units) { effort_.units += units; }
+  // Counts the cost of copying, hashing or comparing `bytes`.
+  void SpendBytes(std::uint64_t bytes) { Spend(bytes / 512); }
+  bool is_out_of_time() const { return effort_.units >= slice_; }
+  Suspension Pause() { return {this, is_out_of_time() ? State::kOutOfTime : State::kRunning}; }
+
+  // Sets `*to` to the version's value: at once if that is in memory, and otherwise by the end of Load(), until when
+  // `*to` must not move. With a null `to` the value is only cached.
+  void Want(const Version& version, Bytes* to);
+  // The same for all of a KeyValue.
+  void Fill(const Version& version, KeyValue* to, bool with_value = true);
+  Suspension Load() { return {this, missing_.empty() ? State::kRunning : State::kLoading}; }
+  std::uint64_t missing_bytes() const { return missing_bytes_; }
+  std::uint64_t load_bytes() const { return limits_.load_bytes; }
+
+  // The keys and values that the task holds, or is about to.
+  void Hold(std::uint64_t bytes) { bytes_ += bytes; }
+  void Release(std::uint64_t bytes) { bytes_ -= bytes; }
+  // `key_values` is the number of KeyValue objects that the bytes will be in.
+  Suspension Reserve(std::uint64_t bytes, std::uint64_t key_values = 0) {
+    Hold(bytes);
+    key_values_ += key_values;
+    return {this, memory_bytes() >= limits_.large_bytes ? State::kReserving : State::kRunning};
+  }
+
+  // ---- For its owner
+
+  State state() const { return state_; }
+  std::uint64_t bytes() const { return bytes_; }
+  // With each KeyValue, its two allocations and its entry among the missing values.
+  std::uint64_t memory_bytes() const { return bytes_ + key_values_ * 200; }
+  // Since the last call.
+  Effort TakeEffort() { return std::exchange(effort_, {}); }
+  // Runs the task until TakeEffort() would return `slice` units. REQUIRES: it has paused; !is_loading().
+  void Resume(std::uint64_t slice);
+
+  bool is_loading() const { return state_ == State::kLoading && !missing_.empty(); }
+  // The rows of the next values to load, ascending. Empty if all were asked for.
+  std::vector<std::uint64_t> TakeMissing();
+  // False if one is empty: it was not found, and is asked for again.
+  bool Loaded(std::span<const std::uint64_t> rows, std::span<const Bytes> values);
+
+ private:
+  struct Missing {
+    const Version* version = nullptr;  // valid while History::moves() is `moves`
+    std::uint64_t moves = 0;
+    std::size_t bytes = 0;
+    Bytes* to = nullptr;
+  };
+
+  const History& history_;
+  Revision revision_;
+  Limits limits_;
+  std::uint64_t slice_ = kUnlimited;
+  Effort effort_;
+  std::uint64_t bytes_ = 0;
+  std::uint64_t key_values_ = 0;
+  State state_ = State::kRunning;
+  std::coroutine_handle<> paused_;
+
+  // In the order of rows, each block of state.db is read once.
+  absl::btree_multimap<std::uint64_t, Missing> missing_;
+  std::uint64_t missing_bytes_ = 0;
+  std::uint64_t last_taken_ = 0;  // row
+  std::size_t loads_in_flight_ = 0;
+};
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_MVCC_WORK_H_

@@ -1,0 +1,163 @@
+#include "core/replica.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "core/base/buggify.h"
+#include "core/base/take.h"
+#include "core/replica/impl.h"
+
+namespace lockstep {
+
+Effects Replica::Impl::TakeEffects() {
+  raft::NodeEffects from_node = node_.TakeEffects();
+  if (node_.role() != raft::Role::kLeader) {
+    ReleaseForwards();  // a leader that is removed steps down in that call
+  }
+  reads_.Learned(from_node, node_.leader(), requests_);
+  reads_.Answer(machine_, clock_.Now(node_), requests_);
+  if (from_node.transfer_ended) {
+    administration_.TransferEnded(*from_node.transfer_ended, requests_);
+  }
+  for (raft::SnapshotPart& part : from_node.received_parts) {
+    effects_.state_writes.emplace_back(checkpoints_.Receive(std::move(part)));
+    loads_.SetInstalling(checkpoints_.is_installing());
+  }
+  if (from_node.received_unused) {
+    effects_.state_writes.emplace_back(ForgetParts{});
+  }
+  digests_.AddTo(from_node.messages, node_);
+  AskForCommits(from_node.messages);
+  forwarding_.AddTo(from_node.messages);
+  const bool has_more_work = CanApply() || reads_.HasWork(machine_);
+  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
+  Effects effects = Take(effects_);
+  const kv::Effort applying = applier_.slice().Renew();
+  const kv::Effort reading = reads_.RenewSlices();
+  const kv::Effort watching = watches_.RenewSlices();
+  effects.work = {applying.items, reading.items, watching.items,
+                  applying.units + reading.units + watching.units};
+  effects.values_wanted = loads_.TakeWanted();
+  effects.has_lost_value = loads_.has_lost_value();
+  effects.cannot_apply = cannot_apply_;
+  effects.replies = requests_.TakeReplies();
+  effects.watch_answers = watches_.TakeAnswers();
+  if (!diverged_) {
+    diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
+  }
+  if (diverged_) {
+    return TellDivergence();
+  }
+  effects.write = std::move(from_node.write);
+  effects.messages = std::move(from_node.messages);
+  effects.view_unused = from_node.view_unused;
+  effects.parts_wanted = std::move(from_node.parts_wanted);
+  effects.events.insert(effects.events.end(), std::make_move_iterator(from_node.events.begin()),
+                        std::make_move_iterator(from_node.events.end()));
+  effects.membership = std::move(from_node.membership);
+  effects.expelled = std::move(from_node.expelled);
+  Instant next_tick = clock_.NextTick(node_, machine_);
+  if (from_node.transfer_ended) {
+    next_tick = std::max(next_tick, node_.now() + Duration{1});  // it may be overdue
+  }
+  effects.deadline = std::min({from_node.deadline, requests_.next_deadline(), next_tick,
+                               forwarding_.next_deadline(), commit_notice_.next_deadline()});
+  effects.deadline =
+      std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
+  effects.deadline =
+      std::min(effects.deadline, std::max(next_maintenance_, node_.now() + Duration{1}));
+  if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed() ||
+      has_more_work) {
+    effects.deadline = node_.now() + Duration{1};  // at once
+  }
+  return effects;
+}
+
+std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState stored,
+                                      Random random, Instant now, std::string* error) {
+  const kv::Summary summary = stored.image.summary;
+  const raft::MembershipAt membership = stored.image.membership;
+  std::optional<kv::Machine> machine = stored.machine != nullptr
+                                           ? std::optional(std::move(*stored.machine))
+                                           : kv::Machine::FromImage(std::move(stored.image), error);
+  if (!machine) {
+    return std::nullopt;
+  }
+  std::optional<raft::Node> node =
+      raft::Node::Start(config.raft, std::move(stored.log),
+                        {.position = {summary.applied_index, summary.applied_term},
+                         .time = summary.time,
+                         .membership = membership,
+                         .received = stored.received},
+                        random, now, error);
+  if (!node) {
+    return std::nullopt;
+  }
+  // The crash may have come between a checkpoint and the compaction that follows it: a node that
+  // crashes there again and again must not have a log that grows for ever.
+  node->CheckpointCovers(summary.applied_index);
+  node->CampaignIfAlone();
+  node->CampaignEarly();
+  raft::LogPosition may_have_applied = node->log().last();
+  const bool stopped_cleanly = stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop);
+  if (stopped_cleanly) {
+    may_have_applied = *stored.applied_at_stop;
+    node->RestoreCommitIndex(may_have_applied.index);
+  }
+  const Replay replay(config.raft.id, may_have_applied, stopped_cleanly);
+  return Replica(
+      std::make_unique<Impl>(config, *std::move(node), *std::move(machine), replay, random));
+}
+
+Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Replica::Replica(Replica&&) noexcept = default;
+Replica& Replica::operator=(Replica&&) noexcept = default;
+Replica::~Replica() = default;
+
+void Replica::Advance(Instant now) { impl_->Advance(now); }
+void Replica::Receive(const raft::Message& message, Instant now) { impl_->Receive(message, now); }
+void Replica::ConnectionRefused(NodeId peer, Instant now) { impl_->ConnectionRefused(peer, now); }
+void Replica::MessagesLost(NodeId peer, Instant now) { impl_->MessagesLost(peer, now); }
+void Replica::Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
+  impl_->Watch(stream, request, now);
+}
+void Replica::WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now) {
+  impl_->WatchTaken(stream, bytes, now);
+}
+void Replica::EndWatch(WatchStreamId stream) { impl_->EndWatch(stream); }
+void Replica::Submit(Request request, Instant now) { impl_->Submit(std::move(request), now); }
+void Replica::Persisted(WriteId id, Instant now) { impl_->Persisted(id, now); }
+void Replica::CheckpointStored(CheckpointId id, Instant now) { impl_->CheckpointStored(id, now); }
+void Replica::SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
+  impl_->SnapshotPartStored(id, std::move(outcome), now);
+}
+void Replica::SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part,
+                               Instant now) {
+  impl_->SnapshotPartRead(peer, view, std::move(part), now);
+}
+void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
+  impl_->ValuesRead(loaded, now);
+}
+void Replica::Maintained(Instant now) { impl_->Maintained(now); }
+void Replica::Cancel(RequestId id, Instant now) { impl_->Cancel(id, now); }
+bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
+void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
+bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
+bool Replica::has_starved_read() const { return impl_->has_starved_read(); }
+bool Replica::is_applying() const { return impl_->is_applying(); }
+bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }
+void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }
+void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
+bool Replica::defers_checkpoint() const { return impl_->defers_checkpoint(); }
+Effects Replica::TakeEffects() { return impl_->TakeEffects(); }
+Status Replica::GetStatus(Instant now) const { return impl_->GetStatus(now); }
+std::size_t Replica::pending_requests() const { return impl_->pending_requests(); }
+Sizes Replica::GetSizes() const { return impl_->GetSizes(); }
+
+const kv::Machine& Replica::machine() const { return impl_->machine(); }
+const raft::Node& Replica::node() const { return impl_->node(); }
+
+}  // namespace lockstep
