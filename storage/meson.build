@@ -1,11 +1,11 @@
-storage_src = files('batch_file.cc', 'block_format.cc', 'checksum.cc', 'compression.cc', 'free_space.cc',
-  'database_file.cc', 'identity.cc',
-  'joined_delta.cc', 'log_batch.cc', 'log_format_2.cc', 'log_link.cc', 'log_store.cc',
-  'log_tables.cc', 'node_store.cc',
-  'raw_file.cc', 'recovery.cc', 'salvage.cc', 'sqlite.cc', 'standard_files.cc', 'state_jobs.cc',
-  'state_blocks.cc', 'state_format_3.cc', 'state_format_6.cc', 'snapshot_part.cc', 'state_rows.cc', 'value_reader.cc',
-  'state_lift.cc', 'state_reader.cc',
-  'state_store.cc', 'state_tables.cc', 'state_view.cc', 'store_disk.cc', 'wal_check.cc')
+storage_src = files('log/batch_file.cc', 'state/block_format.cc', 'file/checksum.cc', 'file/compression.cc', 'sqlite/free_space.cc',
+  'sqlite/database_file.cc', 'identity.cc',
+  'state/merged_delta.cc', 'log/log_batch.cc', 'migrate/log_format_2.cc', 'log/log_link.cc', 'log/log_store.cc',
+  'log/log_tables.cc', 'node_store.cc',
+  'file/raw_file.cc', 'recovery.cc', 'salvage.cc', 'sqlite/sqlite.cc', 'file/standard_files.cc', 'state/state_jobs.cc',
+  'state/state_blocks.cc', 'migrate/state_format_3.cc', 'migrate/state_format_6.cc', 'snapshot/chunk_compression.cc', 'state/state_rows.cc', 'state/value_reader.cc',
+  'migrate/state_migration.cc', 'snapshot/state_reader.cc',
+  'state/state_store.cc', 'state/state_tables.cc', 'snapshot/state_view.cc', 'store_disk.cc', 'sqlite/wal_check.cc')
 
 if grouped and not get_option('mutants')
   storage_src = custom_target('storage_groups', input : storage_src, kwargs : in_groups)

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/raft/membership.h"
-#include "storage/database_file.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {

@@ -18,9 +18,9 @@
 #include "absl/status/statusor.h"
 #include "core/stored_state.h"
 #include "storage/identity.h"
-#include "storage/log_store.h"
-#include "storage/page_size.h"
-#include "storage/state_store.h"
+#include "storage/log/log_store.h"
+#include "storage/sqlite/page_size.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::storage {
 
@@ -68,7 +68,7 @@ class NodeStore {
   //                       files where some are expected
   //   DataLoss            a damaged file, one of the two is missing, or they are not a pair
   //   Unavailable         another process runs on this folder
-  //   and those of storage/sqlite.h
+  //   and those of storage/sqlite/sqlite.h
   static absl::StatusOr<NodeStore> Open(const std::string& folder, const std::string& vfs,
                                         const Identity& identity, const FirstStart& first = {},
                                         Expect expect = Expect::kFilesOrNone,

@@ -18,8 +18,8 @@
 #include "core/types.h"
 #include "storage/identity.h"
 #include "storage/node_store.h"
-#include "storage/page_size.h"
 #include "storage/salvage.h"
+#include "storage/sqlite/page_size.h"
 
 namespace lockstep::storage {
 

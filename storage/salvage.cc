@@ -14,7 +14,7 @@
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine_marker.h"
 #include "core/state_machine.h"
-#include "storage/state_jobs.h"
+#include "storage/state/state_jobs.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {

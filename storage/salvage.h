@@ -20,7 +20,7 @@
 #include "core/kv/command/command_view.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
-#include "storage/state_store.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::storage {
 

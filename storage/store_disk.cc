@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "core/kv/machine/machine.h"
-#include "storage/free_space.h"
+#include "storage/sqlite/free_space.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {

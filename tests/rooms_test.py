@@ -81,7 +81,7 @@ INCLUDE_EXCEPTIONS = {
     ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',
     ('server/node/datadir/directory.cc', 'absl/time/civil_time.h'): 'calendar arithmetic; no clock or time zone',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
-    ('storage/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',
+    ('storage/file/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',
     # Around the simulation, not in it: how long it took, how long to go on, with how many processes.
     ('sim/world/run.cc', 'chrono'): 'measures real time for people',
     ('sim/world/run.cc', 'ctime'): 'measures real time for people',
@@ -321,7 +321,7 @@ def text_of(root, room):
 
 # Includes that must be found: file, line, and whether it is an offence.
 PLANTED_INCLUDES = [
-    ('core/raft/a.h', '#include "storage/log_store.h"', True),
+    ('core/raft/a.h', '#include "storage/log/log_store.h"', True),
     ('core/raft/a.cc', '#include <chrono>', True),
     ('core/raft/b.cc', '  #  include <unordered_map>', True),
     ('core/raft/c.cc', '#include <mutex>', True),
@@ -336,7 +336,7 @@ PLANTED_INCLUDES = [
     ('storage/a.cc', '#include "net/codec.h"', True),
     ('storage/b.cc', '#include <random>', True),
     ('storage/c.cc', '#include "core/replica.h"', False),
-    ('net/a.cc', '#include "storage/log_store.h"', True),
+    ('net/a.cc', '#include "storage/log/log_store.h"', True),
     ('net/shell/b.cc', '#include <grpcpp/grpcpp.h>', False),
     ('net/codec.cc', '#include <grpcpp/grpcpp.h>', True),
     ('net/client/a.cc', '#include <thread>', True),

@@ -59,7 +59,7 @@ inline constexpr std::uint32_t kRulesWithAdvance = 5;
 inline constexpr std::uint32_t kRulesWithLargeRevisions = 5;
 // Conditions order lease IDs as signed numbers.
 inline constexpr std::uint32_t kRulesWithSignedLeases = 5;
-// Parts of snapshots may be compressed (storage/snapshot_part.h).
+// Parts of snapshots may be compressed (storage/snapshot/chunk_compression.h).
 inline constexpr std::uint32_t kRulesWithCompressedSnapshots = 5;
 // Only the keys that a sorted or filtered range returns count towards kv::kReplyBytesMax.
 inline constexpr std::uint32_t kRulesWithSelectedSize = 5;

@@ -21,7 +21,7 @@
 #include "sim/plan/format/reference_page.h"
 #include "sim/simulator.h"
 #include "sim/trace/user_text.h"
-#include "storage/standard_files.h"
+#include "storage/file/standard_files.h"
 
 namespace lockstep::sim {
 namespace {

@@ -170,7 +170,7 @@ class Disk {
 
   // Turns over the bit at so many millionths of the length of all named files together, in the
   // order of their names. Of write-ahead logs it spares what the last syncs covered and what
-  // none has: damage there can look like a power cut (LIMIT of storage/wal_check.h).
+  // none has: damage there can look like a power cut (LIMIT of storage/sqlite/wal_check.h).
   // False if there is nothing to turn over.
   bool FlipBitAt(std::uint64_t millionth);
 

@@ -29,7 +29,7 @@
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
-#include "storage/little_endian.h"
+#include "storage/file/little_endian.h"
 #include "storage/node_store.h"
 
 namespace lockstep::sim {

@@ -20,7 +20,7 @@
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "storage/node_store.h"
-#include "storage/sqlite.h"
+#include "storage/sqlite/sqlite.h"
 
 namespace lockstep::sim {
 namespace {

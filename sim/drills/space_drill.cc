@@ -14,7 +14,7 @@
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "storage/node_store.h"
-#include "storage/state_reader.h"
+#include "storage/snapshot/state_reader.h"
 #include "storage/store_disk.h"
 
 namespace lockstep::sim {

@@ -10,7 +10,7 @@
 #include "core/raft/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/trace_sink.h"
-#include "storage/snapshot_part.h"
+#include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {
 namespace {

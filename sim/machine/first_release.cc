@@ -12,8 +12,8 @@
 #include "core/kv/format/tables.h"
 #include "core/raft/membership.h"
 #include "sim/base/violation.h"
-#include "storage/compression.h"
-#include "storage/snapshot_part.h"
+#include "storage/file/compression.h"
+#include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {
 namespace {

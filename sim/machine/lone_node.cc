@@ -8,7 +8,7 @@
 
 #include "absl/status/status.h"
 #include "core/kv/machine/machine.h"
-#include "storage/state_jobs.h"
+#include "storage/state/state_jobs.h"
 
 namespace lockstep::sim {
 

@@ -5,7 +5,7 @@
 #include "core/base/buggify.h"
 #include "core/base/config_field.h"
 #include "sim/plan/plan.h"
-#include "storage/page_size.h"
+#include "storage/sqlite/page_size.h"
 
 namespace lockstep::sim {
 namespace {

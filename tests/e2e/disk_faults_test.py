@@ -163,7 +163,7 @@ def corrupt_log_is_refused(how: str, nodes: Nodes) -> None:
     nodes.stop(1, signal.SIGKILL)
     path = Path(nodes.folder, '1', 'log.db-entries')
     log = bytearray(path.read_bytes())
-    # Each block names its batch (storage/batch_file.h).
+    # Each block names its batch (storage/log/batch_file.h).
     newest = sorted(range(0, len(log), BLOCK), key=lambda at: -int.from_bytes(log[at + 4:at + 12], 'little'))
     if how == 'bit flips':
         for block in newest[:5]:

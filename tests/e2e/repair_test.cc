@@ -32,10 +32,10 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/shell/os/system_host.h"
-#include "storage/little_endian.h"
+#include "storage/file/little_endian.h"
 #include "storage/node_store.h"
-#include "storage/sqlite.h"
-#include "storage/state_store.h"
+#include "storage/sqlite/sqlite.h"
+#include "storage/state/state_store.h"
 #include "tests/core/kv_open_image.h"
 #include "tests/e2e/cluster.h"
 #include "tests/storage/temporary_folder.h"
@@ -475,7 +475,7 @@ void AlterOneValue(const fs::path& folder) {
   ASSERT_TRUE(state.Apply(delta).ok());
 }
 
-// Takes away the last saves of a log: each block has the number of its save (storage/batch_file.h).
+// Takes away the last saves of a log: each block has the number of its save (storage/log/batch_file.h).
 void ForgetLastSaves(const fs::path& path, std::uint64_t count) {
   std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
   std::string bytes((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());

@@ -6,7 +6,7 @@
 #include <string>
 #include <thread>
 
-#include "storage/sqlite.h"
+#include "storage/sqlite/sqlite.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {

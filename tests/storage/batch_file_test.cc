@@ -1,4 +1,4 @@
-#include "storage/batch_file.h"
+#include "storage/log/batch_file.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "core/random.h"
-#include "storage/little_endian.h"
+#include "storage/file/little_endian.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "core/random.h"
-#include "storage/log_store.h"
+#include "storage/log/log_store.h"
 #include "storage/node_store.h"
-#include "storage/state_store.h"
+#include "storage/state/state_store.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

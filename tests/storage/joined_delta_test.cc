@@ -1,5 +1,3 @@
-#include "storage/joined_delta.h"
-
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -8,6 +6,7 @@
 #include <vector>
 
 #include "core/random.h"
+#include "storage/state/merged_delta.h"
 #include "tests/storage/models.h"
 
 namespace lockstep::storage {

@@ -1,4 +1,4 @@
-#include "storage/log_store.h"
+#include "storage/log/log_store.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>

@@ -11,7 +11,7 @@
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
 #include "core/random.h"
-#include "storage/state_store.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::storage {
 

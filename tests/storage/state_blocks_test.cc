@@ -1,4 +1,4 @@
-#include "storage/state_blocks.h"
+#include "storage/state/state_blocks.h"
 
 #include <gtest/gtest.h>
 
@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "core/random.h"
-#include "storage/sqlite.h"
-#include "storage/state_rows.h"
-#include "storage/state_tables.h"
+#include "storage/sqlite/sqlite.h"
+#include "storage/state/state_rows.h"
+#include "storage/state/state_tables.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

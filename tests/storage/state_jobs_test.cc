@@ -1,4 +1,4 @@
-#include "storage/state_jobs.h"
+#include "storage/state/state_jobs.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "storage/state_store.h"
+#include "storage/state/state_store.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -11,7 +11,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/random.h"
-#include "storage/sqlite.h"
+#include "storage/sqlite/sqlite.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -8,11 +8,11 @@
 #include <string>
 #include <vector>
 
-#include "storage/compression.h"
+#include "storage/file/compression.h"
 #include "storage/node_store.h"
-#include "storage/snapshot_part.h"
-#include "storage/sqlite.h"
-#include "storage/state_reader.h"
+#include "storage/snapshot/chunk_compression.h"
+#include "storage/snapshot/state_reader.h"
+#include "storage/sqlite/sqlite.h"
 #include "tests/core/kv_log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"

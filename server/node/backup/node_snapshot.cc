@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/runtime/promise.h"
-#include "storage/invalid_header.h"
+#include "storage/sqlite/invalid_header.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -15,7 +15,7 @@
 #include "absl/status/statusor.h"
 #include "server/node/etcd_files/export.h"
 #include "server/node/runtime/service_context.h"
-#include "storage/state_reader.h"
+#include "storage/snapshot/state_reader.h"
 
 namespace lockstep::server {
 

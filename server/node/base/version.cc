@@ -2,8 +2,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "storage/log_store.h"
-#include "storage/state_store.h"
+#include "storage/log/log_store.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::server {
 

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/civil_time.h"
-#include "storage/database_file.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

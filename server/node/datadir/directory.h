@@ -47,7 +47,7 @@ bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
 // Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
 absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
 
-// The size of a database and its companion files (storage/database_file.h). Missing files count as 0. Any thread
+// The size of a database and its companion files (storage/sqlite/database_file.h). Missing files count as 0. Any thread
 // may ask while another writes.
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
 

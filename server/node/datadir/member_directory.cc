@@ -18,7 +18,7 @@
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/datadir/take_over.h"
 #include "server/node/etcd_files/bolt_reader.h"
-#include "storage/database_file.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

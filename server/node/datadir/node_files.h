@@ -14,7 +14,7 @@
 #include "server/node/base/settings.h"
 #include "server/node/base/start_failure.h"
 #include "storage/node_store.h"
-#include "storage/page_size.h"
+#include "storage/sqlite/page_size.h"
 
 namespace lockstep::server {
 

@@ -20,9 +20,9 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/datadir/wal_directory.h"
-#include "storage/database_file.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -28,9 +28,9 @@
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/sha256.h"
-#include "storage/database_file.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -71,7 +71,7 @@ struct Restored {
 //   FailedPrecondition  it is no database of etcd's, holds what a node cannot (users), or
 //                       `data_dir` has files of a node
 //   Unavailable         an etcd runs on the file, or another process changes `data_dir`
-//   and those of storage/sqlite.h
+//   and those of storage/sqlite/sqlite.h
 absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem::path& file,
                                          const RestoreOptions& options);
 

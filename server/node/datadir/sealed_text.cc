@@ -4,7 +4,7 @@
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
-#include "storage/checksum.h"
+#include "storage/file/checksum.h"
 
 namespace lockstep::server {
 

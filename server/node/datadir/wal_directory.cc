@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
-#include "storage/database_file.h"
-#include "storage/log_link.h"
+#include "storage/log/log_link.h"
+#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

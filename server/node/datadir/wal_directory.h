@@ -1,5 +1,5 @@
 // The setting wal-dir: the Raft log's entries lie in a directory of their own, usually on another disk, and
-// log.db-entries is a link to them (storage/log_link.h). A start moves the log to where the setting says.
+// log.db-entries is a link to them (storage/log/log_link.h). A start moves the log to where the setting says.
 //
 // INVARIANTS
 //   (1) A move writes a complete copy, and takes effect with the rename that replaces log.db-entries.
@@ -19,7 +19,7 @@
 #include "absl/status/statusor.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/host.h"
-#include "storage/log_store.h"
+#include "storage/log/log_store.h"
 #include "storage/node_store.h"
 
 namespace lockstep::server {

@@ -8,7 +8,7 @@
 
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/key_walk.h"
-#include "storage/checksum.h"
+#include "storage/file/checksum.h"
 
 namespace lockstep::server::etcd {
 namespace {

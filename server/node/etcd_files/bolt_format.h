@@ -23,7 +23,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "storage/little_endian.h"
+#include "storage/file/little_endian.h"
 
 namespace lockstep::server::bolt {
 

@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/types.h"
-#include "storage/state_reader.h"
+#include "storage/snapshot/state_reader.h"
 
 namespace lockstep::server {
 

@@ -15,8 +15,8 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/membership/initial_cluster.h"
 #include "server/node/rpc/invoke.h"
-#include "storage/database_file.h"
 #include "storage/recovery.h"
+#include "storage/sqlite/database_file.h"
 
 namespace lockstep::server {
 namespace {

@@ -14,8 +14,8 @@
 #include "server/node/membership/bootstrap.h"
 #include "server/node/membership/initial_cluster.h"
 #include "server/node/membership/join_client.h"
-#include "storage/database_file.h"
 #include "storage/node_store.h"
+#include "storage/sqlite/database_file.h"
 
 namespace lockstep::server {
 namespace {

@@ -14,8 +14,8 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/runtime/diagnostics.h"
-#include "storage/log_store.h"
-#include "storage/state_store.h"
+#include "storage/log/log_store.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::server {
 namespace {

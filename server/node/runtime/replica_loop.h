@@ -14,7 +14,7 @@
 #include "net/environment.h"
 #include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/drain.h"
-#include "storage/state_jobs.h"
+#include "storage/state/state_jobs.h"
 
 namespace lockstep::server {
 

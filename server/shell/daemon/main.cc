@@ -1,7 +1,7 @@
 // lockstepd: one node of a cluster.
 
 #include "server/shell/daemon/daemon.h"
-#include "storage/standard_files.h"
+#include "storage/file/standard_files.h"
 
 // For jemalloc, which asks for this name: what was freed goes back to the system within seconds, also
 // when the node rests. A burst of large answers, a snapshot or a long log is more than the data itself.

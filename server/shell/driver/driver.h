@@ -35,8 +35,8 @@
 #include "server/node/runtime/replica_loop.h"
 #include "server/shell/os/mailbox.h"
 #include "storage/disk.h"
-#include "storage/state_jobs.h"
-#include "storage/state_store.h"
+#include "storage/state/state_jobs.h"
+#include "storage/state/state_store.h"
 
 namespace lockstep::server {
 

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "server/shell/os/write_back.h"
-#include "storage/database_file.h"
+#include "storage/sqlite/database_file.h"
 
 namespace lockstep::server {
 namespace {

@@ -22,7 +22,7 @@
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output.h"
 #include "server/tools/ctl/recover_command.h"
-#include "storage/standard_files.h"
+#include "storage/file/standard_files.h"
 
 namespace lockstep::server::ctl {
 namespace {

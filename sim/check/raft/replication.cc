@@ -10,8 +10,8 @@
 
 #include "core/kv/format/part.h"
 #include "sim/check/checker.h"
-#include "storage/compression.h"
-#include "storage/snapshot_part.h"
+#include "storage/file/compression.h"
+#include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {
 namespace {

@@ -9,7 +9,7 @@
 #include "sim/faults/faults.h"
 #include "sim/faults/lasting.h"
 #include "sim/workload/actions.h"
-#include "storage/page_size.h"
+#include "storage/sqlite/page_size.h"
 
 namespace lockstep::sim {
 namespace {

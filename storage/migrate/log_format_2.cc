@@ -1,0 +1,116 @@
+#include "storage/migrate/log_format_2.h"
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "storage/file/checksum.h"
+#include "storage/log/log_tables.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+namespace {
+
+std::uint64_t ChecksumOfBase(const raft::LogPosition& base) {
+  return Checksum(RowKind::kBase).Add(base.index.value).Add(base.term.value).value();
+}
+
+absl::StatusOr<raft::LogPosition> ReadBase2(const Connection& connection) {
+  LOCKSTEP_ASSIGN_OR_RETURN(Statement select,
+                            connection.Prepare("SELECT log_index, term, checksum FROM base"));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
+  if (!row) {
+    return LogDamage(connection, "table base: its row is missing");
+  }
+  const raft::LogPosition base = {{select.Integer(0)}, {select.Integer(1)}};
+  if (select.Integer(2) != ChecksumOfBase(base)) {
+    return LogDamage(connection, "table base, row 1: wrong checksum");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool more, select.Step());
+  if (more) {
+    return LogDamage(connection, "table base: more than one row");
+  }
+  return base;
+}
+
+}  // namespace
+
+const Format& LogFormat2() {
+  static const Format format = {
+      .name = "Raft log of Lockstep (log.db)",
+      .application_id = kLogApplicationId,
+      .version = 2,
+      .tables = {
+          {"entry",
+           "CREATE TABLE entry(log_index INTEGER PRIMARY KEY, term INTEGER NOT NULL, time INTEGER "
+           "NOT NULL, kind INTEGER NOT NULL, payload BLOB NOT NULL, checksum INTEGER NOT NULL)"},
+          {"hard_state", absl::StrFormat("CREATE TABLE hard_state%s", kHardStateColumns)},
+          {"base",
+           "CREATE TABLE base(one INTEGER PRIMARY KEY, log_index INTEGER NOT NULL, term INTEGER "
+           "NOT NULL, checksum INTEGER NOT NULL)"},
+      }};
+  return format;
+}
+
+absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection) {
+  raft::DurableState state;
+  LOCKSTEP_ASSIGN_OR_RETURN(state.hard_state, ReadHardState(connection));
+  LOCKSTEP_ASSIGN_OR_RETURN(state.base, ReadBase2(connection));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      Statement select,
+      connection.Prepare("SELECT log_index, term, time, kind, payload, checksum FROM entry WHERE "
+                         "log_index > ? ORDER BY log_index"));
+  select.Bind(1, state.base.index.value);
+  while (true) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
+    if (!row) {
+      return state;
+    }
+    raft::Entry entry;
+    entry.index = {select.Integer(0)};
+    entry.term = {select.Integer(1)};
+    entry.time = {select.Integer(2)};
+    const std::uint64_t kind = select.Integer(3);
+    const std::string_view payload = select.Blob(4);
+    const Index index = entry.index;
+    const char* wrong = "wrong checksum";
+    if (select.Integer(5) == ChecksumOf(entry.index, entry.term, entry.time, kind, payload)) {
+      entry.payload = Bytes::Copy(payload);
+      wrong = AddStored(std::move(entry), kind, state.base, &state.entries);
+    }
+    if (wrong != nullptr) {
+      return LogDamage(connection,
+                       absl::StrFormat("table entry, log_index %d: %s", index.value, wrong));
+    }
+  }
+}
+
+absl::Status WriteLog2(const Connection& connection, const raft::DurableState& state) {
+  LOCKSTEP_RETURN_IF_ERROR(InsertHardState(connection, state.hard_state));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      Statement insert_base,
+      connection.Prepare("INSERT INTO base(one, log_index, term, checksum) VALUES(1, ?, ?, ?)"));
+  insert_base.Bind(1, state.base.index.value);
+  insert_base.Bind(2, state.base.term.value);
+  insert_base.Bind(3, ChecksumOfBase(state.base));
+  LOCKSTEP_RETURN_IF_ERROR(insert_base.Run());
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      Statement insert,
+      connection.Prepare("INSERT INTO entry(log_index, term, time, kind, payload, checksum) "
+                         "VALUES(?, ?, ?, ?, ?, ?)"));
+  for (const raft::Entry& entry : state.entries) {
+    const auto kind = static_cast<std::uint64_t>(entry.kind);
+    const std::string_view payload = entry.payload.view();
+    insert.Bind(1, entry.index.value);
+    insert.Bind(2, entry.term.value);
+    insert.Bind(3, entry.time.value);
+    insert.Bind(4, kind);
+    insert.BindBlob(5, payload);
+    insert.Bind(6, ChecksumOf(entry.index, entry.term, entry.time, kind, payload));
+    LOCKSTEP_RETURN_IF_ERROR(insert.Run());
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::storage

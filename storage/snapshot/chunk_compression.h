@@ -1,0 +1,22 @@
+// Parts of snapshots as they travel (core/kv/format/part.h). From cluster version 5 on, a part is one Zstandard frame if that
+// makes it smaller. No uncompressed part begins as a frame does.
+
+#ifndef LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_
+#define LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "core/kv/rows.h"
+#include "core/raft/message.h"
+
+namespace lockstep::storage {
+
+// As kv::EncodePart() and kv::DecodePart().
+raft::SnapshotPart PackPart(const kv::Image& image, std::uint64_t offset, bool last);
+std::optional<kv::Image> UnpackPart(const raft::SnapshotPart& part, std::string* error);
+
+}  // namespace lockstep::storage
+
+#endif  // LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_

@@ -1,0 +1,57 @@
+// Returns the free pages of a database to the file system, by SQLite's incremental vacuum.
+
+#ifndef LOCKSTEP_STORAGE_SQLITE_FREE_SPACE_H_
+#define LOCKSTEP_STORAGE_SQLITE_FREE_SPACE_H_
+
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "storage/sqlite/sqlite.h"
+
+namespace lockstep::storage {
+
+// A free page is reused only through the write-ahead log, which needs space in the file system. Free pages therefore
+// count as available only up to this multiple of that space. A checkpoint writes about an eighth of what is available.
+inline constexpr std::uint64_t kReusableBytesPerDiskByte = 3;
+
+// Of a database as of its last commit.
+struct PageCounts {
+  std::uint64_t all = 0;
+  std::uint64_t free = 0;
+  std::uint64_t page_bytes = 0;
+};
+
+// It is asked after every commit, so it prepares its statements once. Must not outlive the connection.
+class PageCounter {
+ public:
+  explicit PageCounter(const Connection& connection);
+
+  absl::StatusOr<PageCounts> Count();
+
+ private:
+  const Connection& connection_;
+  Statement all_;
+  Statement free_;
+  std::uint64_t page_bytes_ = 0;  // 0 until known; it cannot change in WAL mode
+};
+
+// The part of the file system's free space that one transaction may use for writes that could also wait.
+constexpr std::uint64_t OptionalWriteBytes(std::uint64_t disk_free_bytes) {
+  return disk_free_bytes / 8;
+}
+
+// Rewrites a file that was created without incremental vacuum, all or nothing. Outside a transaction.
+absl::Status EnableShrinking(const Connection& connection);
+
+// How many pages the next Shrink() should free: none unless more than a quarter of the file is free, or more than can
+// be reused. Each of them may be copied to the write-ahead log first.
+std::uint64_t PagesToShrink(const PageCounts& pages, std::uint64_t disk_free_bytes);
+
+// Frees pages at the end of the file, in a transaction of its own. The file shrinks when its write-ahead log is moved
+// into it. REQUIRES: pages > 0.
+absl::Status Shrink(const Connection& connection, std::uint64_t pages);
+
+}  // namespace lockstep::storage
+
+#endif  // LOCKSTEP_STORAGE_SQLITE_FREE_SPACE_H_

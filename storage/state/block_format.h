@@ -1,0 +1,100 @@
+// The rows of the data in state.db, many to a block. Values are compressed, and kept apart from the index, so that a
+// start need not read them.
+//
+// LAYOUT of each side (storage/state/state_tables.h). Numbers within blobs are little-endian.
+//   index_a         one row per block
+//     id              INTEGER  primary key: the ID of the block's first row, with its highest bit flipped, since
+//                              SQLite's integers are signed
+//     rows            BLOB     by ID, ascending: the ID (8 bytes), the sizes of the head and of the value (4 each),
+//                              the row's digest (8) if it has a value, and the head (core/kv/format/row_values.h)
+//     values_checksum INTEGER  of id and of the block's row in values_a; 0 if it has none
+//     checksum        INTEGER  of the three
+//   values_a        one row per block that has values
+//     id              INTEGER  primary key: the block's
+//     content         BLOB     one Zstandard frame of its values, in the order of their rows
+//   gone_a          one row per block that has lost some of its rows
+//     id              INTEGER  primary key: the block's
+//     rows            BLOB     one bit for each row of the block, the lowest first: 1 if it is gone
+//     checksum        INTEGER  of both
+
+#ifndef LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_
+#define LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/kv/format/row_values.h"
+#include "storage/sqlite/sqlite.h"
+#include "storage/state/state_tables.h"
+
+namespace lockstep::storage {
+
+// The ID of a block in the file, and back.
+constexpr std::uint64_t StoredBlockId(std::uint64_t id) { return id ^ std::uint64_t{1} << 63; }
+
+// What a row takes in its block, before compression.
+std::size_t BytesInBlock(const kv::RowView& head);
+void AppendToIndex(const kv::RowView& head, std::string* index);
+
+std::uint64_t ChecksumOfValues(std::uint64_t id, std::string_view content);
+std::uint64_t ChecksumOfIndex(std::uint64_t id, std::string_view rows,
+                              std::uint64_t values_checksum);
+std::uint64_t ChecksumOfGone(std::uint64_t id, std::string_view bits);
+// Which of so many rows are gone, by the columns of gone_a, which are empty and 0 if it has no row for the block.
+// Nullopt if they are corrupt.
+std::optional<std::vector<bool>> ParseGone(std::uint64_t id, std::string_view bits,
+                                           std::uint64_t checksum, std::size_t rows);
+
+absl::Status CorruptBlock(const Connection& connection, Side side, std::string_view table,
+                          std::uint64_t id, std::string_view what);
+
+// Reads the blocks of one side in their order, and verifies all that it reads: DataLoss names the block.
+class BlockCursor {
+ public:
+  BlockCursor() = default;  // to be assigned to before use
+  // `connection` must outlive this.
+  BlockCursor(const Connection& connection, Side side);
+
+  // Goes to before the block that has this row, if any has, or else before one of its neighbours.
+  void Seek(std::uint64_t row_id);
+  // Reads the index of the next block; false after the last one.
+  absl::StatusOr<bool> Next();
+  // Gives rows() their values.
+  absl::Status ReadValues();
+  // Ends the walk, so that it holds no lock. The block stays readable.
+  void Stop() { select_.Reset(); }
+
+  std::uint64_t id() const { return id_; }
+  // Until the next call of Next(). Those that are gone are among them.
+  const std::vector<kv::SplitRow>& rows() const { return rows_; }
+  bool IsGone(std::size_t row) const { return gone_[row]; }
+
+  absl::Status Corrupt(std::string_view table, std::string_view what) const {
+    return CorruptBlock(*connection_, side_, table, id_, what);
+  }
+
+ private:
+  bool ParseIndex();
+
+  const Connection* connection_ = nullptr;
+  Side side_ = Side::kA;
+  Statement select_;
+  Statement select_values_;
+  std::uint64_t id_ = 0;
+  std::uint64_t values_checksum_ = 0;
+  std::uint64_t value_bytes_ = 0;
+  std::string index_;
+  std::string values_;
+  std::vector<kv::SplitRow> rows_;
+  std::vector<bool> gone_;
+};
+
+}  // namespace lockstep::storage
+
+#endif  // LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_

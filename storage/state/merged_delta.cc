@@ -1,0 +1,89 @@
+#include "storage/state/merged_delta.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <iterator>
+#include <utility>
+
+#include "core/assert.h"
+
+namespace lockstep::storage {
+namespace {
+
+// What one of the deltas does to a row.
+struct Change {
+  std::uint64_t id = 0;
+  std::size_t delta = 0;   // its number
+  bool was_there = true;   // before
+  kv::Row* row = nullptr;  // null if it is removed
+};
+
+}  // namespace
+
+kv::Delta Join(std::vector<kv::Delta> deltas) {
+  CORE_ASSERT(!deltas.empty());
+  if (deltas.size() == 1) {
+    return std::move(deltas.front());
+  }
+  // A large delete adds millions of rows, so those that nothing else mentions are moved without further copies.
+  std::vector<std::uint64_t> mentioned;
+  std::size_t added = 0;
+  for (const kv::Delta& delta : deltas) {
+    mentioned.insert(mentioned.end(), delta.removed.begin(), delta.removed.end());
+    for (const kv::Row& row : delta.changed) {
+      mentioned.push_back(row.id);
+    }
+    added += delta.added.size();
+  }
+  std::sort(mentioned.begin(), mentioned.end());
+
+  kv::Delta joined{.summary = deltas.back().summary, .membership = deltas.back().membership};
+  joined.added.reserve(added);
+  std::deque<kv::Row> kept;
+  std::vector<Change> changes;
+  for (std::size_t i = 0; i < deltas.size(); ++i) {
+    for (const std::uint64_t id : deltas[i].removed) {
+      changes.push_back({.id = id, .delta = i});
+    }
+    for (kv::Row& row : std::exchange(deltas[i].added, {})) {
+      if (std::binary_search(mentioned.begin(), mentioned.end(), row.id)) {
+        changes.push_back({.id = row.id,
+                           .delta = i,
+                           .was_there = false,
+                           .row = &kept.emplace_back(std::move(row))});
+      } else {
+        joined.added.push_back(std::move(row));
+      }
+    }
+    for (kv::Row& row : deltas[i].changed) {
+      changes.push_back({.id = row.id, .delta = i, .row = &row});
+    }
+  }
+  std::sort(changes.begin(), changes.end(), [](const Change& a, const Change& b) {
+    return std::pair(a.id, a.delta) < std::pair(b.id, b.delta);
+  });
+
+  bool was_there = false;
+  for (auto change = changes.begin(); change != changes.end(); ++change) {
+    if (change == changes.begin() || std::prev(change)->id != change->id) {
+      was_there = change->was_there;
+    }
+    if (std::next(change) != changes.end() && std::next(change)->id == change->id) {
+      continue;  // the last one counts
+    }
+    if (change->row != nullptr) {
+      (was_there ? joined.changed : joined.added).push_back(std::move(*change->row));
+    } else if (was_there) {
+      joined.removed.push_back(change->id);
+    }
+  }
+  const auto by_id = [](const kv::Row& a, const kv::Row& b) { return a.id < b.id; };
+  const auto unsorted = std::is_sorted_until(joined.added.begin(), joined.added.end(), by_id);
+  std::sort(unsorted, joined.added.end(), by_id);
+  std::inplace_merge(joined.added.begin(), unsorted, joined.added.end(), by_id);
+  return joined;
+}
+
+}  // namespace lockstep::storage

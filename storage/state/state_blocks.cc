@@ -1,0 +1,301 @@
+#include "storage/state/state_blocks.h"
+
+#include <algorithm>
+#include <deque>
+#include <iterator>
+#include <limits>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "core/assert.h"
+#include "storage/file/compression.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+namespace {
+
+// A block with no more left than this is joined with its neighbours. To do that earlier would save
+// room, and write most rows once more.
+constexpr std::size_t kBytesLeftMin = kBlockBytes / 4;
+// It is left alone as long as these are so many times as large: they would be written again for it.
+constexpr std::size_t kMuchLarger = 4;
+
+bool IsSparse(const StateBlock& block) { return block.bytes_in_use < block.bytes / 4; }
+
+std::vector<RowView> Merge(const std::vector<RowView>& a, const std::vector<RowView>& b) {
+  std::vector<RowView> merged;
+  merged.reserve(a.size() + b.size());
+  std::merge(a.begin(), a.end(), b.begin(), b.end(), std::back_inserter(merged),
+             [](const RowView& left, const RowView& right) { return left.id < right.id; });
+  return merged;
+}
+
+std::vector<RowView> ViewsOf(const std::vector<kv::Row>& rows) {
+  std::vector<RowView> views;
+  views.reserve(rows.size());
+  for (const kv::Row& row : rows) {
+    views.push_back({row.id, row.content});
+  }
+  return views;
+}
+
+}  // namespace
+
+void StateBlock::Add(const RowView& head) {
+  const std::size_t size = BytesInBlock(head);
+  CORE_ASSERT(size <= std::numeric_limits<std::int32_t>::max());
+  rows.push_back({.id = head.id, .bytes = static_cast<std::uint32_t>(size)});
+  bytes += rows.back().bytes;
+  bytes_in_use += rows.back().bytes;
+}
+
+void StateBlock::SetGone(Row& row) {
+  row.is_gone = true;
+  bytes_in_use -= row.bytes;
+}
+
+BlockWriter::BlockWriter(const Connection& connection, Side side)
+    : connection_(&connection),
+      side_(side),
+      cursor_(connection, side),
+      insert_(connection.Declare(
+          Of(side, "INSERT INTO index@(id, rows, values_checksum, checksum) VALUES(?, ?, ?, ?)"))),
+      insert_values_(connection.Declare(Of(side, "INSERT INTO values@(id, content) VALUES(?, ?)"))),
+      delete_(connection.Declare(Of(side, "DELETE FROM index@ WHERE id = ?"))),
+      delete_values_(connection.Declare(Of(side, "DELETE FROM values@ WHERE id = ?"))),
+      set_gone_(
+          connection.Declare(Of(side, "REPLACE INTO gone@(id, rows, checksum) VALUES(?, ?, ?)"))),
+      delete_gone_(connection.Declare(Of(side, "DELETE FROM gone@ WHERE id = ?"))) {}
+
+void BlockWriter::Resume(StateBlockMap blocks) {
+  blocks_ = std::move(blocks);
+  for (const auto& [id, block] : blocks_) {
+    if (IsSparse(block)) {
+      deferred_.insert(id);
+    }
+  }
+}
+
+absl::Status BlockWriter::Append(std::uint64_t id, std::string_view content) {
+  return Append(kv::Split({id, content}, &head_));
+}
+
+absl::Status BlockWriter::Append(const kv::SplitRow& row) {
+  if (!pending_.rows.empty() && (pending_.bytes + BytesInBlock(row.head) > kBlockBytes ||
+                                 !MayShareBlock(pending_.rows.front().id, row.head.id))) {
+    LOCKSTEP_RETURN_IF_ERROR(Flush());
+  }
+  AppendToIndex(row.head, &pending_index_);
+  pending_values_.append(row.value);
+  pending_.Add(row.head);
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Flush() {
+  if (pending_.rows.empty()) {
+    return absl::OkStatus();
+  }
+  const std::uint64_t id = pending_.rows.front().id;
+  std::uint64_t values_checksum = 0;
+  if (!pending_values_.empty()) {
+    Compress(pending_values_, &compressed_);
+    values_checksum = ChecksumOfValues(id, compressed_);
+    insert_values_.Bind(1, StoredBlockId(id));
+    insert_values_.BindBlob(2, compressed_);
+    LOCKSTEP_RETURN_IF_ERROR(insert_values_.Run());
+  }
+  insert_.Bind(1, StoredBlockId(id));
+  insert_.BindBlob(2, pending_index_);
+  insert_.Bind(3, values_checksum);
+  insert_.Bind(4, ChecksumOfIndex(id, pending_index_, values_checksum));
+  LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
+  pending_index_.clear();
+  pending_values_.clear();
+  // Copied, so that each has the memory that it needs and no more.
+  blocks_.emplace(id, pending_);
+  pending_ = {};
+  changed_.insert(id);
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t tidy_bytes_max) {
+  changed_.clear();
+  for (const std::uint64_t id : delta.removed) {
+    LOCKSTEP_RETURN_IF_ERROR(Remove(id));
+  }
+  for (const kv::Row& row : delta.changed) {
+    LOCKSTEP_RETURN_IF_ERROR(Remove(row.id));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(Insert(Merge(ViewsOf(delta.added), ViewsOf(delta.changed))));
+  for (const std::uint64_t block : std::exchange(changed_, {})) {
+    LOCKSTEP_RETURN_IF_ERROR(Tidy(block, &tidy_bytes_max));
+  }
+  while (!deferred_.empty() && tidy_bytes_max > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(Tidy(deferred_.extract(deferred_.begin()).value(), &tidy_bytes_max));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Clear() {
+  blocks_.clear();
+  deferred_.clear();
+  // SQLite does not write the pages that this frees.
+  for (const char* table : {"gone@", "values@", "index@"}) {
+    LOCKSTEP_RETURN_IF_ERROR(connection_->Execute("DELETE FROM " + Of(side_, table)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Remove(std::uint64_t id) {
+  const Place next = blocks_.upper_bound(id);
+  if (next != blocks_.begin()) {
+    const Place place = std::prev(next);
+    StateBlock& block = place->second;
+    const auto row =
+        std::partition_point(block.rows.begin(), block.rows.end(),
+                             [id](const StateBlock::Row& each) { return each.id < id; });
+    if (row != block.rows.end() && row->id == id && !row->is_gone) {
+      block.SetGone(*row);
+      changed_.insert(place->first);
+      return absl::OkStatus();
+    }
+  }
+  return Damage(*connection_,
+                absl::StrFormat("table %s: the row %d is missing", Of(side_, "index@"), id));
+}
+
+absl::Status BlockWriter::Insert(const std::vector<RowView>& rows) {
+  for (auto row = rows.begin(); row != rows.end();) {
+    const Place next = blocks_.upper_bound(row->id);
+    const Place place = next == blocks_.begin() ? next : std::prev(next);
+    if (place != next && place->second.rows.back().id >= row->id) {
+      const std::uint64_t last = place->second.rows.back().id;
+      const auto end =
+          std::find_if(row, rows.end(), [last](const RowView& each) { return each.id > last; });
+      LOCKSTEP_RETURN_IF_ERROR(Rewrite(place, next, {row, end}));
+      row = end;
+      continue;
+    }
+    for (; row != rows.end() && (next == blocks_.end() || row->id < next->first); ++row) {
+      LOCKSTEP_RETURN_IF_ERROR(Append(row->id, row->content));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(Flush());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Rewrite(Place first, Place last, const std::vector<RowView>& added) {
+  std::deque<std::string> contents;  // `rows` point into them
+  std::vector<kv::SplitRow> rows;
+  for (Place place = first; place != last; ++place) {
+    const StateBlock& block = place->second;
+    cursor_.Seek(place->first);
+    const absl::StatusOr<bool> found = cursor_.Next();
+    cursor_.Stop();
+    LOCKSTEP_RETURN_IF_ERROR(found.status());
+    if (!*found || cursor_.id() != place->first || cursor_.rows().size() != block.rows.size()) {
+      return CorruptBlock(*connection_, side_, "index@", place->first, "missing");
+    }
+    LOCKSTEP_RETURN_IF_ERROR(cursor_.ReadValues());
+    // Never reallocated.
+    std::string& content = contents.emplace_back();
+    content.reserve(block.bytes_in_use);
+    const auto keep = [&content](std::string_view bytes) {
+      content.append(bytes);
+      return std::string_view(content).substr(content.size() - bytes.size());
+    };
+    for (std::size_t i = 0; i < block.rows.size(); ++i) {
+      if (!block.rows[i].is_gone) {
+        kv::SplitRow& row = rows.emplace_back(cursor_.rows()[i]);
+        if (row.head.id != block.rows[i].id || BytesInBlock(row.head) != block.rows[i].bytes) {
+          return cursor_.Corrupt("index@", "other rows");
+        }
+        row.head.content = keep(row.head.content);
+        row.value = keep(row.value);
+      }
+    }
+  }
+  const auto kept = static_cast<std::ptrdiff_t>(rows.size());
+  for (const RowView& row : added) {
+    rows.push_back(kv::Split(row, &contents.emplace_back()));
+  }
+  std::inplace_merge(rows.begin(), rows.begin() + kept, rows.end(),
+                     [](const auto& a, const auto& b) { return a.head.id < b.head.id; });
+  LOCKSTEP_RETURN_IF_ERROR(Delete(first, last));
+  std::uint64_t last_id = 0;
+  for (const kv::SplitRow& row : rows) {
+    if (std::exchange(last_id, row.head.id) == row.head.id) {
+      return Damage(*connection_, absl::StrFormat("table %s: the row %d already exists",
+                                                  Of(side_, "index@"), row.head.id));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(Append(row));
+  }
+  return Flush();
+}
+
+absl::Status BlockWriter::Delete(Place first, Place last) {
+  for (Place place = first; place != last; ++place) {
+    for (Statement* statement : {&delete_, &delete_values_}) {
+      statement->Bind(1, StoredBlockId(place->first));
+      LOCKSTEP_RETURN_IF_ERROR(statement->Run());
+    }
+    if (place->second.bytes_in_use != place->second.bytes) {
+      delete_gone_.Bind(1, StoredBlockId(place->first));
+      LOCKSTEP_RETURN_IF_ERROR(delete_gone_.Run());
+    }
+  }
+  blocks_.erase(first, last);
+  return absl::OkStatus();
+}
+
+absl::Status BlockWriter::Tidy(std::uint64_t block, std::uint64_t* budget) {
+  const Place place = blocks_.find(block);
+  if (place == blocks_.end()) {
+    return absl::OkStatus();
+  }
+  std::size_t bytes = place->second.bytes_in_use;
+  if (bytes == 0) {
+    return Delete(place, std::next(place));
+  }
+  const auto fits = [&](Place neighbour) {
+    const std::size_t others = neighbour->second.bytes_in_use;
+    return MayShareBlock(neighbour->first, block) && bytes + others <= kBlockBytes &&
+           std::min(bytes, others) >= std::max(bytes, others) / kMuchLarger;
+  };
+  Place first = place;
+  Place last = std::next(place);
+  if (bytes <= kBytesLeftMin) {
+    while (first != blocks_.begin() && fits(std::prev(first))) {
+      --first;
+      bytes += first->second.bytes_in_use;
+    }
+    for (; last != blocks_.end() && fits(last); ++last) {
+      bytes += last->second.bytes_in_use;
+    }
+  }
+  if (std::next(first) != last || IsSparse(place->second)) {
+    if (*budget > 0) {
+      *budget -= std::min<std::uint64_t>(*budget, bytes);
+      return Rewrite(first, last, {});
+    }
+    deferred_.insert(block);
+  }
+  return place->second.bytes_in_use == place->second.bytes ? absl::OkStatus()
+                                                           : WriteGone(place->first, place->second);
+}
+
+absl::Status BlockWriter::WriteGone(std::uint64_t block, const StateBlock& content) {
+  std::string bits((content.rows.size() + 7) / 8, '\0');
+  for (std::size_t i = 0; i < content.rows.size(); ++i) {
+    if (content.rows[i].is_gone) {
+      bits[i / 8] = static_cast<char>(static_cast<unsigned char>(bits[i / 8]) | 1U << i % 8);
+    }
+  }
+  set_gone_.Bind(1, StoredBlockId(block));
+  set_gone_.BindBlob(2, bits);
+  set_gone_.Bind(3, ChecksumOfGone(block, bits));
+  return set_gone_.Run();
+}
+
+}  // namespace lockstep::storage

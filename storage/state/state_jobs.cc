@@ -1,0 +1,102 @@
+#include "storage/state/state_jobs.h"
+
+#include <utility>
+
+#include "core/kv/machine/machine.h"
+#include "storage/state/merged_delta.h"
+
+namespace lockstep::storage {
+namespace {
+
+// An error, or `done`.
+absl::StatusOr<StateResult> Unless(const absl::Status& error, StateResult done) {
+  if (!error.ok()) {
+    return error;
+  }
+  return done;
+}
+
+absl::StatusOr<StateResult> Do(Checkpoint& checkpoint, Disk& disk) {
+  return Unless(disk.Store(Join(std::move(checkpoint.deltas))), checkpoint.id);
+}
+
+absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
+  absl::StatusOr<PartOutcome> outcome = disk.StorePart(received.part);
+  if (!outcome.ok()) {
+    return outcome.status();
+  }
+  return PartStored{received.id, *std::move(outcome)};
+}
+
+absl::StatusOr<StateResult> Do(const ForgetParts&, Disk& disk) {
+  return Unless(disk.ForgetParts(), {});
+}
+
+absl::StatusOr<StateResult> Do(StateWrite& write, Disk& disk) {
+  return std::visit([&disk](auto& one) { return Do(one, disk); }, write);
+}
+
+absl::StatusOr<StateResult> Do(const CloseView&, Disk& disk) {
+  return Unless(disk.CloseView(), {});
+}
+
+absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
+  absl::StatusOr<raft::SnapshotPart> part = disk.ReadPart(wanted);
+  if (!part.ok()) {
+    return part.status();
+  }
+  return PartRead{wanted, *std::move(part)};
+}
+
+absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
+  return Unless(disk.Maintain(maintenance), Maintained{});
+}
+
+}  // namespace
+
+std::vector<StateJob> TakeStateJobs(Effects& effects) {
+  std::vector<StateJob> jobs;
+  for (StateWrite& write : std::exchange(effects.state_writes, {})) {
+    jobs.emplace_back(std::move(write));
+  }
+  if (std::exchange(effects.view_unused, false)) {
+    jobs.emplace_back(CloseView{});
+  }
+  for (const raft::PartWanted& wanted : std::exchange(effects.parts_wanted, {})) {
+    jobs.emplace_back(wanted);
+  }
+  if (const std::optional<Maintenance> maintenance = std::exchange(effects.maintenance, {})) {
+    jobs.emplace_back(*maintenance);
+  }
+  return jobs;
+}
+
+absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk) {
+  return std::visit([&disk](auto& one) { return Do(one, disk); }, job);
+}
+
+absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader) {
+  absl::StatusOr<std::vector<Bytes>> values = disk.LoadValues(wanted.rows, loader);
+  if (!values.ok()) {
+    return values.status();
+  }
+  return ValuesLoaded{std::move(wanted), *std::move(values)};
+}
+
+absl::Status LostValueError() {
+  return absl::DataLossError("state.db: the value of a key is missing");
+}
+
+void Report(StateResult result, Replica& replica, Instant now) {
+  if (const auto* checkpoint = std::get_if<CheckpointId>(&result)) {
+    replica.CheckpointStored(*checkpoint, now);
+  } else if (auto* stored = std::get_if<PartStored>(&result)) {
+    replica.SnapshotPartStored(stored->id, std::move(stored->outcome), now);
+  } else if (auto* read = std::get_if<PartRead>(&result)) {
+    replica.SnapshotPartRead(read->wanted.peer, read->wanted.view, std::move(read->part), now);
+  } else if (std::holds_alternative<Maintained>(result)) {
+    replica.Maintained(now);
+  }
+}
+
+}  // namespace lockstep::storage

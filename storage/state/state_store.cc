@@ -1,0 +1,672 @@
+#include "storage/state/state_store.h"
+
+#include <algorithm>
+#include <array>
+#include <limits>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_format.h"
+#include "core/assert.h"
+#include "core/kv/machine/machine.h"
+#include "storage/file/raw_file.h"
+#include "storage/migrate/state_format_3.h"
+#include "storage/migrate/state_format_6.h"
+#include "storage/migrate/state_migration.h"
+#include "storage/snapshot/chunk_compression.h"
+#include "storage/snapshot/state_view.h"
+#include "storage/sqlite/database_file.h"
+#include "storage/sqlite/free_space.h"
+#include "storage/sqlite/sqlite.h"
+#include "storage/state/state_blocks.h"
+#include "storage/state/state_rows.h"
+#include "storage/state/state_tables.h"
+#include "storage/state/value_reader.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+namespace {
+
+// Apply() moves the write-ahead log into the file once it has this many pages, 4 MiB, or earlier on a full disk.
+constexpr std::uint64_t kWalPagesWorthMoving = 1000;
+// It waits so long for loads in flight. A snapshot's view lasts longer, and is not waited for to its end.
+constexpr std::uint64_t kLoadWaitMs = 50;
+
+struct Statements {
+  explicit Statements(const Connection& connection)
+      : transaction(connection),
+        set_summary(connection.Declare(kUpdateSummary)),
+        pages(connection),
+        a(connection, Side::kA),
+        b(connection, Side::kB) {}
+
+  BlockWriter& At(Side side) { return side == Side::kA ? a : b; }
+
+  TransactionStatements transaction;
+  Statement set_summary;
+  PageCounter pages;
+  BlockWriter a;
+  BlockWriter b;
+};
+
+}  // namespace
+
+class StateStore::Impl {
+ public:
+  Impl(DatabaseFile file, std::string vfs, const Identity& identity)
+      : vfs_(std::move(vfs)),
+        identity_(identity),
+        incarnation_(file.incarnation),
+        is_new_(file.is_new),
+        made_(file.made),
+        wal_frames_(file.wal_frames),
+        format_(file.format),
+        found_format_(file.format->version),
+        writer_(std::move(file.connection)) {}
+  Impl(const Impl&) = delete;
+  Impl& operator=(const Impl&) = delete;
+  ~Impl() {
+    if (written_ && !failure_.ok()) {
+      // The file stays as it is. If not even this works, nothing more can be done.
+      static_cast<void>(writer_->SetKeepWalOnClose(true));
+    }
+  }
+
+  bool is_new() const { return is_new_; }
+  bool made() const { return made_; }
+  Incarnation incarnation() const { return incarnation_; }
+  std::uint64_t found_format() const { return found_format_; }
+  std::uint64_t size_bytes() const { return writer_->size_bytes(); }
+  void SetDiskFreeBytes(std::uint64_t bytes) { disk_free_bytes_ = bytes; }
+  absl::StatusOr<StateSpace> Space() const;
+
+  absl::Status SetMade();
+  absl::Status Create(const FirstStart& first);
+  absl::StatusOr<kv::Image> Load();
+  absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine(std::uint64_t verified_bytes_max);
+  absl::Status MakeDurable();
+  absl::Status StartWriting();
+  absl::Status Lower(Release release);
+  absl::Status Apply(const kv::Delta& delta);
+  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part);
+  raft::ReceivedParts received() const { return stored_.received; }
+  absl::Status ForgetParts();
+  absl::Status EmptyWal();
+  absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
+  absl::Status CloseView();
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
+                                                std::size_t loader);
+  absl::Status Maintain(const Maintenance& maintenance);
+  absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
+
+ private:
+  absl::Status TryCreate(const FirstStart& first);
+  absl::Status TrySetMade();
+  absl::StatusOr<kv::Image> TryLoad();
+  absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(bool verifies);
+  absl::Status TryStartWriting();
+  // Gives the file today's format.
+  absl::Status Lift();
+  absl::Status TryLower(const Format& format);
+  absl::Status Scrub(std::uint64_t bytes);
+  absl::Status TryMaintain(const Maintenance& maintenance);
+  absl::Status TryApply(const kv::Delta& delta);
+  absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part);
+  absl::Status TryForgetParts();
+  absl::StatusOr<Transaction> Begin();
+  // Makes what `stored` says durable together with all that the transaction has written.
+  absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
+  absl::Status MoveWal();
+  absl::Status RestartWal(Connection::WalFile file);
+  // Records that the write-ahead log has been moved into the file.
+  absl::Status NoteWalMoved();
+  // The last merge may exceed this by a block.
+  std::uint64_t TidyBytesMax() const {
+    return is_pinned_ || disk_free_bytes_ < 2 * kBlockBytes ? 0
+                                                            : OptionalWriteBytes(disk_free_bytes_);
+  }
+
+  // Keeps the first error: INVARIANT 2.
+  absl::Status Remember(absl::Status status, absl::Status* failure) const;
+  absl::Status Remember(absl::Status status) { return Remember(std::move(status), &failure_); }
+
+  std::string vfs_;
+  Identity identity_;
+  Incarnation incarnation_;
+  bool is_new_ = false;
+  bool made_ = false;
+  std::optional<std::uint64_t> wal_frames_;  // unless this process has written some
+  const Format* format_;                     // of the file
+  std::uint64_t found_format_;               // when it was opened
+  bool is_durable_ = false;                  // what was read
+  bool loaded_ = false;
+  bool written_ = false;  // or tried to
+  StoredSummary stored_;  // once loaded
+  StateBlockMap blocks_;  // of the data, between Load() and StartWriting()
+
+  // Alone and with the lock before StartWriting(); afterwards beside view_, which closes first.
+  std::unique_ptr<Connection> writer_;
+  std::unique_ptr<Statements> statements_;  // null before StartWriting()
+  int idle_steps_ = 0;                      // of maintenance since the last commit
+  std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
+  std::uint64_t disk_free_bytes_ = std::numeric_limits<std::uint64_t>::max();
+  bool is_pinned_ = false;  // a reader has prevented the last RestartWal()
+  PageCounts moved_;        // when the write-ahead log was last moved into the file
+
+  absl::Status failure_;
+
+  // The reading thread's own: opened by the first ReadPart().
+  std::unique_ptr<StateView> view_;
+  absl::Status view_failure_;
+
+  // A loading thread's own: opened by its first LoadValues().
+  struct Loader {
+    std::unique_ptr<Connection> connection;
+    std::optional<ValueReader> values;
+  };
+  std::array<Loader, kLoaders> loaders_;
+};
+
+absl::Status StateStore::Impl::Remember(absl::Status status, absl::Status* failure) const {
+  if (!status.ok() && failure->ok()) {
+    *failure = absl::Status(
+        status.code(), absl::StrFormat("%s: unusable after an earlier error: %s", writer_->path(),
+                                       std::string(status.message())));
+  }
+  return status;
+}
+
+absl::Status StateStore::Impl::SetMade() {
+  CORE_ASSERT(!is_new_ && statements_ == nullptr);
+  written_ = true;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
+  return Remember(TrySetMade());
+}
+
+absl::Status StateStore::Impl::TrySetMade() {
+  TransactionStatements statements(*writer_);
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
+  LOCKSTEP_RETURN_IF_ERROR(storage::SetMade(*writer_, *format_, identity_, incarnation_));
+  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
+  made_ = true;
+  wal_frames_.reset();
+  return absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::Create(const FirstStart& first) {
+  CORE_ASSERT(is_new_);
+  written_ = true;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
+  return Remember(TryCreate(first));
+}
+
+absl::Status StateStore::Impl::TryCreate(const FirstStart& first) {
+  TransactionStatements statements(*writer_);
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
+  LOCKSTEP_RETURN_IF_ERROR(
+      CreateTables(*writer_, StateFormat(), identity_, first.incarnation, false));
+  StoredSummary stored;
+  stored.membership.membership = first.membership;
+  LOCKSTEP_ASSIGN_OR_RETURN(Statement insert, writer_->Prepare(kInsertSummary));
+  LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored, &insert));
+  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
+  is_new_ = false;
+  wal_frames_.reset();
+  loaded_ = true;
+  incarnation_ = first.incarnation;
+  stored_ = stored;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<kv::Image> StateStore::Impl::Load() {
+  CORE_ASSERT(!is_new_ && statements_ == nullptr);
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  absl::StatusOr<kv::Image> image =
+      format_ == &StateFormat() ? TryLoad() : ReadOlderState(*writer_, vfs_, *format_);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(image.status()));
+  loaded_ = true;
+  return image;
+}
+
+absl::StatusOr<kv::Image> StateStore::Impl::TryLoad() {
+  LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
+  LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(*writer_, stored_.side, stored_.rows));
+  blocks_ = std::move(data.blocks);
+  return kv::Image{stored_.summary, stored_.membership, std::move(data.rows)};
+}
+
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::LoadMachine(
+    std::uint64_t verified_bytes_max) {
+  CORE_ASSERT(!is_new_ && statements_ == nullptr);
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  absl::StatusOr<std::unique_ptr<kv::Machine>> machine =
+      TryLoadMachine(size_bytes() <= verified_bytes_max);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(machine.status()));
+  loaded_ = true;
+  return machine;
+}
+
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(bool verifies) {
+  std::string error;
+  if (format_ != &StateFormat()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(kv::Image image, ReadOlderState(*writer_, vfs_, *format_));
+    std::optional<kv::Machine> machine = kv::Machine::FromImage(std::move(image), &error);
+    return machine.has_value() ? absl::StatusOr<std::unique_ptr<kv::Machine>>(
+                                     std::make_unique<kv::Machine>(*std::move(machine)))
+                               : Damage(*writer_, error);
+  }
+  if (verifies) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      StoredMachine data,
+      ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary, stored_.membership,
+                  verifies ? Values::kVerified : Values::kSkipped, &error));
+  if (data.machine == nullptr) {
+    return Damage(*writer_, error);
+  }
+  blocks_ = std::move(data.blocks);
+  return std::move(data.machine);
+}
+
+absl::Status StateStore::Impl::MakeDurable() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  if (!std::exchange(is_durable_, true)) {
+    return Remember(storage::MakeDurable(writer_->path(), vfs_, is_new_, wal_frames_.value_or(0)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::StartWriting() {
+  CORE_ASSERT(loaded_ && statements_ == nullptr);
+  written_ = true;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
+  return Remember(TryStartWriting());
+}
+
+// A connection that has read in exclusive locking mode cannot leave it: it makes room for one that
+// shares the file.
+absl::Status StateStore::Impl::TryStartWriting() {
+  const std::string path = writer_->path();
+  // INVARIANT 3 of storage/sqlite/database_file.h.
+  LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
+  LOCKSTEP_RETURN_IF_ERROR(writer_->SetKeepWalOnClose(false));
+  LOCKSTEP_ASSIGN_OR_RETURN(auto writer, Connection::Open(path, vfs_, Connection::Mode::kExisting));
+  writer_ = std::move(writer);
+  LOCKSTEP_RETURN_IF_ERROR(writer_->WaitForLocks(kForeignLockMsMax));
+  LOCKSTEP_RETURN_IF_ERROR(SetDurable(*writer_));
+  LOCKSTEP_RETURN_IF_ERROR(CheckWalMode(*writer_));
+  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("cell_size_check", "ON", "1"));
+  // A log that one large transaction or a long view has blown up is cut back when it starts over.
+  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "67108864", "67108864"));
+  writer_->CountWalPages();
+  statements_ = std::make_unique<Statements>(*writer_);
+  if (format_ != &StateFormat()) {
+    const absl::Status lifted = Lift();
+    if (absl::IsResourceExhausted(lifted)) {
+      return absl::ResourceExhaustedError(
+          absl::StrFormat("%s; converting the file from format %d needs free space for twice the "
+                          "data, and no data is lost: free some space and start again",
+                          lifted.message(), found_format_));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(lifted);
+  } else {
+    statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(NoteWalMoved());
+  // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_blocks, HasContent(path + kBlocksSuffix, vfs_));
+  return has_blocks ? RawFile::Delete(path + kBlocksSuffix, vfs_) : absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::Lift() {
+  LOCKSTEP_RETURN_IF_ERROR(EnableShrinking(*writer_));
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored,
+                            LiftTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
+  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, StateFormat(), identity_, incarnation_, made_));
+  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
+  stored_ = std::move(stored);
+  format_ = &StateFormat();
+  return writer_->CheckpointWal();
+}
+
+absl::Status StateStore::Impl::Lower(Release release) {
+  CORE_ASSERT(loaded_ && statements_ == nullptr);
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  const Format& format = release == Release::k01 ? StateFormat3() : StateFormat6();
+  if (format_->version <= format.version) {
+    return absl::OkStatus();
+  }
+  written_ = true;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
+  return Remember(TryLower(format));
+}
+
+absl::Status StateStore::Impl::TryLower(const Format& format) {
+  LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
+  TransactionStatements statements(*writer_);
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
+  if (format_ != &StateFormat()) {
+    BlockWriter rows(*writer_, Side::kA);
+    LOCKSTEP_RETURN_IF_ERROR(LiftTables(*writer_, vfs_, *format_, &rows).status());
+  }
+  const bool has_blocks = &format == &StateFormat6();
+  LOCKSTEP_RETURN_IF_ERROR(has_blocks ? LowerTablesTo6(*writer_, vfs_) : LowerTablesTo3(*writer_));
+  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, format, identity_, incarnation_, made_));
+  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
+  format_ = &format;
+  if (!has_blocks) {
+    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(writer_->path() + kBlocksSuffix, vfs_));
+  }
+  return writer_->SetKeepWalOnClose(false);
+}
+
+absl::Status StateStore::Impl::Maintain(const Maintenance& maintenance) {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  return Remember(TryMaintain(maintenance));
+}
+
+absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
+  if (maintenance.scrub_bytes > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(Scrub(maintenance.scrub_bytes));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  const std::uint64_t to_shrink = PagesToShrink(pages, disk_free_bytes_);
+  const bool tidies = statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0;
+  // Both free space only once the write-ahead log is moved. Until then they take space.
+  if (is_pinned_ || tidies || to_shrink > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
+  }
+  if (is_pinned_) {
+    return absl::OkStatus();
+  }
+  if (tidies) {
+    kv::Delta unchanged;
+    unchanged.summary = stored_.summary;
+    unchanged.membership = stored_.membership;
+    LOCKSTEP_RETURN_IF_ERROR(TryApply(unchanged));
+  }
+  const bool has_shrunk = to_shrink > 0;
+  if (has_shrunk) {
+    LOCKSTEP_RETURN_IF_ERROR(Shrink(*writer_, to_shrink));
+  }
+  // A busy node reuses its write-ahead log, and an idle one gives that space back too.
+  constexpr int kIdleSteps = 3;
+  idle_steps_ = std::min(idle_steps_ + 1, kIdleSteps + 1);
+  if (idle_steps_ == kIdleSteps || (has_shrunk && idle_steps_ > kIdleSteps)) {
+    return RestartWal(Connection::WalFile::kTruncated);
+  }
+  return has_shrunk || tidies ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
+}
+
+absl::StatusOr<StateSpace> StateStore::Impl::Space() const {
+  CORE_ASSERT(statements_ != nullptr);
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  return StateSpace{
+      .reusable_bytes = is_pinned_ ? 0 : pages.free * pages.page_bytes,
+      .pending_bytes = (pages.all - std::min(pages.all, moved_.all)) * pages.page_bytes};
+}
+
+absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
+  if (scrubbed_ == 0) {
+    // Or a small file would be read from SQLite's cache for ever.
+    LOCKSTEP_RETURN_IF_ERROR(writer_->Execute("PRAGMA shrink_memory"));
+  }
+  RowReader reader(*writer_, stored_.side, Values::kVerified);
+  reader.Start(scrubbed_);
+  for (std::uint64_t read = 0; read < bytes; read += BytesInBlock(reader.row())) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
+    scrubbed_ = more ? reader.row().id : 0;
+    if (!more) {
+      break;
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const std::uint64_t> rows,
+                                                                std::size_t loader) {
+  if (statements_ == nullptr) {
+    return ValueReader(*writer_).Read(rows);  // no other connection can read yet
+  }
+  Loader& own = loaders_.at(loader);
+  if (!own.values.has_value()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(own.connection, ConnectToRead(writer_->path(), vfs_));
+    own.values.emplace(*own.connection);
+  }
+  return own.values->Read(rows);
+}
+
+absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take,
+                                           const TakeCorruptRow& take_corrupt) const {
+  RowReader reader(*writer_, stored_.side, Values::kJoinedIfIntact);
+  reader.Start(0);
+  while (true) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
+    if (!more || reader.row().id >= kv::kKeyRowsEnd) {
+      return absl::OkStatus();
+    }
+    LOCKSTEP_RETURN_IF_ERROR(reader.row().value_bytes != 0
+                                 ? take_corrupt(reader.row(), reader.corruption())
+                                 : take({reader.row().id, std::string(reader.row().content)}));
+  }
+}
+
+absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(TryApply(delta)));
+  return Remember(MoveWal());
+}
+
+absl::StatusOr<PartOutcome> StateStore::Impl::StorePart(const raft::SnapshotPart& part) {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  absl::StatusOr<PartOutcome> outcome = TryStorePart(part);
+  if (absl::IsDataLoss(outcome.status())) {
+    TryForgetParts().IgnoreError();
+  }
+  LOCKSTEP_RETURN_IF_ERROR(Remember(outcome.status()));
+  // Corruption at the end of the write-ahead log looks like a torn write. The Raft log can replace a checkpoint that
+  // is lost in this way, but does not even record the snapshot yet.
+  LOCKSTEP_RETURN_IF_ERROR(Remember(
+      outcome->installed != nullptr ? RestartWal(Connection::WalFile::kTruncated) : MoveWal()));
+  return outcome;
+}
+
+absl::Status StateStore::Impl::ForgetParts() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  return Remember(TryForgetParts());
+}
+
+absl::Status StateStore::Impl::EmptyWal() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(writer_->EmptyWal(std::nullopt)));
+  return Remember(NoteWalMoved());
+}
+
+absl::Status StateStore::Impl::MoveWal() {
+  const std::uint64_t pages_max =
+      std::min(kWalPagesWorthMoving, OptionalWriteBytes(disk_free_bytes_) / moved_.page_bytes);
+  return std::cmp_less(writer_->wal_pages(), pages_max) ? absl::OkStatus()
+                                                        : RestartWal(Connection::WalFile::kKept);
+}
+
+absl::Status StateStore::Impl::RestartWal(Connection::WalFile file) {
+  // What a reader has made it grow to is given back.
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_restarted,
+                            writer_->RestartWal(is_pinned_ ? Connection::WalFile::kTruncated : file,
+                                                kLoadWaitMs, kForeignLockMsMax));
+  is_pinned_ = !is_restarted;
+  return is_restarted ? NoteWalMoved() : absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::NoteWalMoved() {
+  LOCKSTEP_ASSIGN_OR_RETURN(moved_, statements_->pages.Count());
+  is_pinned_ = false;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Transaction> StateStore::Impl::Begin() {
+  return Transaction::Begin(&statements_->transaction);
+}
+
+absl::Status StateStore::Impl::TryApply(const kv::Delta& delta) {
+  CORE_ASSERT(delta.summary.applied_index >= stored_.summary.applied_index);
+  CORE_ASSERT(delta.summary.revision >= stored_.summary.revision);
+  StoredSummary stored = stored_;
+  stored.summary = delta.summary;
+  stored.membership = delta.membership;
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Apply(delta, TidyBytesMax()));
+  stored.rows = stored.rows + delta.added.size() - delta.removed.size();
+  return Commit(stored, &transaction);
+}
+
+absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part) {
+  PartOutcome outcome;
+  const std::optional<kv::Image> sent = UnpackPart(part, &outcome.rejected);
+  if (!sent.has_value()) {
+    return outcome;
+  }
+  const raft::ReceivedParts& received = stored_.received;
+  if (part.offset != 0 &&
+      (part.last_included != received.last_included || part.offset != received.next)) {
+    outcome.rejected = "the chunk does not follow the chunks already stored";
+    return outcome;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
+  StoredSummary stored = stored_;
+  const Side side = Other(stored_.side);
+  BlockWriter& received_rows = statements_->At(side);
+  if (part.offset == 0) {
+    LOCKSTEP_RETURN_IF_ERROR(received_rows.Clear());
+    stored.received_rows = 0;
+  }
+  for (const kv::Row& row : sent->rows) {
+    LOCKSTEP_RETURN_IF_ERROR(received_rows.Append(row.id, row.content));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(received_rows.Flush());
+  stored.received = {part.last_included, part.next};
+  stored.received_rows += sent->rows.size();
+  if (part.next != 0) {
+    LOCKSTEP_RETURN_IF_ERROR(Commit(stored, &transaction));
+    return outcome;
+  }
+
+  // Complete: the index on the disk is looked at. Its digests were computed here from what was sent.
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
+                            ReadMachine(*writer_, side, stored.received_rows, sent->summary,
+                                        sent->membership, Values::kSkipped, &outcome.rejected));
+  if (data.machine == nullptr) {
+    return outcome;
+  }
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Clear());
+  received_rows.Resume(std::move(data.blocks));
+  LOCKSTEP_RETURN_IF_ERROR(Commit({.side = side,
+                                   .summary = sent->summary,
+                                   .membership = sent->membership,
+                                   .rows = stored.received_rows,
+                                   .received = {},
+                                   .received_rows = 0},
+                                  &transaction));
+  outcome.installed = std::move(data.machine);
+  return outcome;
+}
+
+absl::Status StateStore::Impl::TryForgetParts() {
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(Other(stored_.side)).Clear());
+  StoredSummary stored = stored_;
+  stored.received = {};
+  stored.received_rows = 0;
+  return Commit(stored, &transaction);
+}
+
+absl::Status StateStore::Impl::Commit(const StoredSummary& stored, Transaction* transaction) {
+  LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored, &statements_->set_summary));
+  LOCKSTEP_RETURN_IF_ERROR(transaction->Commit());
+  stored_ = stored;
+  idle_steps_ = 0;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<raft::SnapshotPart> StateStore::Impl::ReadPart(const raft::PartWanted& wanted) {
+  LOCKSTEP_RETURN_IF_ERROR(view_failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  if (view_ == nullptr) {
+    absl::StatusOr<std::unique_ptr<StateView>> view = StateView::Open(writer_->path(), vfs_);
+    LOCKSTEP_RETURN_IF_ERROR(Remember(view.status(), &view_failure_));
+    view_ = *std::move(view);
+  }
+  absl::StatusOr<raft::SnapshotPart> part = view_->ReadPart(wanted);
+  LOCKSTEP_RETURN_IF_ERROR(Remember(part.status(), &view_failure_));
+  return part;
+}
+
+absl::Status StateStore::Impl::CloseView() {
+  LOCKSTEP_RETURN_IF_ERROR(view_failure_);
+  return view_ == nullptr ? absl::OkStatus() : Remember(view_->Close(), &view_failure_);
+}
+
+absl::StatusOr<StateStore> StateStore::Open(const std::string& path, const std::string& vfs,
+                                            const Identity& identity, std::uint64_t page_bytes) {
+  LOCKSTEP_ASSIGN_OR_RETURN(DatabaseFile file,
+                            OpenLocked(path, vfs, StateFormat(), identity, page_bytes));
+  return StateStore(std::make_unique<Impl>(std::move(file), vfs, identity));
+}
+
+StateStore::StateStore(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+StateStore::StateStore(StateStore&&) noexcept = default;
+StateStore& StateStore::operator=(StateStore&&) noexcept = default;
+StateStore::~StateStore() = default;
+
+bool StateStore::is_new() const { return impl_->is_new(); }
+bool StateStore::made() const { return impl_->made(); }
+absl::Status StateStore::SetMade() { return impl_->SetMade(); }
+absl::Status StateStore::Create(const FirstStart& first) { return impl_->Create(first); }
+Incarnation StateStore::incarnation() const { return impl_->incarnation(); }
+std::uint64_t StateStore::found_format() const { return impl_->found_format(); }
+absl::StatusOr<kv::Image> StateStore::Load() { return impl_->Load(); }
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::LoadMachine(
+    std::uint64_t verified_bytes_max) {
+  return impl_->LoadMachine(verified_bytes_max);
+}
+absl::Status StateStore::MakeDurable() { return impl_->MakeDurable(); }
+absl::Status StateStore::StartWriting() { return impl_->StartWriting(); }
+absl::Status StateStore::Lower(Release release) { return impl_->Lower(release); }
+absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows,
+                                                          std::size_t loader) {
+  return impl_->LoadValues(rows, loader);
+}
+absl::Status StateStore::ReadKeyRows(const TakeRow& take,
+                                     const TakeCorruptRow& take_corrupt) const {
+  return impl_->ReadKeyRows(take, take_corrupt);
+}
+void StateStore::SetDiskFreeBytes(std::uint64_t bytes) { impl_->SetDiskFreeBytes(bytes); }
+absl::Status StateStore::Maintain(const Maintenance& maintenance) {
+  return impl_->Maintain(maintenance);
+}
+absl::Status StateStore::Apply(const kv::Delta& delta) { return impl_->Apply(delta); }
+absl::StatusOr<PartOutcome> StateStore::StorePart(const raft::SnapshotPart& part) {
+  return impl_->StorePart(part);
+}
+raft::ReceivedParts StateStore::received() const { return impl_->received(); }
+absl::Status StateStore::ForgetParts() { return impl_->ForgetParts(); }
+absl::StatusOr<raft::SnapshotPart> StateStore::ReadPart(const raft::PartWanted& wanted) {
+  return impl_->ReadPart(wanted);
+}
+absl::Status StateStore::EmptyWal() { return impl_->EmptyWal(); }
+absl::Status StateStore::CloseView() { return impl_->CloseView(); }
+absl::StatusOr<StateSpace> StateStore::Space() const { return impl_->Space(); }
+std::uint64_t StateStore::size_bytes() const { return impl_->size_bytes(); }
+
+}  // namespace lockstep::storage

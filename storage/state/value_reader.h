@@ -1,0 +1,36 @@
+// Loads single values from state.db, also while another connection writes checkpoints.
+
+#ifndef LOCKSTEP_STORAGE_STATE_VALUE_READER_H_
+#define LOCKSTEP_STORAGE_STATE_VALUE_READER_H_
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "core/bytes.h"
+#include "storage/sqlite/sqlite.h"
+#include "storage/state/block_format.h"
+
+namespace lockstep::storage {
+
+class ValueReader {
+ public:
+  // `connection` must outlive this.
+  explicit ValueReader(const Connection& connection);
+
+  // The values of these rows of the current data, which ascend. Empty for a row that is not there.
+  absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
+
+ private:
+  absl::StatusOr<std::vector<Bytes>> TryRead(std::span<const std::uint64_t> rows);
+
+  const Connection& connection_;
+  Statement select_side_;
+  BlockCursor a_;
+  BlockCursor b_;
+};
+
+}  // namespace lockstep::storage
+
+#endif  // LOCKSTEP_STORAGE_STATE_VALUE_READER_H_
