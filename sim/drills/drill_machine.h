@@ -30,7 +30,7 @@
 #include "sim/disk/disk.h"
 #include "sim/disk/file_system.h"
 #include "sim/disk/vfs.h"
-#include "sim/machine/lone_node.h"
+#include "sim/machine/standalone_node.h"
 #include "sim/plan/plan.h"
 #include "storage/node_store.h"
 

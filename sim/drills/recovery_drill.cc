@@ -33,7 +33,7 @@
 #include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
-#include "sim/machine/lone_node.h"
+#include "sim/machine/standalone_node.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/base/fault_free_period.h"
 #include "sim/base/probes.h"
-#include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
 #include "sim/check/model/judge.h"
 #include "sim/disk/disk.h"
@@ -23,7 +23,7 @@
 #include "sim/machine/node.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/plan.h"
-#include "sim/report/teller.h"
+#include "sim/report/trace_recorder.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
 #include "sim/workload/operator.h"

@@ -2,7 +2,7 @@ sim_src += files(
   'driver.cc',
   'first_release.cc',
   'launcher.cc',
-  'lone_node.cc',
+  'standalone_node.cc',
   'machine.cc',
   'network.cc',
   'node.cc',

@@ -3,7 +3,7 @@ sim_src += files(
   'difference.cc',
   'lines.cc',
   'proof.cc',
-  'teller.cc',
+  'trace_recorder.cc',
   'traced_transport.cc',
 )
 subdir('html')

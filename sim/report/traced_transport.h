@@ -17,7 +17,7 @@
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/report/teller.h"
+#include "sim/report/trace_recorder.h"
 
 namespace lockstep::sim {
 

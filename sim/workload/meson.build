@@ -7,7 +7,7 @@ sim_src += files(
   'operator.cc',
   'scripts/application_run.cc',
   'scripts/auth_admin_scripts.cc',
-  'scripts/auth_judge.cc',
+  'scripts/auth_checker.cc',
   'scripts/auth_scripts.cc',
   'scripts/counters.cc',
   'scripts/doctor_script.cc',

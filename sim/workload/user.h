@@ -26,7 +26,7 @@
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
-#include "sim/report/teller.h"
+#include "sim/report/trace_recorder.h"
 #include "sim/report/traced_transport.h"
 
 namespace lockstep::sim {

@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/base/fault_free_period.h"
 #include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
-#include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
 #include "sim/check/checker.h"
 #include "sim/check/membership/identities.h"
@@ -31,7 +31,7 @@
 #include "sim/machine/node_probes.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
-#include "sim/report/teller.h"
+#include "sim/report/trace_recorder.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
 #include "sim/workload/operator.h"

@@ -13,7 +13,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/mvcc/store.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_open_image.h"
 

@@ -20,7 +20,7 @@
 
 namespace lockstep::kv {
 
-// Without a history (sim/check/model/plain_store.h has one), and what came with it.
+// Without a history (sim/check/model/model_store.h has one), and what came with it.
 struct PlainStore {
   std::uint64_t revision = 1;
   std::map<std::string, KeyRow> rows;

@@ -9,7 +9,7 @@ core_test = executable('core_test', core_test_src,
 test('core', core_test, protocol : 'gtest', timeout : 120)
 
 core_kv_test_src = files('kv_cluster_version_test.cc', 'kv_codec_test.cc', 'kv_digest_test.cc', 'kv_history_test.cc', 'kv_key_index_test.cc', 'kv_key_tree_test.cc', 'kv_leases_test.cc', 'kv_machine_test.cc', 'kv_part_test.cc', 'kv_range_index_test.cc', 'kv_requests_test.cc',
-    'kv_sessions_test.cc', 'kv_store_test.cc', 'kv_values_test.cc', '../../sim/check/model/plain_store.cc')
+    'kv_sessions_test.cc', 'kv_store_test.cc', 'kv_values_test.cc', '../../sim/check/model/model_store.cc')
 if grouped_tests
   core_kv_test_src = custom_target('core_kv_test_groups', input : core_kv_test_src, kwargs : named_groups['core_kv'])
 endif

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/shell/config/lapsed.h"
+#include "server/shell/config/ignored_settings.h"
 #include "server/shell/config/table.h"
 
 namespace lockstep::server {

@@ -15,7 +15,7 @@
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/check/kv/lease_ends.h"
-#include "sim/check/kv/watch_answers.h"
+#include "sim/check/kv/watch_responses.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/exactly_once.h"
 #include "sim/check/model/log_shadow.h"

@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "core/kv/command/requests.h"
-#include "sim/check/kv/watch_answers.h"
 #include "sim/check/kv/watch_events.h"
+#include "sim/check/kv/watch_responses.h"
 #include "sim/plan/format/text.h"
 #include "sim/report/data_trace.h"
 #include "sim/report/html/page.h"

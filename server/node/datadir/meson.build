@@ -9,6 +9,6 @@ node_datadir_src = files(
   'recover.cc',
   'restore.cc',
   'sealed_text.cc',
-  'take_over.cc',
+  'etcd_import.cc',
   'wal_directory.cc',
 )

@@ -15,7 +15,7 @@
 #include "net/error.h"
 #include "net/kv_codec.h"
 #include "server/node/native/call.h"
-#include "server/node/runtime/answer_bytes.h"
+#include "server/node/runtime/response_budget.h"
 
 namespace lockstep::server {
 namespace {

@@ -23,7 +23,7 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
-#include "server/node/runtime/answer_bytes.h"
+#include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
 
 namespace lockstep::server {

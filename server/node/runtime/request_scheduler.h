@@ -18,8 +18,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "core/request.h"
-#include "server/node/runtime/answer_bytes.h"
 #include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/response_budget.h"
 
 namespace lockstep::server {
 

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "net/srv.h"
-#include "server/shell/config/plain_value.h"
+#include "server/shell/config/normalize.h"
 #include "server/shell/config/rows.h"
 
 namespace lockstep::server {

@@ -13,7 +13,7 @@
 
 #include "absl/status/status.h"
 #include "server/node/base/settings.h"
-#include "server/shell/config/lapsed.h"
+#include "server/shell/config/ignored_settings.h"
 
 namespace lockstep::server {
 
@@ -45,7 +45,7 @@ struct Setting {
 const std::vector<Setting>& AllSettings();
 const Setting* FindSetting(std::string_view name);
 
-// As setting.set(), for values as people write them (server/shell/config/plain_value.h), and notes them
+// As setting.set(), for values as people write them (server/shell/config/normalize.h), and notes them
 // as given.
 absl::Status Give(const Setting& setting, const std::vector<std::string>& values,
                   Settings* settings);

@@ -10,7 +10,7 @@
 #include "net/system_environment.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/node_files.h"
-#include "server/shell/config/lapsed.h"
+#include "server/shell/config/ignored_settings.h"
 #include "server/shell/os/system_host.h"
 
 namespace lockstep::server {

@@ -10,7 +10,7 @@
 #include "core/types.h"
 #include "core/watch.h"
 #include "sim/base/violation.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 

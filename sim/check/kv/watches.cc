@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "sim/check/checker.h"
-#include "sim/check/kv/watch_answers.h"
+#include "sim/check/kv/watch_responses.h"
 
 namespace lockstep::sim {
 namespace {

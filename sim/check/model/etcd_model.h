@@ -12,7 +12,7 @@
 
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/transport.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 

@@ -17,9 +17,9 @@
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "sim/check/model/kept_replies.h"
-#include "sim/check/model/plain_auth.h"
-#include "sim/check/model/plain_machine.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_auth.h"
+#include "sim/check/model/model_machine.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 

@@ -7,7 +7,7 @@
 
 #include "absl/strings/escaping.h"
 #include "server/node/etcd_files/auth_records.h"
-#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/auth_checker.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {

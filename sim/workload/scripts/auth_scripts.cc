@@ -12,7 +12,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/kv.pb.h"
-#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/auth_checker.h"
 #include "sim/workload/scripts/library_client.h"
 #include "sim/workload/scripts/scripts.h"
 

@@ -6,7 +6,7 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "sim/base/pick.h"
-#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/auth_checker.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {

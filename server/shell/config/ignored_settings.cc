@@ -1,4 +1,4 @@
-#include "server/shell/config/lapsed.h"
+#include "server/shell/config/ignored_settings.h"
 
 #include "absl/strings/str_cat.h"
 #include "server/node/base/contact.h"

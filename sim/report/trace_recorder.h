@@ -1,8 +1,8 @@
 // Makes events of what the world, its nodes, its network and its clients do. Each function is
 // called where the fact happens and changes nothing. Frequent ones return early if nobody listens.
 
-#ifndef LOCKSTEP_SIM_REPORT_TELLER_H_
-#define LOCKSTEP_SIM_REPORT_TELLER_H_
+#ifndef LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
+#define LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -143,4 +143,4 @@ class Teller : public NodeListener, public NetworkListener {
 
 }  // namespace lockstep::sim::story
 
-#endif  // LOCKSTEP_SIM_REPORT_TELLER_H_
+#endif  // LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_

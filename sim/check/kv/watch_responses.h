@@ -1,8 +1,8 @@
 // What those who watch are told (core/watch.h): each change of their keys once, in order, revisions as a
 // whole, and nothing left out up to any revision that was named.
 
-#ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_ANSWERS_H_
-#define LOCKSTEP_SIM_CHECK_KV_WATCH_ANSWERS_H_
+#ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_RESPONSES_H_
+#define LOCKSTEP_SIM_CHECK_KV_WATCH_RESPONSES_H_
 
 #include <deque>
 #include <map>
@@ -10,7 +10,7 @@
 
 #include "core/types.h"
 #include "core/watch.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 
@@ -61,4 +61,4 @@ class WatchAnswers {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_KV_WATCH_ANSWERS_H_
+#endif  // LOCKSTEP_SIM_CHECK_KV_WATCH_RESPONSES_H_

@@ -2,8 +2,8 @@
 // so this note makes the next one verify all of it. That start then repairs the node, or removes the note if the error
 // was transient.
 
-#ifndef LOCKSTEP_SERVER_NODE_DATADIR_SUSPICION_H_
-#define LOCKSTEP_SERVER_NODE_DATADIR_SUSPICION_H_
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_
 
 #include <filesystem>
 #include <string>
@@ -32,4 +32,4 @@ inline void MarkSuspectOrLog(FileSystem& files, const std::filesystem::path& dat
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_NODE_DATADIR_SUSPICION_H_
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_

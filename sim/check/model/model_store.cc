@@ -1,4 +1,4 @@
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 #include <algorithm>
 #include <iterator>

@@ -1,8 +1,8 @@
 // Imports the member/ directory that `etcdutl snapshot restore` has written. As in etcd, the members and the
 // cluster ID come from that directory, not from the --initial-* flags.
 
-#ifndef LOCKSTEP_SERVER_NODE_DATADIR_TAKE_OVER_H_
-#define LOCKSTEP_SERVER_NODE_DATADIR_TAKE_OVER_H_
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_ETCD_IMPORT_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_ETCD_IMPORT_H_
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -27,4 +27,4 @@ absl::Status TakeOver(const Host& host, const RestoreOptions& plan, EventLog* lo
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_NODE_DATADIR_TAKE_OVER_H_
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_ETCD_IMPORT_H_

@@ -1,8 +1,8 @@
 // What a user's state machine is to do to the store (core/kv/machine/hosted_machine.h), in the plainest way: one instance
 // applies all commands. It also checks the user's code: an instance that is loaded from the rows must behave the same.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_
 
 #include <functional>
 #include <memory>
@@ -12,7 +12,7 @@
 #include "core/kv/types.h"
 #include "core/state_machine.h"
 #include "core/types.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 
@@ -54,4 +54,4 @@ class PlainMachine {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_

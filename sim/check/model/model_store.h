@@ -2,8 +2,8 @@
 // of them. It forgets nothing, so that what replicas said long ago can still be judged. Shares no code
 // with core/kv's stores, and is what their tests compare them with.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_STORE_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_STORE_H_
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_STORE_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_MODEL_STORE_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -137,4 +137,4 @@ class PlainStore {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_STORE_H_
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_MODEL_STORE_H_

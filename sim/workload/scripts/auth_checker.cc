@@ -1,4 +1,4 @@
-#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/auth_checker.h"
 
 #include <algorithm>
 #include <iterator>

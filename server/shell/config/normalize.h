@@ -1,7 +1,7 @@
 // Values of settings as people write them, in the one form that the table of settings takes.
 
-#ifndef LOCKSTEP_SERVER_SHELL_CONFIG_PLAIN_VALUE_H_
-#define LOCKSTEP_SERVER_SHELL_CONFIG_PLAIN_VALUE_H_
+#ifndef LOCKSTEP_SERVER_SHELL_CONFIG_NORMALIZE_H_
+#define LOCKSTEP_SERVER_SHELL_CONFIG_NORMALIZE_H_
 
 #include <string>
 
@@ -16,4 +16,4 @@ std::string PlainValue(const Setting& setting, const std::string& text);
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_SHELL_CONFIG_PLAIN_VALUE_H_
+#endif  // LOCKSTEP_SERVER_SHELL_CONFIG_NORMALIZE_H_

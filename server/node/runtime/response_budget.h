@@ -3,8 +3,8 @@
 // An answer counts from the moment when the replica has it until whoever sends it has let go of its
 // Hold.
 
-#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_ANSWER_BYTES_H_
-#define LOCKSTEP_SERVER_NODE_RUNTIME_ANSWER_BYTES_H_
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_RESPONSE_BUDGET_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_RESPONSE_BUDGET_H_
 
 #include <atomic>
 #include <cstdint>
@@ -81,4 +81,4 @@ class AnswerBytes {
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_ANSWER_BYTES_H_
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_RESPONSE_BUDGET_H_

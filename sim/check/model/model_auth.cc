@@ -1,4 +1,4 @@
-#include "sim/check/model/plain_auth.h"
+#include "sim/check/model/model_auth.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,8 +1,8 @@
 // Since when nothing goes wrong: what oracles go by that forbid waste, which is waste only if
 // nothing has called for it.
 
-#ifndef LOCKSTEP_SIM_BASE_QUIET_H_
-#define LOCKSTEP_SIM_BASE_QUIET_H_
+#ifndef LOCKSTEP_SIM_BASE_FAULT_FREE_PERIOD_H_
+#define LOCKSTEP_SIM_BASE_FAULT_FREE_PERIOD_H_
 
 #include <algorithm>
 
@@ -34,4 +34,4 @@ class Quiet {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_BASE_QUIET_H_
+#endif  // LOCKSTEP_SIM_BASE_FAULT_FREE_PERIOD_H_

@@ -1,4 +1,4 @@
-#include "sim/check/model/plain_machine.h"
+#include "sim/check/model/model_machine.h"
 
 #include <cstddef>
 #include <exception>

@@ -1,4 +1,4 @@
-#include "sim/machine/lone_node.h"
+#include "sim/machine/standalone_node.h"
 
 #include <algorithm>
 #include <iterator>

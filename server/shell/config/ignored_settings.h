@@ -2,8 +2,8 @@
 // better, and a node says at each start which of its settings have no effect, what counts instead,
 // and how to change that.
 
-#ifndef LOCKSTEP_SERVER_SHELL_CONFIG_LAPSED_H_
-#define LOCKSTEP_SERVER_SHELL_CONFIG_LAPSED_H_
+#ifndef LOCKSTEP_SERVER_SHELL_CONFIG_IGNORED_SETTINGS_H_
+#define LOCKSTEP_SERVER_SHELL_CONFIG_IGNORED_SETTINGS_H_
 
 #include <optional>
 #include <string>
@@ -55,4 +55,4 @@ std::optional<Lapse> LapseOfJoinPriority(const MemberFolder& folder);
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_SHELL_CONFIG_LAPSED_H_
+#endif  // LOCKSTEP_SERVER_SHELL_CONFIG_IGNORED_SETTINGS_H_

@@ -1,4 +1,4 @@
-#include "sim/report/teller.h"
+#include "sim/report/trace_recorder.h"
 
 #include <string_view>
 #include <utility>

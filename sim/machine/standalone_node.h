@@ -1,8 +1,8 @@
 // A node that is the only voter of its cluster and has nobody to talk to, driven by whoever holds
 // it: what it wants stored is stored at once, and its time passes as quickly as it can.
 
-#ifndef LOCKSTEP_SIM_MACHINE_LONE_NODE_H_
-#define LOCKSTEP_SIM_MACHINE_LONE_NODE_H_
+#ifndef LOCKSTEP_SIM_MACHINE_STANDALONE_NODE_H_
+#define LOCKSTEP_SIM_MACHINE_STANDALONE_NODE_H_
 
 #include <cstdint>
 #include <functional>
@@ -60,4 +60,4 @@ class LoneNode {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_MACHINE_LONE_NODE_H_
+#endif  // LOCKSTEP_SIM_MACHINE_STANDALONE_NODE_H_

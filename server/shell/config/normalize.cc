@@ -1,4 +1,4 @@
-#include "server/shell/config/plain_value.h"
+#include "server/shell/config/normalize.h"
 
 #include <algorithm>
 #include <cstdint>

@@ -1,4 +1,4 @@
-#include "server/node/datadir/take_over.h"
+#include "server/node/datadir/etcd_import.h"
 
 #include <algorithm>
 #include <cstdint>

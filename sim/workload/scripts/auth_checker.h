@@ -1,7 +1,7 @@
 // Who a user is, and whether what it was told fits the permissions that were committed during its call.
 
-#ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_JUDGE_H_
-#define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_JUDGE_H_
+#ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
+#define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
 
 #include <functional>
 #include <optional>
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "core/kv/types.h"
-#include "sim/check/model/plain_auth.h"
+#include "sim/check/model/model_auth.h"
 #include "sim/workload/user.h"
 
 namespace lockstep::sim {
@@ -85,4 +85,4 @@ void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change);
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_JUDGE_H_
+#endif  // LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_

@@ -1,4 +1,4 @@
-#include "sim/check/kv/watch_answers.h"
+#include "sim/check/kv/watch_responses.h"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,8 +1,8 @@
 // Users, roles, tokens and alarms in the plainest way, from the rules in docs/reference/auth.md. Shares no code with
 // core/kv/auth/auth.h and core/kv/auth/authorize.h.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_AUTH_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_MODEL_AUTH_H_
 
 #include <cstdint>
 #include <map>
@@ -14,7 +14,7 @@
 #include "core/kv/auth/auth.h"
 #include "core/kv/types.h"
 #include "core/types.h"
-#include "sim/check/model/plain_store.h"
+#include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
 
@@ -80,4 +80,4 @@ bool AddsData(const kv::Command& command);
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_MODEL_AUTH_H_
