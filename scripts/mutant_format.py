@@ -1,4 +1,4 @@
-"""Reads, writes and applies the files of tests/mutants. Its README describes the format."""
+"""Reads, writes and applies the files of tests/data/mutants. Its README describes the format."""
 
 import difflib
 import itertools
@@ -9,7 +9,7 @@ from typing import Callable, Iterable
 
 from cpp_outline import outline
 
-DIRECTORY = 'tests/mutants'
+DIRECTORY = 'tests/data/mutants'
 SUFFIX = '.mutant'
 NAME = re.compile(r'[A-Z]\d\d(-[a-z0-9]+)+')
 REQUIRED_REMARKS = ('Row', 'Mutant', 'Breaks', 'Tier', 'Seen in')

@@ -1,4 +1,4 @@
-"""Puts many mutants of tests/mutants into one copy of the sources, behind a switch, so that one build serves all.
+"""Puts many mutants of tests/data/mutants into one copy of the sources, behind a switch, so that one build serves all.
 
 A function that mutants change gets one copy of its body for each. The environment variable LOCKSTEP_MUTANT
 chooses among them by number. Includes and declarations that a mutant adds are always there. A mutant that changes

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Maintains the known bugs in tests/mutants. Its README describes the format; scripts/mutation-score hunts them.
+"""Maintains the known bugs in tests/data/mutants. Its README describes the format; scripts/mutation-score hunts them.
 
 Exit codes: 0 done; 1 a mutant does not fit, or another error; 2 bad usage.
 """

@@ -1,4 +1,4 @@
-"""Which source files of the product the simulator runs. tests/rooms_test.py keeps them deterministic."""
+"""Which source files of the product the simulator runs. tests/repo/layers_test.py keeps them deterministic."""
 
 import os
 import re

@@ -12,7 +12,7 @@ endforeach
 if grouped
   sim_src = custom_target('sim_groups', input : sim_src, kwargs : in_groups)
 endif
-# run.cc is in no group: tests/rooms_test.py lets only its object file read the real clock.
+# run.cc is in no group: tests/repo/layers_test.py lets only its object file read the real clock.
 sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep,

@@ -18,8 +18,8 @@ subdir('sim')
 if with_grpc
   subdir('e2e')
 endif
-subdir('raft_scenarios')
-subdir('scenarios')
+subdir('core/raft/scenarios')
+subdir('sim/scenarios')
 subdir('server')
 alias_target('benchmarks', micro_benchmarks)
 if with_grpc
@@ -55,42 +55,42 @@ endif
 
 # The form of the known bugs, and their tools. Only scripts/check-release requires that they fit the code.
 test('mutants', import('python').find_installation('python3'),
-  args : [files('mutants_test.py'), meson.project_source_root()], protocol : 'tap',
+  args : [files('repo/mutants_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
-test('mutant refit', import('python').find_installation('python3'), args : files('mutant_refit_test.py'),
+test('mutant refit', import('python').find_installation('python3'), args : files('repo/mutant_refit_test.py'),
   protocol : 'tap', timeout : 120)
 
-test('counting', import('python').find_installation('python3'), args : files('counting_test.py'),
+test('counting', import('python').find_installation('python3'), args : files('repo/counting_test.py'),
   protocol : 'tap', timeout : 120)
 
-test('docs', import('python').find_installation('python3'), args : files('docs_test.py'),
+test('docs', import('python').find_installation('python3'), args : files('repo/docs_test.py'),
   protocol : 'tap', timeout : 120)
 
-test('groups', import('python').find_installation('python3'), args : files('group_sources_test.py'),
+test('groups', import('python').find_installation('python3'), args : files('repo/group_sources_test.py'),
   protocol : 'tap')
 
 test('mutation sites', import('python').find_installation('python3'),
-  args : [files('mutation_sites_test.py'), cpp.cmd_array()], protocol : 'tap', timeout : 120)
+  args : [files('repo/mutation_sites_test.py'), cpp.cmd_array()], protocol : 'tap', timeout : 120)
 
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),
-  args : [files('seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
+  args : [files('repo/seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
 # The workflow that users copy, and the script that compares builds.
 test('ci_example', import('python').find_installation('python3'),
-  args : [files('ci_example_test.py'), lockstep_sim, meson.project_source_root()],
+  args : [files('repo/ci_example_test.py'), lockstep_sim, meson.project_source_root()],
   protocol : 'tap', timeout : 120)
 test('compare_traces', import('python').find_installation('python3'),
-  args : [files('compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
+  args : [files('repo/compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
-test('alerts', import('python').find_installation(), args : files('alerts_test.py'), protocol : 'tap', timeout : 300)
+test('alerts', import('python').find_installation(), args : files('repo/alerts_test.py'), protocol : 'tap', timeout : 300)
 
 # What each room may use, by its includes and by what its object files import.
-test('rooms', import('python').find_installation('python3'),
-  args : [files('rooms_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
+test('layers', import('python').find_installation('python3'),
+  args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
     storage_lib, net_codec_lib, peer_proto_lib, net_api_lib, net_client_lib, node_base_lib, node_files_lib,
     node_runtime_lib, node_membership_lib, node_services_lib, import_lib, doctor_lib,
     sim_lib, sim_disk_lib, sim_check_lib,

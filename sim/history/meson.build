@@ -7,7 +7,7 @@ linearizability_src = files('linearizability.cc',
   'linearizability_values.cc', 'linearizability_windows.cc')
 if grouped
   sim_check_src = custom_target('sim_check_groups', input : sim_check_src, kwargs : few_in_groups)
-  # Apart: tests/rooms_test.py lets only these object files use hash tables.
+  # Apart: tests/repo/layers_test.py lets only these object files use hash tables.
   linearizability_src = custom_target('linearizability_groups', input : linearizability_src,
     kwargs : named_groups['linearizability'])
 endif

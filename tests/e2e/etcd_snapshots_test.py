@@ -3,7 +3,7 @@
 
 usage: etcd_snapshots_test.py BIN SNAPSHOT.xz [TEST...]
 
-BIN holds lockstepd and lockstepctl. SNAPSHOT.xz is etcd's (tests/formats). Speaks TAP.
+BIN holds lockstepd and lockstepctl. SNAPSHOT.xz is etcd's (tests/data/formats). Speaks TAP.
 """
 
 import bz2

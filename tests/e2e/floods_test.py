@@ -4,7 +4,7 @@
 usage: floods_test.py BIN
 
 BIN holds lockstepd and lockstepctl. Speaks TAP. What each kind of frame does is tested in memory
-(tests/server/rpc/http2_floods_test.cc); this is about a whole node and its memory.
+(tests/server/shell/rpc/http2_floods_test.cc); this is about a whole node and its memory.
 """
 
 import os

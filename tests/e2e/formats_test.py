@@ -3,7 +3,7 @@
 
 usage: formats_test.py BIN ARCHIVE...
 
-BIN holds lockstepd and lockstepctl. tests/formats/README.md tells of the archives. Speaks TAP.
+BIN holds lockstepd and lockstepctl. tests/data/formats/README.md tells of the archives. Speaks TAP.
 """
 
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""History, watches and leases after `lockstepctl recover`, from every format in tests/formats.
+"""History, watches and leases after `lockstepctl recover`, from every format in tests/data/formats.
 
 usage: recovered_history_test.py BIN
 
@@ -18,7 +18,7 @@ from formats_test import differences
 from kv_calls import ALL_KEYS, ROOT, Calls
 from nodes import TIMING, Nodes, run_tests
 
-FORMATS = os.path.join(ROOT, 'tests', 'formats')
+FORMATS = os.path.join(ROOT, 'tests', 'data', 'formats')
 
 
 def unpack(nodes: Nodes, archive: str) -> None:

@@ -36,7 +36,7 @@
 #include "storage/node_store.h"
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/state_store.h"
-#include "tests/core/kv_open_image.h"
+#include "tests/core/kv/open_image.h"
 #include "tests/e2e/cluster.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -9,7 +9,7 @@
 #include "net/proto/health.pb.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "tests/fuzz/target.h"
-#include "tests/server/rpc/http2_client.h"
+#include "tests/server/shell/rpc/http2_client.h"
 
 namespace lockstep::fuzz {
 namespace {

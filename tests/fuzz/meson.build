@@ -2,7 +2,7 @@
 # repeats what was found.
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'gateway_target.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc',
   'peer_client_target.cc', 'peer_messages_target.cc', 'requests_target.cc', 'token_target.cc',
-  '../server/rpc/http2_client.cc')
+  '../server/shell/rpc/http2_client.cc')
 fuzz_dep = [rpc_dep, server_dep, core_dep, net_codec_dep, grpcpp_dep]
 
 if get_option('fuzzers')

@@ -1,6 +1,6 @@
 # Real threads and disks without gRPC: also built with -Dgrpc=false, for ThreadSanitizer.
-driver_test_src = files('deferred_wakes_test.cc', 'driver_harness.cc', 'driver_test.cc',
-  'request_scheduler_test.cc', 'write_back_test.cc')
+driver_test_src = files('shell/deferred_wakes_test.cc', 'shell/driver_harness.cc', 'shell/driver_test.cc',
+  'node/request_scheduler_test.cc', 'shell/write_back_test.cc')
 if grouped_tests
   driver_test_src = custom_target('driver_test_groups', input : driver_test_src, kwargs : named_groups['driver'])
 endif
@@ -11,8 +11,8 @@ test('driver', driver_test, protocol : 'gtest', timeout : 300, suite : 'tsan')
 
 if with_grpc
   # gRPC's wire protocol, in memory.
-  rpc_test_src = files('rpc/anonymous_test.cc', 'rpc/http2_client.cc', 'rpc/http2_connection_test.cc',
-    'rpc/http2_floods_test.cc', 'rpc/port_test.cc', 'rpc/upload_queue_test.cc', 'rpc/wire_test.cc')
+  rpc_test_src = files('shell/rpc/anonymous_test.cc', 'shell/rpc/http2_client.cc', 'shell/rpc/http2_connection_test.cc',
+    'shell/rpc/http2_floods_test.cc', 'shell/rpc/port_test.cc', 'shell/rpc/upload_queue_test.cc', 'shell/rpc/wire_test.cc')
   if grouped_tests
     rpc_test_src = custom_target('rpc_test_groups', input : rpc_test_src, kwargs : named_groups['rpc'])
   endif
@@ -20,20 +20,20 @@ if with_grpc
     include_directories : root_inc, dependencies : [rpc_dep, gtest_main_dep])
   test('rpc', rpc_test, protocol : 'gtest', suite : ['asan', 'tsan'])
 
-  micro_benchmarks += executable('rpc_benchmark', files('rpc/http2_client.cc', 'rpc/rpc_benchmark.cc'),
+  micro_benchmarks += executable('rpc_benchmark', files('shell/rpc/http2_client.cc', 'shell/rpc/rpc_benchmark.cc'),
     build_by_default : false,
     include_directories : root_inc,
     dependencies : [rpc_dep, net_dep, dependency('benchmark')])
 
   # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
   server_tests = {
-    'server' : ['bootstrap_protocol_test.cc', 'config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc',
-      'doctor_test.cc', 'etcd_codec_test.cc', 'etcd_program_test.cc', 'health_pages_test.cc',
-      'inconsistency_test.cc', 'join_test.cc', 'memory_ceiling_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc',
-      'node_test.cc', 'node_transport_test.cc', 'page_renderer_test.cc',
-      'peers/directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc'],
-    'recover' : ['recover_test.cc'],
-    'etcd files' : ['bolt_test.cc', 'restore_test.cc'],
+    'server' : ['node/bootstrap_protocol_test.cc', 'shell/config_test.cc', 'tools/ctl_commands_test.cc', 'tools/ctl_options_test.cc',
+      'tools/doctor_test.cc', 'node/etcd_codec_test.cc', 'shell/etcd_program_test.cc', 'shell/health_pages_test.cc',
+      'node/inconsistency_test.cc', 'node/join_test.cc', 'node/memory_ceiling_test.cc', 'shell/ignored_settings_test.cc', 'shell/listener_test.cc', 'shell/log_test.cc',
+      'shell/node_test.cc', 'shell/node_transport_test.cc', 'shell/page_renderer_test.cc',
+      'node/peer_directory_test.cc', 'tools/transaction_text_test.cc', 'node/diagnostics_test.cc'],
+    'recover' : ['node/recover_test.cc'],
+    'etcd files' : ['node/bolt_test.cc', 'node/restore_test.cc'],
     'programs' : ['programs_test.cc'],
   }
   server_test_src = []
@@ -52,10 +52,10 @@ if with_grpc
 
   peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
     dependencies : [grpcpp_dep, unoptimized_dep], override_options : generated_options)
-  peers_test = executable('peers_test', files('../../server/tools/bench/certificates.cc', 'peers/transport_test.cc'),
+  peers_test = executable('peers_test', files('../../server/tools/bench/certificates.cc', 'shell/peer_transport_test.cc'),
     peer_grpc_pb[1], link_with : peer_stubs_lib,
     include_directories : root_inc, dependencies : [peers_dep, grpcpp_dep, gtest_main_dep])
   test('peers', peers_test, protocol : 'gtest', timeout : 120, suite : ['asan', 'tsan'])
 
-  subdir('bench')
+  subdir('tools/bench')
 endif

@@ -1,14 +1,14 @@
 # tests of sim
-micro_benchmarks += executable('sim_disk_benchmark', files('disk_benchmark.cc', 'disk_db.cc'),
+micro_benchmarks += executable('sim_disk_benchmark', files('disk/disk_benchmark.cc', 'disk/disk_db.cc'),
   build_by_default : false,
   dependencies : sim_disk_dep)
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 sim_disk_tests = {
-  'sim_disk' : ['disk_checkpoint_test.cc', 'disk_crash_test.cc', 'disk_fault_test.cc', 'disk_file_system_test.cc',
-    'disk_model_test.cc', 'disk_sharing_test.cc', 'disk_test.cc', 'disk_vfs_test.cc'],
-  'storage_crash' : ['format_change_test.cc', 'storage_crash_test.cc', 'storage_lock_test.cc'],
+  'sim_disk' : ['disk/disk_checkpoint_test.cc', 'disk/disk_crash_test.cc', 'disk/disk_fault_test.cc', 'disk/disk_file_system_test.cc',
+    'disk/disk_model_test.cc', 'disk/disk_sharing_test.cc', 'disk/disk_test.cc', 'disk/disk_vfs_test.cc'],
+  'storage_crash' : ['disk/format_change_test.cc', 'disk/storage_crash_test.cc', 'disk/storage_lock_test.cc'],
 }
-sim_disk_test_src = files('disk_db.cc', 'disk_workload.cc', 'storage_workload.cc', '../storage/models.cc')
+sim_disk_test_src = files('disk/disk_db.cc', 'disk/disk_workload.cc', 'disk/storage_workload.cc', '../storage/models.cc')
 foreach name, sources : sim_disk_tests
   sim_disk_test_src += files(sources)
 endforeach
@@ -24,9 +24,9 @@ endforeach
 
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 history_tests = {
-  'linearizability' : ['linearizability_given_test.cc', 'linearizability_proof_test.cc',
-    'linearizability_property_test.cc', 'linearizability_test.cc', 'linearizability_windows_test.cc'],
-  'history' : ['history_check_command_test.cc', 'history_file_test.cc', 'history_test.cc'],
+  'linearizability' : ['history/linearizability_given_test.cc', 'history/linearizability_proof_test.cc',
+    'history/linearizability_property_test.cc', 'history/linearizability_test.cc', 'history/linearizability_windows_test.cc'],
+  'history' : ['history/history_check_command_test.cc', 'history/history_file_test.cc', 'history/history_test.cc'],
 }
 history_test_src = []
 foreach name, sources : history_tests
@@ -41,26 +41,26 @@ foreach name, sources : history_tests
   test(name, history_test, args : sources, protocol : 'gtest', timeout : 120,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
 endforeach
-micro_benchmarks += executable('linearizability_benchmark', files('linearizability_benchmark.cc'),
+micro_benchmarks += executable('linearizability_benchmark', files('history/linearizability_benchmark.cc'),
   build_by_default : false,
   dependencies : sim_check_dep)
 
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 sim_tests = {
-  'sim' : ['process_test.cc', 'client_limits_test.cc', 'client_test.cc', 'clock_test.cc', 'fault_rows_test.cc', 'founding_test.cc',
-    'judge_test.cc', 'liveness_test.cc', 'network_test.cc', 'node_listener_test.cc', 'oracles_test.cc',
-    'plan_test.cc', 'scheduler_test.cc', 'story_clients_test.cc', 'story_test.cc', 'verdicts_test.cc',
-    'checkers_test.cc', 'narrow_link_test.cc',
-    'workloads_test.cc', 'world_test.cc'],
+  'sim' : ['base/process_test.cc', 'workload/client_limits_test.cc', 'workload/client_test.cc', 'base/clock_test.cc', 'faults/fault_rows_test.cc', 'world/bootstrap_test.cc',
+    'check/judge_test.cc', 'world/liveness_test.cc', 'machine/network_test.cc', 'machine/node_listener_test.cc', 'check/oracles_test.cc',
+    'plan/plan_test.cc', 'base/scheduler_test.cc', 'report/trace_clients_test.cc', 'report/story_test.cc', 'check/verdicts_test.cc',
+    'check/checkers_test.cc', 'machine/narrow_link_test.cc',
+    'workload/workloads_test.cc', 'world/world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
-  'faults' : ['faults_test.cc'],
-  'fields' : ['fields_test.cc'],
-  'membership' : ['membership_test.cc'],
-  'api_coverage' : ['api_coverage_test.cc'],
+  'faults' : ['faults/faults_test.cc'],
+  'fields' : ['plan/fields_test.cc'],
+  'membership' : ['world/membership_test.cc'],
+  'api_coverage' : ['workload/api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
-  'search' : ['hunt_test.cc', 'shrink_test.cc', 'worker_pool_test.cc'],
-  'application' : ['application_test.cc'],
-  'chaos_property' : ['chaos_property_test.cc'],
+  'search' : ['hunt/hunt_test.cc', 'hunt/shrink_test.cc', 'hunt/worker_pool_test.cc'],
+  'application' : ['workload/application_test.cc'],
+  'chaos_property' : ['hunt/chaos_property_test.cc'],
   'explore' : ['explore_test.cc'],
 }
 sim_test_src = []
@@ -82,7 +82,7 @@ test('sim artifacts', import('python').find_installation('python3'),
   args : [files('artifacts_test.py'), meson.project_source_root(), lockstep_sim], protocol : 'tap', timeout : 240)
 
 # Debian's own Python: python3-selenium is installed for no other.
-story_pages = executable('story_pages', files('story_pages.cc'),
+story_pages = executable('story_pages', files('report/story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [sim_dep, unoptimized_dep])
 test('story_browser', find_program('/usr/bin/python3'),
-  args : [files('story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 240)
+  args : [files('report/story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 240)

@@ -1,6 +1,6 @@
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 storage_tests = {
-  'storage' : ['batch_file_test.cc', 'checksum_test.cc', 'joined_delta_test.cc',
+  'storage' : ['batch_file_test.cc', 'checksum_test.cc', 'merged_delta_test.cc',
     'log_store_test.cc', 'node_store_test.cc', 'recovery_test.cc', 'refusal_test.cc', 'salvage_test.cc', 'state_blocks_test.cc', 'state_values_test.cc',
     'state_jobs_test.cc', 'state_store_test.cc'],
   'storage_damage' : ['damage_test.cc'],

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
-#include "tests/core/kv_open_image.h"
+#include "tests/core/kv/open_image.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

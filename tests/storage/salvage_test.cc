@@ -14,7 +14,7 @@
 
 #include "core/kv/machine/machine_marker.h"
 #include "storage/recovery.h"
-#include "tests/core/kv_log.h"
+#include "tests/core/kv/log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

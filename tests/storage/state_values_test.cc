@@ -13,7 +13,7 @@
 #include "storage/snapshot/chunk_compression.h"
 #include "storage/snapshot/state_reader.h"
 #include "storage/sqlite/sqlite.h"
-#include "tests/core/kv_log.h"
+#include "tests/core/kv/log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 

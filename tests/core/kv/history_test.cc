@@ -1,0 +1,384 @@
+#include <gtest/gtest.h>
+#include <rapidcheck.h>
+#include <rapidcheck/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <ostream>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/mvcc/store.h"
+#include "sim/check/model/model_store.h"
+#include "tests/core/kv/generators.h"
+#include "tests/core/kv/open_image.h"
+
+namespace lockstep::kv {
+
+// What happens to a store, and what it is asked afterwards.
+struct Happening {
+  enum class Kind {
+    kTransaction,
+    kCompact,
+    kSweep,
+    kCheckpoint,
+    kRestart,
+    kGrant,
+    kRevoke
+  } kind = Kind::kTransaction;
+  Transaction transaction;
+  Revision revision;          // to compact
+  std::uint64_t number = 0;   // of versions to look at, or of a lease
+  std::vector<Range> ranges;  // to read
+};
+
+void showValue(const Happening& happening, std::ostream& os) {
+  os << "{kind " << static_cast<int>(happening.kind) << ", revision " << happening.revision.value
+     << ", number " << happening.number << ", " << happening.transaction.then.size()
+     << " operations, " << happening.ranges.size() << " ranges}";
+}
+
+namespace {
+
+using sim::PlainStore;
+
+constexpr ClusterTime kNow{100};
+
+rc::Gen<Happening> AnyHappening() {
+  using Kind = Happening::Kind;
+  return rc::gen::build<Happening>(
+      rc::gen::set(&Happening::kind, rc::gen::weightedElement<Kind>({{16, Kind::kTransaction},
+                                                                     {2, Kind::kCompact},
+                                                                     {4, Kind::kSweep},
+                                                                     {2, Kind::kCheckpoint},
+                                                                     {1, Kind::kRestart},
+                                                                     {2, Kind::kGrant},
+                                                                     {1, Kind::kRevoke}})),
+      rc::gen::set(&Happening::transaction, AnyNewTransaction()),
+      rc::gen::set(&Happening::revision, FewRevisions()),
+      rc::gen::set(&Happening::number, rc::gen::inRange<std::uint64_t>(1, 4)),
+      rc::gen::set(&Happening::ranges, Short(rc::gen::container<std::vector<Range>>(AnyRange()))));
+}
+
+// A store, and what state.db would hold of it.
+class StoredStore {
+ public:
+  StoredStore() { store_.KeepHistory(); }
+  Store& store() { return store_; }
+
+  void Checkpoint() {
+    Delta delta;
+    delta.summary = summary();
+    store_.TakeKeysDelta(delta);
+    store_.TakeOthersDelta(applied_, delta);
+    Merge(delta, &image_);
+  }
+
+  void Restart() {
+    Checkpoint();
+    Image image = image_;
+    const auto keys_end = std::find_if(image.rows.begin(), image.rows.end(),
+                                       [](const Row& row) { return row.id >= kKeyRowsEnd; });
+    std::string error;
+    const std::optional<Contents> others = ReadOtherRows({keys_end, image.rows.end()}, &error);
+    if (!others.has_value()) throw std::runtime_error(error);
+    auto row = image.rows.begin();
+    RowView view;
+    const auto next = [&]() -> const RowView* {
+      if (row == keys_end) return nullptr;
+      view = {row->id, row->content};
+      ++row;
+      return &view;
+    };
+    std::optional<Store> store =
+        Store::FromRows(summary(), image.rows.size(), next, *others, &error);
+    if (!store.has_value()) throw std::runtime_error(error);
+    RC_ASSERT(store->digest() == store_.digest());
+    RC_ASSERT(store->history().past_bytes() == store_.history().past_bytes());
+    store_ = *std::move(store);
+  }
+
+  Index Next() {
+    applied_ = applied_.Next();
+    return applied_;
+  }
+  const Image& image() const { return image_; }
+
+ private:
+  Summary summary() const {
+    Summary summary;
+    summary.applied_index = applied_;
+    summary.time = kNow;
+    summary.revision = store_.revision();
+    return summary;
+  }
+
+  Store store_;
+  Index applied_;
+  Image image_;
+};
+
+void DoAlike(const Happening& happening, StoredStore& stored, PlainStore& plain) {
+  using Kind = Happening::Kind;
+  Store& store = stored.store();
+  const LeaseId lease{happening.number};
+  Work work(store.history());
+  switch (happening.kind) {
+    case Kind::kTransaction: {
+      TransactionResult done;
+      const std::optional<CommandError> error =
+          store.Execute(happening.transaction, {}, work, &done).Take();
+      const CommandResult result = error.has_value() ? CommandResult(*error) : done;
+      RC_ASSERT(result == plain.Execute(happening.transaction));
+      return;
+    }
+    case Kind::kCompact: {
+      const Compact compact{happening.revision};
+      RC_ASSERT(store.Execute(compact) == plain.Execute(compact));
+      return;
+    }
+    case Kind::kSweep:
+      store.Sweep(happening.number);
+      return;
+    case Kind::kCheckpoint:
+      stored.Checkpoint();
+      return;
+    case Kind::kRestart:
+      stored.Restart();
+      return;
+    case Kind::kGrant: {
+      const GrantLease grant{lease, Seconds(1)};
+      const Index index = stored.Next();
+      RC_ASSERT(store.Execute(grant, index, kNow) == plain.Execute(grant, index, kNow));
+      return;
+    }
+    case Kind::kRevoke: {
+      const RevokeLease revoke{lease};
+      RC_ASSERT(store.Execute(revoke, work).Take() == plain.Execute(revoke));
+      return;
+    }
+  }
+}
+
+// All that can still be followed.
+void CheckChanges(const Store& store, const PlainStore& plain) {
+  const Version* found = store.history().ChangeFrom({plain.compacted(), 0});
+  for (const PlainStore::Change& change : plain.changes()) {
+    if (change.id.revision < plain.compacted()) continue;
+    RC_ASSERT(found != nullptr);
+    RC_ASSERT(found->id() == change.id);
+    RC_ASSERT(found->is_delete() == !change.made.has_value());
+    if (change.made.has_value()) RC_ASSERT(found->ToKeyValue() == *change.made);
+    const Version* const before = store.history().Before(*found);
+    const bool creates = change.made && change.made->create_revision == change.id.revision;
+    if (change.id.revision > plain.compacted() && !creates) {
+      const auto keys = plain.At(change.id.revision.Previous());
+      const auto expected = keys.find(change.key);
+      RC_ASSERT((before == nullptr) == (expected == keys.end()));
+      if (before != nullptr) RC_ASSERT(before->ToKeyValue() == expected->second);
+    } else {
+      RC_ASSERT(before == nullptr);
+    }
+    found = Versions::Next(found);
+  }
+  RC_ASSERT(found == nullptr);
+}
+
+RC_GTEST_PROP(HistoryProperty, ShowsAllThatHappenedUntilItIsCompacted, ()) {
+  const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
+  StoredStore stored;
+  PlainStore plain;
+  plain.KeepHistory();
+  for (const Happening& happening : happenings) {
+    DoAlike(happening, stored, plain);
+    RC_ASSERT(stored.store().revision() == plain.revision());
+    RC_ASSERT(stored.store().size() == plain.keys().size());
+    for (const Range& range : happening.ranges) {
+      RC_ASSERT(stored.store().Read(range) == plain.Read(range));
+    }
+    CheckChanges(stored.store(), plain);
+  }
+}
+
+// What is left is what can still be asked for, and no more.
+RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
+  const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
+  StoredStore stored;
+  PlainStore plain;
+  plain.KeepHistory();
+  for (const Happening& happening : happenings) DoAlike(happening, stored, plain);
+  stored.store().Sweep(1'000'000);
+  stored.Checkpoint();
+
+  std::map<std::string, RowId> kept;  // the newest change of each key before the compacted revision
+  std::size_t rows = 0;
+  for (const PlainStore::Change& change : plain.changes()) {
+    if (change.id.revision >= plain.compacted()) {
+      ++rows;
+    } else if (change.made.has_value()) {
+      kept[change.key] = change.id;
+    } else {
+      kept.erase(change.key);
+    }
+  }
+  // A change at the compacted revision takes the place of what was there.
+  for (const PlainStore::Change& change : plain.changes()) {
+    if (change.id.revision == plain.compacted()) kept.erase(change.key);
+  }
+  RC_ASSERT(ContentsOf(stored.image().rows).keys.size() == rows + kept.size());
+  std::uint64_t digest = 0;
+  const Contents contents = ContentsOf(stored.image().rows);
+  for (const KeyRow& row : contents.keys) digest += DigestOf(row);
+  for (const LeaseRow& row : contents.leases) digest += DigestOf(row);
+  RC_ASSERT(stored.store().digest() == digest + DigestOf(*contents.history));
+}
+
+TEST(HistoryTest, BeginsWhereTheRulesDo) {
+  Store store;
+  store.Execute(PutTransaction("k", "1"));
+  store.Execute(PutTransaction("k", "2"));
+  store.KeepHistory();
+  store.Execute(PutTransaction("k", "3"));
+  const auto value_at = [&store](std::uint64_t revision) -> std::string {
+    const auto read = store.Read({.keys = {"k"}, .revision = {revision}});
+    if (std::holds_alternative<CommandError>(read)) return "compacted";
+    return std::get<RangeResult>(read).found.at(0).value;
+  };
+  EXPECT_EQ(value_at(2), "compacted");
+  EXPECT_EQ(value_at(3), "2");
+  EXPECT_EQ(value_at(4), "3");
+}
+
+// A compaction keeps the changes of its own revision, for who watches from there. The next one must come
+// back for them, however far the first has got.
+TEST(HistoryTest, ForgetsWhatACompactionUnderWayHasKept) {
+  Transaction changes;
+  for (int i = 0; i < 10; ++i) changes.then.emplace_back(Put{"k", std::to_string(i)});
+  changes.then.emplace_back(Delete{"gone"});
+  for (std::uint64_t swept = 1; swept < 14; ++swept) {
+    Store store;
+    store.KeepHistory();
+    store.Execute(PutTransaction("gone", "v"));
+    store.Execute(changes);
+    store.Execute(PutTransaction("k", "last"));
+    store.Execute(Compact{{3}});
+    store.Sweep(swept);
+    store.Execute(Compact{{4}});
+    store.Sweep(100);
+    EXPECT_EQ(store.history().Rows().size(), 1u) << "after " << swept;
+  }
+}
+
+TEST(HistoryTest, ALittleDataCountsALittle) {
+  Store store;
+  store.KeepHistory();
+  EXPECT_EQ(store.history().bytes(), 0u);
+  for (int i = 0; i < 10; ++i) store.Execute(PutTransaction("key", std::string(1000, 'v')));
+  EXPECT_GT(store.history().bytes(), 640u);
+  EXPECT_LT(store.history().bytes(), 800u) << "values are not part of the index";
+  Delta delta;
+  store.TakeKeysDelta(delta);
+  store.Execute(Compact{store.revision()});
+  store.Sweep(100);
+  EXPECT_LT(store.history().bytes(), 200u);
+}
+
+TEST(HistoryTest, GivesMemoryBack) {
+  Store store;
+  store.KeepHistory();
+  constexpr int kKeys = 2000;
+  constexpr int kRounds = 20;
+  const std::string value(500, 'v');
+  for (int i = 0; i < kKeys * kRounds; ++i) {
+    store.Execute(PutTransaction("key " + std::to_string(i % kKeys), value));
+  }
+  const std::size_t before = store.history().bytes();
+  Delta delta;
+  store.TakeKeysDelta(delta);
+  (void)store.digest();
+  store.Execute(Compact{store.revision()});
+  for (int i = 0; i < kKeys * kRounds; ++i) store.Sweep(4);
+  EXPECT_EQ(store.history().past_bytes(), 0u);
+  EXPECT_LT(store.history().bytes(), before / kRounds * 3);
+}
+
+TEST(HistoryTest, ALargeDeleteTakesSeveralRevisionsBelowClusterVersion5) {
+  Store store;
+  store.KeepHistory();
+  constexpr std::uint64_t kKeys = 70'000;
+  for (std::uint64_t i = 0; i < kKeys; ++i) store.Execute(PutTransaction(std::to_string(i), ""));
+  const Revision before = store.revision();
+  const TransactionResult result =
+      store.Execute(Transaction{{}, {DeleteRange{{"0", std::string(kNoEnd)}, true}}, {}});
+  EXPECT_EQ(result.results, (std::vector<OperationResult>{DeleteRangeResult{kKeys, {}}}));
+  EXPECT_EQ(result.revision, Revision{before.value + 2});
+  EXPECT_EQ(store.revision(), result.revision);
+  EXPECT_EQ(store.size(), 0u);
+}
+
+TEST(HistoryTest, FindsAnOldVersionWithoutVisitingAllLaterOnes) {
+  constexpr std::uint64_t kChanges = 3000;
+  const auto is_delete = [](Revision revision) { return revision.value % 7 == 0; };
+  Store store;
+  store.KeepHistory();
+  // The neighbouring keys have shortcuts too.
+  for (Revision revision{2}; revision.value < kChanges; revision = revision.Next()) {
+    const std::string value = std::to_string(revision.value);
+    Transaction changes = is_delete(revision) ? DeleteTransaction("b") : PutTransaction("b", value);
+    for (const char* other : {"a", "c"}) changes.then.push_back(PutTransaction(other, "").then[0]);
+    store.Execute(changes);
+  }
+  for (const Revision oldest : {Revision{2}, Revision{1000}, Revision{2950}}) {
+    store.Execute(Compact{oldest});
+    store.Sweep(kChanges);
+    for (Revision revision = oldest; revision <= store.revision(); revision = revision.Next()) {
+      Work work(store.history());
+      std::string found;
+      const auto visit = [&found](const Version& version) {
+        found = version.value().view();
+        return true;
+      };
+      store.history().Walk("b", "c", revision, work, visit).Take();
+      ASSERT_EQ(found, is_delete(revision) ? "" : std::to_string(revision.value));
+      ASSERT_LE(work.TakeEffort().units, 2 * kVersionsPerShortcut + 1);
+    }
+  }
+}
+
+TEST(HistoryMemoryTest, ALargeRangeSharesItsValuesAndOutlivesThem) {
+  constexpr std::size_t kKeys = 3000;
+  const auto value_of = [](const std::string& key) { return key + std::string(300, 'v'); };
+  RangeResult all;
+  {
+    Store store;
+    for (std::size_t i = 0; i < kKeys; ++i) {
+      store.Execute(PutTransaction(std::to_string(i), value_of(std::to_string(i))));
+    }
+    const void* const stored = store.history().Find("0")->value().view().data();
+    all = std::get<RangeResult>(store.Read(Range{.keys = {"0", "a"}}));
+    EXPECT_EQ(stored, all.found.front().value.view().data());
+    for (std::size_t i = 0; i < 2 * kKeys; ++i) {
+      store.Execute(PutTransaction(std::to_string(i), std::string(300, 'x')));
+    }
+  }
+  ASSERT_EQ(all.found.size(), kKeys);
+  for (const KeyValue& each : all.found) ASSERT_EQ(each.value.view(), value_of(each.key));
+}
+
+TEST(HistoryMemoryTest, EachChangeIsFoundInSegmentsOfMany) {
+  Store store;
+  store.KeepHistory();
+  for (std::size_t i = 0; i < 2000; ++i) {
+    store.Execute(PutTransaction("key", std::string(i * i % 5000, 'v')));
+  }
+  for (Revision revision{2}; revision <= store.revision(); revision = revision.Next()) {
+    ASSERT_EQ(store.history().ChangeFrom({revision, 0})->revision(), revision);
+  }
+}
+
+}  // namespace
+}  // namespace lockstep::kv

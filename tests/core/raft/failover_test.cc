@@ -1,0 +1,152 @@
+// Elections that do not wait for the election timeout, in virtual time.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <variant>
+
+#include "core/replica.h"
+#include "tests/core/raft/raft_cluster.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+class FailoverTest : public testing::TestWithParam<std::size_t> {
+ protected:
+  static void Enable(ReplicaConfig& config) {
+    config.raft.incarnation = {1};  // for the newest cluster version
+    config.raft.fast_failover = true;
+    config.raft.early_election = true;
+  }
+  static void EnableWithLeases(ReplicaConfig& config) {
+    Enable(config);
+    config.raft.lease_reads = true;
+  }
+
+  static void TellRefused(Replicas& replicas, std::uint64_t peer) {
+    for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+      if (id != peer) {
+        replicas.replica(id).ConnectionRefused({peer}, replicas.now());
+      }
+    }
+  }
+
+  static Duration UntilALeaderOtherThan(Replicas& replicas, std::uint64_t other) {
+    const Instant begin = replicas.now();
+    while (replicas.now() < begin + Seconds(10)) {
+      replicas.Run(Milliseconds(10));
+      for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+        if (id != other && replicas.replica(id).node().role() == Role::kLeader) {
+          return replicas.now() - begin;
+        }
+      }
+    }
+    return replicas.now() - begin;
+  }
+
+  static Duration Failover(void (*adjust)(ReplicaConfig&)) {
+    Replicas replicas(GetParam(), adjust);
+    const std::uint64_t leader = replicas.Leader();
+    replicas.Put(leader, "k", "v");
+    replicas.Cut(leader);
+    TellRefused(replicas, leader);
+    return UntilALeaderOtherThan(replicas, leader);
+  }
+
+  static Duration Restart(void (*adjust)(ReplicaConfig&)) {
+    Replicas replicas(GetParam(), adjust);
+    replicas.Leader();
+    for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+      replicas.Restart(id);
+    }
+    return UntilALeaderOtherThan(replicas, 0);
+  }
+};
+
+TEST_P(FailoverTest, ADeadLeaderIsReplacedAfterOneMissedHeartbeat) {
+  EXPECT_LE(Failover(&Enable), Milliseconds(200));
+}
+
+TEST_P(FailoverTest, ARestartedClusterElectsSoon) {
+  EXPECT_LE(Restart(&Enable), Milliseconds(150));
+}
+
+TEST_P(FailoverTest, APreVoteThatFindsNobodyIsRepeatedSoon) {
+  raft::RaftCluster cluster(GetParam(), [](raft::Config& config) { config.early_election = true; });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+    cluster.Isolate(id);
+    cluster.Restart(id);
+    cluster.node(id).CampaignEarly();
+    cluster.Collect(id);
+  }
+  cluster.Run(Milliseconds(400));
+  cluster.Heal();
+  cluster.Run(Milliseconds(400));
+  EXPECT_NE(cluster.Leader(), 0U);
+}
+
+TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {
+  Replicas replicas(GetParam(), &Enable);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Cut(leader);
+  TellRefused(replicas, leader);
+  const RequestId put = replicas.Submit(leader % GetParam() + 1,
+                                        kv::Transact{.transaction = kv::PutTransaction("k", "v")},
+                                        Seconds(5), /*forwards=*/true, /*waits_for_leader=*/true);
+  replicas.Run(Milliseconds(300));
+  ASSERT_TRUE(replicas.replies().contains(put));
+  EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.replies().at(put)));
+}
+
+TEST_P(FailoverTest, LeasesAndTheSettingsKeepTheTimeout) {
+  for (const auto adjust : {&EnableWithLeases, +[](ReplicaConfig&) {}}) {
+    EXPECT_GE(Failover(adjust), Seconds(1));
+    EXPECT_GE(Restart(adjust), Seconds(1));
+  }
+}
+
+TEST_P(FailoverTest, FalseSignalsAtAllFollowersDeposeNobody) {
+  Replicas replicas(GetParam(), &Enable);
+  const std::uint64_t leader = replicas.Leader();
+  const Term term = replicas.replica(leader).node().current_term();
+  for (int step = 0; step < 1000; ++step) {
+    TellRefused(replicas, leader);
+    replicas.Run(Milliseconds(10));
+    for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+      ASSERT_EQ(replicas.replica(id).node().leader(), NodeId{leader});
+      ASSERT_EQ(replicas.replica(id).node().current_term(), term);
+    }
+  }
+}
+
+TEST_P(FailoverTest, ARestartedFollowerDeposesNobody) {
+  Replicas replicas(GetParam(), &Enable);
+  const std::uint64_t leader = replicas.Leader();
+  const Term term = replicas.replica(leader).node().current_term();
+  for (int step = 0; step < 20; ++step) {
+    replicas.Restart(leader % GetParam() + 1);
+    replicas.Run(Milliseconds(130));
+  }
+  EXPECT_EQ(replicas.Leader(), leader);
+  EXPECT_EQ(replicas.replica(leader).node().current_term(), term);
+}
+
+TEST_P(FailoverTest, AVoterWithAShorterLogDoesNotHoldUpTheOthers) {
+  Replicas replicas(GetParam(), &Enable);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t first = leader == 1 ? 2 : 1;
+  replicas.Cut(first);
+  replicas.Put(leader, "k", "v");
+  replicas.Cut(leader);
+  TellRefused(replicas, leader);
+  EXPECT_LE(UntilALeaderOtherThan(replicas, leader), Milliseconds(250));
+}
+
+INSTANTIATE_TEST_SUITE_P(Members, FailoverTest, testing::Values(3, 5));
+
+}  // namespace
+}  // namespace lockstep

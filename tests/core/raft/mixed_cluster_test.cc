@@ -1,0 +1,166 @@
+// Clusters with members of the first release: what those cannot read is never sent to them.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/raft/membership_change.h"
+#include "core/raft/membership_origin.h"
+#include "tests/core/raft/raft_cluster.h"
+
+namespace lockstep::raft {
+namespace {
+
+bool CanRead(const Message& message) {
+  if (const auto* refused = std::get_if<Refused>(&message.body)) {
+    return refused->reason <= Refused::Reason::kForgotten;
+  }
+  const auto* append = std::get_if<AppendEntries>(&message.body);
+  return append == nullptr ||
+         std::all_of(append->entries.begin(), append->entries.end(), [](const Entry& entry) {
+           return entry.kind != EntryKind::kMembership ||
+                  DecodeMembership(entry.payload.view())->IsPlain();
+         });
+}
+
+// Of three nodes. Node 3 is of the first release until it is upgraded: it tells nothing of what is
+// new.
+class MixedClusterTest : public testing::Test {
+ protected:
+  MixedClusterTest() {
+    cluster_.Drop([this](const Message& message) {
+      if (is_old_ && message.to == NodeId{3} && !is_away_) {
+        EXPECT_TRUE(CanRead(message));
+        EXPECT_FALSE(std::holds_alternative<InstallSnapshot>(message.body));
+      }
+      const bool of_old = is_old_ && message.from == NodeId{3};
+      if (of_old && !is_away_) {
+        of_old_.push_back(message);
+      }
+      return of_old || (is_away_ && message.to == NodeId{3});
+    });
+  }
+
+  void Run(Duration duration) {
+    for (std::int64_t ms = 0; ms < duration.ns / 1'000'000; ms += 10) {
+      cluster_.Run(Milliseconds(10));
+      for (Message message : std::exchange(of_old_, {})) {
+        message.origin = {};
+        message.rules_known = 0;
+        cluster_.Receive(message);
+      }
+    }
+  }
+
+  void Upgrade() {
+    is_old_ = false;
+    cluster_.Restart(3);
+  }
+
+  const Membership& MembersBy(std::uint64_t node) {
+    return cluster_.node(node).committed_membership().membership;
+  }
+
+  RaftCluster cluster_{3, [](Config& config) {
+                         WithFiles(100)(config);
+                         config.entries_retained = 1;
+                       }};
+  bool is_away_ = false;  // node 3
+
+ private:
+  bool is_old_ = true;
+  std::vector<Message> of_old_;
+};
+
+TEST_F(MixedClusterTest, NothingIsWrittenThatAMemberOfTheFirstReleaseCannotRead) {
+  cluster_.Elect(1);
+  Run(Seconds(5));
+  ASSERT_TRUE(cluster_.Propose(1, "x").has_value());
+  EXPECT_FALSE(cluster_.Change(1, {.standings = {{{2}, Standing::kLearner}}}).size() > 0);
+  Run(Seconds(5));
+  EXPECT_TRUE(HasCommitted(cluster_.node(3), "x"));
+  const Membership now = MembersBy(3);
+  EXPECT_EQ(ToText(now), "voters 1 3, learner 2");
+  EXPECT_TRUE(now.IsPlain());
+  EXPECT_EQ(now.members.at({3}).incarnation, Incarnation{103});
+  Upgrade();
+  Run(Seconds(5));
+  EXPECT_NE(MembersBy(3).origin, Origin());
+  EXPECT_EQ(MembersBy(3).rules, kRulesKnown);
+}
+
+// Nobody can know what a member reads that has never answered: it gets nothing until it has.
+TEST_F(MixedClusterTest, WhoWasAwayWhenItWasFoundedGetsNothingUntilItIsUpgraded) {
+  is_away_ = true;
+  cluster_.Elect(1);
+  Run(Seconds(5));
+  ASSERT_EQ(MembersBy(1).rules, kRulesKnown);
+  EXPECT_FALSE(cluster_.node(1).IsOutdated({3})) << "nothing is known of it";
+  is_away_ = false;
+  for (const std::uint64_t leader : {2, 1}) {
+    ASSERT_EQ(cluster_.Transfer(3 - leader, leader), "");
+    cluster_.Deliver();
+    ASSERT_TRUE(cluster_.Propose(leader, "x").has_value());
+    cluster_.Checkpoint(leader);
+    EXPECT_GT(cluster_.node(leader).log().first_index(), Index{1}) << "kept for nobody";
+    Run(Seconds(5));
+    EXPECT_EQ(cluster_.Leader(), leader) << "node 3 disturbs nobody";
+    EXPECT_TRUE(cluster_.node(leader).IsOutdated({3}));
+    EXPECT_FALSE(cluster_.node(leader).IsOutdated({3 - leader}));
+    EXPECT_EQ(cluster_.node(3).log().last_index(), Index());
+    EXPECT_EQ(MembersBy(leader).members.at({3}).incarnation, Incarnation());
+  }
+  Upgrade();
+  ASSERT_TRUE(cluster_.Propose(1, "y").has_value());
+  Run(Seconds(1));
+  cluster_.SendSnapshot(1, 3);
+  cluster_.Deliver();
+  cluster_.InstallSnapshot(3);
+  Run(Seconds(1));
+  EXPECT_FALSE(cluster_.node(1).IsOutdated({3}));
+  EXPECT_TRUE(HasCommitted(cluster_.node(3), "y"));
+  EXPECT_EQ(MembersBy(1).members.at({3}).incarnation, Incarnation{103});
+}
+
+TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
+  Membership membership = MembershipOf({{1}, {2}});
+  const MembershipChange change = {.add = NewMember{.incarnation = {9}, .rules_known = 1}};
+  EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
+  membership = *WithOriginAndRules(membership, {5}, kRulesKnown);
+  EXPECT_EQ(std::get<std::string>(Change(membership, change)),
+            "the node's release is too old for this cluster version: upgrade it first");
+  EXPECT_TRUE(std::holds_alternative<Membership>(
+      Change(membership, {.add = NewMember{.incarnation = {9}}})));
+}
+
+TEST(RulesTest, RulesAreNeverLowered) {
+  Membership membership = MembershipOf({{1}, {2}});
+  EXPECT_EQ(WithOriginAndRules(membership, {5}, 1), std::nullopt);
+  EXPECT_EQ(WithOriginAndRules(membership, {5}, 0), std::nullopt);
+  membership = *WithOriginAndRules(membership, {5}, kRulesKnown + 1);
+  EXPECT_EQ(membership.rules, kRulesKnown) << "more than this release knows";
+  EXPECT_EQ(membership.origin, Origin());
+  membership = *WithOriginAndRules(membership, {6}, kRulesKnown);
+  EXPECT_EQ(membership.origin, Origin{5}) << "of who has proposed it";
+  EXPECT_EQ(WithOriginAndRules(membership, {6}, kRulesKnown), std::nullopt);
+  EXPECT_EQ(WithOriginAndRules(membership, {6}, 1), std::nullopt);
+}
+
+TEST(RulesTest, APlainMembershipHasTheBytesOfTheFirstRelease) {
+  Membership membership = MembershipOf({{1}});
+  membership.members.at({1}).incarnation = {3};
+  EXPECT_EQ(EncodeMembership(membership),
+            std::string("\x08\x01\x10\x02\x1a\x0d\x08\x01\x10\x01\x41\x03\0\0\0\0\0\0\0", 19));
+  membership.proposed_origin = {4};
+  EXPECT_EQ(EncodeMembership(membership).substr(0, 2), std::string("\x08\x02"));
+  EXPECT_EQ(DecodeMembership(EncodeMembership(membership)), membership);
+  membership.rules = kRulesKnown + 1;
+  EXPECT_EQ(DecodeMembership(EncodeMembership(membership)), std::nullopt) << "of a later release";
+}
+
+}  // namespace
+}  // namespace lockstep::raft

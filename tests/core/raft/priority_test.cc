@@ -1,0 +1,165 @@
+// A priority is a wish: a voter that is preferred and cannot lead does not stop the others. What is
+// judged is the share of time without service, not the longest stretch.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <variant>
+#include <vector>
+
+#include "tests/core/raft/raft_cluster.h"
+
+namespace lockstep::raft {
+namespace {
+
+// So many of 1000 tenths of seconds pass without a commit, though a client writes to every leader.
+// `step` is called before each tenth with its number.
+int IdleOf1000(RaftCluster& cluster, std::uint64_t size, int steps,
+               const std::function<void(int)>& step) {
+  int idle = 0;
+  Index committed;
+  for (int i = 0; i < steps; ++i) {
+    step(i);
+    for (std::uint64_t id = 1; id <= size; ++id) {
+      if (cluster.node(id).role() == Role::kLeader) {
+        cluster.Propose(id, "x");
+      }
+    }
+    cluster.Run(Milliseconds(100));
+    Index now;
+    for (std::uint64_t id = 1; id <= size; ++id) {
+      now = std::max(now, cluster.node(id).commit_index());
+    }
+    idle += now > committed ? 0 : 1;
+    committed = std::max(committed, now);
+  }
+  return idle * 1000 / steps;
+}
+
+TEST(PreferredTest, LeadsOnceItHasBeenThereForAWhile) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 5}}}), "");
+  cluster.Run(Seconds(5));
+  EXPECT_EQ(cluster.Leader(), 2u);
+}
+
+TEST(PreferredTest, WhoWasPreferredOnlyOnceItLedIsLeftInPeaceAfterItFailed) {
+  RaftCluster cluster(3);
+  cluster.Elect(2);
+  cluster.Run(Milliseconds(300));
+  ASSERT_EQ(cluster.Change(2, {.updates = {{.id = {2}, .priority = 1}}}), "");
+  cluster.Run(Seconds(1));
+  cluster.Isolate(2);
+  cluster.Run(Seconds(5));
+  cluster.Heal();
+  const std::uint64_t leader = cluster.Leader();
+  ASSERT_NE(leader, 2u);
+  cluster.Run(Seconds(30));
+  EXPECT_EQ(cluster.Leader(), leader);
+}
+
+// It reaches the leader and too few of the others.
+TEST(PreferredTest, WhoWouldNotWinIsNotAskedToCampaign) {
+  RaftCluster cluster(5);
+  cluster.Elect(2);
+  cluster.Run(Seconds(1));
+  const auto linked = [](std::uint64_t a, std::uint64_t b) {
+    return (a <= 3 && b <= 3) || (a == 5 && b == 2) || (a == 2 && b == 5);
+  };
+  cluster.Drop([&](const Message& m) { return !linked(m.from.value, m.to.value); });
+  ASSERT_EQ(cluster.Change(2, {.updates = {{.id = {5}, .priority = 1}}}), "");
+  const Term term = cluster.node(2).current_term();
+  EXPECT_LE(IdleOf1000(cluster, 5, 6000, [](int) {}), 10);
+  EXPECT_EQ(cluster.node(2).current_term(), term) << "a healthy leader stays";
+  cluster.Drop(nullptr);
+  cluster.Run(Seconds(60));
+  EXPECT_EQ(cluster.Leader(), 5u) << "by now it would win";
+}
+
+int TransfersBegunBy(RaftCluster& cluster, std::uint64_t id) {
+  const std::vector<Event>& events = cluster.events(id);
+  return static_cast<int>(std::count_if(events.begin(), events.end(), [](const Event& event) {
+    return event.kind == Event::Kind::kTransferBegan;
+  }));
+}
+
+TEST(PreferredTest, AVoterThatDoesNotTakeOverIsAskedOnceInTenElectionTimeouts) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  cluster.Drop([](const Message& m) { return std::holds_alternative<TimeoutNow>(m.body); });
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
+  cluster.Run(Seconds(25));
+  EXPECT_GE(TransfersBegunBy(cluster, 1), 1);
+  EXPECT_LE(TransfersBegunBy(cluster, 1), 3);
+}
+
+TEST(PreferredTest, AVoterThatLacksCommittedEntriesIsNotAsked) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Seconds(3));
+  cluster.PersistAtOnce(2, false);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Milliseconds(500));
+  EXPECT_EQ(cluster.Leader(), 3u);
+}
+
+TEST(PreferredTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
+  RaftCluster cluster(5);
+  cluster.Elect(1);
+  cluster.node(2).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Milliseconds(300));
+  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Seconds(15));
+  EXPECT_GE(cluster.Leader(), 3u);
+  EXPECT_EQ(TransfersBegunBy(cluster, 2), 0);
+}
+
+// The disk of the one that is preferred stands still for 8 s in every so many.
+class StallingDiskTest : public testing::TestWithParam<int> {};
+
+TEST_P(StallingDiskTest, WhoseDiskStallsAgainAndAgainIsLeftInPeace) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
+  cluster.Run(Seconds(5));
+  ASSERT_EQ(cluster.Leader(), 2u);
+  const int period = GetParam() * 10;
+  const int idle = IdleOf1000(cluster, 3, 6000, [&](int step) {
+    if (step % period == 0) {
+      cluster.PersistAtOnce(2, false);
+    } else if (step % period == 80) {
+      cluster.PersistAtOnce(2, true);
+      cluster.Persist(2);
+    }
+  });
+  EXPECT_LE(idle, 25) << "of 1000";
+}
+
+INSTANTIATE_TEST_SUITE_P(Periods, StallingDiskTest, testing::Values(14, 68, 100));
+
+// It starts, takes over, and ends soon after: it cannot remember that, the others can.
+TEST(PreferredTest, WhoCrashesAgainAndAgainIsLeftInPeace) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
+  cluster.Run(Seconds(5));
+  ASSERT_EQ(cluster.Leader(), 2u);
+  const int idle = IdleOf1000(cluster, 3, 6000, [&](int step) {
+    if (step % 200 == 199) {
+      cluster.Restart(2);
+    }
+  });
+  EXPECT_LE(idle, 25) << "of 1000";
+}
+
+}  // namespace
+}  // namespace lockstep::raft

@@ -1,0 +1,16 @@
+# Scenarios that other implementations of Raft test, told again; README.md maps them.
+raft_scenarios_test_src = files('check_quorum_test.cc', 'election_test.cc', 'flow_control_test.cc', 'learner_test.cc',
+    'membership_test.cc', 'reads_test.cc', 'replication_test.cc', 'snapshot_test.cc',
+    'transfer_test.cc', 'vectors_test.cc', '../raft_cluster.cc')
+if grouped_tests
+  raft_scenarios_test_src = custom_target('raft_scenarios_test_groups', input : raft_scenarios_test_src, kwargs : named_groups['raft_scenarios'])
+endif
+raft_scenarios_test = executable('raft_scenarios_test', raft_scenarios_test_src,
+  include_directories : root_inc, implicit_include_directories : false,
+  dependencies : [core_dep, gtest_main_dep])
+test('raft_scenarios', raft_scenarios_test, protocol : 'gtest',
+  env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
+
+# Whether the map of the scenarios still fits the tests.
+test('raft_scenarios_map', import('python').find_installation('python3'),
+  args : [files('map_test.py'), meson.project_source_root()], protocol : 'tap')

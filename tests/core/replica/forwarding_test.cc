@@ -1,0 +1,156 @@
+#include "core/replica/forwarding.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/raft/node.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+// Three members that know all rules, and one of them that does not lead.
+class ForwardingTest : public testing::Test {
+ protected:
+  ForwardingTest() : leader_(replicas_.Leader()), other_(leader_ == 1 ? 2 : 1) {
+    replicas_.Run(Seconds(2));  // until the rules are raised
+  }
+
+  RequestId PutThroughOther(const std::string& key, Duration patience = Seconds(1)) {
+    return replicas_.Submit(other_, PutCommand(key, "v"), patience, true);
+  }
+  const kv::TransactionResult* DoneOf(RequestId id) {
+    const auto found = replicas_.replies().find(id);
+    const auto* command = found == replicas_.replies().end()
+                              ? nullptr
+                              : std::get_if<kv::CommandResult>(&found->second);
+    return command == nullptr ? nullptr : std::get_if<kv::TransactionResult>(command);
+  }
+  std::optional<RefusalKind> RefusalOf(RequestId id) {
+    const auto found = replicas_.replies().find(id);
+    if (found == replicas_.replies().end()) return std::nullopt;
+    const auto* refusal = std::get_if<Refusal>(&found->second);
+    return refusal == nullptr ? std::nullopt : std::optional(refusal->kind);
+  }
+  std::uint64_t VersionOf(const std::string& key) {
+    const auto found = replicas_.replica(leader_).machine().Find(key);
+    return found.has_value() ? found->version : 0;
+  }
+
+  // Delivers messages while no time passes, and returns how many they were.
+  int DeliverAll() {
+    int messages = 0;
+    while (replicas_.DeliverNext()) ++messages;
+    return messages;
+  }
+
+  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
+  std::uint64_t leader_;
+  std::uint64_t other_;
+};
+
+TEST_F(ForwardingTest, AMemberThatDoesNotLeadAnswersWithWhatItsOwnReplicaHasApplied) {
+  const RequestId id = PutThroughOther("k");
+  replicas_.Run(Milliseconds(300));
+  ASSERT_NE(DoneOf(id), nullptr);
+  EXPECT_EQ(replicas_.replica(other_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
+}
+
+TEST_F(ForwardingTest, AMemberWithoutALeaderKeepsNoExpiredCommands) {
+  replicas_.Cut(other_);
+  replicas_.Run(Seconds(3));
+  ASSERT_EQ(replicas_.replica(other_).node().leader(), NodeId());
+  for (int i = 0; i < 10; ++i) {
+    PutThroughOther("k", Milliseconds(50));
+    EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 1u);
+    replicas_.Run(Milliseconds(100));
+  }
+  EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 0u);
+}
+
+TEST_F(ForwardingTest, ALostCommandEndsAsUnknownBeforeItsDeadline) {
+  const raft::Config& config = replicas_.replica(other_).node().config();
+  replicas_.Cut(other_);
+  const RequestId id = PutThroughOther("k", Seconds(600));
+  DeliverAll();
+  replicas_.Heal();
+  replicas_.Run(config.disk_stall_timeout + config.election_timeout);
+  EXPECT_FALSE(replicas_.replies().contains(id));
+  replicas_.Run(config.election_timeout * 2);
+  EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.replica(other_).node().leader(), NodeId{leader_});
+}
+
+TEST_F(ForwardingTest, TheAnswerWaitsForNoHeartbeat) {
+  const RequestId first = PutThroughOther("k");
+  const RequestId second = PutThroughOther("l");
+  DeliverAll();
+  EXPECT_NE(DoneOf(first), nullptr);
+  EXPECT_NE(DoneOf(second), nullptr);
+}
+
+TEST_F(ForwardingTest, AFollowerWithAWatchWaitsForNoHeartbeat) {
+  replicas_.replica(other_).Watch({1}, CreateWatch{.keys = {"k", ""}}, replicas_.now());
+  replicas_.Submit(leader_, PutCommand("k", "v"));
+  DeliverAll();
+  EXPECT_TRUE(replicas_.replica(other_).machine().Find("k").has_value());
+}
+
+TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForACommit) {
+  replicas_.Submit(leader_, PutCommand("k", "v"));
+  EXPECT_EQ(DeliverAll(), 4) << "an append to each of two, and their answers";
+}
+
+TEST_F(ForwardingTest, WithoutThatItNamesTheLeader) {
+  const Refusal refusal = replicas_.AskForRefusal(other_, PutCommand("k", "v"));
+  EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+  EXPECT_EQ(refusal.leader, NodeId{leader_});
+}
+
+TEST_F(ForwardingTest, ACommandThatComesTwiceIsProposedOnce) {
+  const RequestId id = PutThroughOther("k");
+  std::deque<raft::Message>& network = replicas_.network();
+  std::size_t copies = 0;
+  for (const raft::Message& message : std::vector<raft::Message>(network.begin(), network.end())) {
+    if (std::holds_alternative<raft::Forward>(message.body)) {
+      network.push_back(message);
+      ++copies;
+    }
+  }
+  ASSERT_EQ(copies, 1u);
+  replicas_.Run(Milliseconds(300));
+  EXPECT_NE(DoneOf(id), nullptr);
+  EXPECT_EQ(VersionOf("k"), 1u);
+}
+
+TEST_F(ForwardingTest, ItWaitsForALeader) {
+  // The one there is falls silent; the others elect another.
+  replicas_.Cut(leader_);
+  replicas_.Run(Milliseconds(1500));
+  const RequestId id = PutThroughOther("k", Seconds(10));
+  replicas_.Run(Seconds(5));
+  EXPECT_TRUE(DoneOf(id) != nullptr || RefusalOf(id) == RefusalKind::kUnknown);
+  const RequestId later = PutThroughOther("l", Seconds(10));
+  replicas_.Run(Seconds(1));
+  EXPECT_NE(DoneOf(later), nullptr);
+}
+
+TEST_F(ForwardingTest, WhatALeaderThatChangesWasAskedIsUnknown) {
+  replicas_.Cut(leader_);
+  const RequestId id = PutThroughOther("k", Seconds(30));
+  replicas_.Run(Seconds(5));
+  EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
+}
+
+TEST_F(ForwardingTest, ErrorsOfTheCommandAreToldToo) {
+  const RequestId id = replicas_.Submit(other_, kv::Compact{{99}}, Seconds(1), true);
+  replicas_.Run(Milliseconds(300));
+  EXPECT_EQ(std::get<kv::CommandResult>(replicas_.replies().at(id)),
+            kv::CommandResult(kv::CommandError::kFutureRevision));
+}
+
+}  // namespace
+}  // namespace lockstep

@@ -1,0 +1,256 @@
+// What replicas serve and report across bootstraps, restarts and elections.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/kv/codec.h"
+#include "core/kv/types.h"
+#include "core/raft/event.h"
+#include "core/raft/membership.h"
+#include "core/raft/message.h"
+#include "core/replica.h"
+#include "core/replica/retention.h"
+#include "core/request.h"
+#include "core/request_limits.h"
+#include "core/types.h"
+#include "core/watch.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+void WithIncarnations(ReplicaConfig& config) { config.raft.incarnation = {1}; }
+
+Read LocalRead() { return {.keys = {"k"}, .consistency = Consistency::kSerializable}; }
+
+Status StatusAt(Replicas& replicas, std::uint64_t id) {
+  return replicas.replica(id).GetStatus(replicas.now());
+}
+
+// The leader has applied a put, is cut off, and has appended two more that are never committed.
+class ReplayTest : public testing::Test {
+ protected:
+  ReplayTest() {
+    replicas_.Cut(node_);
+    replicas_.Submit(node_, PutCommand("k", "lost"));
+    replicas_.Submit(node_, PutCommand("k", "lost"));
+  }
+
+  Revision Served() { return std::get<ReadResult>(replicas_.Ask(node_, LocalRead())).revision; }
+
+  Replicas replicas_{3, WithIncarnations};
+  std::uint64_t node_ = replicas_.Leader();
+  Revision revision_ = replicas_.Put(node_, "k", "v").revision;
+};
+
+TEST_F(ReplayTest, ACrashedMemberServesNothingUntilALeaderHasSettledItsLog) {
+  replicas_.Restart(node_);
+  replicas_.Leader();
+  EXPECT_TRUE(replicas_.AskForRefusal(node_, LocalRead()).is_state_unconfirmed);
+  EXPECT_TRUE(StatusAt(replicas_, node_).is_replaying);
+  replicas_.Heal();
+  replicas_.Run(Seconds(3));
+  replicas_.Cut(node_);
+  EXPECT_EQ(Served(), revision_) << "though its log is shorter than at its start";
+}
+
+TEST_F(ReplayTest, AWatchWaitsForTheReplay) {
+  replicas_.Restart(node_);
+  replicas_.replica(node_).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}}, replicas_.now());
+  replicas_.replica(node_).Watch({2}, CreateWatch{.keys = {"k"}, .start = {}}, replicas_.now());
+  replicas_.replica(node_).EndWatch({2});
+  replicas_.Leader();
+  EXPECT_TRUE(replicas_.watch_answers().empty());
+  replicas_.Heal();
+  replicas_.Run(Seconds(3));
+  ASSERT_EQ(replicas_.watch_answers().size(), 1U);
+  EXPECT_EQ(std::get<WatchCreated>(replicas_.watch_answers().front().said).revision, revision_);
+}
+
+TEST_F(ReplayTest, ACleanlyStoppedMemberServesWhatItHadApplied) {
+  const kv::Summary applied = StatusAt(replicas_, node_).summary;
+  replicas_.files(node_).applied_at_stop =
+      raft::LogPosition{applied.applied_index, applied.applied_term};
+  replicas_.Restart(node_);
+  EXPECT_EQ(Served(), revision_);
+}
+
+TEST_F(ReplayTest, AMemberThatIsBeingRebuiltServesNoEmptyState) {
+  replicas_.files(node_) = {};
+  replicas_.Restart(node_);
+  EXPECT_TRUE(replicas_.AskForRefusal(node_, LocalRead()).is_state_unconfirmed);
+}
+
+// Members 1 and 2 of three have just elected their first leader.
+class BootstrapTest : public testing::Test {
+ protected:
+  BootstrapTest() {
+    replicas_.Cut(3);
+    for (int i = 0; i < 1000 && leader_ == 0; ++i) {
+      replicas_.Run(Milliseconds(10));
+      leader_ = StatusAt(replicas_, 1).leader.value;
+    }
+  }
+
+  void ExpectLeasesAt(std::uint64_t first, std::uint64_t second) {
+    for (const std::uint64_t id : {first, second}) {
+      replicas_.Submit(id, kv::GrantLease{LeaseId{id}, Seconds(60)}, Seconds(10), true);
+    }
+    replicas_.Run(Seconds(10));
+    EXPECT_EQ(replicas_.replica(first).machine().ListLeases().size(), 2U);
+    EXPECT_EQ(replicas_.replica(first).machine().rules(), raft::kRulesKnown);
+  }
+
+  Replicas replicas_{3, WithIncarnations};
+  std::uint64_t leader_ = 0;
+};
+
+TEST_F(BootstrapTest, TheFirstCommandsWaitForTheClusterVersion) { ExpectLeasesAt(1, 2); }
+
+TEST_F(BootstrapTest, TheFirstLeaderMayRestart) {
+  replicas_.Restart(leader_);
+  ExpectLeasesAt(1, 2);
+}
+
+TEST_F(BootstrapTest, TheFirstLeaderMayFailForGood) {
+  replicas_.Cut(leader_);
+  ExpectLeasesAt(3 - leader_, 3);
+}
+
+TEST_F(BootstrapTest, CommandsWaitUntilTheClusterVersionIsReplayed) {
+  replicas_.Run(Seconds(3));
+  replicas_.Restart(1);
+  replicas_.Restart(2);
+  ExpectLeasesAt(1, 2);
+}
+
+TEST_F(BootstrapTest, ACommandThatExpiresWhileItWaitsIsNotExecuted) {
+  const RequestId put = replicas_.Submit(leader_, PutCommand("k", "v"), Milliseconds(100));
+  replicas_.Run(Seconds(3));
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas_.replies().at(put)));
+  EXPECT_EQ(StatusAt(replicas_, leader_).keys, 0U);
+}
+
+TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
+  for (const bool is_lease : {true, false}) {
+    Replicas replicas(3, WithIncarnations);
+    const std::uint64_t leader = replicas.Leader();
+    if (is_lease) {
+      replicas.Ask(leader, kv::GrantLease{LeaseId{7}, Seconds(10)});
+    } else {
+      replicas.Ask(leader, kv::OpenSession{Seconds(10)});
+    }
+    const auto alive = [&] {
+      return replicas.replica(leader).machine().ListLeases().size() +
+             StatusAt(replicas, leader).sessions;
+    };
+    replicas.Run(Milliseconds(7'900));
+    ASSERT_TRUE(
+        std::holds_alternative<LeadershipTransferred>(replicas.Ask(leader, TransferLeadership{})));
+    replicas.Run(Seconds(2));
+    EXPECT_EQ(alive(), 1U);
+    replicas.Run(Milliseconds(1'200));
+    EXPECT_EQ(alive(), 0U);
+  }
+}
+
+TEST(ClusterTimeTest, ALeaseSurvivesAnOutage) {
+  Replicas replicas(2, WithIncarnations);
+  replicas.Ask(replicas.Leader(), kv::GrantLease{LeaseId{7}, Seconds(10)});
+  replicas.Cut(1);
+  replicas.Run(Seconds(60));
+  replicas.Heal();
+  EXPECT_EQ(replicas.replica(replicas.Leader()).machine().ListLeases().size(), 1U);
+}
+
+TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
+  Replicas replicas(1, WithIncarnations);
+  const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
+  Retention retention(Seconds(1000), 0);
+  const auto due = [&](std::int64_t second) {
+    return retention.Due(replicas.replica(1).machine(), 1U << 30U, Instant{} + Seconds(second));
+  };
+  EXPECT_EQ(due(0), std::nullopt);
+  EXPECT_EQ(due(1000), revision);
+  EXPECT_EQ(due(1001), revision);
+}
+
+// Restarts a member from the checkpoint of another cluster, which has executed these puts.
+void Restore(Replicas& replicas, std::uint64_t id, const std::vector<std::string>& values) {
+  Replicas source(3);
+  const std::uint64_t leader = source.Leader();
+  for (const std::string& value : values) {
+    source.Put(leader, "k", value);
+  }
+  source.replica(leader).RequestCheckpoint(source.now());
+  source.Run(Milliseconds(10));
+  replicas.files(id).image = source.files(leader).image;
+  replicas.Restart(id);
+}
+
+TEST(InconsistencyTest, AllMembersReportDigestsWithoutAMajority) {
+  Replicas replicas(3);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    Restore(replicas, id, {std::to_string(id)});
+  }
+  replicas.Leader();
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    EXPECT_NE(StatusAt(replicas, id).inconsistency, "");
+  }
+  EXPECT_TRUE(replicas.diverged().empty());
+}
+
+TEST(InconsistencyTest, AQuietClusterFindsADifferenceWithinASecond) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  replicas.Submit(leader, PutCommand("k", "v"));
+  for (raft::Message& message : replicas.network()) {
+    if (message.to == NodeId{follower}) {
+      std::get<raft::AppendEntries>(message.body).entries.at(0).payload =
+          kv::EncodeCommand(PutCommand("k", "other"));
+    }
+  }
+  replicas.Run(Seconds(1));
+  EXPECT_EQ(replicas.diverged().size(), 1U);
+  EXPECT_TRUE(replicas.diverged().contains(follower));
+}
+
+TEST(InconsistencyTest, AMajorityEndsTheDispute) {
+  Replicas replicas(3);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    Restore(replicas, id, {id == 2 ? "other" : "same"});
+  }
+  replicas.Cut(3);
+  replicas.Leader();
+  EXPECT_NE(StatusAt(replicas, 1).inconsistency, "");
+  replicas.Heal();
+  replicas.Run(Seconds(10));
+  EXPECT_TRUE(replicas.diverged().contains(2));
+  EXPECT_EQ(StatusAt(replicas, 1).inconsistency, "");
+  EXPECT_EQ(StatusAt(replicas, 3).inconsistency, "");
+}
+
+TEST(InconsistencyTest, AFollowerThatHasCommittedMoreThanItsLeaderHoldsStopsServing) {
+  Replicas replicas(3);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    Restore(replicas, id, std::vector<std::string>(id == 3 ? 20 : 1, "v"));
+  }
+  replicas.Cut(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Heal();
+  replicas.Run(Milliseconds(200));
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Ask(3, Read{.keys = {"k"}})));
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Ask(3, LocalRead())));
+  EXPECT_NE(StatusAt(replicas, 3).inconsistency, "");
+  EXPECT_EQ(StatusAt(replicas, leader).role, raft::Role::kLeader);
+  EXPECT_TRUE(replicas.diverged().empty()) << "its data may be the only copy";
+}
+
+}  // namespace
+}  // namespace lockstep

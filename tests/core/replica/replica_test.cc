@@ -1,0 +1,529 @@
+// The replica's promises to clients and to its driver.
+
+#include "core/replica.h"
+
+#include <gtest/gtest.h>
+
+#include "core/assert.h"
+#include "core/kv/codec.h"
+#include "core/kv/command/requests.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/format/part.h"
+#include "core/kv/machine/machine.h"
+#include "core/raft/node.h"
+#include "tests/core/kv/open_image.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+TEST(ReplicaTest, AWriteIsReadBack) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  EXPECT_EQ(replicas.Put(leader, "k", "v").revision, Revision{2});
+  const auto read = std::get<ReadResult>(replicas.Ask(leader, Read{{"k", "absent"}}));
+  ASSERT_TRUE(read.keys[0].has_value());
+  EXPECT_EQ(read.keys[0]->value, "v");
+  EXPECT_FALSE(read.keys[1].has_value());
+  EXPECT_EQ(read.revision, Revision{2});
+}
+
+TEST(ReplicaTest, AFollowerNamesTheLeader) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  for (const decltype(Request::body)& body :
+       {decltype(Request::body)(PutCommand("k", "v")),
+        decltype(Request::body)(kv::OpenSession{Seconds(1)})}) {
+    const Refusal refusal = replicas.AskForRefusal(follower, body);
+    EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+    EXPECT_EQ(refusal.leader, NodeId{leader});
+  }
+}
+
+TEST(ReplicaTest, AFollowerServesReads) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  replicas.Put(leader, "k", "v");
+  const auto ask = [&](Consistency consistency, Duration max_age) {
+    return std::get<ReadResult>(replicas.Ask(follower, Read{{"k"}, consistency, max_age}));
+  };
+  const ReadResult forwarded = ask(Consistency::kLinearizable, {});
+  EXPECT_EQ(forwarded.path, ReadPath::kForwarded);
+  EXPECT_EQ(forwarded.revision, Revision{2});
+  EXPECT_EQ(ask(Consistency::kLease, {}).path, ReadPath::kForwarded) << "it has none";
+  EXPECT_EQ(ask(Consistency::kSerializable, {}).path, ReadPath::kLocal);
+  EXPECT_EQ(ask(Consistency::kBoundedStaleness, Seconds(60)).path, ReadPath::kLocal);
+  EXPECT_EQ(ask(Consistency::kBoundedStaleness, Duration{1}).path, ReadPath::kForwarded);
+}
+
+// It is behind when only a request is looked at that changes nothing, and has caught up after that.
+TEST(ReplicaTest, AFollowerWhoseClockWentBackDoesNotKnowHowOldItsDataIs) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  const Read read = {{"k"}, Consistency::kBoundedStaleness, Seconds(60)};
+  replicas.Ask(follower, Read{{"k"}});
+  ASSERT_EQ(std::get<ReadResult>(replicas.Ask(follower, read)).path, ReadPath::kLocal);
+  replicas.replica(follower).Submit(
+      {.id = {1000}, .deadline = replicas.now() + Seconds(1), .body = PutCommand("k", "v")},
+      Instant{1});
+  EXPECT_EQ(std::get<ReadResult>(replicas.Ask(follower, read)).path, ReadPath::kForwarded);
+}
+
+TEST(ReplicaTest, WhoAsksAgainToBeAddedWaitsForTheChangeThatIsUnderWay) {
+  Replicas replicas(3);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    replicas.RestartWith(id, [id](ReplicaConfig& config) { config.raft.incarnation = {100 + id}; });
+  }
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t member = leader == 1 ? 2 : 1;
+  const raft::MembershipChange again = {.add = raft::NewMember{.incarnation = {100 + member}}};
+  EXPECT_EQ(std::get<MembershipChanged>(replicas.Ask(leader, again)).added, NodeId{member});
+  replicas.Submit(leader, raft::MembershipChange{
+                              .standings = {{{6 - leader - member}, raft::Standing::kLearner}}});
+  while (!replicas.replica(leader).node().committed_membership().membership.IsJoint()) {
+    ASSERT_TRUE(replicas.DeliverNext());
+  }
+  EXPECT_EQ(replicas.AskForRefusal(leader, again).kind, RefusalKind::kNotReady);
+  const auto changed = std::get<MembershipChanged>(replicas.Ask(leader, again));
+  EXPECT_EQ(changed.added, NodeId{member});
+  EXPECT_FALSE(changed.membership.membership.IsJoint());
+}
+
+raft::MembershipChange RemovalOf(std::uint64_t id) {
+  return {.add = {}, .standings = {{NodeId{id}, raft::Standing::kNone}}, .updates = {}};
+}
+
+// The others would have to wait for an election.
+TEST(ReplicaTest, ALeaderThatIsToLeaveHandsLeadershipOverAndNamesWhoRemovesIt) {
+  Replicas replicas(3);
+  const std::uint64_t first = replicas.Leader();
+  const Refusal refusal = replicas.AskForRefusal(first, RemovalOf(first));
+  EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
+  const std::uint64_t second = replicas.Leader();
+  EXPECT_NE(second, first);
+  EXPECT_EQ(refusal.leader.value, second);
+  const auto reply = replicas.Ask(second, RemovalOf(first));
+  ASSERT_TRUE(std::holds_alternative<MembershipChanged>(reply));
+  EXPECT_EQ(std::get<MembershipChanged>(reply).membership.membership.Find(NodeId{first}), nullptr);
+}
+
+TEST(ReplicaTest, ALeaderRemovesItselfIfWhoItAskedDoesNotTakeOver) {
+  Replicas replicas(5);
+  const std::uint64_t leader = replicas.Leader();
+  // All are equal, so that it asks the first of the others, whose silence it has yet to notice.
+  replicas.Cut(leader == 1 ? 2 : 1);
+  const RequestId request = replicas.Submit(leader, RemovalOf(leader), Seconds(20));
+  replicas.Run(Seconds(10));
+  const auto& reply = replicas.replies().at(request);
+  ASSERT_TRUE(std::holds_alternative<MembershipChanged>(reply));
+  EXPECT_EQ(std::get<MembershipChanged>(reply).membership.membership.Find(NodeId{leader}), nullptr);
+}
+
+TEST(ReplicaTest, DigestsAgreeAtEqualAppliedIndexes) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  for (int i = 0; i < 20; ++i) {
+    replicas.Put(leader, "k" + std::to_string(i % 5), std::to_string(i));
+  }
+  replicas.Run(Seconds(1));
+  const kv::Summary summary = replicas.replica(1).machine().summary();
+  EXPECT_EQ(replicas.replica(2).machine().summary(), summary);
+  EXPECT_EQ(replicas.replica(3).machine().summary(), summary);
+}
+
+// The same sequence of a session is one write however often it is sent (§6.3), also over a leader.
+TEST(ReplicaTest, ARetryInASessionGetsTheFirstAnswer) {
+  Replicas replicas(3);
+  std::uint64_t leader = replicas.Leader();
+  const auto opened = std::get<kv::SessionOpened>(
+      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60)})));
+  kv::Transact once{.session = opened.session,
+                    .sequence = 1,
+                    .acknowledged = 0,
+                    .transaction = kv::PutIfAbsentTransaction("k", "v")};
+  const auto first = std::get<kv::CommandResult>(replicas.Ask(leader, once));
+  EXPECT_TRUE(std::get<kv::TransactionResult>(first).succeeded);
+  replicas.Cut(leader);
+  leader = replicas.Leader();
+  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Ask(leader, once)), first);
+}
+
+// Who asks again because the cluster is slow does not make it slower.
+TEST(ReplicaTest, ACommandThatIsSentAgainWhileItWaitsTakesNoOtherEntry) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const auto opened = std::get<kv::SessionOpened>(
+      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60)})));
+  kv::Transact command{.session = opened.session,
+                       .sequence = 1,
+                       .transaction = kv::PutIfAbsentTransaction("k", "v")};
+  const auto last = [&] { return replicas.replica(leader).node().log().last_index(); };
+  const Index before = last();
+  const RequestId first = replicas.Submit(leader, command);
+  const RequestId again = replicas.Submit(leader, command);
+  EXPECT_EQ(last(), before.Next());
+  command.sequence = 2;
+  const RequestId other = replicas.Submit(leader, command);
+  EXPECT_EQ(last(), before.Next().Next());
+  replicas.Run(Seconds(1));
+  const auto succeeded = [&](RequestId id) {
+    return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(replicas.replies().at(id)))
+        .succeeded;
+  };
+  EXPECT_TRUE(succeeded(first));
+  EXPECT_TRUE(succeeded(again));
+  EXPECT_FALSE(succeeded(other));
+}
+
+// What a deposed leader had appended is dropped for certain once another entry is there.
+TEST(ReplicaTest, AnOverwrittenWriteIsCertainlyNotDone) {
+  Replicas replicas(3);
+  const std::uint64_t old_leader = replicas.Leader();
+  replicas.Cut(old_leader);
+  const RequestId lost = replicas.Submit(old_leader, PutCommand("k", "lost"), Seconds(60));
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Put(leader, "k", "kept");
+  EXPECT_EQ(replicas.replies().count(lost), 0u) << "it could still come true";
+  replicas.Heal();
+  replicas.Run(Seconds(2));
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(lost)).kind, RefusalKind::kDropped);
+}
+
+TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
+  Replicas replicas(3);
+  const std::uint64_t old_leader = replicas.Leader();
+  replicas.Cut(old_leader);
+  std::vector<RequestId> lost(5);
+  for (RequestId& id : lost) {
+    id = replicas.Submit(old_leader, PutCommand("k", "lost"), Seconds(60));
+  }
+  ASSERT_NE(replicas.Leader(), old_leader);
+  replicas.Heal();
+  replicas.Run(Seconds(2));
+  for (const RequestId id : lost) {
+    ASSERT_EQ(replicas.replies().count(id), 1U);
+    EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).kind, RefusalKind::kDropped);
+  }
+}
+
+TEST(ReplicaTest, AWriteWhoseDeadlinePassesIsUnknown) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Cut(leader);
+  const RequestId id = replicas.Submit(leader, PutCommand("k", "v"), Milliseconds(300));
+  replicas.Run(Milliseconds(290));
+  EXPECT_EQ(replicas.replies().count(id), 0u);
+  replicas.Run(Milliseconds(20));
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).kind, RefusalKind::kUnknown);
+  replicas.Heal();
+  replicas.Run(Seconds(5));  // its entry comes true or not: it is not answered again
+}
+
+TEST(ReplicaTest, AReadOnADeposedLeaderIsRefused) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Put(leader, "k", "old");
+  replicas.Cut(leader);
+  const RequestId read = replicas.Submit(leader, Read{{"k"}}, Seconds(60));
+  replicas.Run(Seconds(3));
+  EXPECT_EQ(std::get<Refusal>(replicas.replies().at(read)).kind, RefusalKind::kNotLeader);
+}
+
+TEST(ReplicaTest, CheckpointsLetTheLogShrinkAndARestartBuildsOnThem) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    config.checkpoint_entries = 10;
+    config.raft.entries_retained = 5;
+  });
+  const std::uint64_t leader = replicas.Leader();
+  for (int i = 0; i < 55; ++i) {
+    replicas.Put(leader, "k" + std::to_string(i % 7), std::to_string(i));
+  }
+  replicas.Run(Seconds(1));
+  const kv::Summary before = replicas.replica(leader).machine().summary();
+  EXPECT_LE(replicas.files(leader).log.entries.size(), 15u);
+  EXPECT_GT(replicas.files(leader).image.summary.applied_index, Index{40});
+  replicas.Restart(leader);
+  replicas.Run(Seconds(5));
+  EXPECT_GE(replicas.replica(leader).machine().summary().applied_index, before.applied_index);
+  EXPECT_EQ(replicas.replica(leader).machine().Find("k0")->value, "49");
+}
+
+// A crash between a checkpoint and the compaction after it must not make the log longer each time.
+TEST(ReplicaTest, ACheckpointIsDueAfterSoManyBytesToo) {
+  Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_bytes = 1000; });
+  replicas.Leader();
+  replicas.Put(1, "a", std::string(500, 'x'));
+  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
+  replicas.Put(1, "b", std::string(500, 'x'));
+  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+}
+
+TEST(ReplicaTest, ACheckpointComesEarlierWhereTheDiskHasLittleRoom) {
+  Replicas replicas(1, [](ReplicaConfig&) {});
+  replicas.Leader();
+  replicas.SetRoom(1, 1 << 20);
+  replicas.Put(1, "a", "x");
+  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
+  replicas.Put(1, "b", std::string((1 << 20) / 4, 'x'));
+  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+}
+
+TEST(ReplicaTest, MembersWriteTheirCheckpointsAtDifferentTimes) {
+  Replicas replicas(3, [](ReplicaConfig& config) { config.checkpoint_entries = 40; });
+  const std::uint64_t leader = replicas.Leader();
+  for (int i = 0; i < 45; ++i) {
+    replicas.Put(leader, "k", "v");
+  }
+  std::set<Index> covered;
+  for (const std::uint64_t id : {1, 2, 3}) {
+    covered.insert(replicas.files(id).image.summary.applied_index);
+  }
+  EXPECT_EQ(covered.size(), 3u);
+  EXPECT_FALSE(covered.contains(Index()));
+}
+
+TEST(ReplicaTest, AStartCompactsWhatTheLastCheckpointCovers) {
+  Replicas replicas(1, [](ReplicaConfig& config) {
+    config.checkpoint_entries = 5;
+    config.raft.entries_retained = 2;
+  });
+  replicas.Leader();
+  for (int i = 0; i < 12; ++i) {
+    replicas.Submit(1, kv::Transact{.session = {}, .transaction = kv::PutTransaction("k", "v")});
+    replicas.Run(Milliseconds(200));
+  }
+  const Index covered = replicas.files(1).image.summary.applied_index;
+  ASSERT_GE(covered, Index{9});  // the first comes an entry earlier
+  // As if the compaction had not reached the disk: the log begins at its beginning.
+  ASSERT_EQ(replicas.files(1).log.base.index, Index{covered.value - 2});
+  const raft::Entry first = replicas.files(1).log.entries.front();
+  for (std::uint64_t index = first.index.value - 1; index >= 1; --index) {
+    raft::Entry earlier = first;
+    earlier.index = {index};
+    replicas.files(1).log.entries.insert(replicas.files(1).log.entries.begin(), earlier);
+  }
+  replicas.files(1).log.base = {};
+  replicas.Restart(1);
+  EXPECT_EQ(replicas.replica(1).node().log().base().index, Index{covered.value - 2});
+}
+
+TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    config.checkpoint_entries = 5;
+    config.raft.entries_retained = 0;
+    config.raft.snapshot_log_bytes_max = 0;
+  });
+  std::uint64_t leader = replicas.Leader();
+  const auto opened = std::get<kv::SessionOpened>(
+      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(600)})));
+  const std::uint64_t behind = leader == 3 ? 2 : 3;
+  replicas.Cut(behind);
+  const kv::Transact once{.session = opened.session,
+                          .sequence = 1,
+                          .acknowledged = 0,
+                          .transaction = kv::PutIfAbsentTransaction("once", "v")};
+  const auto first = std::get<kv::CommandResult>(replicas.Ask(leader, once));
+  for (int i = 0; i < 30; ++i) {
+    replicas.Put(leader, "k", std::to_string(i));
+  }
+  replicas.Heal();
+  replicas.Run(Milliseconds(3'850));  // between two of the entries that the session causes
+  EXPECT_EQ(replicas.installations(), 1u);
+  EXPECT_EQ(replicas.replica(behind).machine().summary().digest,
+            replicas.replica(leader).machine().summary().digest);
+  // It answers the retry as the others do.
+  while ((leader = replicas.Leader()) != behind) {
+    replicas.Cut(leader);
+    replicas.Leader();
+    replicas.Heal();
+  }
+  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Ask(leader, once)), first);
+}
+
+TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
+  Replicas replicas(1, [](ReplicaConfig& config) {
+    config.limits = {.key_bytes_max = 4,
+                     .value_bytes_max = 8,
+                     .transaction_operations_max = 2,
+                     .request_bytes_max = 10,
+                     .pending_requests_max = 100};
+  });
+  replicas.Leader();
+  const kv::Operation get = kv::Get{"k"};
+  struct Case {
+    decltype(Request::body) body;
+    const char* text;
+  };
+  const Case kCases[] = {
+      {PutCommand("", "v"), "the key is empty"},
+      {PutCommand("12345", "v"), "the key has 5 bytes; key-bytes-max is 4"},
+      {PutCommand("k", "123456789"), "the value has 9 bytes; value-bytes-max is 8"},
+      {PutCommand("1234", "1234567"), "the request has 11 bytes; request-bytes-max is 10"},
+      {kv::Transact{.transaction = {.then = {get, get, get}}},
+       "too many then-operations: 3; transaction-operations-max is 2"},
+      {kv::Transact{.session = {1}, .sequence = 0},
+       "a sequence number requires a session and starts at 1"},
+      {kv::Transact{.session = {}, .sequence = 3},
+       "a sequence number requires a session and starts at 1"},
+      {kv::OpenSession{Duration{0}}, "the session's TTL must be positive"},
+      {kv::OpenSession{Seconds(1'000'000'000)}, "the session's TTL must be at most 7 days"},
+      {Read{}, "a read needs at least one key"},
+      {Read{{"a"}, Consistency::kBoundedStaleness, {}},
+       "a bounded-staleness read needs a positive maximum age"},
+      {Read{{"a"}, Consistency::kLease, Seconds(1)}, "a maximum age requires bounded staleness"},
+      {Read{{"a", "b", "c"}}, "too many keys: 3; transaction-operations-max is 2"},
+  };
+  const kv::Summary before = replicas.replica(1).machine().summary();
+  for (const Case& c : kCases) {
+    const Refusal refusal = replicas.AskForRefusal(1, c.body);
+    EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
+    EXPECT_EQ(refusal.text, c.text);
+  }
+  EXPECT_EQ(replicas.replica(1).machine().summary(), before);
+}
+
+// Nobody writes, and what has ended goes all the same, with the replies that it kept.
+TEST(SilentClusterTest, EndsItsSessionsAndIsSilentWithoutAny) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
+  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
+  replicas.Run(Seconds(19));
+  EXPECT_EQ(replicas.replica(leader).machine().session_count(), 2u);
+  const Index before = replicas.replica(leader).node().log().last_index();
+  EXPECT_EQ(before, Index{3 + 27}) << "one entry every 0.7 s";
+  replicas.Run(Seconds(3));
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    EXPECT_EQ(replicas.replica(id).machine().session_count(), 0u);
+  }
+  replicas.Run(Seconds(100));
+  EXPECT_EQ(replicas.replica(leader).node().log().last_index(), before.Next().Next())
+      << "one more tick, one entry for both, and none later";
+}
+
+// Nothing can be written while leadership is being handed over.
+TEST(SilentClusterTest, EndsItsSessionsRightAfterATransferThatFails) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const Duration timeout = replicas.replica(leader).node().config().election_timeout;
+  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
+  replicas.Run(Seconds(20) - Duration{timeout.ns / 2});
+  const std::uint64_t target = leader == 1 ? 2 : 1;
+  replicas.Cut(target);
+  replicas.Submit(leader, TransferLeadership{NodeId{target}});
+  replicas.Run(Duration{timeout.ns / 2} + Milliseconds(1));
+  EXPECT_EQ(replicas.replica(leader).machine().session_count(), 1u);
+  replicas.Run(Duration{timeout.ns * 3 / 4});
+  EXPECT_EQ(replicas.replica(leader).machine().session_count(), 0u);
+  EXPECT_EQ(replicas.replica(leader).node().role(), Role::kLeader);
+}
+
+// The log of a member of the first release, which cannot store what it says.
+TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
+  Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_entries = 4; });
+  kv::Transact read{.session = {1}, .sequence = 1, .acknowledged = 0, .transaction = {}};
+  read.transaction.then.resize(960, kv::Get{"big"});
+  std::vector<raft::Entry>& entries = replicas.files(1).log.entries;
+  replicas.files(1).log = {
+      .hard_state = {.current_term = {1}, .voted_for = {1}}, .base = {}, .entries = {}};
+  replicas.files(1).image = {{}, {{}, raft::MembershipOf({{1}})}, {}};
+  for (const kv::Command& command :
+       {kv::Command(kv::OpenSession{Seconds(10)}),
+        kv::Command(PutCommand("big", std::string(1 << 20, 'x'))), kv::Command(read)}) {
+    entries.push_back({.index = {entries.size() + 1},
+                       .term = {1},
+                       .time = {entries.size() + 1},
+                       .kind = raft::EntryKind::kCommand,
+                       .payload = Bytes(kv::EncodeCommand(command))});
+  }
+  replicas.Restart(1);
+  for (int i = 0; i < 200; ++i) {
+    replicas.Run(Milliseconds(100));
+    std::uint64_t bytes = 0;
+    for (const kv::SessionRow& row : kv::Opened(replicas.files(1).image).sessions) {
+      for (const auto& [sequence, reply] : row.replies) {
+        bytes += reply.results.size() << 20;
+      }
+    }
+    ASSERT_LT(bytes, 1'000'000'000u) << "no row holds that";
+  }
+  for (int i = 0; i < 4; ++i) {
+    replicas.Put(1, "k", "v");
+  }
+  EXPECT_GT(replicas.files(1).image.summary.applied_index, Index{3});
+  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+}
+
+TEST(LimitsTest, ThatNothingCouldReachAreNamedWithTheHighestThatWorks) {
+  EXPECT_EQ(Validate(Limits{}), "");
+  EXPECT_EQ(Validate({.request_bytes_max = 16 << 20}),
+            "request-bytes-max is 16777216; the maximum is 15728640");
+  EXPECT_EQ(Validate({.value_bytes_max = 16 << 20}),
+            "value-bytes-max is 16777216; the maximum is 15728640");
+  EXPECT_EQ(Validate({.transaction_operations_max = 100'000}),
+            "transaction-operations-max is 100000; the maximum is 65536");
+}
+
+// A value of the highest size that Validate() lets through is written and read.
+TEST(LimitsTest, WhatTheyAllowWorks) {
+  const Limits limits = {.value_bytes_max = kRequestBytesMaxMax - 1,
+                         .request_bytes_max = kRequestBytesMaxMax};
+  ASSERT_EQ(Validate(limits), "");
+  Replicas replicas(3, [&](ReplicaConfig& config) { config.limits = limits; });
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Put(leader, "k", std::string(limits.value_bytes_max, 'x'));
+  const auto read = std::get<ReadResult>(replicas.Ask(leader, Read{{"k"}}));
+  EXPECT_EQ(read.keys[0]->value.size(), limits.value_bytes_max);
+  // One answer has a limit of its own.
+  const Refusal refusal = replicas.AskForRefusal(leader, Read{std::vector<std::string>(18, "k")});
+  EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
+  EXPECT_EQ(refusal.text, "the response would have 283115520 bytes; the limit is 268435456");
+  EXPECT_TRUE(refusal.is_response_too_large);
+}
+
+TEST(SessionsTest, CanBeListedAndClosed) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const auto opened = std::get<kv::SessionOpened>(
+      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60), "me"})));
+  const auto list = [&](std::uint64_t node) {
+    return std::get<ReadResult>(replicas.Ask(node, Read{.keys = {}, .sessions = true})).sessions;
+  };
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    ASSERT_EQ(list(id).size(), 1u);
+    EXPECT_EQ(list(id)[0].id, opened.session);
+  }
+  const auto answer = replicas.Ask(leader, kv::CloseSession{opened.session});
+  if (replicas.replica(leader).machine().rules() < 2) {
+    EXPECT_EQ(std::get<Refusal>(answer).kind, RefusalKind::kNotReady);
+    return;
+  }
+  EXPECT_EQ(std::get<kv::CommandResult>(answer), kv::CommandResult(kv::SessionClosed{true}));
+  EXPECT_TRUE(list(leader).empty());
+}
+
+TEST(ReplicaTest, MoreRequestsThanMayWaitAreRefused) {
+  Replicas replicas(3, [](ReplicaConfig& config) { config.limits.pending_requests_max = 2; });
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Cut(leader);
+  replicas.Submit(leader, PutCommand("a", "1"));
+  replicas.Submit(leader, Read{{"a"}});
+  const Refusal refusal = replicas.AskForRefusal(leader, PutCommand("a", "2"));
+  EXPECT_EQ(refusal.kind, RefusalKind::kOverloaded);
+}
+
+TEST(ReplicaTest, AnIdleNodeHasNothingToDoUntilItsDeadline) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Run(Seconds(1));
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  const Effects effects = replicas.replica(follower).TakeEffects();
+  EXPECT_FALSE(effects.write || !effects.state_writes.empty() || !effects.messages.empty());
+  EXPECT_GT(effects.deadline, replicas.now() + Milliseconds(800));
+}
+
+}  // namespace
+}  // namespace lockstep

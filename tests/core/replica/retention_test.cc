@@ -1,0 +1,227 @@
+// How much of the log stays for followers: a number of entries and of bytes, what a live follower
+// lacks, and what follows a snapshot that is being sent.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <string>
+#include <variant>
+
+#include "tests/core/raft/raft_cluster.h"
+
+namespace lockstep::raft {
+namespace {
+
+// Server 1 writes values of 100 bytes, and has a checkpoint after each.
+void Write(RaftCluster& cluster, int values) {
+  for (int i = 0; i < values; ++i) {
+    ASSERT_TRUE(cluster.Propose(1, std::string(100, 'x')).has_value());
+    cluster.Deliver();
+    cluster.Checkpoint(1);
+  }
+}
+
+TEST(RetentionTest, IsBoundedByBytesBesideEntries) {
+  RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
+  cluster.Elect(1);
+  Write(cluster, 50);
+  EXPECT_LE(cluster.node(1).log().bytes(), 1000u);
+  EXPECT_GT(cluster.node(1).log().bytes(), 800u);
+}
+
+TEST(RetentionTest, WhatALiveFollowerLacksStays) {
+  RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.Drop([](const Message& message) {
+    const auto* append = std::get_if<AppendEntries>(&message.body);
+    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
+  });
+  Write(cluster, 50);
+  cluster.Drop(nullptr);
+  cluster.Run(Seconds(10));
+  EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "where entries do";
+  Write(cluster, 1);
+  EXPECT_LE(cluster.node(1).log().bytes(), 1000u);
+}
+
+TEST(RetentionTest, AFollowerWithASlowSyncNeedsNoSnapshotAndItsEntriesGoAfterwards) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 5;
+    config.appends_in_flight_max = 2;
+  });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.PersistAtOnce(3, false);
+  Write(cluster, 50);
+  cluster.PersistAtOnce(3, true);
+  cluster.Persist(3);
+  cluster.Run(Seconds(1));
+  const Log& log = cluster.node(1).log();
+  EXPECT_EQ(cluster.node(3).log().last(), log.last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty());
+  EXPECT_EQ(log.last_index().value - log.base().index.value, 5U);
+}
+
+TEST(RetentionTest, AFollowerWhoseSyncOutlastsTheRetransmissionTimeoutNeedsNoSnapshot) {
+  RaftCluster cluster(3, [](Config& config) { config.entries_retained = 5; });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.PersistAtOnce(3, false);
+  Write(cluster, 10);
+  cluster.Run(Seconds(3));
+  ASSERT_EQ(cluster.node(1).progress(NodeId{3})->state(), Progress::State::kProbe);
+  Write(cluster, 50);
+  cluster.PersistAtOnce(3, true);
+  cluster.Persist(3);
+  cluster.Run(Seconds(1));
+  EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty());
+}
+
+TEST(RetentionTest, ButNotBeyondTheLimitOfTheLog) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained_bytes = 1000;
+    config.snapshot_log_bytes_max = 3000;
+  });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.Drop([](const Message& message) {
+    const auto* append = std::get_if<AppendEntries>(&message.body);
+    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
+  });
+  Write(cluster, 200);
+  EXPECT_LE(cluster.node(1).log().bytes(), 3100u);
+}
+
+// A snapshot of 100 parts of 5 bytes, while 4 bytes are written for each part that is sent: the log
+// would outgrow its limit of 20 bytes again and again, and the snapshot begin anew each time.
+TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
+  constexpr std::uint64_t kParts = 100;
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 0;
+    config.snapshot_log_bytes_max = 20;
+  });
+  cluster.SplitSnapshots(kParts);
+  cluster.Elect(1);
+  cluster.Isolate(3);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.Checkpoint(1);
+  cluster.Heal();
+  cluster.Run(Seconds(1));
+  std::size_t sent = 0;
+  while (!cluster.received_snapshot(3) && sent < 3 * kParts) {
+    ASSERT_GT(cluster.snapshots_wanted(1).size(), sent);
+    ++sent;
+    cluster.SendSnapshot(1, 3);
+    cluster.Deliver();
+    cluster.Propose(1, "more");
+    cluster.Run(Milliseconds(10));
+    cluster.Checkpoint(1);
+    ASSERT_LE(cluster.node(1).log().bytes(), 20 + 5 * sent) << "the limit gives way to this";
+  }
+  EXPECT_EQ(sent, kParts);
+  ASSERT_TRUE(cluster.received_snapshot(3).has_value());
+  cluster.InstallSnapshot(3);
+  cluster.Run(Seconds(1));
+  EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
+  const auto& events = cluster.events(1);
+  EXPECT_TRUE(std::none_of(events.begin(), events.end(), [](const Event& event) {
+    return event.kind == Event::Kind::kSnapshotReplaced;
+  }));
+}
+
+TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesAlsoBesideADeadMember) {
+  RaftCluster cluster(5, [](Config& config) { config.entries_retained = 0; });
+  cluster.Elect(1);
+  cluster.Isolate(4);
+  cluster.Isolate(5);
+  cluster.Run(Seconds(3));
+  Write(cluster, 2);
+  cluster.Heal();
+  cluster.Isolate(5);
+  cluster.Run(Seconds(1));
+  cluster.SendSnapshot(1, 4);
+  cluster.Deliver();
+  cluster.InstallSnapshot(4);
+  cluster.Run(Seconds(1));
+  Write(cluster, 5);
+  EXPECT_EQ(cluster.node(4).log().last(), cluster.node(1).log().last());
+  EXPECT_EQ(cluster.node(1).log().bytes(), 0U);
+}
+
+// A link that loses them must not fill the memory.
+TEST(RetentionTest, APartThatIsSentAgainGivesTheLogNoMoreRoom) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 0;
+    config.snapshot_log_bytes_max = 20;
+  });
+  cluster.SplitSnapshots(10);
+  cluster.Elect(1);
+  cluster.Isolate(3);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.Checkpoint(1);
+  cluster.Heal();
+  cluster.Drop(
+      [](const Message& message) { return std::holds_alternative<InstallSnapshot>(message.body); });
+  for (int sent = 0; sent < 5; ++sent) {
+    cluster.Run(Seconds(30));
+    cluster.SendSnapshot(1, 3);
+    EXPECT_EQ(cluster.node(1).log_bytes_max(), 20u + 5u) << "of one part";
+  }
+}
+
+TEST(RetentionTest, ALeaderThatSavesSpaceKeepsWhatLiveFollowersLack) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.Drop([](const Message& message) {
+    const auto* append = std::get_if<AppendEntries>(&message.body);
+    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
+  });
+  const auto save_space = [&cluster] {
+    cluster.node(1).CheckpointCovers(cluster.node(1).appliable_index(), /*save_space=*/true);
+    cluster.Collect(1);
+  };
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(cluster.Propose(1, "value").has_value());
+    cluster.Deliver();
+    save_space();
+  }
+  cluster.Drop(nullptr);
+  cluster.Run(Seconds(10));
+  EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "where entries do";
+  save_space();
+  EXPECT_EQ(cluster.node(1).log().bytes(), 0u) << "now nobody needs it";
+}
+
+// Who gets less than is written can never have everything: then the memory is what counts.
+TEST(RetentionTest, ASnapshotThatIsSlowerThanTheWritesGivesUpItsLog) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 0;
+    config.snapshot_log_bytes_max = 20;
+  });
+  cluster.SplitSnapshots(1000);
+  cluster.Elect(1);
+  cluster.Isolate(3);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.Checkpoint(1);
+  cluster.Heal();
+  cluster.Run(Seconds(1));
+  for (int i = 0; i < 50; ++i) {
+    cluster.SendSnapshot(1, 3);
+    cluster.Deliver();
+    cluster.Propose(1, "more than it gets");
+    cluster.Run(Milliseconds(10));
+    cluster.Checkpoint(1);
+    ASSERT_LE(cluster.node(1).log().bytes(), 40u);
+  }
+}
+
+}  // namespace
+}  // namespace lockstep::raft

@@ -1,0 +1,127 @@
+// A leader whose checkpoint does not complete, and writes that arrive through a follower.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+class SlowCheckpointTest : public testing::Test {
+ protected:
+  SlowCheckpointTest() {
+    cluster_.StallCheckpoints(leader_);
+    cluster_.Put(leader_, "a", "starts a checkpoint");
+    cluster_.Put(leader_, "b", std::string(600, 'v'));
+  }
+
+  RequestId Forward(decltype(Request::body) body) {
+    const RequestId id = cluster_.Submit(follower_, std::move(body), Seconds(60),
+                                         /*forwards=*/true, /*waits_for_leader=*/true);
+    cluster_.Run(Milliseconds(200));
+    return id;
+  }
+
+  RequestId ForwardPut() {
+    return Forward(kv::Transact{.transaction = kv::PutTransaction("c", std::string(400, 'v'))});
+  }
+
+  bool HasSucceeded(RequestId id) {
+    return cluster_.replies().contains(id) &&
+           std::holds_alternative<kv::CommandResult>(cluster_.replies().at(id));
+  }
+
+  bool Leads(std::uint64_t id) { return cluster_.replica(id).node().role() == Role::kLeader; }
+
+  Replicas cluster_{3, [](ReplicaConfig& config) {
+                      config.raft.incarnation = {1};
+                      config.raft.uncommitted_bytes_max = 1000;
+                      config.checkpoint_entries = 1;
+                      config.backlog_bytes_max = 500;
+                    }};
+  const std::uint64_t leader_ = cluster_.Leader();
+  const std::uint64_t follower_ = leader_ % 3 + 1;
+};
+
+TEST_F(SlowCheckpointTest, AForwardedWriteWaitsUntilTheCheckpointCompletes) {
+  const RequestId put = ForwardPut();
+  EXPECT_FALSE(cluster_.replies().contains(put));
+  cluster_.FinishCheckpoints(leader_);
+  cluster_.Run(Milliseconds(200));
+  EXPECT_TRUE(HasSucceeded(put));
+  EXPECT_TRUE(Leads(leader_));
+}
+
+TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
+  cluster_.FinishCheckpoints(leader_);
+  cluster_.Run(Milliseconds(200));
+  cluster_.StallCheckpoints(follower_);
+  const auto applied = [this](std::uint64_t id) {
+    return cluster_.replica(id).machine().applied_index().value;
+  };
+  const std::uint64_t before = applied(follower_);
+  for (int i = 0; i < 20; ++i) {
+    cluster_.Put(leader_, "c", std::string(400, 'v'));
+  }
+  cluster_.Run(Seconds(6));
+  EXPECT_LE(applied(follower_), before + 6);
+  EXPECT_TRUE(std::get<Refusal>(cluster_.Ask(follower_, Read{.keys = {"c"}})).is_disk_stalled);
+  const auto status = [this] { return cluster_.replica(follower_).GetStatus(cluster_.now()); };
+  EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
+  EXPECT_TRUE(cluster_.replica(follower_).GetStatus(Instant()).is_checkpoint_stalled)
+      << "after the clock has stepped back";
+  cluster_.FinishCheckpoints(follower_);
+  cluster_.Run(Seconds(2));
+  EXPECT_FALSE(status().is_disk_stalled || status().is_checkpoint_stalled);
+  EXPECT_EQ(applied(follower_), applied(leader_));
+}
+
+TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
+  ForwardPut();
+  EXPECT_TRUE(HasSucceeded(Forward(kv::RenewLease{{7}})));
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(cluster_.Ask(follower_, Read{.keys = {"b"}})));
+}
+
+TEST_F(SlowCheckpointTest, TheOldestWriteIsRefusedBeyondTheLimit) {
+  const std::vector<RequestId> puts = {ForwardPut(), ForwardPut(), ForwardPut()};
+  ASSERT_TRUE(cluster_.replies().contains(puts[0]));
+  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(puts[0])).kind, RefusalKind::kOverloaded);
+  cluster_.FinishCheckpoints(leader_);
+  cluster_.Run(Milliseconds(200));
+  EXPECT_TRUE(HasSucceeded(puts[1]));
+  EXPECT_TRUE(HasSucceeded(puts[2]));
+}
+
+TEST_F(SlowCheckpointTest, AfterTheTimeoutAnotherLeaderCommitsTheWriteOnce) {
+  const Revision before = cluster_.replica(leader_).machine().revision();
+  const RequestId put = ForwardPut();
+  cluster_.Run(Seconds(4));
+  EXPECT_TRUE(Leads(leader_));
+  cluster_.Run(Seconds(2));
+  EXPECT_FALSE(Leads(leader_));
+  EXPECT_TRUE(HasSucceeded(put));
+  cluster_.FinishCheckpoints(leader_);
+  cluster_.Run(Seconds(1));
+  EXPECT_EQ(cluster_.replica(follower_).machine().revision(), before.Next());
+}
+
+TEST_F(SlowCheckpointTest, ALeaderThatDemotesItselfRefusesTheWriteImmediately) {
+  const RequestId put = ForwardPut();
+  cluster_.Submit(
+      leader_, raft::MembershipChange{
+                   .add = {}, .standings = {{{leader_}, raft::Standing::kLearner}}, .updates = {}});
+  while (Leads(leader_)) {
+    ASSERT_TRUE(cluster_.DeliverNext());
+  }
+  EXPECT_EQ(cluster_.replica(leader_).GetSizes().held_forwards, 0U);
+  cluster_.Run(Seconds(1));
+  EXPECT_TRUE(HasSucceeded(put));
+}
+
+}  // namespace
+}  // namespace lockstep

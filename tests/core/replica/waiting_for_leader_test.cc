@@ -1,0 +1,96 @@
+// Requests that wait out an election or a leadership transfer, and what a leader tells without being asked.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/raft/node.h"
+#include "tests/core/replica/replicas.h"
+
+namespace lockstep {
+namespace {
+
+class WaitingForLeaderTest : public testing::Test {
+ protected:
+  WaitingForLeaderTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
+    replicas_.Run(Seconds(2));  // until the cluster version is raised
+  }
+
+  RequestId Send(std::uint64_t node, decltype(Request::body) body) {
+    return replicas_.Submit(node, std::move(body), Seconds(7), /*forwards=*/true,
+                            /*waits_for_leader=*/true);
+  }
+
+  bool IsServed(RequestId id) {
+    return replicas_.replies().contains(id) &&
+           !std::holds_alternative<Refusal>(replicas_.replies().at(id));
+  }
+
+  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
+  const std::uint64_t leader_;
+  const std::uint64_t follower_;
+};
+
+// Each member gets a put and a read after each message of the transfer.
+TEST_F(WaitingForLeaderTest, ATransferLosesAndRepeatsNothing) {
+  replicas_.Submit(leader_, TransferLeadership{{follower_}});
+  std::vector<RequestId> requests;
+  for (int step = 0; step < 60; ++step) {
+    for (std::uint64_t node = 1; node <= 3; ++node) {
+      requests.push_back(Send(node, PutCommand("k", "v")));
+      requests.push_back(Send(node, Read{{"k"}}));
+    }
+    for (int message = 0; message <= step / 4; ++message) {
+      replicas_.DeliverNext();
+    }
+  }
+  EXPECT_EQ(replicas_.Leader(), follower_);
+  for (const RequestId id : requests) {
+    EXPECT_TRUE(IsServed(id)) << id.value;
+  }
+  EXPECT_EQ(replicas_.replica(follower_).machine().Find("k").value_or(kv::KeyValue()).version,
+            requests.size() / 2);
+}
+
+TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
+  replicas_.Ask(leader_, kv::GrantLease{LeaseId{7}, Seconds(60)});
+  replicas_.Cut(leader_);
+  const RequestId renewal = Send(follower_, kv::RenewLease{LeaseId{7}});
+  const RequestId read = Send(follower_, Read{{"k"}});
+  const RequestId put = Send(follower_, PutCommand("k", "v"));
+  replicas_.Run(Seconds(5));
+  EXPECT_TRUE(IsServed(renewal));
+  EXPECT_TRUE(IsServed(read));
+  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(put)).kind, RefusalKind::kUnknown);
+}
+
+TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
+  replicas_.Cut(follower_);
+  const RequestId read = Send(follower_, Read{{"k"}});
+  replicas_.Run(Seconds(6));
+  EXPECT_FALSE(replicas_.replies().contains(read));
+  replicas_.Run(Seconds(2));
+  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(read)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.replica(follower_).GetSizes().confirmed_reads, 0U);
+}
+
+TEST_F(WaitingForLeaderTest, AnIdleLeaderTellsOfACommitBeforeItsNextHeartbeat) {
+  for (std::uint64_t version = 1; version <= 5; ++version) {
+    replicas_.Put(leader_, "k", "v");
+    replicas_.Run(Milliseconds(10));
+    EXPECT_EQ(replicas_.replica(follower_).machine().Find("k").value_or(kv::KeyValue()).version,
+              version);
+  }
+}
+
+TEST(OnlyVoterTest, LeadsAtOnce) {
+  Replicas replicas(1);
+  replicas.Run(Milliseconds(10));
+  EXPECT_EQ(replicas.replica(1).node().role(), Role::kLeader);
+}
+
+}  // namespace
+}  // namespace lockstep

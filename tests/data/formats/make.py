@@ -1,0 +1,80 @@
+#!/usr/bin/env python3
+"""Makes the sample of one release's files that tests/e2e/formats_test.py opens with today's programs.
+
+usage: make.py BIN ARCHIVE.tar.xz
+
+BIN holds lockstepd and lockstepctl of that release. The archive gets the data folders of three nodes,
+of which the third was killed while it ran, and expected.json: what the cluster answers for each key.
+"""
+
+import io
+import json
+import os
+import signal
+import sys
+import tarfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../e2e'))
+from nodes import Nodes  # noqa: E402
+
+# Text of a transaction, as `lockstepctl txn` reads it.
+MANY = '\n'.join(f'then put many-{i} "{i} {"x" * i}"' for i in range(100))
+WRITES = (
+    ('put', 'text', 'first'),
+    ('put', 'text', 'second'),
+    ('cas', 'text', 'second', 'gr\u00fcn \u2713'),
+    ('put', 'empty', ''),
+    ('put', 'large', 'y' * 20_000),
+    ('txn', r'then put bytes "\x00\xff\n"'),
+    ('put-if-absent', 'made', 'once'),
+    ('put', 'deleted', 'x'),
+    ('delete', 'deleted'),
+    ('put', 'made-anew', 'x'),
+    ('delete', 'made-anew'),
+    ('put', 'made-anew', 'again'),
+    ('txn', MANY),
+)
+KEYS = ['text', 'empty', 'large', 'bytes', 'made', 'deleted', 'made-anew', 'after-kill', 'many-0', 'many-50', 'many-99']
+
+
+def write(nodes: Nodes, *arguments: str) -> None:
+    nodes.wait(f'{arguments[0]} {arguments[1][:20]}',
+               lambda: any(nodes.ctl(node, *arguments)['ok'] for node in nodes.running))
+
+
+def pack(nodes: Nodes, expected: dict, path: str) -> None:
+    def without_origin(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+        member.uid = member.gid = member.mtime = 0
+        member.uname = member.gname = ''
+        return None if member.name.endswith('-shm') else member  # SQLite makes it anew
+
+    with tarfile.open(path, 'w:xz') as archive:
+        for node in nodes.peer:
+            archive.add(os.path.join(nodes.folder, str(node)), str(node), filter=without_origin)
+        content = json.dumps(expected, ensure_ascii=False, indent=1).encode()
+        member = tarfile.TarInfo('expected.json')
+        member.size = len(content)
+        archive.addfile(member, io.BytesIO(content))
+
+
+def main() -> int:
+    if len(sys.argv) != 3:
+        print(__doc__, file=sys.stderr)
+        return 2
+    with Nodes(3, sys.argv[1]) as nodes:
+        for node in nodes.peer:
+            nodes.start(node, list(nodes.peer))
+        for arguments in WRITES:
+            write(nodes, *arguments)
+        nodes.stop(3, signal.SIGKILL)
+        write(nodes, 'put', 'after-kill', 'yes')
+        expected = {'keys': KEYS, 'answers': nodes.ctl(1, 'get', *KEYS)['keys']}
+        nodes.stop(1)
+        nodes.stop(2)
+        pack(nodes, expected, sys.argv[2])
+    print(f'{sys.argv[2]}: {os.path.getsize(sys.argv[2])} bytes, {len(KEYS)} keys')
+    return 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())

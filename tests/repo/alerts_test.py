@@ -1,0 +1,148 @@
+#!/usr/bin/env python3
+"""Runs `promtool test rules` on the alert rules, and compares them with doctor's findings and thresholds.
+
+usage: alerts_test.py
+
+Speaks TAP.
+"""
+
+import functools
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import yaml  # type: ignore[import]
+
+sys.path.insert(0, str(Path(__file__).parents[1] / 'e2e'))
+import etcd_alerts  # noqa: E402
+from nodes import run_tests  # noqa: E402
+from prometheus_server import ALERTS, ROOT, alert_rules  # noqa: E402
+
+MINUTES = 90
+BACKUP = 'backup_interval_seconds=3600 uptime_seconds={} backup_age_seconds={}'.format
+LAG = 'commit_index=0+100 peer_match_index[peer=2]={} peer_unreachable[peer=2]={} peer_is_learner[peer=2]={}'.format
+LINK = 'peer_connected[peer=2]={} leader_id={} | peer_unreachable[peer=2]={}'.format
+SPACE = 'space_low_bytes[resource={0}]=100 space_available_bytes[resource={0}]={1}'.format
+ORIGIN = 'cluster_info[cluster_id=c,origin={}]={}'.format
+SETTING = 'setting_info[setting={},value={}]=1'.format
+
+# For each alert, the clusters in which it fires, and those in which it does not. "|" separates members.
+# A value holds throughout, or grows by what follows "+" each minute. "A~B" is A for the last minute only, and
+# "A~~B" for the last 20. "_" is no sample.
+CASES = {
+    'cluster-unreachable': (['up=0 | up=0'], ['up=0 | up=1', 'up=0~1']),
+    'targets-missing': (['up=_~~1 | up=_~~0'], ['up=_~~1 | up=1~~_', 'up=0', 'up=_~1']),
+    'cluster-replaced': ([f"{ORIGIN('a', '_~~1')} {ORIGIN('b', '1~~_')}", f"{ORIGIN('a', 1)} | {ORIGIN('b', '1~_')}"],
+                         [ORIGIN('a', '1~~_'), f"{ORIGIN('a', '_~~1')} | {ORIGIN('a', '1~~_')}",
+                          f"{ORIGIN('a', '_~~1')} | {ORIGIN('b', 1)}"]),
+    'revision-decreased': (['revision=1~~9 is_leader=1', 'revision=_~~9 | revision=1~~_ is_leader=1'],
+                           ['revision=1~~9 is_leader=0 | revision=9 is_leader=1', 'revision=1~9 is_leader=1',
+                            'revision=0+100 is_leader=1 | revision=50+100 is_leader=0']),
+    'quorum-lost': (['leader_id=0 | leader_id=0'], ['leader_id=0 | leader_id=2', 'leader_id=0~1']),
+    'no-fault-tolerance': (['fault_tolerance=0 voters=3 | voters=3', 'fault_tolerance=0 voters=2'],
+                           ['fault_tolerance=1 voters=3', 'fault_tolerance=0 voters=1',
+                            'fault_tolerance=0~1 voters=3']),
+    'member-unreachable': (['peer_unreachable[peer=2]=1'],
+                           ['peer_unreachable[peer=2]=0', 'peer_unreachable[peer=2]=1~0']),
+    'member-partitioned': (['leader_id=0 is_leader=0 | leader_id=2 is_leader=1'],
+                           ['leader_id=0 is_leader=0 | leader_id=0 is_leader=0', 'leader_id=1 is_leader=1']),
+    'peer-link-down': ([LINK(0, 1, 0)], [LINK(1, 1, 0), LINK('0~1', 1, 0), LINK(0, 0, 0), LINK(0, 1, 1)]),
+    'member-lagging': ([LAG('0', 0, 0), LAG('0+90', 0, 0)], [LAG('-50+100', 0, 0), LAG('0', 1, 0), LAG('0', 0, 1)]),
+    'slow-disk': (['log_sync_median_seconds=0.1'], ['log_sync_median_seconds=0.099', 'log_sync_median_seconds=1~0']),
+    'disk-stalled': (['log_sync_in_flight_seconds=5~0'], ['log_sync_in_flight_seconds=4.9']),
+    'disk-filling': ([SPACE('data-dir', 99), SPACE('wal-dir', 0)], [SPACE('data-dir', 100), SPACE('quota', 0)]),
+    'quota-filling': ([SPACE('quota', 99)], [SPACE('quota', 100), SPACE('memory', 0)]),
+    'memory-filling': ([SPACE('memory', 99)], [SPACE('memory', 100), SPACE('data-dir', 0)]),
+    'no-space': (['no_space=1~0'], ['no_space=0']),
+    'certificate-expiring': (['certificate_expiry_seconds=2591999'],
+                             ['certificate_expiry_seconds=2592000', 'certificate_expiry_seconds=-1']),
+    'certificate-expired': (['certificate_expiry_seconds=0~1'], ['certificate_expiry_seconds=1']),
+    'peer-auth-missing': (['peer_auth_missing=1 | peer_auth_missing=0'], ['peer_auth_missing=0']),
+    'peer-ca-shared': (['peer_ca_shared=1 | peer_ca_shared=1'], ['peer_ca_shared=0']),
+    'version-mismatch': (['build_info[version=a]=1 | build_info[version=b]=1'],
+                         ['build_info[version=a]=1 | build_info[version=a]=1']),
+    'setting-mismatch': ([f"{SETTING('a', 1)} | {SETTING('a', 2)}"],
+                         [f"{SETTING('a', 1)} {SETTING('b', 2)} | {SETTING('a', 1)} {SETTING('b', 2)}"]),
+    'digest-mismatch': (['inconsistent=1~0'], ['inconsistent=0']),
+    'backup-overdue': ([BACKUP(60, 7201), BACKUP(7201, 'Inf')], [BACKUP(9000, 7200), BACKUP(7200, 'Inf')]),
+    'backup-failing': (['backup_failing=1'], ['backup_failing=0', 'backup_failing=1~0']),
+    'alarm-raised': (['alarms=1~0 | alarms=1~0'], ['alarms=0']),
+    'other-cluster': (['other_cluster=1'], ['other_cluster=0']),
+    'member-trouble': (['troubles=1'], ['troubles=0', 'troubles=1 inconsistent=1', 'troubles=1 other_cluster=1']),
+}
+
+
+def series_of(cluster):
+    for number, member in enumerate(cluster.split('|')):
+        for name, labels, value in re.findall(r'(\w+)(?:\[(.*?)\])?=(\S+)', member):
+            more = ''.join(f',{key}="{text}"' for key, text in re.findall(r'(\w+)=([^,]+)', labels))
+            last, before = value.split('~')[0], value.split('~')[-1]
+            recent = 20 if '~~' in value else 1
+            values = (f'{value}x{MINUTES}' if '+' in value
+                      else ' '.join([before] * (MINUTES + 1 - recent) + [last] * recent))
+            yield {'series': f'{"" if name == "up" else "lockstep_"}{name}{{job="lockstep",instance="{number}"{more}}}',
+                   'values': values}
+
+
+def promtool(*arguments):
+    run = subprocess.run(['promtool', *arguments], capture_output=True, text=True, check=False, timeout=120)
+    assert run.returncode == 0, run.stdout + run.stderr
+
+
+def fires_only_when_it_should(name):
+    query = 'count(ALERTS{alertstate="firing"}) or vector(0)'
+    tests = [{'name': cluster, 'interval': '1m', 'input_series': list(series_of(cluster)),
+              'promql_expr_test': [{'expr': query, 'eval_time': f'{MINUTES}m',
+                                    'exp_samples': [{'labels': '{}', 'value': fires}]}]}
+             for fires, clusters in zip((1, 0), CASES[name], strict=True) for cluster in clusters]
+    with tempfile.TemporaryDirectory() as directory:
+        rules, cases = Path(directory, 'rules.yml'), Path(directory, 'cases.yml')
+        rules.write_text(yaml.safe_dump({'groups': [{'name': 'one', 'rules': [alert_rules()[name]]}]}))
+        cases.write_text(yaml.safe_dump({'rule_files': [str(rules)], 'evaluation_interval': '1m', 'tests': tests}))
+        promtool('test', 'rules', str(cases))
+
+
+def doctor_findings():
+    source = (ROOT / 'server/tools/ctl/doctor/finding.h').read_text()
+    return {name: severity.lower() for name, severity in re.findall(r'\{"([a-z-]+)",\s+k(\w+)', source)}
+
+
+def each_finding_has_an_alert_and_a_row_in_the_manual():
+    promtool('check', 'rules', str(ALERTS))
+    findings = doctor_findings()
+    page = (ROOT / 'docs/monitoring.md').read_text()
+    assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', page, re.MULTILINE))
+    del findings['client-port-unreachable']  # it depends on where doctor runs
+    labels = {name: rule['labels'] for name, rule in alert_rules().items()}
+    assert {name: each for name, each in labels.items() if 'finding' in each} == {
+        name: {'severity': severity, 'finding': name} for name, severity in findings.items()}
+    assert {alert_rules()[name]['alert']: each['severity'] for name, each in labels.items() if 'finding' not in each
+            } == dict(re.findall(r'^\| `(Lockstep\w+)` \| (\w+) \|', page, re.MULTILINE))
+    assert labels.keys() == CASES.keys()
+
+
+def the_manual_claims_the_tested_alerts_of_etcd():
+    page = (ROOT / 'docs/monitoring.md').read_text()
+    claimed = re.findall(r'`(etcd[A-Z]\w+)`', ''.join(re.findall(r'^\| `etcd[A-Z].*?\|', page, re.MULTILINE)))
+    assert set(claimed) == {rule['alert'] for rule in etcd_alerts.RULES}, claimed
+
+
+def thresholds_are_those_of_doctor():
+    source = (ROOT / 'server/node/base/health_rules.h').read_text().replace("'", '')
+    for constant, finding, pattern in (('kSlowLogSync', 'slow-disk', r'>= (\S+)'),
+                                       ('kStalledLogSync', 'disk-stalled', r'>= (\S+)'),
+                                       ('kCertificateWarning', 'certificate-expiring', r'< (\S+)'),
+                                       ('kBackupOverdueAfterIntervals', 'backup-overdue', r'(\S+) \*')):
+        (unit, number), = re.findall(rf'{constant} = (Milliseconds\(|Seconds\(|)(\d+)', source)
+        in_rule = {float(each) for each in re.findall(pattern, alert_rules()[finding]['expr'])}
+        assert in_rule == {int(number) / (1000 if unit == 'Milliseconds(' else 1)}, (constant, in_rule)
+
+
+if __name__ == '__main__':
+    sys.exit(run_tests({
+        **{test.__name__: test for test in (each_finding_has_an_alert_and_a_row_in_the_manual,
+                                            the_manual_claims_the_tested_alerts_of_etcd,
+                                            thresholds_are_those_of_doctor)},
+        **{name: functools.partial(fires_only_when_it_should, name) for name in CASES}}))

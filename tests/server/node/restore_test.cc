@@ -1,0 +1,330 @@
+// What state.db holds becomes a database of etcd's, and such a database a node's files.
+
+#include "server/node/datadir/restore.h"
+
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "server/node/base/settings.h"
+#include "server/node/etcd_files/export.h"
+#include "server/node/etcd_files/records.h"
+#include "server/node/etcd_files/sha256.h"
+#include "server/shell/os/system_host.h"
+#include "sim/drills/bolt_files.h"
+#include "storage/node_store.h"
+#include "storage/recovery.h"
+#include "tests/core/kv/log.h"
+#include "tests/core/kv/open_image.h"
+#include "tests/storage/temporary_folder.h"
+
+namespace lockstep::server {
+namespace {
+
+namespace fs = std::filesystem;
+using etcd_files::BigEndian;
+using etcd_files::ToBytes;
+
+constexpr storage::Identity kOld = {{7}, {1}};
+
+raft::Membership Members(const std::vector<NodeId>& nodes) {
+  raft::Membership members = raft::MembershipOf(nodes);
+  for (auto& [node, member] : members.members) {
+    member.peer_address = "host" + std::to_string(node.value) + ":1";
+  }
+  return members;
+}
+
+kv::Transaction Put(const std::string& key, const std::string& value, LeaseId lease = {}) {
+  return {.conditions = {},
+          .then = {kv::Put{.key = key, .value = value, .lease = lease}},
+          .otherwise = {}};
+}
+kv::Transaction Delete(const std::string& key) {
+  return {.conditions = {}, .then = {kv::Delete{key}}, .otherwise = {}};
+}
+
+std::string PutRecord(const std::string& key, std::uint64_t revision, LeaseId lease = {}) {
+  return etcd_files::ValueOf({.id = {{revision}, 0},
+                              .key = key,
+                              .create_revision = {revision},
+                              .version = 1,
+                              .lease = lease,
+                              .value = "v"});
+}
+
+class RestoreTest : public testing::Test {
+ protected:
+  RestoreTest() {
+    options_.data_dir = folder_ / "new";
+    options_.identity = {{8}, {1}};
+    options_.members = Members({{1}});
+  }
+
+  // A snapshot with these buckets.
+  std::string Write(const bolt::Buckets& buckets) const { return Write(bolt::BytesOf(buckets)); }
+  std::string Write(std::string bytes) const {
+    Sha256 hash;
+    hash.Add(bytes);
+    std::string path = folder_ / "snapshot";
+    std::ofstream(path, std::ios::binary) << bytes << hash.Finish();
+    return path;
+  }
+
+  // What state.db says once it holds the machine's data, as a snapshot.
+  std::string Export(kv::Machine* machine) const {
+    const std::string folder = folder_ / "old";
+    fs::create_directory(folder);
+    auto store = storage::NodeStore::Open(folder, "", kOld);
+    EXPECT_TRUE(store.ok()) << store.status();
+    EXPECT_TRUE(store->state().Apply(machine->TakeDelta()).ok());
+    auto state = storage::StateReader::Open(folder + "/state.db", "");
+    EXPECT_TRUE(state.ok()) << state.status();
+    // What is written meanwhile is none of it.
+    machine->Apply({machine->applied_index().Next(),
+                    {1},
+                    machine->time(),
+                    raft::EntryKind::kCommand,
+                    Bytes(kv::EncodeCommand(kv::Transact{{}, 0, 0, Put("later", "x")}))});
+    EXPECT_TRUE(store->state().Apply(machine->TakeDelta()).ok());
+
+    std::string database;
+    std::optional<std::uint64_t> announced;
+    const auto append = [&](std::string_view bytes, std::uint64_t remaining) {
+      database.append(bytes);
+      EXPECT_EQ(database.size() + remaining, announced.value_or(database.size() + remaining));
+      announced = database.size() + remaining;
+      return absl::OkStatus();
+    };
+    EXPECT_TRUE(WriteEtcdDatabase(state->get(), append, absl::OkStatus).ok());
+    EXPECT_EQ(announced, database.size());
+    return Write(database);
+  }
+
+  kv::OpenImage Restored(const fs::path& folder) const {
+    auto files = storage::LockNodeFiles(folder.string(), "", options_.identity);
+    EXPECT_TRUE(files.ok()) << files.status();
+    return kv::Opened(files->stored.image);
+  }
+
+  absl::Status Failure(const std::string& file) const {
+    return RestoreFromEtcd(SystemHost(), file, options_).status();
+  }
+
+  const storage::TemporaryFolder folder_;
+  RestoreOptions options_;
+};
+
+// A store whose history, leases and compaction all have something to say.
+kv::LoggedMachine SomeMachine() {
+  kv::LoggedMachine log;
+  log.SetRules(raft::kRulesWithHistory);
+  log.Open();
+  const LeaseId lease{77};
+  log.Apply(kv::GrantLease{lease, Milliseconds(90'500)});
+  log.Apply(kv::GrantLease{{5}, Seconds(60)});
+  for (int i = 0; i < 40; ++i) {
+    log.Transact(
+        Put("k" + std::to_string(i % 7), std::string(static_cast<std::size_t>(i) * 100, 'v')));
+  }
+  log.Apply(kv::Compact{{20}});
+  log.NoOp();
+  log.Transact(Delete("k3"));
+  log.Transact(Put("leased", "x", lease));
+  log.Transact({.conditions = {},
+                .then = {kv::Put{"a", "1"}, kv::Put{"a", "2"}, kv::Delete{"k1"}},
+                .otherwise = {}});
+  return log;
+}
+
+TEST_F(RestoreTest, AllDataComesBack) {
+  kv::LoggedMachine log = SomeMachine();
+  const kv::OpenImage old = kv::Opened(log.machine.ToImage());
+  ASSERT_GT(old.keys.size(), 20U);
+
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, old.summary.revision);
+  EXPECT_EQ(restored->compacted, Revision{20});
+  EXPECT_EQ(restored->keys, 7U);  // k0 to k6 without k1 and k3, a, leased
+  EXPECT_EQ(restored->leases, 2U);
+
+  const kv::OpenImage fresh = Restored(options_.data_dir);
+  EXPECT_EQ(fresh.keys, old.keys);
+  EXPECT_EQ(fresh.history, old.history);
+  EXPECT_TRUE(fresh.sessions.empty());
+  ASSERT_EQ(fresh.leases.size(), 2U);
+  EXPECT_EQ(fresh.leases[0].lease, LeaseId{5});
+  EXPECT_EQ(fresh.leases[0].time_to_live, Seconds(60));
+  EXPECT_EQ(fresh.leases[1].lease, LeaseId{77});
+  EXPECT_EQ(fresh.leases[1].time_to_live, Seconds(91));
+  // No number of a session stands for another one.
+  EXPECT_GT(fresh.summary.applied_index.value,
+            old.summary.applied_index.value + storage::kNumbersSkipped - 1);
+}
+
+TEST_F(RestoreTest, AStoreWithoutDataComesBack) {
+  kv::LoggedMachine log;
+  log.NoOp();
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{1});
+  EXPECT_EQ(restored->keys, 0U);
+}
+
+// Members that know no history keep the present alone, and a delete leaves nothing.
+TEST_F(RestoreTest, WithoutAHistoryTheRevisionComesBack) {
+  kv::LoggedMachine log;
+  log.Transact(Put("a", "1"));
+  log.Transact(Put("b", "1"));
+  log.Transact(Delete("b"));
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{4});
+  EXPECT_EQ(restored->compacted, Revision{4});
+  EXPECT_EQ(restored->keys, 1U);
+}
+
+// Each member is restored by itself: what they must agree on follows from the file and the options.
+TEST_F(RestoreTest, MembersBeginWithTheSameState) {
+  kv::LoggedMachine log = SomeMachine();
+  const std::string file = Export(&log.machine);
+  options_.members = Members({{1}, {2}});
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  const kv::OpenImage first = Restored(options_.data_dir);
+  options_.data_dir = folder_ / "second";
+  options_.identity.node = {2};
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  const kv::OpenImage second = Restored(options_.data_dir);
+  EXPECT_EQ(first.summary, second.summary);
+  EXPECT_EQ(first.membership, second.membership);
+
+  // Another cluster from the same file gives other numbers.
+  options_.data_dir = folder_ / "third";
+  options_.identity.cluster = {9};
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  EXPECT_NE(Restored(options_.data_dir).summary.applied_index, first.summary.applied_index);
+}
+
+TEST_F(RestoreTest, TheRevisionCanBeRaised) {
+  kv::LoggedMachine log = SomeMachine();
+  const std::string file = Export(&log.machine);
+  options_.bump_revision = 1000;
+  EXPECT_TRUE(absl::IsInvalidArgument(Failure(file)));
+  options_.mark_compacted = true;
+  const auto restored = RestoreFromEtcd(SystemHost(), file, options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{log.machine.revision().value - 1 + 1000});
+  EXPECT_EQ(restored->compacted, restored->revision);
+  EXPECT_EQ(restored->keys, 7U);
+}
+
+// etcd's tools raise the revision by a record without a key.
+TEST_F(RestoreTest, RecordsWithoutAKeyOnlyTellTheRevision) {
+  const auto restored = RestoreFromEtcd(
+      SystemHost(),
+      Write({{"key",
+              {{ToBytes({.revision = 2}), PutRecord("a", 2)}, {ToBytes({.revision = 900}), ""}}},
+             {"meta", {{"scheduledCompactRev", ToBytes({.revision = 900})}}}}),
+      options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{900});
+  EXPECT_EQ(restored->compacted, Revision{900});
+  EXPECT_EQ(restored->keys, 1U);
+}
+
+TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
+  const auto restored =
+      RestoreFromEtcd(SystemHost(),
+                      Write({{"key",
+                              {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)},
+                               {ToBytes({.revision = 3}), PutRecord("b", 3)}}}}),
+                      options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{3});
+  EXPECT_EQ(restored->keys, 2U);
+  EXPECT_EQ(Restored(options_.data_dir).membership.membership.rules,
+            raft::kRulesWithLargeRevisions);
+}
+
+TEST_F(RestoreTest, AKeyWhoseLeaseIsGoneStays) {
+  const auto restored = RestoreFromEtcd(
+      SystemHost(),
+      Write({{"key",
+              {{ToBytes({.revision = 2}), PutRecord("a", 2, {5})},
+               {ToBytes({.revision = 3}), PutRecord("b", 3, {6})},
+               {ToBytes({.revision = 4}), PutRecord("c", 4, {6})},
+               {ToBytes({.revision = 5, .is_delete = true}),
+                etcd_files::ValueOf({.id = {{5}, 0}, .key = "b", .create_revision = {}})}}},
+             {"lease", {{BigEndian(5), etcd_files::LeaseRecord({5}, Seconds(9))}}}}),
+      options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  const kv::OpenImage image = Restored(options_.data_dir);
+  ASSERT_EQ(image.keys.size(), 4U);
+  EXPECT_EQ(image.keys[0].key_value.lease, LeaseId{5});
+  EXPECT_EQ(image.keys[1].key_value.lease, LeaseId{6});  // history, as it was
+  EXPECT_EQ(image.keys[2].key_value.lease, LeaseId());
+}
+
+TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
+  const std::string change = ToBytes({.revision = 2});
+  const auto is_refused = [&](const bolt::Buckets& buckets, const std::string& why) {
+    const absl::Status failure = Failure(Write(buckets));
+    return std::string(failure.message()).find(why) != std::string::npos &&
+           !fs::exists(options_.data_dir);
+  };
+  EXPECT_TRUE(is_refused({{"auth", {{"authEnabled", "\x01"}}}}, "without a user root"));
+  EXPECT_TRUE(is_refused(
+      {{"key", {{ToBytes({.revision = 2, .sub = std::uint64_t{1} << 32}), PutRecord("a", 2)}}}},
+      "too many changes"));
+  EXPECT_TRUE(is_refused({{"key", {{"x", PutRecord("a", 2)}}}}, "cannot be decoded"));
+  EXPECT_TRUE(is_refused({{"key", {{change, "\xff"}}}}, "cannot be decoded"));
+  EXPECT_TRUE(is_refused({{"key", {{change, PutRecord("a", 3)}}}}, "is inconsistent"));
+  EXPECT_TRUE(is_refused({{"lease", {{BigEndian(5), ""}}}}, "a lease"));
+  EXPECT_TRUE(is_refused({{"meta", {{"consistent_index", "x"}}}}, "index"));
+  EXPECT_TRUE(is_refused({{"meta", {{"finishedCompactRev", "x"}}}}, "compacted"));
+  EXPECT_TRUE(absl::IsNotFound(Failure(folder_ / "none")));
+}
+
+// Only who reads all of a key's changes notices. No node may begin without the data then.
+TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
+  const absl::Status failure = Failure(Write({{"key",
+                                               {{ToBytes({.revision = 2}), PutRecord("a", 2)},
+                                                {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
+  EXPECT_TRUE(absl::IsDataLoss(failure)) << failure;
+  EXPECT_TRUE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(),
+                              Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}),
+                              options_)
+                  .ok());
+  EXPECT_FALSE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
+}
+
+TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {
+  const std::string file = Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
+  EXPECT_EQ(Restored(options_.data_dir).keys.size(), 1U);
+
+  // Cut off between the two files: the next call begins anew.
+  fs::remove(options_.data_dir / "log.db");
+  EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
+  fs::create_directory(options_.data_dir / "restored.new");
+  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+}
+
+TEST_F(RestoreTest, AFileOfADataFolderHasNoHash) {
+  const std::string path = folder_ / "db";
+  std::ofstream(path, std::ios::binary)
+      << bolt::BytesOf({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
+  EXPECT_TRUE(absl::IsFailedPrecondition(Failure(path))) << Failure(path);
+  options_.checks_hash = false;
+  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), path, options_).ok());
+}
+
+}  // namespace
+}  // namespace lockstep::server

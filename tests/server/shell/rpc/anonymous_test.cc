@@ -1,0 +1,124 @@
+#include "server/shell/rpc/anonymous.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "tests/server/shell/rpc/http2_connection_fixture.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+constexpr char kLogin[] = "/etcdserverpb.Auth/Authenticate";
+
+// Only the token "valid" passes the check.
+class AnonymousConnectionTest : public Http2ConnectionTest {
+ protected:
+  AnonymousConnectionTest() {
+    surroundings_.anonymous.requires_credentials = [] { return true; };
+    surroundings_.anonymous.check = [this](std::string_view, std::unique_ptr<Call> call) {
+      ASSERT_EQ(check_, nullptr);
+      check_ = std::move(call);
+    };
+    surroundings_.methods[kLogin] =
+        Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
+  }
+
+  // Ends all checks, and returns their number.
+  int Settle() {
+    int checks = 0;
+    for (Talk(); check_ != nullptr || connection_->has_input(); Talk()) {
+      if (check_ != nullptr) {
+        ++checks;
+        if (check_->metadata.token != "valid") {
+          check_->status = {.code = absl::StatusCode::kUnauthenticated, .text = "invalid"};
+        }
+        Return(std::move(check_));
+      }
+      EXPECT_TRUE(connection_->Receive({}, now_));
+    }
+    return checks;
+  }
+
+  std::unique_ptr<Call> check_;
+};
+
+TEST_F(AnonymousConnectionTest, NoBodyIsReadBeforeTheCheckAndOneValidTokenIsEnough) {
+  client_.Call(kUnary, std::string(500'000, 'v'), {{"token", "valid"}});
+  client_.Call(kUnary, std::string(500'000, 'v'));
+  Talk();
+  EXPECT_TRUE(connection_->is_paused());
+  EXPECT_EQ(surroundings_.receiving_bytes, 0U);
+  EXPECT_EQ(Settle(), 1);
+  EXPECT_EQ(served_.size(), 2U);
+  EXPECT_FALSE(connection_->is_anonymous());
+}
+
+TEST_F(AnonymousConnectionTest, OnlyFewSmallDeniedCallsReachTheirMethod) {
+  const std::int32_t large = client_.Call(kUnary, std::string(20'000, 'v'), {{"token", "wrong"}});
+  std::int32_t last = 0;
+  for (int i = 0; i < 90; ++i) {
+    last = client_.Call(kUnary, std::string(768, 'v'));
+  }
+  EXPECT_EQ(Settle(), 91);
+  EXPECT_EQ(served_.size(), 64U);
+  EXPECT_EQ(StatusOf(large), "16");
+  EXPECT_EQ(StatusOf(last), "16");
+  now_ = now_ + Seconds(1);
+  client_.Call(kUnary, "v");
+  Settle();
+  EXPECT_EQ(served_.size(), 65U);
+}
+
+TEST_F(AnonymousConnectionTest, AStreamThatEndsWithItsHeadersIsOpenedAfterTheCheck) {
+  const std::int32_t stream = client_.Open(kEcho, {{"token", "valid"}});
+  client_.Write(stream, "", true);
+  Talk();
+  EXPECT_EQ(echoes_, 0);
+  Settle();
+  EXPECT_EQ(client_.response(stream).headers["grpc-message"], "end");
+}
+
+TEST_F(AnonymousConnectionTest, ALoginVerifiesNoTokenAndLearnsThatItsClientHasLeft) {
+  const std::int32_t stream = client_.Call(kLogin, "name", {{"token", "old"}});
+  EXPECT_EQ(Settle(), 0);
+  ASSERT_EQ(served_.size(), 1U);
+  const auto& login = *served_.front();
+  EXPECT_EQ(login.metadata.token, "");
+  EXPECT_FALSE(login.cancellation.is_canceled());
+  client_.Cancel(stream);
+  Settle();
+  EXPECT_TRUE(login.cancellation.is_canceled());
+}
+
+TEST_F(AnonymousConnectionTest, ATurnTakesOnlySomeFrames) {
+  for (int i = 0; i < 90; ++i) {
+    client_.Call(kLogin, "name");
+  }
+  ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
+  EXPECT_LE(surroundings_.streams, 32U);
+  Settle();
+  EXPECT_EQ(served_.size(), 90U);
+}
+
+TEST(AnonymousMemoryTest, TheHostThatHoldsMostLosesItsLargeAndThenItsOldestConnections) {
+  constexpr std::size_t kSmall = 100 << 10;
+  AnonymousMemory memory;
+  memory.Set(1, "user", kSmall);
+  for (std::uint64_t id = 2; id <= 9; ++id) {
+    memory.Set(id, "flood", kSmall);
+  }
+  memory.Set(7, "flood", 3 * kSmall);
+  EXPECT_TRUE(memory.Excess(11 * kSmall).empty());
+  EXPECT_EQ(memory.Excess(8 * kSmall), (std::vector<std::uint64_t>{7, 2}));
+  memory.Remove(7);
+  EXPECT_TRUE(memory.Excess(8 * kSmall).empty());
+}
+
+}  // namespace
+}  // namespace lockstep::server::rpc

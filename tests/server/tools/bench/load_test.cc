@@ -1,0 +1,370 @@
+// What the load generator says on the wire, and what it makes of answers, right ones and wrong ones.
+
+#include "server/tools/bench/load.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/kv.pb.h"
+#include "tests/server/tools/bench/small_server.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+namespace pb = etcdserverpb;
+
+const std::map<std::string, std::uint64_t> kNone;
+
+// One connection, since the small server has no more at a time.
+LoadOptions Few(Operation operation, std::uint64_t requests) {
+  LoadOptions options;
+  options.mix = Mix{{{operation, 100}}};
+  options.space.keys = 10;
+  options.concurrency = 4;
+  options.connections = 1;
+  options.requests = requests;
+  options.timeout = Seconds(30);
+  return options;
+}
+
+// A store in memory, in etcd's words and in Lockstep's.
+class Store {
+ public:
+  Reply operator()(const std::string& path, const std::string& message) {
+    ++asked[path];
+    if (path == "/etcdserverpb.KV/Put") {
+      pb::PutRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      values[request.key()] = request.value();
+      return {.message = pb::PutResponse().SerializeAsString()};
+    }
+    if (path == "/etcdserverpb.KV/Range") {
+      pb::RangeRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      serializable += request.serializable() ? 1 : 0;
+      pb::RangeResponse response;
+      const auto end = request.range_end().empty() ? values.upper_bound(request.key())
+                                                   : values.lower_bound(request.range_end());
+      for (auto found = values.lower_bound(request.key()); found != end; ++found) {
+        mvccpb::KeyValue& key_value = *response.add_kvs();
+        key_value.set_key(found->first);
+        key_value.set_mod_revision(revisions[found->first]);
+        key_value.set_value(found->second);
+      }
+      return {.message = response.SerializeAsString()};
+    }
+    if (path == "/etcdserverpb.KV/Txn") {
+      return {.message = Transact(message).SerializeAsString()};
+    }
+    if (path.find("/etcdserverpb.Lease/") == 0) {
+      return AskLeases(path, message);
+    }
+    if (path == "/lockstep.v1.Kv/Put") {
+      v1::PutRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      values[request.key()] = request.value();
+      sequences.push_back(request.session().sequence());
+      EXPECT_LT(request.session().acknowledged(), request.session().sequence() + 1);
+      return {.message = v1::PutResponse().SerializeAsString()};
+    }
+    if (path == "/lockstep.v1.Kv/Get") {
+      v1::GetRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      consistencies.push_back(request.consistency());
+      v1::GetResponse response;
+      v1::GetResult& result = *response.add_results();
+      if (values.contains(request.keys(0))) {
+        result.mutable_found()->set_value(values[request.keys(0)]);
+      }
+      return {.message = response.SerializeAsString()};
+    }
+    return {.grpc_status = "12", .grpc_message = "no%20such%20method"};
+  }
+
+  // One that puts if the key's revision is as it says, else reads; or puts without a condition.
+  pb::TxnResponse Transact(const std::string& message) {
+    pb::TxnRequest request;
+    EXPECT_TRUE(request.ParseFromString(message));
+    pb::TxnResponse response;
+    const bool holds = request.compare_size() == 0 ||
+                       revisions[request.compare(0).key()] == request.compare(0).mod_revision();
+    response.set_succeeded(holds);
+    if (!holds) {
+      ++conflicts;
+      mvccpb::KeyValue& now = *response.add_responses()->mutable_response_range()->add_kvs();
+      now.set_mod_revision(revisions[request.compare(0).key()]);
+      return response;
+    }
+    response.mutable_header()->set_revision(++revision);
+    for (const pb::RequestOp& operation : request.success()) {
+      values[operation.request_put().key()] = operation.request_put().value();
+      revisions[operation.request_put().key()] = revision;
+      response.add_responses()->mutable_response_put();
+    }
+    most_at_once = std::max(most_at_once, request.success_size());
+    return response;
+  }
+
+  Reply AskLeases(const std::string& path, const std::string& message) {
+    if (path == "/etcdserverpb.Lease/LeaseGrant") {
+      pb::LeaseGrantRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      const std::int64_t id = request.id() != 0 ? request.id() : ++revision;
+      if (!leases.insert(id).second) {
+        return {.grpc_status = "9", .grpc_message = "etcdserver: lease already exists"};
+      }
+      pb::LeaseGrantResponse response;
+      response.set_id(id);
+      return {.message = response.SerializeAsString()};
+    }
+    if (path == "/etcdserverpb.Lease/LeaseRevoke") {
+      pb::LeaseRevokeRequest request;
+      EXPECT_TRUE(request.ParseFromString(message));
+      EXPECT_EQ(leases.erase(request.id()), 1u);
+      return {.message = pb::LeaseRevokeResponse().SerializeAsString()};
+    }
+    pb::LeaseKeepAliveRequest request;
+    EXPECT_TRUE(request.ParseFromString(message));
+    pb::LeaseKeepAliveResponse response;
+    response.set_id(request.id());
+    response.set_ttl(leases.contains(request.id()) ? 60 : 0);
+    return {.message = response.SerializeAsString()};
+  }
+
+  std::map<std::string, std::string> values;
+  std::map<std::string, std::int64_t> revisions;  // that transactions have given
+  std::int64_t revision = 1;
+  std::set<std::int64_t> leases;
+  int conflicts = 0;
+  int most_at_once = 0;
+  std::map<std::string, int> asked;
+  std::vector<std::uint64_t> sequences;
+  std::vector<int> consistencies;
+  int serializable = 0;
+};
+
+TEST(LoadTest, PutsAndGetsOnBothStores) {
+  for (const bool etcd : {true, false}) {
+    Store store;
+    SmallServer server(std::ref(store));
+    const std::unique_ptr<Api> api = etcd ? MakeEtcdApi() : MakeLockstepApi(Seconds(1));
+    LoadOptions fill = Few(Operation::kPut, 10);
+    fill.space.distribution = Distribution::kSequential;
+    const absl::StatusOr<LoadResult> filled = RunLoad(*api, {server.address()}, fill, {});
+    ASSERT_TRUE(filled.ok()) << filled.status();
+    EXPECT_EQ(filled->operations, 10u);
+    EXPECT_EQ(filled->errors, kNone);
+    EXPECT_EQ(filled->AllLatencies().count(), 10u);
+    EXPECT_EQ(store.values.size(), 10u);
+    for (const Operation operation : {Operation::kGet, Operation::kGetSerializable}) {
+      const absl::StatusOr<LoadResult> got =
+          RunLoad(*api, {server.address()}, Few(operation, 500), {});
+      ASSERT_TRUE(got.ok()) << got.status();
+      EXPECT_EQ(got->operations, 500u);
+      EXPECT_EQ(got->errors, kNone);
+    }
+    EXPECT_EQ(store.serializable, etcd ? 500 : 0);
+    EXPECT_EQ(std::count(store.consistencies.begin(), store.consistencies.end(),
+                         v1::GetRequest::SERIALIZABLE),
+              etcd ? 0 : 500);
+  }
+}
+
+TEST(LoadTest, ManyKeysArePutAtOnce) {
+  Store store;
+  SmallServer server(std::ref(store));
+  LoadOptions fill = Few(Operation::kPut, 10);
+  fill.space.distribution = Distribution::kSequential;
+  fill.keys_at_once = 4;
+  const absl::StatusOr<LoadResult> filled = RunLoad(*MakeEtcdApi(), {server.address()}, fill, {});
+  ASSERT_TRUE(filled.ok()) << filled.status();
+  EXPECT_EQ(filled->errors, kNone);
+  EXPECT_EQ(filled->operations, 10u) << "each key is one";
+  EXPECT_EQ(store.values.size(), 10u);
+  EXPECT_EQ(store.most_at_once, 4);
+  EXPECT_EQ(store.asked["/etcdserverpb.KV/Txn"], 3);
+}
+
+TEST(LoadTest, RangesHaveAllTheirKeys) {
+  Store store;
+  SmallServer server(std::ref(store));
+  for (std::uint64_t i = 0; i < 10; ++i) {
+    store.values[KeyOf(i, 20)] = "x";
+  }
+  LoadOptions options = Few(Operation::kRange, 300);
+  options.mix.range_keys = 7;
+  absl::StatusOr<LoadResult> got = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(got.ok()) << got.status();
+  EXPECT_EQ(got->errors, kNone);
+  EXPECT_EQ(got->operations, 300u);
+  store.values.erase(KeyOf(5, 20));  // each range of seven has it
+  got = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(got.ok()) << got.status();
+  EXPECT_EQ(got->operations, 0u);
+}
+
+TEST(LoadTest, TransactionsBeginWithTheRevisionsThatThereAre) {
+  Store store;
+  SmallServer server(std::ref(store));
+  for (std::uint64_t i = 0; i < 10; ++i) {
+    store.values[KeyOf(i, 20)] = "x";
+    store.revisions[KeyOf(i, 20)] = static_cast<std::int64_t>(100 + i);
+  }
+  LoadOptions options = Few(Operation::kTxn, 300);
+  options.concurrency = 1;  // so that no two want the same key
+  const absl::StatusOr<LoadResult> done = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(done.ok()) << done.status();
+  EXPECT_EQ(done->errors, kNone);
+  EXPECT_EQ(store.conflicts, 0);
+  store.values.erase(KeyOf(3, 20));
+  EXPECT_EQ(RunLoad(*MakeEtcdApi(), {server.address()}, options, {}).status().code(),
+            absl::StatusCode::kNotFound);
+}
+
+TEST(LoadTest, LeasesAreRevokedAndKeptAlive) {
+  Store store;
+  SmallServer server(std::ref(store));
+  const absl::StatusOr<LoadResult> granted =
+      RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kLease, 100), {});
+  ASSERT_TRUE(granted.ok()) << granted.status();
+  EXPECT_EQ(granted->errors, kNone);
+  EXPECT_LE(store.leases.size(), 4u) << "each client has one at most";
+  store.leases.clear();
+  LoadOptions options = Few(Operation::kKeepAlive, 100);
+  options.leases = 30;
+  for (int round = 0; round < 2; ++round) {  // with leases that are there, too
+    const absl::StatusOr<LoadResult> renewed =
+        RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+    ASSERT_TRUE(renewed.ok()) << renewed.status();
+    EXPECT_EQ(renewed->errors, kNone);
+    EXPECT_EQ(renewed->operations, 100u);
+    EXPECT_EQ(store.leases.size(), 30u);
+  }
+}
+
+TEST(LoadTest, WhatIsNotThereIsAnError) {
+  Store store;
+  SmallServer server(std::ref(store));
+  const absl::StatusOr<LoadResult> got =
+      RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kGet, 7), {});
+  ASSERT_TRUE(got.ok()) << got.status();
+  EXPECT_EQ(got->operations, 0u);
+  ASSERT_EQ(got->errors.size(), 1u);
+  EXPECT_EQ(got->errors.begin()->second, 7u);
+  EXPECT_NE(got->errors.begin()->first.find("key not found"), std::string::npos);
+}
+
+// Each wrong answer is told in words, and the load goes on.
+TEST(LoadTest, WrongAnswersAreCountedByTheirReason) {
+  const std::vector<std::pair<Reply, std::string>> cases = {
+      {{.grpc_status = "14", .grpc_message = "no leader, 100%25 sure"},
+       "UNAVAILABLE: no leader, 100% sure"},
+      {{.grpc_status = "99"}, "status 99"},
+      {{.grpc_status = ""}, "the response has no gRPC status"},
+      {{.grpc_status = "", .http_status = "404"}, "HTTP status 404 instead of a gRPC response"},
+      {{.message = "12345", .cut_short = true}, "the response is truncated"},
+      {{.message = "\xff\xff\xff"}, "malformed response"},
+  };
+  for (const auto& [reply, reason] : cases) {
+    SmallServer server([answer = reply](const std::string&, const std::string&) { return answer; });
+    const absl::StatusOr<LoadResult> result =
+        RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kPut, 20), {});
+    ASSERT_TRUE(result.ok()) << result.status();
+    const std::map<std::string, std::uint64_t> expected = {{reason, 20}};
+    EXPECT_EQ(result->errors, expected);
+    EXPECT_EQ(result->operations, 0u);
+  }
+}
+
+TEST(LoadTest, SilenceEnds) {
+  SmallServer server(
+      [](const std::string&, const std::string&) { return Reply{.stay_silent = true}; });
+  LoadOptions options = Few(Operation::kPut, 4);
+  options.timeout = Milliseconds(200);
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(result.ok()) << result.status();
+  const std::map<std::string, std::uint64_t> expected = {{"no response in 0.2 s", 4}};
+  EXPECT_EQ(result->errors, expected);
+}
+
+// A busy machine may need longer for an answer than is to be measured.
+TEST(LoadTest, AMeasurementHasAnAnswer) {
+  SmallServer server([](const std::string&, const std::string&) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    return Reply();
+  });
+  LoadOptions options = Few(Operation::kPut, 0);
+  options.concurrency = 1;
+  options.warmup = Duration();
+  options.duration = Milliseconds(1);
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->errors, kNone);
+  EXPECT_EQ(result->operations, 1u);
+  EXPECT_GE(result->seconds, 0.1);
+}
+
+TEST(LoadTest, LostAndRefusedConnectionsAreToldInWords) {
+  Address gone;
+  {
+    SmallServer server(
+        [](const std::string&, const std::string&) { return Reply{.hang_up = true}; });
+    const absl::StatusOr<LoadResult> result =
+        RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kPut, 4), {});
+    EXPECT_EQ(result.status().message(),
+              server.address().ToString() + ": the server closed the connection");
+    gone = server.address();
+  }
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {gone}, Few(Operation::kPut, 4), {});
+  EXPECT_EQ(result.status().message(), gone.ToString() + ": Connection refused");
+}
+
+TEST(LoadTest, NoRequestIsSentBeforeItIsDue) {
+  Store store;
+  SmallServer server(std::ref(store));
+  LoadOptions options = Few(Operation::kPut, 100);
+  options.rate = 1000;
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->errors, kNone);
+  EXPECT_EQ(store.asked["/etcdserverpb.KV/Put"], 100);
+  EXPECT_GE(result->seconds, 0.099);
+}
+
+// A server that stalls makes all wait that are due meanwhile, also those that nobody could send.
+TEST(LoadTest, WithARateLatencyCountsFromWhenARequestWasDue) {
+  bool stalled = false;
+  SmallServer server([&stalled](const std::string&, const std::string&) {
+    if (!std::exchange(stalled, true)) {
+      std::this_thread::sleep_for(std::chrono::milliseconds(200));
+    }
+    return Reply();
+  });
+  LoadOptions options = Few(Operation::kPut, 200);
+  options.rate = 1000;
+  options.concurrency = 1;
+  const absl::StatusOr<LoadResult> result =
+      RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
+  ASSERT_TRUE(result.ok()) << result.status();
+  EXPECT_EQ(result->operations, 200u);
+  EXPECT_GE(result->AllLatencies().Quantile(0.5), 100'000'000u);
+}
+
+}  // namespace
+}  // namespace lockstep::server::bench

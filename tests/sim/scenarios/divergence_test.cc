@@ -1,0 +1,102 @@
+#include <gtest/gtest.h>
+
+#include "core/raft/membership.h"
+#include "core/replica.h"
+#include "tests/sim/scenarios/cluster.h"
+
+namespace lockstep {
+namespace {
+
+constexpr NodeId kSpare{4};
+
+// Three members, and a machine that takes the place of the one that has to be made anew.
+ClusterOptions WithSpare(std::uint64_t seed, std::int64_t checkpoint_entries) {
+  return {.nodes = 4, .seed = seed, .adjust = [=](sim::Settings& settings) {
+            settings.spares = 1;
+            settings.repair = 1;
+            settings.checkpoint_entries = checkpoint_entries;
+          }};
+}
+
+// What its state.db holds is altered on the way to its memory.
+void AlterMemory(Cluster& cluster, NodeId node) {
+  cluster.RunUntilQuiet();
+  cluster.world().BeginFault({.kind = sim::FaultKind::kCheckpoint, .node = node.value});
+  cluster.RunFor(Milliseconds(100));
+  cluster.world().BeginFault(
+      {.kind = sim::FaultKind::kAlterMemory, .node = node.value, .lasts = Milliseconds(10)});
+  cluster.RunFor(Milliseconds(100));
+  ASSERT_TRUE(cluster.world().node(node).has_altered_data());
+}
+
+// Until one index at which replicas compare has been passed, and all have told of it.
+void WriteUntilCompared(Cluster& cluster) {
+  const auto interval = sim::ReplicaConfigOf(cluster.world().plan().settings, {1}).digest_interval;
+  const NodeId leader = cluster.ElectLeader();
+  for (std::uint64_t i = 0; i < interval; ++i) {
+    cluster.ProposePut(leader, "k", std::to_string(i));  // it may stop before it answers
+  }
+  cluster.RunFor(cluster.election_timeout());
+}
+
+void ExpectReplaced(Cluster& cluster, NodeId old) {
+  cluster.RunUntil(
+      [&] {
+        const raft::Membership& members = cluster.world().judge().committed_membership();
+        const raft::Member* spare = members.Find(kSpare);
+        return members.Find(old) == nullptr && spare != nullptr && spare->voter;
+      },
+      "another in its place");
+  cluster.RunUntilQuiet();
+  EXPECT_EQ(cluster.Reached(sim::Probe::kNodeRepaired), 1U);
+  EXPECT_EQ(cluster.ValueAt(kSpare, "kept"), "1");
+}
+
+void ExpectFoundAndReplaced(Cluster& cluster, NodeId altered) {
+  WriteUntilCompared(cluster);
+  EXPECT_EQ(cluster.Reached(sim::Probe::kDivergenceFound), 1U);
+  EXPECT_FALSE(cluster.world().node(altered).running());
+  ExpectReplaced(cluster, altered);
+}
+
+TEST(DivergenceTest, AFollowerWithOtherDataIsFoundAndMadeAnew) {
+  Cluster cluster(WithSpare(1, 1000));
+  cluster.Put("kept", "1");
+  const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
+  AlterMemory(cluster, follower);
+  ExpectFoundAndReplaced(cluster, follower);
+}
+
+// What a majority tells is the truth, whoever leads.
+TEST(DivergenceTest, ALeaderWithOtherDataIsFoundAndMadeAnew) {
+  Cluster cluster(WithSpare(2, 1000));
+  cluster.Put("kept", "1");
+  const NodeId altered = cluster.OtherThan({cluster.ElectLeader()});
+  AlterMemory(cluster, altered);
+  cluster.Submit(cluster.ElectLeader(), TransferLeadership{altered}, Seconds(1));
+  cluster.RunUntil([&] { return cluster.Leads(altered); }, "the altered node to lead");
+  ExpectFoundAndReplaced(cluster, altered);
+}
+
+// The rows on its disk are right, but their sum is that of what was in the memory.
+TEST(DivergenceTest, ANodeThatHasStoredOtherDataRefusesItsFiles) {
+  Cluster cluster(WithSpare(3, 1));
+  cluster.Put("kept", "1");
+  const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
+  AlterMemory(cluster, follower);
+  cluster.Put("k", "1");
+  cluster.Put("l", "1");  // carries the commit index before the next heartbeat
+  cluster.RunUntil([&] { return cluster.ValueAt(follower, "k") == "1"; }, "the put to be applied");
+  // Otherwise it would compare its digest once it is idle.
+  cluster.world().BeginFault(
+      {.kind = sim::FaultKind::kIsolate, .node = follower.value, .lasts = Milliseconds(200)});
+  cluster.RunFor(Milliseconds(100));  // the checkpoint is stored
+  cluster.world().BeginFault(
+      {.kind = sim::FaultKind::kCrash, .node = follower.value, .lasts = Milliseconds(10)});
+  cluster.RunUntil([&] { return cluster.world().node(follower).given_up(); }, "the refusal");
+  EXPECT_EQ(cluster.Reached(sim::Probe::kDivergenceFound), 0U);
+  ExpectReplaced(cluster, follower);
+}
+
+}  // namespace
+}  // namespace lockstep
