@@ -1,4 +1,4 @@
-// A state machine of your own, which Lockstep replicates in the simulator and on real nodes (docs/library.md).
+// A state machine of your own, which Lockstep replicates in the simulator and on real nodes (docs/develop/library.md).
 
 #ifndef LOCKSTEP_CORE_STATE_MACHINE_H_
 #define LOCKSTEP_CORE_STATE_MACHINE_H_

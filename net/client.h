@@ -238,7 +238,7 @@ class Client {
   Outcome<kv::TransactionResult> Transact(const kv::Transaction& transaction,
                                           CallOptions options = {});
 
-  // ---- A state machine that was built into the nodes (docs/library.md), by its name
+  // ---- A state machine that was built into the nodes (docs/develop/library.md), by its name
   //
   // If it throws an exception, the outcome is not done (kInvalid).
 

@@ -94,7 +94,7 @@ if with_grpc
   stubs_dep = declare_dependency(link_with : stubs_lib, sources : [stubs_headers, etcd_stubs_pb[1]],
     dependencies : stubs_deps)
 
-  # For programs elsewhere (docs/api.md): all of it in one archive.
+  # For programs elsewhere (docs/develop/api.md): all of it in one archive.
   client_lib = static_library('lockstep', install : true,
     link_whole : [net_lib, net_client_lib, net_api_lib, net_proto_lib, etcd_proto_lib, net_threads_lib, net_codec_lib,
       peer_proto_lib, core_lib, core_proto_lib])

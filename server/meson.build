@@ -5,7 +5,7 @@ subdir('tools/ctl/import')
 subdir('tools/ctl/doctor')
 
 if with_grpc and not is_subproject
-  # What the simulator's library and the node's have in common, beside the client (docs/library.md).
+  # What the simulator's library and the node's have in common, beside the client (docs/develop/library.md).
   common_lib = static_library('lockstep-common', install : true,
     link_whole : [storage_lib, node_base_lib, node_files_lib, node_runtime_lib, node_membership_lib,
       node_services_lib, import_lib, doctor_lib])

@@ -1,4 +1,4 @@
-// A node that runs a state machine of your own beside the key-value store (docs/library.md).
+// A node that runs a state machine of your own beside the key-value store (docs/develop/library.md).
 
 #ifndef LOCKSTEP_SERVER_NODE_MAIN_H_
 #define LOCKSTEP_SERVER_NODE_MAIN_H_

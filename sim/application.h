@@ -1,4 +1,4 @@
-// What you write to test your own code in the simulator: a workload and its invariants (docs/library.md).
+// What you write to test your own code in the simulator: a workload and its invariants (docs/develop/library.md).
 
 #ifndef LOCKSTEP_SIM_APPLICATION_H_
 #define LOCKSTEP_SIM_APPLICATION_H_

@@ -1,4 +1,4 @@
-// Chaos tests with GoogleTest (docs/library.md):
+// Chaos tests with GoogleTest (docs/develop/library.md):
 //
 //   TEST(Worker, SurvivesChaos) { EXPECT_TRUE(lockstep::sim::Survives(WorkerApplication())); }
 

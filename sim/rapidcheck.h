@@ -1,5 +1,5 @@
 // Chaos properties with RapidCheck, which shrinks the plan together with the other values that it has generated
-// (docs/library.md):
+// (docs/develop/library.md):
 //
 //   RC_GTEST_PROP(Worker, SurvivesWithAnyTtl, ()) {
 //     lockstep::sim::AssertSurvivesAnyPlan(WorkerApplication(*rc::gen::inRange(2, 10)));

@@ -1,4 +1,4 @@
-// Runs an Application in the simulator: as a program, or from a test (docs/library.md).
+// Runs an Application in the simulator: as a program, or from a test (docs/develop/library.md).
 //
 // A process can have one run at a time. Shrinking forks, so it must have no other thread then. The functions for
 // tests throw std::invalid_argument for an application or a plan that is not valid.
@@ -19,7 +19,7 @@ namespace lockstep::sim {
 // The body of main(): the commands `run`, `hunt`, `shrink` and `plan-format` of lockstep-sim.
 int SimulatorMain(int argc, char** argv, const Application& application);
 
-// ---- For tests. sim/gtest.h and sim/rapidcheck.h wrap these. Plans are text (docs/plans.md).
+// ---- For tests. sim/gtest.h and sim/rapidcheck.h wrap these. Plans are text (docs/simulator/plans.md).
 
 struct ChaosOptions {
   std::uint64_t first_seed = 1;

@@ -1,5 +1,5 @@
 # A workflow for GitHub Actions: looks for broken guarantees in the simulator, a few minutes on every push
-# and for hours every night. Copy it to .github/workflows/. docs/ci.md tells what it leaves behind.
+# and for hours every night. Copy it to .github/workflows/. docs/simulator/ci.md tells what it leaves behind.
 name: lockstep-chaos
 
 on:

@@ -1,4 +1,4 @@
-# A project of its own: copy this directory (docs/tutorial.md).
+# A project of its own: copy this directory (docs/develop/tutorial.md).
 project('lockstep-examples', 'cpp', default_options : ['cpp_std=c++20', 'buildtype=debugoptimized'])
 
 # Installed libraries, or else the subproject.

@@ -9,7 +9,7 @@ set -euo pipefail
 packages=$(realpath -- "$1")
 server=$(echo "$packages"/lockstep-server_*.deb) tools=$(echo "$packages"/lockstep-tools_*.deb)
 library=$(echo "$packages"/lockstep-dev_*.deb)
-page=$(dirname -- "$0")/../../docs/api.md
+page=$(dirname -- "$0")/../../docs/develop/api.md
 export DEBIAN_FRONTEND=noninteractive
 apt_get() { apt-get -qq -o Dpkg::Use-Pty=0 "$@" >/dev/null; }
 fail() {
@@ -50,7 +50,7 @@ apt_get install --no-install-recommends "$library" g++ pkg-config
 program=$(mktemp -d)
 sed -n '/^```cpp$/,/^```$/{p;/^```$/q}' "$page" | grep -v '^```' >"$program/greet.cc"
 (cd "$program" && bash -e -c "$(sed -n 's/^    g++/g++/p' "$page")")
-[[ $("$program/greet" 127.0.0.1:7201) == hello ]] || fail 'the program of docs/api.md does not work'
+[[ $("$program/greet" 127.0.0.1:7201) == hello ]] || fail 'the program of docs/develop/api.md does not work'
 end
 
 apt_get remove lockstep-server

@@ -33,7 +33,7 @@ constexpr char kFooter[] =
     "  2    invalid arguments or input\n"
     "  3    a history was too hard to check\n"
     "  130  interrupted\n"
-    "docs/simulator.md explains the output.";
+    "docs/simulator/usage.md explains the output.";
 
 // "90", "90s", "10m" or "1h30m"; nullopt if `text` is empty. An error begins with `prefix`.
 std::optional<Duration> ParseTime(const std::string& text, const std::string& prefix = "") {
@@ -107,9 +107,9 @@ int Main(int argc, char** argv, const Application* application) {
       ->add_option("--stop-at", run.stop_at,
                    "Number of the trace event, from 1, at which to stop for a debugger")
       ->check(Positive());
-  auto* history =
-      run_app->add_option("--history", run.history_file,
-                          "Path to write the history of client operations to (docs/histories.md)");
+  auto* history = run_app->add_option(
+      "--history", run.history_file,
+      "Path to write the history of client operations to (docs/simulator/histories.md)");
 
   const auto add_beyond = [](CLI::App* command, Budget* budget) {
     command->add_flag_callback(
@@ -167,7 +167,8 @@ int Main(int argc, char** argv, const Application* application) {
   std::vector<std::string> check_files;
   std::string check_model;
   CLI::App* check_app = app.add_subcommand("check", "Check recorded histories for linearizability");
-  check_app->add_option("FILES", check_files, "History files (docs/histories.md)")->required();
+  check_app->add_option("FILES", check_files, "History files (docs/simulator/histories.md)")
+      ->required();
   check_app->add_option(
       "--model", check_model,
       "Model: register, kv, txn, mutex or store; default: the one each file names");
@@ -194,7 +195,8 @@ int Main(int argc, char** argv, const Application* application) {
   explore::ExploreCommand explore;
   std::string explore_time;
   CLI::App* explore_app = app.add_subcommand(
-      "explore", "Explore every history of a small cluster, up to a bound (docs/exploration.md)");
+      "explore",
+      "Explore every history of a small cluster, up to a bound (docs/simulator/exploration.md)");
   explore_app->add_option("--scope", explore.scopes, "Scopes to explore (see --list); default: all")
       ->delimiter(',');
   explore_app->add_flag("--list", explore.list, "Print the scopes and their bounds");

@@ -21,7 +21,7 @@ struct Strike;
 struct FaultRow {
   FaultKind kind;
   const char* name;  // in plans
-  const char* help;  // for docs/plans.md
+  const char* help;  // for docs/simulator/plans.md
 
   // ---- The fields of a Fault that it uses
 

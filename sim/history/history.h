@@ -1,6 +1,6 @@
 // What clients did and saw: a history of concurrent operations, as the linearizability checker
 // (sim/history/linearizability.h) reads it and as files keep it (sim/history/file.h).
-// docs/histories.md describes the models for users.
+// docs/simulator/histories.md describes the models for users.
 
 #ifndef LOCKSTEP_SIM_HISTORY_HISTORY_H_
 #define LOCKSTEP_SIM_HISTORY_HISTORY_H_

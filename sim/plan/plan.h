@@ -171,7 +171,7 @@ struct Settings {
 // A field of Settings, by name.
 struct SettingField {
   const char* name;
-  const char* help;  // for docs/plans.md
+  const char* help;  // for docs/simulator/plans.md
   std::int64_t Settings::*field;
   std::int64_t min;
   std::int64_t max;

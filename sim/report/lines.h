@@ -21,7 +21,7 @@ class TextLines : public Listener {
   std::FILE* out_;
 };
 
-// One JSON object a line; docs/story.md names the fields.
+// One JSON object a line; docs/simulator/reports.md names the fields.
 class JsonLines : public Listener {
  public:
   // REQUIRES: `out` outlives this.

@@ -1,5 +1,5 @@
 // What happens in a run, told event by event: the one source of the text trace, of the JSON lines
-// and of the page (docs/story.md). Nothing depends on these; with no listener none is made.
+// and of the page (docs/simulator/reports.md). Nothing depends on these; with no listener none is made.
 
 #ifndef LOCKSTEP_SIM_TRACE_EVENT_H_
 #define LOCKSTEP_SIM_TRACE_EVENT_H_

@@ -66,7 +66,7 @@ using StoreRequest = std::variant<kv::Transaction, StoreCall>;
 struct ActionRow {
   ClientAction action;
   const char* name;  // in plans
-  const char* help;  // for docs/plans.md
+  const char* help;  // for docs/simulator/plans.md
   std::size_t keys_min = 1;
   std::size_t keys_max = 1;
   // Else it may be repeated whatever came of it, and asks for a consistency.

@@ -55,10 +55,10 @@ struct RunResult {
 };
 
 struct RunOptions {
-  std::FILE* trace = nullptr;               // lines for people go here
-  std::FILE* trace_json = nullptr;          // lines for programs go here (docs/story.md)
-  std::FILE* page = nullptr;                // the story of the run as an HTML page goes here
-  history::History* history = nullptr;      // filled in, also if the run fails
+  std::FILE* trace = nullptr;           // lines for people go here
+  std::FILE* trace_json = nullptr;      // lines for programs go here (docs/simulator/reports.md)
+  std::FILE* page = nullptr;            // the story of the run as an HTML page goes here
+  history::History* history = nullptr;  // filled in, also if the run fails
   std::optional<std::uint64_t> events_max;  // the run is cut off after so many
   story::Listener* listener = nullptr;      // gets every event
   Provenance provenance = {};               // for the first event, and for the page

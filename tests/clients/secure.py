@@ -25,7 +25,7 @@ AS_ROOT = {'cacert': 'members.pem', 'cert': 'root.pem', 'key': 'root.key'}
 
 
 class SecureNodes(Nodes):
-    """Members and clients have a CA each, as docs/security.md recommends."""
+    """Members and clients have a CA each, as docs/operate/security.md recommends."""
 
     def __init__(self, count: int, programs: str) -> None:
         super().__init__(count, programs)

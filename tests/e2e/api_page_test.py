@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Does what docs/api.md says, with the library as `meson install` installs it, and a node to speak to.
+"""Does what docs/develop/api.md says, with the library as `meson install` installs it, and a node to speak to.
 
 usage: api_page_test.py SOURCE_ROOT BUILD_ROOT
 
@@ -22,10 +22,10 @@ from nodes import Nodes, describe_failure
 
 
 class Page:
-    """The examples of docs/api.md."""
+    """The examples of docs/develop/api.md."""
 
     def __init__(self, root: str) -> None:
-        with open(os.path.join(root, 'docs', 'api.md'), encoding='utf-8') as page:
+        with open(os.path.join(root, 'docs', 'develop', 'api.md'), encoding='utf-8') as page:
             self.text = page.read()
 
     def examples(self, language: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""The alerts of etcd's mixin that docs/monitoring.md claims, and scenarios for doctor_test.py that provoke them.
+"""The alerts of etcd's mixin that docs/operate/monitoring.md claims, and scenarios for doctor_test.py that provoke them.
 
 Names, metrics, thresholds and times are those of contrib/mixin/alerts/alerts.libsonnet in etcd's repository.
 """

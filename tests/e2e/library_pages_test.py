@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/tutorial.md outside the checkout, with the libraries as `meson install` installs them,
-and then operates the ledger as docs/library.md says.
+"""Runs the commands of docs/develop/tutorial.md outside the checkout, with the libraries as `meson install` installs them,
+and then operates the ledger as docs/develop/library.md says.
 
 usage: library_pages_test.py SOURCE_ROOT BUILD_ROOT
 """
@@ -163,7 +163,7 @@ def try_other_programs(programs, server):
 
 def main():
     root, build = (os.path.abspath(argument) for argument in sys.argv[1:])
-    page = read(root, 'docs', 'tutorial.md')
+    page = read(root, 'docs', 'develop', 'tutorial.md')
     server = os.path.join(build, 'server')
     with tempfile.TemporaryDirectory() as folder:
         pkg_config = install(build, folder)[1]

@@ -31,7 +31,7 @@ STORIES = [
 LINKED_ONLY = ['restore.md#restore-with-etcds-tools']
 MEMBERS = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
 WORKSTATION = '10.0.0.100'
-PAGES = {page: parse(page, (SOURCE / 'docs' / page).read_text()) for story in STORIES for page in story}
+PAGES = {page: parse(page, (SOURCE / 'docs/operate' / page).read_text()) for story in STORIES for page in story}
 
 
 class Reader:

@@ -107,12 +107,12 @@ test('reference pages', debian_python,
   protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
 
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
-# What docs/api.md shows to programs elsewhere.
+# What docs/develop/api.md shows to programs elsewhere.
 test('api page', debian_python,
   args : [files('api_page_test.py'), meson.project_source_root(), meson.project_build_root()],
   protocol : 'tap', timeout : 900, depends : [installed_libs, lockstepd, lockstepctl])
 
-# The examples, as docs/tutorial.md and docs/library.md build them from the installed libraries.
+# The examples, as docs/develop/tutorial.md and docs/develop/library.md build them from the installed libraries.
 test('library pages', debian_python,
   args : [files('library_pages_test.py'), meson.project_source_root(), meson.project_build_root()],
   protocol : 'tap', priority : 2, timeout : 1200, depends : [installed_libs, lockstepd, lockstepctl])

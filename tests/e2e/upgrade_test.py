@@ -59,7 +59,7 @@ def start_all(nodes: Nodes, programs: str) -> None:
 
 
 def replace(nodes: Nodes, node: int, writer: Writer, programs: str | None = None) -> None:
-    """The routine of docs/upgrades.md: stop, start with the other programs, wait until it follows."""
+    """The routine of docs/operate/upgrades.md: stop, start with the other programs, wait until it follows."""
     nodes.stop(node)
     if programs is not None:
         run = downgrade(nodes, node)

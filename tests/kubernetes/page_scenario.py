@@ -1,4 +1,4 @@
-"""docs/kubernetes.md as written, with mutual TLS and users, under load. Each `yield` names the step that follows."""
+"""docs/operate/kubernetes.md as written, with mutual TLS and users, under load. Each `yield` names the step that follows."""
 
 import ssl
 from contextlib import closing

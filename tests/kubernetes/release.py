@@ -190,8 +190,8 @@ class Release:
 
 
 def page():
-    """The command blocks of docs/kubernetes.md, by heading."""
-    sections = (ROOT / 'docs/kubernetes.md').read_text().split('\n## ')[1:]
+    """The command blocks of docs/operate/kubernetes.md, by heading."""
+    sections = (ROOT / 'docs/operate/kubernetes.md').read_text().split('\n## ')[1:]
     return {section.partition('\n')[0]: re.findall(r'^```sh\n(.*?)^```$', section, re.M | re.S) for section in sections}
 
 

@@ -112,7 +112,7 @@ def doctor_findings():
 def each_finding_has_an_alert_and_a_row_in_the_manual():
     promtool('check', 'rules', str(ALERTS))
     findings = doctor_findings()
-    page = (ROOT / 'docs/monitoring.md').read_text()
+    page = (ROOT / 'docs/operate/monitoring.md').read_text()
     assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', page, re.MULTILINE))
     del findings['client-port-unreachable']  # it depends on where doctor runs
     labels = {name: rule['labels'] for name, rule in alert_rules().items()}
@@ -124,7 +124,7 @@ def each_finding_has_an_alert_and_a_row_in_the_manual():
 
 
 def the_manual_claims_the_tested_alerts_of_etcd():
-    page = (ROOT / 'docs/monitoring.md').read_text()
+    page = (ROOT / 'docs/operate/monitoring.md').read_text()
     claimed = re.findall(r'`(etcd[A-Z]\w+)`', ''.join(re.findall(r'^\| `etcd[A-Z].*?\|', page, re.MULTILINE)))
     assert set(claimed) == {rule['alert'] for rule in etcd_alerts.RULES}, claimed
 

@@ -100,7 +100,7 @@ class Project:
         shutil.copytree(SCRIPTS, self.root / 'scripts')
         self.write('tests/data/mutants/README.md', f'| E01 | `{NAME}`: a vote is sent early |\n\nEnd.\n')
         self.write('tests/data/mutants/results.md', f'| {NAME} | 1 | safety | 1 | 0.1 |  | 1234567 |\n')
-        self.write('docs/strength.md', '**1 killed of 1 (100.0 %)**\n')
+        self.write('docs/results/strength.md', '**1 killed of 1 (100.0 %)**\n')
 
     def script(self, name, *arguments, code=0):
         done = subprocess.run([sys.executable, 'scripts/' + name, *arguments], cwd=self.root, text=True,
@@ -286,7 +286,7 @@ def creates_mutants_from_a_patch_and_from_uncommitted_changes(project):
         'mutants.py', 'new', 'E04-stale.patch', 'E02-copy.patch', code=1)
     assert project.read('tests/data/mutants/E02-copy.mutant') == REMARKS.replace('E01', 'E02') + REPLACEMENT
     assert '| E02 | `E02-copy`: a vote is sent early |\n\nEnd.' in project.read('tests/data/mutants/README.md')
-    assert project.read('docs/strength.md') == '**1 killed of 2 (50.0 %)**\n'
+    assert project.read('docs/results/strength.md') == '**1 killed of 2 (50.0 %)**\n'
     assert 'no source file is changed' in project.script('mutants.py', 'new', NAME, code=1)
     project.replace('    Persist(from);\n', '    Persist(from);\n    Forget(from);\n')
     project.script('mutants.py', 'new', NAME)

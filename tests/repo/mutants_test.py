@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks the known bugs in tests/data/mutants: that each is well-formed and says what it is, and that their results and the
-score in docs/strength.md agree. Whether they fit the code is a release check.
+score in docs/results/strength.md agree. Whether they fit the code is a release check.
 
 usage: mutants_test.py SOURCE_ROOT
 
@@ -171,7 +171,7 @@ def check_resume(tap, score):
         check('a survivor of a smaller budget', False, killed=False, budget=900)
         check('a survivor that no test has run on', False, killed=False, tests=True)
         check('a hunt of other seeds', False, start_seed=2)
-        commit('docs/strength.md')
+        commit('docs/results/strength.md')
         check('a result after a change to the docs', True)
         commit('sim/a.cc')
         check('a result after a change to the simulator', False)
@@ -200,7 +200,7 @@ def main():
     unmeasured = score.table_rows(score.results_page({}, ''))
     tap.check('a mutant without a result counts as not measured',
               [name for name, cells in unmeasured.items() if cells[1] != score.NOT_KILLED + ': not measured'])
-    tap.check('docs/strength.md has their score', [] if score.with_score(strength, results) == strength else outdated)
+    tap.check('docs/results/strength.md has their score', [] if score.with_score(strength, results) == strength else outdated)
     tap.check('--update-docs changes only the score',
               [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
               'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])

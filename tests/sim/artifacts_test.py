@@ -31,9 +31,9 @@ def events_of(plan):
 
 
 def the_reference_page_is_current_and_has_every_setting(_):
-    with open(os.path.join(ROOT, 'docs', 'plans.md'), encoding='utf-8') as file:
+    with open(os.path.join(ROOT, 'docs', 'simulator', 'plans.md'), encoding='utf-8') as file:
         page = file.read()
-    assert page == sim('plan-format'), 'run: lockstep-sim plan-format > docs/plans.md'
+    assert page == sim('plan-format'), 'run: lockstep-sim plan-format > docs/simulator/plans.md'
     for name in re.findall(r'^set (\w+)', sim('run', '--seed', '1', '--show-plan'), re.MULTILINE):
         assert re.search(rf'\| `{name}` \| \d+ \| [^|]+ \| \w', page), name
 

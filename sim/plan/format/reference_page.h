@@ -7,7 +7,7 @@
 
 namespace lockstep::sim {
 
-// As Markdown. A test compares docs/plans.md with it.
+// As Markdown. A test compares docs/simulator/plans.md with it.
 std::string PlanReferencePage();
 
 }  // namespace lockstep::sim

@@ -1,4 +1,4 @@
-// Plans as text that people can read, edit and commit (docs/plans.md).
+// Plans as text that people can read, edit and commit (docs/simulator/plans.md).
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_

@@ -1,5 +1,5 @@
 // The story of a run as one HTML page that needs nothing else: no network, no server, no build
-// step. docs/story.md tells how to read it.
+// step. docs/simulator/reports.md tells how to read it.
 
 #ifndef LOCKSTEP_SIM_REPORT_HTML_PAGE_H_
 #define LOCKSTEP_SIM_REPORT_HTML_PAGE_H_

@@ -379,7 +379,7 @@
   }
   drawNow();
 
-  // For tests and for curious people (docs/story.md): what the page holds and shows, and the same
+  // For tests and for curious people (docs/simulator/reports.md): what the page holds and shows, and the same
   // things to do as by hand. draw() draws at once and returns the milliseconds that it took.
   window.lockstep = {
     ready: true, story,

@@ -1,4 +1,4 @@
-# docs/kubernetes.md has the procedures.
+# docs/operate/kubernetes.md has the procedures.
 
 image:
   # Required: where you pushed the image that server/packaging/Containerfile builds.
