@@ -139,8 +139,8 @@ struct Effects {
   // keep, as this says after "the node has": it is to stop, and not to start again with these
   // files. It serves nothing and sends nothing from now on.
   std::optional<std::string> diverged;
-  std::vector<Reply> replies;              // each accepted request gets exactly one
-  std::vector<WatchAnswer> watch_answers;  // to be told to clients in this order
+  std::vector<Reply> replies;                // each accepted request gets exactly one
+  std::vector<WatchResponse> watch_answers;  // to be told to clients in this order
   std::vector<Event> events;
   // What the applied entries have changed. After a restart, those since the checkpoint come again.
   std::vector<kv::AuditRecord> audit;
@@ -241,7 +241,7 @@ class Replica {
   // A client's request on a stream of watches, which begins with the first (core/watch.h). Whoever has a
   // member watch is told what that member has applied.
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now);
-  // The client has answers with so many bytes (WatchAnswer::bytes).
+  // The client has answers with so many bytes (WatchResponse::bytes).
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now);
   void EndWatch(WatchStreamId stream);
 

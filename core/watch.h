@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/kv/types.h"
+#include "core/released_names.h"
 #include "core/types.h"
 
 namespace lockstep {
@@ -33,8 +34,8 @@ struct CancelWatch {
 };
 // Answered with a WatchProgress if each watch of the stream was told all there is, and not at all if
 // one was not, or waits for a revision that is to come.
-struct AskWatchProgress {};
-using WatchRequest = std::variant<CreateWatch, CancelWatch, AskWatchProgress>;
+struct RequestWatchProgress {};
+using WatchRequest = std::variant<CreateWatch, CancelWatch, RequestWatchProgress>;
 
 // Every CreateWatch gets one of the first two, in the order of the requests.
 struct WatchCreated {
@@ -83,7 +84,7 @@ struct WatchProgress {
   Revision revision;
 };
 
-struct WatchAnswer {
+struct WatchResponse {
   WatchStreamId stream;
   std::variant<WatchCreated, WatchRefused, WatchEvents, WatchCanceled, WatchProgress> said;
   std::uint64_t bytes =

@@ -9,9 +9,9 @@
 
 namespace lockstep::storage {
 
-void StoreDisk::LookIntoState() {
+void StoreDisk::MeasureStateFile() {
   // An error is met again by the first checkpoint, and tells then.
-  static_cast<void>(LookIntoState(absl::OkStatus()));
+  static_cast<void>(MeasureStateFile(absl::OkStatus()));
 }
 
 absl::Status StoreDisk::Save(const std::vector<raft::Write>& writes) {
@@ -19,10 +19,10 @@ absl::Status StoreDisk::Save(const std::vector<raft::Write>& writes) {
 }
 
 absl::Status StoreDisk::Store(const kv::Delta& delta) {
-  return LookIntoState(StateToWrite().Apply(delta));
+  return MeasureStateFile(StateToWrite().Apply(delta));
 }
 
-absl::Status StoreDisk::LookIntoState(absl::Status status) {
+absl::Status StoreDisk::MeasureStateFile(absl::Status status) {
   LOCKSTEP_RETURN_IF_ERROR(std::move(status));
   LOCKSTEP_ASSIGN_OR_RETURN(const StateSpace space, store_.state().Space());
   reusable_bytes_ = space.reusable_bytes;
@@ -44,13 +44,13 @@ StateStore& StoreDisk::StateToWrite() {
 
 absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part) {
   absl::StatusOr<PartOutcome> outcome = StateToWrite().StorePart(part);
-  if (absl::Status status = LookIntoState(outcome.status()); !status.ok()) {
+  if (absl::Status status = MeasureStateFile(outcome.status()); !status.ok()) {
     return status;
   }
   return outcome;
 }
 
-absl::Status StoreDisk::ForgetParts() { return LookIntoState(store_.state().ForgetParts()); }
+absl::Status StoreDisk::ForgetParts() { return MeasureStateFile(store_.state().ForgetParts()); }
 
 absl::StatusOr<raft::SnapshotPart> StoreDisk::ReadPart(const raft::PartWanted& wanted) {
   return store_.state().ReadPart(wanted);
@@ -62,7 +62,7 @@ absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::ui
 }
 
 absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {
-  return LookIntoState(StateToWrite().Maintain(maintenance));
+  return MeasureStateFile(StateToWrite().Maintain(maintenance));
 }
 
 absl::Status StoreDisk::CloseView() { return store_.state().CloseView(); }

@@ -33,11 +33,11 @@ class StoreDisk : public Disk {
   DiskSpace WithState(DiskSpace space) const;
 
   // Measures state.db, as every change of it does; for the constructor of the derived class.
-  void LookIntoState();
+  void MeasureStateFile();
 
  private:
   // The same if `status` is success; returns it, or why it is not known what is free.
-  absl::Status LookIntoState(absl::Status status);
+  absl::Status MeasureStateFile(absl::Status status);
   // The store, which knows the file system's free space.
   StateStore& StateToWrite();
 

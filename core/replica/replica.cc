@@ -44,7 +44,7 @@ Effects Replica::Impl::TakeEffects() {
   effects.has_lost_value = loads_.has_lost_value();
   effects.cannot_apply = cannot_apply_;
   effects.replies = requests_.TakeReplies();
-  effects.watch_answers = watches_.TakeAnswers();
+  effects.watch_answers = watches_.TakeResponses();
   if (!diverged_) {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
   }

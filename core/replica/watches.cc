@@ -135,7 +135,7 @@ kv::Effort Watches::RenewSlices() {
   return effort += behind_slice_.Renew();
 }
 
-void Watches::Say(Stream& stream, decltype(WatchAnswer::said) said, std::uint64_t payload) {
+void Watches::Say(Stream& stream, decltype(WatchResponse::said) said, std::uint64_t payload) {
   const std::uint64_t bytes = kAnswerBytes + payload;
   stream.on_the_way += bytes;
   answers_.push_back({.stream = stream.id, .said = std::move(said), .bytes = bytes});

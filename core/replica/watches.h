@@ -64,7 +64,7 @@ class Watches {
   // When Proceed() has something to do without an input. At once if watches have more to read.
   Instant next_deadline() const;
 
-  std::vector<WatchAnswer> TakeAnswers() { return std::exchange(answers_, {}); }
+  std::vector<WatchResponse> TakeResponses() { return std::exchange(answers_, {}); }
   std::size_t size() const { return watches_.size(); }
   std::size_t stream_count() const { return streams_.size() + held_.size(); }
 
@@ -123,7 +123,7 @@ class Watches {
   void Forget(Watch& watch, Revision revision, Revision compacted);
   void TellOfSilence(Instant now);
 
-  void Say(Stream& stream, decltype(WatchAnswer::said) said, std::uint64_t payload = 0);
+  void Say(Stream& stream, decltype(WatchResponse::said) said, std::uint64_t payload = 0);
 
   Duration progress_interval_;
   WatchLimits limits_;
@@ -155,7 +155,7 @@ class Watches {
   Instant progress_not_before_;
   Revision compacted_;
   kv::AuthRow auth_;  // by which all watches were judged
-  std::vector<WatchAnswer> answers_;
+  std::vector<WatchResponse> answers_;
 };
 
 }  // namespace lockstep

@@ -11,7 +11,7 @@
 
 namespace lockstep::sim {
 
-class Quiet {
+class FaultFreePeriod {
  public:
   // Something lasting has begun or ended: a fault, or what operators ask for.
   void Begins() { ++under_way_; }

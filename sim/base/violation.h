@@ -28,7 +28,7 @@ struct Evidence {
     kSent,       // the last message that `node` sent
     kAnswered,   // the last response of `node`, and its request
     kOperation,  // the operation at position `operation` of the history
-    kCall,       // the call with the number `operation` (Teller::NextCall), and its end
+    kCall,       // the call with the number `operation` (TraceRecorder::NextCall), and its end
     kNote,       // the note with the number `operation`
     kRevision,   // the committed entry that made the revision `operation`
     kExecuted,   // what the committed entry at `index` did to the data

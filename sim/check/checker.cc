@@ -62,7 +62,7 @@ bool IsAddressedTo(const SimNode& node, const raft::Message& message) {
 }
 
 bool IsStranger(const SimNode& node, const raft::Message& message) {
-  return message.origin == kTwinOrigin || node.was_tried_alone() ||
+  return message.origin == kTwinOrigin || node.ran_standalone() ||
          !node.replica().node().WhyItWaits().empty() || IsRemovedOrAnother(node, message);
 }
 

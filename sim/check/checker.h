@@ -23,7 +23,7 @@ struct CheckContext {
   const Settings& settings;
   std::size_t planned_operations;
   const Judge& judge;
-  const Quiet& quiet;
+  const FaultFreePeriod& fault_free;
   const LivenessPhase& liveness;
   ProbeCounts& probes;
   const std::vector<std::unique_ptr<SimNode>>& nodes;

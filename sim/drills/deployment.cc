@@ -151,7 +151,7 @@ void DeployedNode::Reconnect() {
       if (const std::optional<Link> link = Dial(peer, address)) {
         links_.emplace(peer.id, *link);
         machine_.process().Post({}, [this, id = peer.id] {
-          machine_.services().driver().HandIn(SimDriver::LostMessages{id});
+          machine_.services().driver().Deliver(SimDriver::LostMessages{id});
         });
         break;
       }
@@ -213,7 +213,7 @@ void DeployedNode::Send(raft::Message message) {
   }
   DeployedNode* const to = link->second.to;
   to->machine_.process().Post(kStepTime, [to, message = std::move(message)] {
-    to->machine_.services().driver().HandIn(message);
+    to->machine_.services().driver().Deliver(message);
   });
 }
 
@@ -221,7 +221,7 @@ void DeployedNode::Send(raft::Message message) {
 
 Deployment::Deployment(const Random& random, bool verifies_peers)
     : parent_random_(random),
-      network_({}, 0, 0, random.Child(0), scheduler_, ignored_probes_, quiet_),
+      network_({}, 0, 0, random.Child(0), scheduler_, ignored_probes_, fault_free_),
       calls_(scheduler_, network_, trace_, random.Child(1), Seconds(1)),
       limits_{.verifies_peers = verifies_peers},
       client_(scheduler_, nullptr, random.Child(2)),

@@ -172,11 +172,11 @@ class Deployment {
   const Random parent_random_;
   Scheduler scheduler_;
   ProbeCounts ignored_probes_;
-  Quiet quiet_;
+  FaultFreePeriod fault_free_;
   Trace trace_;
   Network network_;
   RpcNetwork calls_;
-  const Surroundings world_{scheduler_, network_, trace_, ignored_probes_, quiet_, calls_};
+  const MachineContext world_{scheduler_, network_, trace_, ignored_probes_, fault_free_, calls_};
   ServiceLimits limits_;
   Process client_;
   SimTransport transport_;

@@ -268,7 +268,7 @@ void DrillMachine::LoadValues(Started& node) const {
   }
 }
 
-LoneNode DrillMachine::Lead(Started node, const Settings& settings) {
+StandaloneNode DrillMachine::Lead(Started node, const Settings& settings) {
   ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
   config.raft.cluster = node.settings.cluster_id();
   config.history_age = {};

@@ -276,7 +276,7 @@ class RecoveryDrill : public DrillMachine {
   // The new cluster of one holds what the old files amount to, elects its only voter, and commits. Clients
   // of the old one go on with it.
   void CheckNewCluster(Started started) {
-    LoneNode node = Lead(std::move(started), settings_);
+    StandaloneNode node = Lead(std::move(started), settings_);
     const Replica& replica = node.replica();
     CheckData(replica.machine());
     CheckLeases(replica.machine());
@@ -312,11 +312,11 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Nobody reads or resumes a watch at a revision that the old cluster may have used differently.
-  void CheckOldHistory(LoneNode* node) const {
+  void CheckOldHistory(StandaloneNode* node) const {
     const Revision newest = std::max(old_.revision, judge_.reference().revision());
     for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
       const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
-      const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = lost});
+      const std::vector<WatchResponse> answers = node->Watch({.keys = {"k"}, .start = lost});
       if (!std::holds_alternative<kv::CommandError>(read) ||
           !std::holds_alternative<WatchCanceled>(answers.back().said)) {
         Fail("revision ", lost.value,
@@ -327,7 +327,7 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // New writes can be watched, read at their revisions, and compacted.
-  void CheckNewHistory(LoneNode* node) const {
+  void CheckNewHistory(StandaloneNode* node) const {
     const kv::Machine& machine = node->replica().machine();
     const auto put = [&](const char* value) {
       node->Ask(kv::Transact{.transaction = kv::PutTransaction("k", value)});
@@ -342,7 +342,7 @@ class RecoveryDrill : public DrillMachine {
                  ? ""
                  : std::string(result->found.front().value.view());
     };
-    const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = first});
+    const std::vector<WatchResponse> answers = node->Watch({.keys = {"k"}, .start = first});
     const auto* events = std::get_if<WatchEvents>(&answers.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
       Fail("the new cluster wrote key k at revisions ", first.value, " and ", second.value,
@@ -406,7 +406,7 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Clients that were told of all that the old cluster has ever committed, whichever node had it.
-  void LiveOn(LoneNode* node) {
+  void LiveOn(StandaloneNode* node) {
     const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {

@@ -355,8 +355,8 @@ class RestoreDrill : public DrillMachine {
   }
 
   void CheckAuth(const kv::Auth& auth) const {
-    PlainAuth expected = model_.auth();
-    if (expected.revision > PlainAuth().revision) {
+    ModelAuth expected = model_.auth();
+    if (expected.revision > ModelAuth().revision) {
       expected.revision = auth.state().revision;
     }
     if (const std::string held = expected.DifferenceFrom(auth, false); !held.empty()) {
@@ -397,9 +397,9 @@ class RestoreDrill : public DrillMachine {
         kv::ReadRows(data.ToImage().rows, &error).value_or(kv::Contents()).keys;
     std::erase_if(rows,
                   [compacted](const kv::KeyRow& row) { return row.id.revision <= compacted; });
-    const std::span<const PlainStore::Change> changes =
+    const std::span<const ModelStore::Change> changes =
         model_.store().ChangesBetween(compacted, DataRevision());
-    const auto is_same = [](const kv::KeyRow& row, const PlainStore::Change& change) {
+    const auto is_same = [](const kv::KeyRow& row, const ModelStore::Change& change) {
       return row.id.revision == change.id.revision && row.key_value.key == change.key &&
              (change.made ? row.key_value == *change.made : row.key_value.version == 0);
     };
@@ -450,7 +450,7 @@ class RestoreDrill : public DrillMachine {
   }
 
   void Serve(Started started) {
-    LoneNode node = Lead(std::move(started), settings_);
+    StandaloneNode node = Lead(std::move(started), settings_);
     const Index begin = node.replica().machine().applied_index();
     node.GoOn([&] { return node.replica().machine().applied_index() > begin; });
     const kv::CommandResult done =

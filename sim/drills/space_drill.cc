@@ -28,7 +28,7 @@ constexpr std::uint64_t kSpaceKeys = 192;
 class MeasuredStore final : public storage::StoreDisk {
  public:
   MeasuredStore(storage::NodeStore* store, const sim::Disk& disk) : StoreDisk(store), disk_(disk) {
-    LookIntoState();
+    MeasureStateFile();
   }
   DiskSpace Space() const override { return WithState({.free_bytes = disk_.room()}); }
 

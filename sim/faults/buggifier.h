@@ -14,7 +14,7 @@ namespace lockstep::sim {
 class SimBuggifier final : public Buggifier {
  public:
   // `points` has a bit for each point that is enabled.
-  SimBuggifier(std::int64_t points, const Random& random, Surroundings world)
+  SimBuggifier(std::int64_t points, const Random& random, MachineContext world)
       : points_(points), random_(random), world_(world) {}
 
   bool Fires(BuggifyPoint point) override {
@@ -26,14 +26,14 @@ class SimBuggifier final : public Buggifier {
       return false;
     }
     world_.probes.Count(Probe::kBuggified);
-    world_.quiet.Disturbed(world_.scheduler.now());
+    world_.fault_free.Disturbed(world_.scheduler.now());
     return true;
   }
 
  private:
   const std::int64_t points_;
   Random random_;
-  Surroundings world_;
+  MachineContext world_;
 };
 
 }  // namespace lockstep::sim

@@ -80,7 +80,7 @@ void LimitRoom(Strike& strike, std::uint64_t bytes) {
 
 void GiveRoom(Strike& strike) {
   strike.node().disk().SetRoom(Disk::kPlenty);
-  strike.node().LookAtDisk();
+  strike.node().PollDiskSpace();
 }
 
 // Whether a node may be started anew: all that may ever vote will refuse other files under its id,
@@ -88,7 +88,7 @@ void GiveRoom(Strike& strike) {
 bool MayStartAnew(const Targets& targets, NodeId id) {
   const Nodes& nodes = targets.nodes;
   const auto others = std::count_if(nodes.begin(), nodes.end(),
-                                    [](const auto& each) { return each->is_another(); });
+                                    [](const auto& each) { return each->has_foreign_identity(); });
   return 2 * (others + 1) < targets.plan.settings.nodes - targets.plan.settings.spares &&
          std::all_of(nodes.begin(), nodes.end(), [&](const auto& each) {
            return each->id() == id || each->given_up() || targets.judge.Knows(each->id(), id);
@@ -99,7 +99,7 @@ bool MayStartAnew(const Targets& targets, NodeId id) {
 bool MayAutoJoin(const Targets& targets, const SimNode& node) {
   const Settings& settings = targets.plan.settings;
   return settings.repair != 0 && settings.upgrade == 0 && settings.bootstrap != kBootstrapAsEtcd &&
-         node.running() && !node.is_another() && !node.has_moved() &&
+         node.running() && !node.has_foreign_identity() && !node.has_moved() &&
          targets.judge.canonical().last_index() > Index();
 }
 
@@ -138,7 +138,7 @@ FaultRow CorruptionRow(FaultKind kind, const char* name, const char* help) {
                        return random.Between(1, Pick(random, {1, 4, 16, Disk::kRecentWrites}));
                      }},
           .harms_node = true,
-          .damages_files = true,
+          .corrupts_files = true,
           .begin = [](Strike& strike) {
             if (strike.node().running()) {
               strike.Crash();
@@ -242,7 +242,7 @@ std::vector<FaultRow> DiskFaults() {
        .begin =
            [](Strike& strike) {
              LimitRoom(strike, strike.Count() << 10);
-             strike.node().LookAtDisk();
+             strike.node().PollDiskSpace();
            },
        .end = GiveRoom},
       {.kind = FaultKind::kDiskStall,
@@ -273,7 +273,7 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .amount = {"read", 1, kMany, DrawRead},
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin =
            [](Strike& strike) {
              FailInStart(strike, {.kinds = {OperationKind::kRead},
@@ -290,7 +290,7 @@ std::vector<FaultRow> DiskFaults() {
                     return random.Between(0, 20 * 8 * 4096 - 1);  // of twenty to 160 pages
                   }},
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin = RotPage},
       {.kind = FaultKind::kBitRot,
        .name = "bit-rot",
@@ -299,7 +299,7 @@ std::vector<FaultRow> DiskFaults() {
        .amount = {"millionth", 0, 999'999,
                   [](Random& random, const Settings&) { return random.Between(0, 999'999); }},
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin =
            [](Strike& strike) {
              // The bootstrap state has no checksum.
@@ -318,7 +318,7 @@ std::vector<FaultRow> DiskFaults() {
        .amount = {"page", 0, kMany,
                   [](Random& random, const Settings&) { return random.Between(0, 999); }},
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin = CorruptPage},
       CorruptionRow<Corruption::kGarbage>(
           FaultKind::kGarbageSector, "garbage-sector",
@@ -335,7 +335,7 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin = PutForeignLog},
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",
@@ -352,7 +352,7 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin = [](Strike& strike) { strike.Crash(&SimNode::Wipe); }},
       {.kind = FaultKind::kStartAnew,
        .name = "start-anew",
@@ -361,7 +361,7 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin =
            [](Strike& strike) {
              if (MayStartAnew(strike.at, strike.id)) {
@@ -375,7 +375,7 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .in_company = true,
        .begin =
            [](Strike& strike) {
@@ -390,7 +390,7 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .damages_files = true,
+       .corrupts_files = true,
        .begin =
            [](Strike& strike) {
              strike.node().AlterMemoryInStart();

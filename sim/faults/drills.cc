@@ -23,7 +23,7 @@ storage::Identity IdentityOf(const Strike& strike) {
 
 void RecoverCopy(Strike& strike) {
   const Targets& targets = strike.at;
-  if (!strike.node().is_another() &&
+  if (!strike.node().has_foreign_identity() &&
       RehearseRecovery(IdentityOf(strike), strike.node().disk(), targets.plan.settings,
                        targets.judge, DrawsOf(strike))) {
     targets.probes.Count(Probe::kRecovered);
@@ -32,7 +32,7 @@ void RecoverCopy(Strike& strike) {
 
 void BackUpAndRestore(Strike& strike) {
   const Targets& targets = strike.at;
-  if (strike.node().is_another()) {
+  if (strike.node().has_foreign_identity()) {
     return;
   }
   const std::optional<std::string> snapshot = RehearseBackup(
@@ -50,7 +50,7 @@ void ReplaceMemberDirectory(Strike& strike) {
 
 void StopCopyCleanly(Strike& strike) {
   const SimNode& node = strike.node();
-  if (node.running() && !node.is_another() &&
+  if (node.running() && !node.has_foreign_identity() &&
       RehearseCleanStop(node, strike.at.judge, DrawsOf(strike))) {
     strike.at.probes.Count(Probe::kCleanStopUsed);
   }
@@ -58,7 +58,7 @@ void StopCopyCleanly(Strike& strike) {
 
 void CorruptCopy(Strike& strike) {
   const SimNode& node = strike.node();
-  if (node.running() && !node.is_another() &&
+  if (node.running() && !node.has_foreign_identity() &&
       RehearseCorruption(node, strike.at.judge, DrawsOf(strike))) {
     strike.at.probes.Count(Probe::kCopyCorrupted);
   }

@@ -39,7 +39,7 @@ std::string Describe(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
   std::string text = row.name;
   if (row.node) {
-    text += " node=" + (fault.node == kWhoeverLeads ? "leader" : std::to_string(fault.node));
+    text += " node=" + (fault.node == kCurrentLeader ? "leader" : std::to_string(fault.node));
   }
   if (row.client) {
     text += " client=" + std::to_string(fault.client);
@@ -64,7 +64,7 @@ std::string Describe(const Fault& fault) {
 
 bool MayLoseFiles(const Plan& plan) {
   return std::ranges::any_of(plan.faults, [](const Fault& fault) {
-    return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
+    return RowOf(fault.kind).corrupts_files || RowOf(fault.kind).is_beyond_model;
   });
 }
 

@@ -42,7 +42,7 @@ struct FaultRow {
   // It strikes the machine of `node`; else it strikes links, or nobody.
   bool harms_node = false;
   // A node may be lost for good by it, and is not the one that leads.
-  bool damages_files = false;
+  bool corrupts_files = false;
   // The cluster need not live through it (docs/fault-model.md).
   bool is_beyond_model = false;
 

@@ -32,7 +32,8 @@ NodeId LeaderOf(const Nodes& nodes) {
   NodeId leader;
   Term term;
   for (const std::unique_ptr<SimNode>& node : nodes) {
-    if (node->running() && !node->is_another() && node->replica().node().role() == Role::kLeader &&
+    if (node->running() && !node->has_foreign_identity() &&
+        node->replica().node().role() == Role::kLeader &&
         node->replica().node().current_term() > term) {
       leader = node->id();
       term = node->replica().node().current_term();
@@ -41,11 +42,12 @@ NodeId LeaderOf(const Nodes& nodes) {
   return leader;
 }
 
-Nemesis::Nemesis(const Targets& targets, Trace& trace, story::Teller& story, Quiet& quiet)
+Nemesis::Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& story,
+                 FaultFreePeriod& fault_free)
     : targets_(targets),
       trace_(trace),
       story_(story),
-      quiet_(quiet),
+      fault_free_(fault_free),
       downtime_(static_cast<std::size_t>(targets.plan.settings.nodes),
                 Microseconds(targets.plan.settings.election_timeout_us)) {}
 
@@ -77,24 +79,24 @@ std::size_t Nemesis::Begin(const Fault& fault) {
       Strike{.nemesis = *this, .at = targets_, .fault = fault, .number = number});
   const FaultRow& row = RowOf(fault.kind);
   if (row.node) {
-    strike.id = fault.node == kWhoeverLeads ? LeaderOf(targets_.nodes) : NodeId{fault.node};
+    strike.id = fault.node == kCurrentLeader ? LeaderOf(targets_.nodes) : NodeId{fault.node};
     if (strike.id == NodeId()) {
       strike.ended = true;  // nobody leads
       return number;
     }
   }
   if (story_.on()) {
-    const bool drawn = row.node && fault.node == kWhoeverLeads;
+    const bool drawn = row.node && fault.node == kCurrentLeader;
     story_.Tell(EventOf(story::Kind::kFault, strike,
                         Describe(fault) + (drawn ? ", which is " + NodeName(strike.id) : "")));
   }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | strike.id.value);
-  quiet_.Begins();
+  fault_free_.Begins();
   row.begin(strike);
   if (row.lasts) {
     targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
   } else {
-    quiet_.Ends(strike.now());
+    fault_free_.Ends(strike.now());
   }
   return number;
 }
@@ -107,7 +109,7 @@ void Nemesis::End(std::size_t number) {
   strike.ended = true;
   const FaultRow& row = RowOf(strike.fault.kind);
   if (row.lasts) {
-    quiet_.Ends(strike.now());
+    fault_free_.Ends(strike.now());
   }
   if (row.end != nullptr) {
     row.end(strike);
@@ -215,7 +217,7 @@ void Nemesis::CrashWhatIsDue() {
       Upgrade(*node);
     }
     if (node->life() != 0 && upgrades_.erase(node->id()) != 0) {
-      quiet_.Ends(targets_.scheduler.now());
+      fault_free_.Ends(targets_.scheduler.now());
     }
   }
 }
@@ -234,7 +236,7 @@ void Nemesis::Upgrade(SimNode& node) {
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
   const auto [due, is_new] = upgrades_.emplace(node.id(), later);
   if (is_new) {
-    quiet_.Begins();
+    fault_free_.Begins();
   }
   if (healed_ || targets_.scheduler.now() >= due->second) {
     Crash(node, {});

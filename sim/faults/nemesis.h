@@ -87,7 +87,8 @@ struct Strike {
 class Nemesis {
  public:
   // REQUIRES: everything named outlives this.
-  Nemesis(const Targets& targets, Trace& trace, story::Teller& story, Quiet& quiet);
+  Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& story,
+          FaultFreePeriod& fault_free);
 
   // Lets a fault begin now, whatever its own time says. Returns the number to end it with.
   // REQUIRES: what sim::Validate() says of a fault.
@@ -131,8 +132,8 @@ class Nemesis {
 
   const Targets targets_;
   Trace& trace_;
-  story::Teller& story_;
-  Quiet& quiet_;
+  story::TraceRecorder& story_;
+  FaultFreePeriod& fault_free_;
 
   std::vector<Duration> downtime_;
   std::map<NodeId, SimTime> upgrades_;  // that operators have planned

@@ -20,7 +20,7 @@ std::vector<FaultRow> OperatorFaults() {
        .name = "checkpoint",
        .help = "The node is asked for a checkpoint.",
        .node = true,
-       .begin = [](Strike& strike) { strike.node().HandIn(SimDriver::CheckpointRequest()); }},
+       .begin = [](Strike& strike) { strike.node().Deliver(SimDriver::CheckpointRequest()); }},
       {.kind = FaultKind::kJoin,
        .name = "join",
        .help = "An operator adds the next spare machine, by `--join` or by etcd's `MemberAdd`.",
@@ -87,10 +87,10 @@ std::vector<FaultRow> OperatorFaults() {
        .amount = {"writes", 0, 1000},
        .harms_node = true,
        .in_company = true,
-       .begin = [](Strike& strike) { strike.node().TryAlone(strike.Count()); },
+       .begin = [](Strike& strike) { strike.node().RunStandalone(strike.Count()); },
        .end =
            [](Strike& strike) {
-             if (strike.node().was_tried_alone()) {
+             if (strike.node().ran_standalone()) {
                strike.nemesis.Crash(strike.node(), {}, &SimNode::ForgetTrial);
              }
            }},

@@ -19,8 +19,8 @@ raft::HardState HardStateOf(const raft::Node& raft) {
 }
 
 bool IsIdleFollower(const SimNode& node) {
-  return node.running() && !node.paused() && !node.is_another() && !node.has_altered_data() &&
-         !node.driver().stores_log() && !node.driver().effects_wait() &&
+  return node.running() && !node.paused() && !node.has_foreign_identity() &&
+         !node.has_altered_data() && !node.driver().stores_log() && !node.driver().effects_wait() &&
          node.replica().node().role() == Role::kFollower;
 }
 
@@ -63,7 +63,7 @@ std::vector<FaultRow> RevertFaults() {
            .node = true,
            .lasts = true,
            .harms_node = true,
-           .damages_files = true,
+           .corrupts_files = true,
            .begin = RevertWhenHarmless,
            .turn = RevertWhenHarmless,
            .end = [](Strike& strike) { strike.copy = {}; }}};

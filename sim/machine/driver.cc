@@ -44,7 +44,7 @@ SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store
 
 // ---- The inbox
 
-void SimDriver::Enqueue(std::vector<ClientRequest> requests, Caller) {
+void SimDriver::Enqueue(std::vector<ClientRequest> requests, Execution) {
   SwitchThreads(
       {std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())});
 }
@@ -72,7 +72,7 @@ void SimDriver::SwitchThreads(std::vector<Input> inputs) {
   });
 }
 
-void SimDriver::HandIn(Input input) {
+void SimDriver::Deliver(Input input) {
   inbox_.push_back(std::move(input));
   Run();
 }
@@ -176,7 +176,7 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     }
   } else if (const auto* watch = std::get_if<WatchInput>(&input)) {
     listeners_.Tell(&NodeListener::WatchArrives, watch->stream, watch->request);
-  } else if (const auto* taken = std::get_if<TakenAnswers>(&input)) {
+  } else if (const auto* taken = std::get_if<ConsumedResponses>(&input)) {
     listeners_.Tell(&NodeListener::WatchTaken, taken->stream, taken->bytes);
   } else if (const auto* ended = std::get_if<EndedWatch>(&input)) {
     listeners_.Tell(&NodeListener::WatchEnds, ended->stream);
@@ -261,7 +261,7 @@ void SimDriver::Send(std::vector<raft::Message> messages) {
   }
 }
 
-void SimDriver::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+void SimDriver::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
   for (const Reply& reply : replies) {
     listeners_.Tell(NodeListener::kAnswers, &NodeListener::Answers, reply);
     machine_.world.trace.Add(reply.id.value << 8 | reply.result.index());
@@ -302,8 +302,8 @@ void SimDriver::WriteLogGroup() {
     log_syncs().End(LocalTime());
     BeginLogGroup();
     ++log_reports_in_flight_;
-    HandIn(Persisted{last});
-    LookAtDiskIfShort();
+    Deliver(Persisted{last});
+    PollDiskSpaceIfLow();
   });
 }
 
@@ -364,7 +364,7 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
   machine_.process().Post(
       Microseconds(1) + (stored != nullptr ? machine_.latency.InstallationReport() : Duration()),
       [this, done = std::make_shared<storage::StateResult>(*std::move(result))] {
-        HandIn(std::move(*done));
+        Deliver(std::move(*done));
       });
 }
 
@@ -409,7 +409,7 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
   }
   machine_.process().Post(machine_.latency.DrawLoad(),
                           [this, values = *std::move(loaded)]() mutable {
-                            HandIn(std::move(values));
+                            Deliver(std::move(values));
                             if (replica().is_applying()) {
                               machine_.world.probes.Count(Probe::kApplyAwaitedValues);
                             }
@@ -434,14 +434,14 @@ DiskSpace SimDriver::Files::Space() const {
   return space;
 }
 
-void SimDriver::LookAtDisk() {
-  machine_.process().Post({}, [this] { HandIn(files_.Space()); });
+void SimDriver::PollDiskSpace() {
+  machine_.process().Post({}, [this] { Deliver(files_.Space()); });
 }
 
-void SimDriver::LookAtDiskIfShort() {
+void SimDriver::PollDiskSpaceIfLow() {
   if (machine_.disk.room() != Disk::kPlenty ||
       machine_.services().settings().core.data_bytes_max != 0) {
-    HandIn(files_.Space());
+    Deliver(files_.Space());
   }
 }
 

@@ -25,13 +25,13 @@ class SimDriver final : public server::ReplicaLoop {
             const server::AdmissionLimits& limits, Duration thread_switch);
 
   // Queues `input`, and calls Run().
-  void HandIn(Input input);
+  void Deliver(Input input);
   // Handles all that is queued or due, unless the core thread is paused, busy or stopped.
   void Run();
   void ScheduleTimer();
-  void LookAtDisk() override;
+  void PollDiskSpace() override;
   // lockstepd measures the space with each write. Here that is left out while it cannot matter.
-  void LookAtDiskIfShort();
+  void PollDiskSpaceIfLow();
   // Admits no more requests, drains for at most `timeout`, and calls `done` with whether all was completed.
   void Stop(Duration timeout, std::function<void(bool)> done);
   // Fails all requests. No input is handled afterwards.
@@ -57,7 +57,7 @@ class SimDriver final : public server::ReplicaLoop {
   class Files final : public storage::StoreDisk {
    public:
     Files(storage::NodeStore* store, const sim::Disk& disk) : StoreDisk(store), disk_(disk) {
-      LookIntoState();
+      MeasureStateFile();
     }
     DiskSpace Space() const override;
 
@@ -65,7 +65,7 @@ class SimDriver final : public server::ReplicaLoop {
     const sim::Disk& disk_;
   };
 
-  void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
+  void Enqueue(std::vector<ClientRequest> requests, Execution caller) override;
   void Enqueue(Control control) override;
   void SwitchThreads(std::vector<Input> inputs);
 
@@ -76,7 +76,7 @@ class SimDriver final : public server::ReplicaLoop {
   void TraceState();
   void SetMembership(const raft::Membership& membership) override;
   void Send(std::vector<raft::Message> messages) override;
-  void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) override;
+  void RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) override;
   void Fail(const absl::Status& status) override { Succeeded(status, "reading data"); }
 
   void SaveLog(raft::Write write) override;

@@ -33,7 +33,7 @@ Duration Latency::Occupy(Duration usual, Duration extra) {
   const SimTime end = world_.scheduler.now() + usual + extra;
   busy_until_ = std::max(busy_until_, end);
   if (extra > Duration()) {
-    world_.quiet.Disturbed(end);  // the fault may end earlier
+    world_.fault_free.Disturbed(end);  // the fault may end earlier
   }
   return usual + extra;
 }
@@ -55,13 +55,13 @@ void Latency::MakePerfect() {
 
 Machine::Machine(Owner* machine_owner, NodeId place, const MachineAddresses& where,
                  const Settings& settings, const ClockError& error, const Random& random,
-                 Surroundings surroundings)
+                 MachineContext context)
     : owner(*machine_owner),
       number(place),
-      world(surroundings),
+      world(context),
       addresses(where),
       clock(error.offset, error.drift_ppm),
-      latency(settings, surroundings, random.Child(0)),
+      latency(settings, context, random.Child(0)),
       vfs(disk, (place == NodeId() ? "deployed-" : "simulated-") + where.peer.host,
           random.Child(1)),
       process_random_(random.Child(2)) {
@@ -135,7 +135,7 @@ void Machine::Resume() {
 void Machine::ClockChanged() {
   // A replica that was told a later time does nothing by time until the clock has caught up.
   if (const SimTime again = clock.WhenCaughtUp(world.scheduler.now()); again != SimTime::Never()) {
-    world.quiet.Disturbed(again);
+    world.fault_free.Disturbed(again);
   }
   if (serves()) {
     services_->driver().ScheduleTimer();

@@ -42,12 +42,12 @@ class SimLauncher;
 struct ServiceLimits;
 
 // What all machines of a world share.
-struct Surroundings {
+struct MachineContext {
   Scheduler& scheduler;
   Network& network;
   Trace& trace;
   ProbeCounts& probes;
-  Quiet& quiet;
+  FaultFreePeriod& fault_free;
   RpcNetwork& calls;
 };
 
@@ -64,7 +64,7 @@ class Latency {
   static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
   static constexpr Duration kPerfectThreadSwitch = Microseconds(5);
 
-  Latency(const Settings& settings, Surroundings world, const Random& random)
+  Latency(const Settings& settings, MachineContext world, const Random& random)
       : settings_(settings), world_(world), random_(random) {}
 
   Duration DrawLogWrite() { return DrawWrite({}); }
@@ -94,7 +94,7 @@ class Latency {
   Duration Occupy(Duration usual, Duration extra);
 
   Settings settings_;
-  Surroundings world_;
+  MachineContext world_;
   Random random_;
   Duration slower_;
   SimTime stalled_until_;
@@ -124,7 +124,7 @@ class Machine {
 
   // `place` is the machine's number in the Network, or 0. `owner` must outlive this.
   Machine(Owner* owner, NodeId place, const MachineAddresses& where, const Settings& settings,
-          const ClockError& error, const Random& random, Surroundings surroundings);
+          const ClockError& error, const Random& random, MachineContext context);
   ~Machine();
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
@@ -160,7 +160,7 @@ class Machine {
 
   Owner& owner;
   const NodeId number;
-  const Surroundings world;
+  const MachineContext world;
   NodeListeners listeners;
   MachineAddresses addresses;
   server::Settings flags;  // of its processes

@@ -42,13 +42,14 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,
-                 Random random, Scheduler& scheduler, ProbeCounts& probes, Quiet& quiet)
+                 Random random, Scheduler& scheduler, ProbeCounts& probes,
+                 FaultFreePeriod& fault_free)
     : settings_(settings),
       nodes_(nodes),
       links_(nodes * nodes),
       scheduler_(scheduler),
       probes_(probes),
-      quiet_(quiet) {
+      fault_free_(fault_free) {
   for (std::size_t i = 0; i < links_.size(); ++i) {
     links_[i].random = random.Child(i);
   }
@@ -82,7 +83,7 @@ Duration Network::DrawDelay(Random& random) {
   }
   if (settings_.tail_permille > 0 && random.Chance(settings_.tail_permille, 1000)) {
     delay = delay + Duration{random.Between(0, settings_.delay_tail.ns)};
-    quiet_.Disturbed(scheduler_.now() + delay);
+    fault_free_.Disturbed(scheduler_.now() + delay);
   }
   if (extra_delay_ > Duration{}) {
     delay = delay + Duration{random.Between(0, extra_delay_.ns)};
@@ -143,7 +144,7 @@ void Network::CopyLate(Link& link, const raft::Message& message) {
     listener_->Duplicated(message, sent_);
   }
   const Duration late{link.random.Between(0, settings_.late_copy.ns)};
-  quiet_.Disturbed(scheduler_.now() + late);
+  fault_free_.Disturbed(scheduler_.now() + late);
   Deliver({message, sent_}, message.to, scheduler_.now() + late);
 }
 
@@ -191,7 +192,7 @@ void Network::Lose(const raft::Message& message, std::uint64_t number, Probe pro
                    const char* why) {
   probes_.Count(probe);
   if (probe != Probe::kMessageRefusedByQueue) {
-    quiet_.Disturbed(scheduler_.now());  // else it is the sender's own doing
+    fault_free_.Disturbed(scheduler_.now());  // else it is the sender's own doing
   }
   if (Link& link = LinkOf(message.from, message.to);
       link.cuts > 0 && net::GoesInSequence(message)) {

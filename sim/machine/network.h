@@ -82,10 +82,10 @@ class NetworkListener {
 class Network {
  public:
   // `random` is the parent of one stream for each link. Messages are handed over as kDeliver
-  // events of `scheduler`. Node ids run from 1 to `nodes`. `quiet` is told of whatever is lost, or
+  // events of `scheduler`. Node ids run from 1 to `nodes`. `fault_free` is told of whatever is lost, or
   // later than usual.
   Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients, Random random,
-          Scheduler& scheduler, ProbeCounts& probes, Quiet& quiet);
+          Scheduler& scheduler, ProbeCounts& probes, FaultFreePeriod& fault_free);
 
   // From now on `listener` is told what becomes of messages. REQUIRES: it outlives this.
   void TellTo(NetworkListener& listener) { listener_ = &listener; }
@@ -210,7 +210,7 @@ class Network {
   std::uint64_t delivered_ = 0;
   Scheduler& scheduler_;
   ProbeCounts& probes_;
-  Quiet& quiet_;
+  FaultFreePeriod& fault_free_;
   NetworkListener* listener_ = nullptr;
 };
 

@@ -34,17 +34,17 @@ bool IsSpare(const Settings& settings, NodeId id) {
 }  // namespace
 
 SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
-                 Surroundings surroundings, const std::vector<NodeListener*>& listeners)
+                 MachineContext context, const std::vector<NodeListener*>& listeners)
     : id_(id),
       settings_(settings),
       config_(ReplicaConfigOf(settings, id)),
       trial_incarnation_{(random.Child(kIncarnation).Next() >> 1) | 1},
-      world_(surroundings),
+      world_(context),
       election_random_(random.Child(kElections)),
       crash_random_(random.Child(kCrashes)),
       limits_random_(random.Child(kLimits)),
       joined_(!IsSpare(settings, id)),
-      machine_(this, id, AddressesOf(id), settings, clock, random.Child(kMachine), surroundings) {
+      machine_(this, id, AddressesOf(id), settings, clock, random.Child(kMachine), context) {
   config_.raft.cluster = ClusterOf(settings);
   if (joined_) {
     machine_.flags = FounderSettings(settings, id);
@@ -62,7 +62,7 @@ void SimNode::Stop(Duration timeout) {
   if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
     return;
   }
-  world_.quiet.Begins();
+  world_.fault_free.Begins();
   machine_.services().Stop(timeout, [this] {
     world_.probes.Count(Probe::kNodeShutDown);
     Exit("it was asked to stop");
@@ -77,9 +77,9 @@ void SimNode::Exit(std::string reason) {
 
 void SimNode::Crash() {
   if (std::exchange(is_stopping_, false)) {
-    world_.quiet.Ends(now());
+    world_.fault_free.Ends(now());
   }
-  world_.quiet.Disturbed(now());  // the fault that causes it may have ended long ago
+  world_.fault_free.Disturbed(now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
   const bool power_cut = disk().crashed() || (!stops_by_itself_ && how != 0);
   Tell(&NodeListener::Stops, power_cut);
@@ -120,12 +120,12 @@ void SimNode::WipeAndForget() {
   }
   has_started_ = false;
   disk_is_gone_ = false;
-  is_another_ = true;
+  has_foreign_identity_ = true;
   Tell(&NodeListener::IdentityChanged);
   world_.probes.Count(Probe::kStartedAnew);
 }
 
-void SimNode::TryAlone(std::uint64_t writes) {
+void SimNode::RunStandalone(std::uint64_t writes) {
   if (has_started_ || life() > 0 || running() || disk().room() < Disk::kPlenty ||
       BeganWithFirstRelease() || settings_.upgrade == 3 || settings_.bootstrap != kMembersGiven ||
       IsSpare(settings_, id_)) {
@@ -143,7 +143,8 @@ void SimNode::TryAlone(std::uint64_t writes) {
   if (!store.ok()) {
     throw failure("its files could not be opened: " + store.status().ToString());
   }
-  LoneNode alone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_, failure);
+  StandaloneNode alone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_,
+                       failure);
   alone.GoOn([&] { return alone.replica().node().commit_index() > Index(); });
   for (std::uint64_t i = 0; i < writes; ++i) {
     // Keys of clients, too: nobody may be answered with them.
@@ -151,7 +152,7 @@ void SimNode::TryAlone(std::uint64_t writes) {
   }
   trial_revision_ = alone.replica().machine().summary().revision;
   has_started_ = true;
-  is_another_ = true;
+  has_foreign_identity_ = true;
   Tell(&NodeListener::IdentityChanged);
   world_.probes.Count(Probe::kTriedAlone);
 }
@@ -164,7 +165,7 @@ void SimNode::ForgetTrial() {
   EmptyDisk();
   has_started_ = false;
   disk_is_gone_ = false;
-  is_another_ = false;
+  has_foreign_identity_ = false;
   trial_revision_ = Revision();
   refusals_ = 0;
   has_diverged_ = false;
@@ -198,18 +199,18 @@ void SimNode::Receive(const raft::Message& message) {
     heard.rules_known = raft::kRulesOfRelease02;  // as a leader it raises the version no further
     return Receive(heard);
   }
-  driver_->HandIn(message);
+  driver_->Deliver(message);
 }
 
-void SimNode::HandIn(SimDriver::ReplicaInput input) {
+void SimNode::Deliver(SimDriver::ReplicaInput input) {
   if (running()) {
-    driver_->HandIn(std::move(input));
+    driver_->Deliver(std::move(input));
   }
 }
 
-void SimNode::LookAtDisk() {
+void SimNode::PollDiskSpace() {
   if (running()) {
-    driver_->LookAtDisk();
+    driver_->PollDiskSpace();
   }
 }
 
@@ -281,7 +282,7 @@ void SimNode::AlterMemory(kv::Image* image) {
 void SimNode::Diverged(const std::string& why) {
   Tell(&NodeListener::Diverged, why);
   Exit(why);
-  if (machine_.flags.repair && !is_another_) {
+  if (machine_.flags.repair && !has_foreign_identity_) {
     has_diverged_ = true;
     server::MarkDiverged(machine_.files, machine_.flags.data_dir, why)
         .IgnoreError();  // or it is found again

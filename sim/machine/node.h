@@ -22,7 +22,7 @@ class SimNode final : private Machine::Owner {
  public:
   // `random` is the parent of the node's own streams. REQUIRES: the listeners outlive this.
   SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
-          Surroundings surroundings, const std::vector<NodeListener*>& listeners);
+          MachineContext context, const std::vector<NodeListener*>& listeners);
   SimNode(const SimNode&) = delete;
   SimNode& operator=(const SimNode&) = delete;
 
@@ -70,7 +70,7 @@ class SimNode final : private Machine::Owner {
   // would get next is another machine's.
   bool awaits_id() const;
   // Whether it gave up because its files are damaged, so that another machine may take its place.
-  bool has_lost_files() const { return refusals_ >= kRefusalsMax && !is_another_; }
+  bool has_lost_files() const { return refusals_ >= kRefusalsMax && !has_foreign_identity_; }
 
   // What its processes are started with, and where they listen.
   const server::Settings& flags() const { return machine_.flags; }
@@ -94,11 +94,11 @@ class SimNode final : private Machine::Owner {
 
   // Makes it a cluster by itself, which gets so many writes and is stopped. What then starts here
   // on its files is not the member of its number. Does nothing if it has ever started.
-  void TryAlone(std::uint64_t writes);
+  void RunStandalone(std::uint64_t writes);
   // Stops it and empties its disk: it is the member from its next start on. REQUIRES:
-  // was_tried_alone().
+  // ran_standalone().
   void ForgetTrial();
-  bool was_tried_alone() const { return trial_revision_ != Revision(); }
+  bool ran_standalone() const { return trial_revision_ != Revision(); }
   // The revision of the data that it got then.
   Revision trial_revision() const { return trial_revision_; }
   // Why it last stopped by itself or did not start; for people.
@@ -106,8 +106,8 @@ class SimNode final : private Machine::Owner {
 
   // All three do nothing unless the node runs.
   void Receive(const raft::Message& message);
-  void HandIn(SimDriver::ReplicaInput input);
-  void LookAtDisk();
+  void Deliver(SimDriver::ReplicaInput input);
+  void PollDiskSpace();
 
   // ---- Faults
 
@@ -127,8 +127,8 @@ class SimNode final : private Machine::Owner {
   void WipeAndForget();
   // As Wipe(). Its next start has auto-join, and gets a new ID as a repair does.
   void LoseVolume();
-  // Whether what runs under its id is not the member of that id, by WipeAndForget() or TryAlone().
-  bool is_another() const { return is_another_; }
+  // Whether what runs under its id is not the member of that id, by WipeAndForget() or RunStandalone().
+  bool has_foreign_identity() const { return has_foreign_identity_; }
   // Puts a key that nobody wrote into what the node reads in its next start, on the way from its
   // disk to its memory. Not if nothing was ever written.
   void AlterMemoryInStart() { alter_in_start_ = true; }
@@ -194,7 +194,7 @@ class SimNode final : private Machine::Owner {
   const Settings settings_;
   ReplicaConfig config_;
   const Incarnation trial_incarnation_;
-  Surroundings world_;
+  MachineContext world_;
   Random election_random_;
   Random crash_random_;
   Random limits_random_;
@@ -212,7 +212,7 @@ class SimNode final : private Machine::Owner {
   int expulsions_ = 0;
   int refusals_ = 0;           // of its files since they were last accepted
   bool disk_is_gone_ = false;  // with what it had promised
-  bool is_another_ = false;
+  bool has_foreign_identity_ = false;
   Revision trial_revision_;  // of the data that it was tried alone with; 0: it was not
   bool alter_in_start_ = false;
   bool has_altered_data_ = false;

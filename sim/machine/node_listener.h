@@ -73,7 +73,7 @@ class NodeListener {
   virtual void Paused(const SimNode&) {}
   virtual void Resumed(const SimNode&) {}
   virtual void ClockChanged(const SimNode&) {}
-  // SimNode::is_another() has changed.
+  // SimNode::has_foreign_identity() has changed.
   virtual void IdentityChanged(const SimNode&) {}
   // SimNode::has_altered_data() has been decided anew.
   virtual void DataAltered(const SimNode&) {}

@@ -66,7 +66,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   if (settings.tiny_thresholds == 2) {
     draw(&limits.admission.queued_requests_max, {1, 2});
     draw(&limits.admission.queued_request_bytes_max, {1, 100});
-    draw(&limits.admission.answers_bytes_max, {4, 400});
+    draw(&limits.admission.response_bytes_max, {4, 400});
     draw(&limits.admission.large_response_bytes, {1, 100});
     draw(&thresholds.queued_passwords_max, {1, 2});
   }
@@ -182,7 +182,7 @@ std::string NodeServices::Leftovers() const {
   const std::pair<const char*, std::uint64_t> sizes[] = {
       {"queued requests", counts.requests},
       {"bytes of queued requests", counts.request_bytes},
-      {"bytes of responses", counts.answer_bytes},
+      {"bytes of responses", counts.response_bytes},
       {"requests of the replica", driver_.replica().pending_requests()},
       {"watches", static_cast<std::uint64_t>(watches_)},
       {"watch streams", static_cast<std::uint64_t>(watch_streams_)},

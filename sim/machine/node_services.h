@@ -30,7 +30,7 @@ namespace lockstep::sim {
 struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
-  std::size_t window_bytes = server::rpc::Client::kRoomBytes;
+  std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   Duration thread_switch = Latency::kPerfectThreadSwitch;  // until the faults end
   Duration hash_time = {};
   bool uses_jwt = false;

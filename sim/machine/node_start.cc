@@ -40,7 +40,7 @@ void SimNode::Start() {
 void SimNode::Launch(bool cut) {
   server::Settings server = machine_.flags;
   server.expects_data = has_started_ && !(repairs_ && disk_is_gone_);
-  server.repair = server.repair && !is_another_;
+  server.repair = server.repair && !has_foreign_identity_;
   judged_failure_.reset();
   const auto result = server::StartMember(machine_.launcher(), &server);
   const auto* failure = std::get_if<server::StartFailure>(&result);
@@ -184,7 +184,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   refusals_ = 0;
-  world_.quiet.Disturbed(now());
+  world_.fault_free.Disturbed(now());
   server::Settings running = server;
   running.core = config_;
   machine_.Serve(running, *std::move(replica), std::move(store),
@@ -192,7 +192,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
                  settings_.node_tasks != 0 || settings_.repair != 0);
   driver_ = &machine_.services().driver();
   // Clients are told where the cluster is, and not of a machine that is tried alone.
-  if (!was_tried_alone()) {
+  if (!ran_standalone()) {
     machine_.services().Listen();
   }
   if (settings_.node_tasks != 0) {
@@ -201,7 +201,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   Tell(&NodeListener::Started);
   Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, LocalTime());
   driver_->Run();
-  driver_->LookAtDiskIfShort();
+  driver_->PollDiskSpaceIfLow();
   return std::nullopt;
 }
 

@@ -81,14 +81,14 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
 
   std::size_t waiting_bytes() const override {
-    return unread_ * kRoomBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
+    return unread_ * kWritableBelowBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
   void Acknowledge(std::size_t bytes) {
-    const bool was_full = waiting_bytes() > kRoomBytes;
+    const bool was_full = waiting_bytes() > kWritableBelowBytes;
     unread_ -= bytes;
-    if (was_full && waiting_bytes() <= kRoomBytes && exchange != nullptr) {
-      exchange->OnRoom();
+    if (was_full && waiting_bytes() <= kWritableBelowBytes && exchange != nullptr) {
+      exchange->OnWritable();
     }
   }
 

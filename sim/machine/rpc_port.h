@@ -29,7 +29,7 @@ class RpcPort final : public server::rpc::CallReturn {
     server::rpc::Methods methods;
     std::function<void()> after_turn = [] {};
     // What a client may leave unread before a service has to wait for it.
-    std::size_t window_bytes = server::rpc::Client::kRoomBytes;
+    std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   };
 
   // REQUIRES: nobody listens at the address; `network` and `process` outlive the port; every unary call

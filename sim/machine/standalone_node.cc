@@ -31,8 +31,8 @@ absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& stat
   return status;
 }
 
-LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
-                   DrillFailure failure, std::optional<StoredState> stored)
+StandaloneNode::StandaloneNode(ReplicaConfig config, storage::NodeStore store, Random random,
+                               DrillFailure failure, std::optional<StoredState> stored)
     : store_(std::move(store)), failure_(std::move(failure)) {
   config.raft.incarnation = store_.incarnation();
   config.cache_bytes = ReplicaConfig().cache_bytes;
@@ -54,7 +54,7 @@ LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random
   }
 }
 
-void LoneNode::GoOn(absl::FunctionRef<bool()> done) {
+void StandaloneNode::GoOn(absl::FunctionRef<bool()> done) {
   constexpr int kStepsMax = 20;
   for (int step = 0; !done(); ++step) {
     Effects effects = replica_->TakeEffects();
@@ -76,7 +76,7 @@ void LoneNode::GoOn(absl::FunctionRef<bool()> done) {
   }
 }
 
-std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& commands) {
+std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command>& commands) {
   std::vector<kv::CommandResult> results(commands.size());
   std::map<RequestId, std::size_t> under_way;
   const auto submit = [&](std::size_t position) {
@@ -117,11 +117,11 @@ std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& com
   return results;
 }
 
-kv::CommandResult LoneNode::Ask(const kv::Command& command) {
+kv::CommandResult StandaloneNode::Ask(const kv::Command& command) {
   return Ask(std::vector{command}).front();
 }
 
-std::vector<WatchAnswer> LoneNode::Watch(CreateWatch request) {
+std::vector<WatchResponse> StandaloneNode::Watch(CreateWatch request) {
   request.credentials = kv::Credentials::Member();
   const WatchStreamId stream{++requests_};
   replica_->Watch(stream, request, now_);

@@ -28,12 +28,12 @@ using DrillFailure = std::function<Violation(const std::string&)>;
 // So that a drill can look at them. REQUIRES: `machine` was just loaded from `state`.
 absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state);
 
-class LoneNode {
+class StandaloneNode {
  public:
   // Starts on what `store` has read, which is `stored` if the caller has taken it. Throws what `failure` makes of words if anything goes wrong,
   // now and later.
-  LoneNode(ReplicaConfig config, storage::NodeStore store, Random random, DrillFailure failure,
-           std::optional<StoredState> stored = std::nullopt);
+  StandaloneNode(ReplicaConfig config, storage::NodeStore store, Random random,
+                 DrillFailure failure, std::optional<StoredState> stored = std::nullopt);
 
   const Replica& replica() const { return *replica_; }
 
@@ -46,7 +46,7 @@ class LoneNode {
   kv::CommandResult Ask(const kv::Command& command);
 
   // What a new watch gets without further writes.
-  std::vector<WatchAnswer> Watch(CreateWatch request);
+  std::vector<WatchResponse> Watch(CreateWatch request);
 
  private:
   storage::NodeStore store_;
@@ -54,7 +54,7 @@ class LoneNode {
   std::optional<Replica> replica_;
   Instant now_;
   std::uint64_t requests_ = 0;
-  std::vector<WatchAnswer> watch_answers_;
+  std::vector<WatchResponse> watch_answers_;
   std::vector<Reply> replies_;  // that nobody has looked at
 };
 

@@ -93,7 +93,7 @@ enum class FaultKind : std::uint8_t {
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.
-inline constexpr std::uint64_t kWhoeverLeads = 0;
+inline constexpr std::uint64_t kCurrentLeader = 0;
 
 // As Fault::lasts: the fault does not end with the others, but after the liveness phase (sim/faults/lasting.h).
 inline constexpr Duration kForever = Microseconds(1000 * kHour);
@@ -102,7 +102,7 @@ inline constexpr Duration kForever = Microseconds(1000 * kHour);
 struct Fault {
   SimTime at;
   FaultKind kind = FaultKind::kCrash;
-  std::uint64_t node = 1;   // an id, or kWhoeverLeads
+  std::uint64_t node = 1;   // an id, or kCurrentLeader
   std::uint64_t peer = 0;   // an id
   std::uint64_t group = 0;  // bit (id - 1) is set for each node in it
   Duration lasts{};

@@ -18,7 +18,7 @@ namespace lockstep::sim::story {
 namespace {
 
 // REQUIRES: the changes are those of one revision.
-std::string RevisionText(std::span<const PlainStore::Change> changes) {
+std::string RevisionText(std::span<const ModelStore::Change> changes) {
   constexpr std::size_t kListedMax = 4;
   std::string text = absl::StrCat("revision ", changes.front().id.revision.value);
   for (std::size_t i = 0; i < changes.size() && i < kListedMax; ++i) {
@@ -65,7 +65,7 @@ WatchWords WatchWordsOf(const CancelWatch& request) {
   return {"cancel", request.id, "request to cancel"};
 }
 
-WatchWords WatchWordsOf(const AskWatchProgress&) {
+WatchWords WatchWordsOf(const RequestWatchProgress&) {
   return {"progress-request", std::nullopt, "progress request"};
 }
 
@@ -149,7 +149,7 @@ std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Refer
       add("command", {}, Describe(entry));
     }
   }
-  for (std::span<const PlainStore::Change> left = reference.ChangesBy(index); !left.empty();) {
+  for (std::span<const ModelStore::Change> left = reference.ChangesBy(index); !left.empty();) {
     const Revision revision = left.front().id.revision;
     std::size_t count = 1;
     while (count < left.size() && left[count].id.revision == revision) {
@@ -165,7 +165,7 @@ Event WatchRequested(NodeId node, WatchStreamId stream, const WatchRequest& requ
   return WatchEventOf(node, stream, request, "<- ");
 }
 
-Event WatchResponded(NodeId node, const WatchAnswer& response) {
+Event WatchResponded(NodeId node, const WatchResponse& response) {
   return WatchEventOf(node, response.stream, response.said, "-> ");
 }
 

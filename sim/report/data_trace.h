@@ -20,7 +20,7 @@ namespace lockstep::sim::story {
 std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Reference& reference);
 
 Event WatchRequested(NodeId node, WatchStreamId stream, const WatchRequest& request);
-Event WatchResponded(NodeId node, const WatchAnswer& response);
+Event WatchResponded(NodeId node, const WatchResponse& response);
 Event WatchClosed(NodeId node, WatchStreamId stream);
 
 }  // namespace lockstep::sim::story

@@ -89,7 +89,7 @@ std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId ta
 
 }  // namespace
 
-void Teller::Tell(Event event) {
+void TraceRecorder::Tell(Event event) {
   if (!on()) {
     return;
   }
@@ -100,7 +100,7 @@ void Teller::Tell(Event event) {
 
 // The judge executes entries while it checks a node's effects, after this has seen them. So they are
 // recorded before the next event, or when the node has rested.
-void Teller::RecordExecutions() {
+void TraceRecorder::RecordExecutions() {
   if (judge_ == nullptr) {
     return;
   }
@@ -116,7 +116,7 @@ void Teller::RecordExecutions() {
 
 // ---- Nodes
 
-void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
+void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
   if (!on()) {
     return;
   }
@@ -137,7 +137,7 @@ void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
                 ", term " + Number(log.hard_state.current_term.value)});
 }
 
-void Teller::Stops(const SimNode& node, bool power_cut) {
+void TraceRecorder::Stops(const SimNode& node, bool power_cut) {
   At(node.id()).runs = false;
   if (node.stops_by_itself()) {
     Tell(CrashEvent(node, "stop", "stops: " + node.stop_reason()));
@@ -148,21 +148,21 @@ void Teller::Stops(const SimNode& node, bool power_cut) {
   }
 }
 
-void Teller::GivenUp(const SimNode& node) {
+void TraceRecorder::GivenUp(const SimNode& node) {
   Tell(CrashEvent(node, "given-up", "is given up: " + node.stop_reason()));
 }
 
-void Teller::Paused(const SimNode& node) {
+void TraceRecorder::Paused(const SimNode& node) {
   At(node.id()).paused = true;
   Tell({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
 }
 
-void Teller::Resumed(const SimNode& node) {
+void TraceRecorder::Resumed(const SimNode& node) {
   At(node.id()).paused = false;
   Tell({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
 }
 
-void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
+void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects) {
   if (!on()) {
     return;
   }
@@ -181,19 +181,19 @@ void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
           .index = event.index,
           .text = Describe(event)});
   }
-  for (const WatchAnswer& response : effects.watch_answers) {
+  for (const WatchResponse& response : effects.watch_answers) {
     Tell(WatchResponded(node, response));
   }
 }
 
-void Teller::RequestArrives(const SimNode& node, const Request& request) {
+void TraceRecorder::RequestArrives(const SimNode& node, const Request& request) {
   if (on()) {
     At(node.id()).serving[request.id] = Abridged(Describe(request));
   }
 }
 
 // Before the oracles judge the reply, so that the trace of a violation holds it.
-void Teller::Answers(const SimNode& node, const Reply& reply) {
+void TraceRecorder::Answers(const SimNode& node, const Reply& reply) {
   if (!on()) {
     return;
   }
@@ -204,23 +204,24 @@ void Teller::Answers(const SimNode& node, const Reply& reply) {
                 Describe(reply)});
 }
 
-void Teller::WatchArrives(const SimNode& node, WatchStreamId stream, const WatchRequest& request) {
+void TraceRecorder::WatchArrives(const SimNode& node, WatchStreamId stream,
+                                 const WatchRequest& request) {
   if (on()) {
     Tell(WatchRequested(node.id(), stream, request));
   }
 }
 
-void Teller::WatchEnds(const SimNode& node, WatchStreamId stream) {
+void TraceRecorder::WatchEnds(const SimNode& node, WatchStreamId stream) {
   Tell(WatchClosed(node.id(), stream));
 }
 
-void Teller::Rested(const SimNode&) {
+void TraceRecorder::Rested(const SimNode&) {
   if (on()) {
     RecordExecutions();
   }
 }
 
-void Teller::TellWrite(NodeId node, const raft::Write& write) {
+void TraceRecorder::TellWrite(NodeId node, const raft::Write& write) {
   const auto tell = [&](Event event, const std::string& text) {
     event.node = node;
     event.number = write.id.value;
@@ -248,7 +249,7 @@ void Teller::TellWrite(NodeId node, const raft::Write& write) {
   }
 }
 
-void Teller::TellState(NodeId node, const State& state) {
+void TraceRecorder::TellState(NodeId node, const State& state) {
   // What a node that starts is, is told in full.
   constexpr State kNothing{.role = raft::Role{0}};
   std::optional<State>& told = At(node).told;
@@ -263,7 +264,7 @@ void Teller::TellState(NodeId node, const State& state) {
   told = state;
 }
 
-void Teller::LogWaits(const SimNode& node, std::span<const raft::Write> writes) {
+void TraceRecorder::LogWaits(const SimNode& node, std::span<const raft::Write> writes) {
   if (on()) {
     Tell({.kind = Kind::kLogBegin,
           .node = node.id(),
@@ -272,7 +273,7 @@ void Teller::LogWaits(const SimNode& node, std::span<const raft::Write> writes) 
   }
 }
 
-void Teller::LogStored(const SimNode& node, WriteId last) {
+void TraceRecorder::LogStored(const SimNode& node, WriteId last) {
   if (on()) {
     Tell({.kind = Kind::kLogEnd,
           .node = node.id(),
@@ -281,18 +282,19 @@ void Teller::LogStored(const SimNode& node, WriteId last) {
   }
 }
 
-void Teller::StateWaits(const SimNode& node, const StateWork& work) {
+void TraceRecorder::StateWaits(const SimNode& node, const StateWork& work) {
   TellStateWork(Kind::kStateBegin, node.id(), work, "begins to store");
 }
 
-void Teller::StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) {
+void TraceRecorder::StateStored(const SimNode& node, const StateWork& work,
+                                const PartOutcome& outcome) {
   if (outcome.rejected.empty()) {
     TellStateWork(Kind::kStateEnd, node.id(), work, "has stored");
   }
 }
 
 // A checkpoint, or the last part of a snapshot, which installs it.
-void Teller::TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb) {
+void TraceRecorder::TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb) {
   if (!on() || !work.summary.has_value()) {
     return;
   }
@@ -311,8 +313,8 @@ void Teller::TellStateWork(Kind kind, NodeId node, const StateWork& work, const 
 
 // ---- Messages
 
-void Teller::TellMessage(Kind kind, const raft::Message& message, std::uint64_t number,
-                         std::string text) {
+void TraceRecorder::TellMessage(Kind kind, const raft::Message& message, std::uint64_t number,
+                                std::string text) {
   const bool at_receiver = kind == Kind::kReceive;
   Tell({.kind = kind,
         .what = NameOf(message),
@@ -323,14 +325,14 @@ void Teller::TellMessage(Kind kind, const raft::Message& message, std::uint64_t 
         .text = std::move(text)});
 }
 
-void Teller::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
+void TraceRecorder::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
   if (on()) {
     TellMessage(Kind::kSend, message, number,
                 "-> " + NodeName(message.to) + " " + Describe(message));
   }
 }
 
-void Teller::Straying(const raft::Message& message, std::uint64_t number, NodeId target) {
+void TraceRecorder::Straying(const raft::Message& message, std::uint64_t number, NodeId target) {
   if (on()) {
     raft::Message stray = message;
     stray.to = target;
@@ -340,21 +342,21 @@ void Teller::Straying(const raft::Message& message, std::uint64_t number, NodeId
   }
 }
 
-void Teller::Duplicated(const raft::Message& message, std::uint64_t number) {
+void TraceRecorder::Duplicated(const raft::Message& message, std::uint64_t number) {
   if (on()) {
     TellMessage(Kind::kDuplicate, message, number,
                 "message to " + NodeName(message.to) + " is duplicated: " + Describe(message));
   }
 }
 
-void Teller::Lost(const raft::Message& message, std::uint64_t number, const char* why) {
+void TraceRecorder::Lost(const raft::Message& message, std::uint64_t number, const char* why) {
   if (on()) {
     TellMessage(Kind::kLost, message, number,
                 "message to " + NodeName(message.to) + " " + why + ": " + Describe(message));
   }
 }
 
-void Teller::Delivered(const raft::Message& message, std::uint64_t number, NodeId target) {
+void TraceRecorder::Delivered(const raft::Message& message, std::uint64_t number, NodeId target) {
   if (!on()) {
     return;
   }
@@ -371,8 +373,8 @@ void Teller::Delivered(const raft::Message& message, std::uint64_t number, NodeI
 
 // ---- Clients
 
-void Teller::Invoked(std::size_t client, std::uint64_t operation,
-                     const history::Operation& record) {
+void TraceRecorder::Invoked(std::size_t client, std::uint64_t operation,
+                            const history::Operation& record) {
   if (on()) {
     Tell({.kind = Kind::kInvoke,
           .what = history::Name(record.action),
@@ -382,8 +384,8 @@ void Teller::Invoked(std::size_t client, std::uint64_t operation,
   }
 }
 
-void Teller::Returned(std::size_t client, std::uint64_t operation,
-                      const history::Operation& record) {
+void TraceRecorder::Returned(std::size_t client, std::uint64_t operation,
+                             const history::Operation& record) {
   if (on()) {
     Tell({.kind = Kind::kReturn,
           .what = history::Name(record.outcome),
@@ -393,8 +395,8 @@ void Teller::Returned(std::size_t client, std::uint64_t operation,
   }
 }
 
-void Teller::Requested(const Attempt& attempt, const std::string& request,
-                       std::optional<std::uint64_t> operation, std::uint64_t call) {
+void TraceRecorder::Requested(const Attempt& attempt, const std::string& request,
+                              std::optional<std::uint64_t> operation, std::uint64_t call) {
   Tell({.kind = Kind::kRequest,
         .node = attempt.node,
         .client = attempt.client,
@@ -405,7 +407,7 @@ void Teller::Requested(const Attempt& attempt, const std::string& request,
                 Abridged(request)});
 }
 
-void Teller::Reached(const Attempt& attempt, CallStage stage) {
+void TraceRecorder::Reached(const Attempt& attempt, CallStage stage) {
   const std::string request = "request " + Number(attempt.number);
   const std::string client = "c" + Number(attempt.client);
   const Node& node = At(attempt.node);
@@ -424,13 +426,13 @@ void Teller::Reached(const Attempt& attempt, CallStage stage) {
   }
 }
 
-void Teller::Replied(const Attempt& attempt, const std::string& response) {
+void TraceRecorder::Replied(const Attempt& attempt, const std::string& response) {
   TellAttempt(Kind::kReply, attempt,
               "<- " + NodeName(attempt.node) + " to request " + Number(attempt.number) + ": " +
                   Abridged(response));
 }
 
-void Teller::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
+void TraceRecorder::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
   Tell({.kind = kind,
         .node = attempt.node,
         .client = attempt.client,
@@ -440,7 +442,7 @@ void Teller::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
 
 // ---- Calls
 
-void Teller::Called(const Call& call, const std::string& action, const std::string& text) {
+void TraceRecorder::Called(const Call& call, const std::string& action, const std::string& text) {
   Tell({.kind = Kind::kCall,
         .what = action,
         .node = call.node,
@@ -449,8 +451,8 @@ void Teller::Called(const Call& call, const std::string& action, const std::stri
         .text = "begins " + text});
 }
 
-void Teller::CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
-                       const std::string& result) {
+void TraceRecorder::CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
+                              const std::string& result) {
   Tell({.kind = Kind::kCallEnd,
         .what = history::Name(outcome),
         .node = call.node,
@@ -462,7 +464,7 @@ void Teller::CallEnded(const Call& call, history::Outcome outcome, const std::st
 
 // ---- The end
 
-void Teller::RecordVerdict(Event verdict) {
+void TraceRecorder::RecordVerdict(Event verdict) {
   if (operations_ != nullptr) {
     verdict.totals = {.events = scheduler_.popped(), .operations = *operations_};
   }
@@ -470,13 +472,13 @@ void Teller::RecordVerdict(Event verdict) {
   has_verdict_ = true;
 }
 
-void Teller::Clean() {
+void TraceRecorder::Clean() {
   RecordVerdict(
       {.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
 }
 
-void Teller::Violated(const std::string& property, const std::string& text,
-                      const std::vector<Evidence>& evidence) {
+void TraceRecorder::Violated(const std::string& property, const std::string& text,
+                             const std::vector<Evidence>& evidence) {
   RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
 }
 

@@ -31,21 +31,21 @@ namespace lockstep::sim::story {
 
 // What the events of one call have in common.
 struct Call {
-  std::uint64_t number = 0;               // from Teller::NextCall()
+  std::uint64_t number = 0;               // from TraceRecorder::NextCall()
   std::optional<std::uint64_t> client{};  // none: an operator
   NodeId node{};                          // that is called; 0: any
 };
 
 // One request of a client's operation.
 struct Attempt {
-  std::uint64_t number = 0;  // from Teller::NextCall()
+  std::uint64_t number = 0;  // from TraceRecorder::NextCall()
   std::uint64_t client = 0;
   NodeId node;
 };
 
-class Teller : public NodeListener, public NetworkListener {
+class TraceRecorder : public NodeListener, public NetworkListener {
  public:
-  Teller(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
+  TraceRecorder(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
       : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
 
   // Where it finds the committed data and the counts of the verdict. REQUIRES: both outlive all events.

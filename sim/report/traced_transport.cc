@@ -144,7 +144,7 @@ std::string ResponseText(std::string_view method, std::string_view response) {
   return TracedMethod(method).Response(response);
 }
 
-void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call) {
+void RecordIfKilled(story::TraceRecorder& story, const Process& process, const story::Call& call) {
   if (story.on() && !process.alive()) {
     story.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");
   }
@@ -221,7 +221,7 @@ class TracedTransport::Stream final : public net::CallStream {
                  .text = absl::StrCat(direction, method_.name(), " ", text)});
   }
 
-  story::Teller& story_;
+  story::TraceRecorder& story_;
   const Process& process_;
   const std::shared_ptr<Numbers> last_;
   const story::Call call_;

@@ -27,12 +27,13 @@ std::string ToText(const google::protobuf::Message& message);
 std::string ResponseText(std::string_view method, std::string_view response);
 
 // For a task that is unwound in the middle of `call`: ends the call if its process was killed.
-void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call);
+void RecordIfKilled(story::TraceRecorder& story, const Process& process, const story::Call& call);
 
 class TracedTransport final : public net::StreamingTransport {
  public:
   // REQUIRES: everything named outlives this and its streams.
-  TracedTransport(RpcNetwork& network, Process& process, const Caller& caller, story::Teller& story)
+  TracedTransport(RpcNetwork& network, Process& process, const Caller& caller,
+                  story::TraceRecorder& story)
       : network_(network),
         process_(process),
         caller_(caller),
@@ -72,7 +73,7 @@ class TracedTransport final : public net::StreamingTransport {
   RpcNetwork& network_;
   Process& process_;
   const Caller caller_;
-  story::Teller& story_;
+  story::TraceRecorder& story_;
   SimTransport transport_;
   const std::shared_ptr<Numbers> last_ = std::make_shared<Numbers>();  // streams may outlive this
 };

@@ -53,7 +53,7 @@ enum class Kind : std::uint8_t {
   kAnswer,   // the same: the node has answered, and the answer is on its way
   kReply,    // the same: the answer has reached the client
   kServe,    // no client; node: its replica responds to a request of its own services
-  // ---- Calls outside the history, and notes: number: from Teller::NextCall(); node: the member
+  // ---- Calls outside the history, and notes: number: from TraceRecorder::NextCall(); node: the member
   // that is called, if it is one
   kCall,     // client (none: an operator); what: the action
   kCallEnd,  // the same; what: "ok", "fail" (certainly not done) or "unknown"

@@ -367,7 +367,7 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
   const net::CallParameters parameters{.deadline = has_deadline ? end : end + Seconds(3600)};
   const std::string request = rpc.request.SerializeAsString();
 
-  story::Teller& story = world_.story;
+  story::TraceRecorder& story = world_.story;
   const story::Attempt traced{story.NextCall(), client.index, target};
   Caller caller{.client = client.index};
   std::unique_ptr<net::CallStream> duplicate;

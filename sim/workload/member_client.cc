@@ -48,7 +48,7 @@ bool IsVoter(const Membership& members, NodeId id) {
 MemberClient::MemberClient(const Settings& settings,
                            const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
                            const LivenessPhase& liveness, Process& process, RpcNetwork& calls,
-                           ProbeCounts& probes, story::Teller& story, const Random& random,
+                           ProbeCounts& probes, story::TraceRecorder& story, const Random& random,
                            std::function<bool()> go_on)
     : settings_(settings),
       nodes_(nodes),
@@ -227,7 +227,7 @@ void MemberClient::Reshape(std::uint64_t group) {
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
         change, PrivilegedIn(settings_), machine->LocalTime() + timeout,
-        [reply](server::ReplyResult result, const server::AnswerBytes::Hold&) {
+        [reply](server::ReplyResult result, const server::ResponseBudget::Hold&) {
           *reply = std::move(result);
         });
     for (const Instant end = process_.Now() + timeout;
@@ -254,7 +254,7 @@ void MemberClient::Pause() { process_.Sleep(Microseconds(1 + settings_.election_
 const SimNode* MemberClient::PickMachine() {
   std::vector<const SimNode*> running;
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    if (node->running() && !node->was_tried_alone() &&
+    if (node->running() && !node->ran_standalone() &&
         (node->id() == leader_ || liveness_.IsTarget(node->id()))) {
       running.push_back(node.get());
     }

@@ -30,8 +30,8 @@ class MemberClient {
   // REQUIRES: everything named outlives this.
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
                const Judge& judge, const LivenessPhase& liveness, Process& process,
-               RpcNetwork& calls, ProbeCounts& probes, story::Teller& story, const Random& random,
-               std::function<bool()> go_on);
+               RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& story,
+               const Random& random, std::function<bool()> go_on);
 
   // Whether the next request is to use etcd's API.
   bool DrawEtcd();

@@ -17,7 +17,7 @@ constexpr NodeId kNobody{1000};
 
 Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
                    const LivenessPhase& liveness, Identities& identities, const Random& random,
-                   Surroundings world, story::Teller& story)
+                   MachineContext world, story::TraceRecorder& story)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
@@ -39,7 +39,8 @@ void Operator::Ask(FaultKind kind, NodeId node, std::uint64_t group) {
 }
 
 void Operator::GivenUp(const SimNode& node) {
-  if (settings_.repair != 0 && !node.is_another() && node.repairs() != node.has_lost_files()) {
+  if (settings_.repair != 0 && !node.has_foreign_identity() &&
+      node.repairs() != node.has_lost_files()) {
     Queue({.kind = FaultKind::kReplace, .node = node.id(), .is_essential = true});
   }
 }
@@ -61,7 +62,7 @@ void Operator::Queue(const Task& task) {
   queue_.push_back(task);
   if (!is_busy_) {
     is_busy_ = true;
-    world_.quiet.Begins();
+    world_.fault_free.Begins();
     // In an event of its own: a node may be in the middle of its start.
     process_.Post({}, [this] { process_.Start([this] { Run(); }); });
   }
@@ -76,7 +77,7 @@ void Operator::Run() {
     Do(task);
   }
   is_busy_ = false;
-  world_.quiet.Ends(world_.scheduler.now());
+  world_.fault_free.Ends(world_.scheduler.now());
 }
 
 void Operator::Do(const Task& task) {
@@ -183,7 +184,7 @@ void Operator::Move(SimNode& machine) {
     return each->has_started() || each->id().value > Founders(settings_);
   });
   if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_know_it ||
-      !machine.running() || machine.is_another() || MayBeAddedAgain(machine.id())) {
+      !machine.running() || machine.has_foreign_identity() || MayBeAddedAgain(machine.id())) {
     return;
   }
   has_moved_ = true;
@@ -221,7 +222,7 @@ NodeId Operator::Removable(NodeId id) const {
 bool Operator::HasOtherFounder(NodeId id) const {
   return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
     return each->id() != id && each->id().value <= Founders(settings_) && IsMember(each->id()) &&
-           !each->given_up() && !each->is_another() && !each->has_moved();
+           !each->given_up() && !each->has_foreign_identity() && !each->has_moved();
   });
 }
 

@@ -33,7 +33,7 @@ class Operator final : public NodeListener {
   // REQUIRES: everything named outlives this.
   Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
            const LivenessPhase& liveness, Identities& identities, const Random& random,
-           Surroundings world, story::Teller& story);
+           MachineContext world, story::TraceRecorder& story);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
@@ -84,7 +84,7 @@ class Operator final : public NodeListener {
   Identities& identities_;
   Random random_;
   Random dns_random_;
-  Surroundings world_;
+  MachineContext world_;
   Process process_;
   MemberClient client_;
 

@@ -73,7 +73,7 @@ StoreRequest RevokeAny(User& user) {
 
 // The first key after a random letter, so that each workload is as likely. The history has a delete of its own.
 StoreRequest DeleteAny(User& user) {
-  const PlainStore::Keys& keys = user.store().keys();
+  const ModelStore::Keys& keys = user.store().keys();
   const auto key = keys.lower_bound(
       user.OneIn(2) ? "a-" + std::string(1, static_cast<char>(user.random.Between('a', 'l')))
                     : std::string(1, static_cast<char>(user.random.Between('a', 'z'))));

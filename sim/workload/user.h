@@ -40,7 +40,7 @@ struct UserWorld {
   const LivenessPhase& liveness;
   const Judge& judge;
   ProbeCounts& probes;
-  story::Teller& story;
+  story::TraceRecorder& story;
   std::uint64_t users = 0;  // so far
   // For Users::DescribeLateWatch(), by the number of the user.
   std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
@@ -92,7 +92,7 @@ class User {
 
   const Settings& settings() const { return world.plan.settings; }
   // The committed data.
-  const PlainStore& store() const { return world.judge.reference().store(); }
+  const ModelStore& store() const { return world.judge.reference().store(); }
   const SimNode& node(NodeId id) const { return *world.nodes[id.value - 1]; }
   Duration election_timeout() const { return Microseconds(settings().election_timeout_us); }
   bool has_faults() const {

@@ -137,7 +137,7 @@ void Users::CheckEnd() {
     return;
   }
   std::map<std::string, Revision> executed;
-  for (const PlainStore::Change& change : world_.judge.reference().store().changes()) {
+  for (const ModelStore::Change& change : world_.judge.reference().store().changes()) {
     if (change.made.has_value() &&
         world_.refused_values.contains(std::string(change.made->value.view()))) {
       throw Violation("certain-refusal", "a put of " + change.key +

@@ -47,7 +47,7 @@ void Backups::Look(const World& world, ProbeCounts& probes) {
   next_listing_ = world.now() + interval / 4;
   for (NodeId id{1}; id.value <= world.node_count(); id = id.Next()) {
     const SimNode& node = world.node(id);
-    if (!node.running() || node.is_another()) {
+    if (!node.running() || node.has_foreign_identity()) {
       continue;
     }
     for (const std::string& path : node.disk().List()) {

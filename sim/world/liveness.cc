@@ -114,7 +114,7 @@ std::vector<Evidence> EvidenceOf(const World& world) {
 }  // namespace
 
 std::string PostMortem(const World& world) {
-  const PlainStore& store = world.judge().reference().store();
+  const ModelStore& store = world.judge().reference().store();
   std::string text;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
     text += NodeLine(world, world.node(NodeId{i}));
@@ -144,7 +144,7 @@ bool AddressesAreListed(const World& world, SimTime since) {
   const Duration bound = Microseconds(2 * settings.fault_phase_us) + world.SettlingBound();
   for (const auto& [id, member] : world.judge().committed_membership().members) {
     const SimNode& node = world.node(id);
-    if (!node.running() || node.is_another()) {
+    if (!node.running() || node.has_foreign_identity()) {
       continue;
     }
     const bool has_name = server::ParseContact(member.client_address).has_value();

@@ -158,7 +158,8 @@ std::vector<NodeId> World::HealthyNodes(bool only_members) const {
   std::vector<NodeId> healthy;
   for (const auto& each : nodes_) {
     const bool is_member = judge_.committed_membership().Find(each->id()) != nullptr &&
-                           each->is_in_service() && !each->is_another() && !IsStranded(*each);
+                           each->is_in_service() && !each->has_foreign_identity() &&
+                           !IsStranded(*each);
     if ((is_member || !only_members) && !nemesis_.lasting().unhealthy.contains(each->id())) {
       healthy.push_back(each->id());
     }
@@ -194,7 +195,7 @@ void World::CheckProgress() {
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
   const std::uint64_t crashes = CrashesOf(nodes_);
-  const PlainStore& store = judge_.reference().store();
+  const ModelStore& store = judge_.reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
@@ -239,7 +240,7 @@ bool World::Settled() const {
     return false;
   }
   const raft::Node& leading = node(leader).replica().node();
-  const PlainStore& store = judge_.reference().store();
+  const ModelStore& store = judge_.reference().store();
   const auto has_settled = [&](const auto& each) {
     return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
   };
@@ -253,7 +254,7 @@ bool World::Settled() const {
 bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
   const raft::Membership& members = leader.committed_membership().membership;
   const raft::Member* member = members.Find(node.id());
-  if (node.is_another()) {
+  if (node.has_foreign_identity()) {
     // It learns of its removal from the peers it knows, which may all have been replaced.
     return node.given_up() || member == nullptr || IsStranded(node);
   }
@@ -279,7 +280,9 @@ bool World::IsStranded(const SimNode& node) const {
     return false;
   }
   const auto founders = std::span(nodes_).first(Founders(plan_.settings));
-  const auto is_lost = [](const auto& each) { return each->given_up() || each->is_another(); };
+  const auto is_lost = [](const auto& each) {
+    return each->given_up() || each->has_foreign_identity();
+  };
   return std::any_of(founders.begin(), founders.end(), is_lost) &&
          std::none_of(founders.begin(), founders.end(),
                       [&](const auto& each) { return each->has_started() && !is_lost(each); });
@@ -296,14 +299,14 @@ bool World::HasLatestVersionIfPossible() const {
              return true;
            }
            const SimNode& each = node(member.first);
-           return !each.running() || each.is_another() || each.IsOfFirstRelease() ||
+           return !each.running() || each.has_foreign_identity() || each.IsOfFirstRelease() ||
                   each.IsOfRelease02();
          });
 }
 
 bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
   const auto is_lost = [&](const SimNode& each) {
-    return excluded.contains(each.id()) || each.given_up() || each.is_another() ||
+    return excluded.contains(each.id()) || each.given_up() || each.has_foreign_identity() ||
            each.has_altered_data() || IsStranded(each);
   };
   if (std::none_of(nodes_.begin(), nodes_.end(),
@@ -313,7 +316,7 @@ bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
   const auto is_left = [&](NodeId id) { return !is_lost(node(id)); };
   return LacksMajority(judge_.committed_membership(), is_left).empty() &&
          std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
-           if (!each->running() || each->is_another()) {
+           if (!each->running() || each->has_foreign_identity()) {
              return true;
            }
            // A member with an outdated configuration must catch up. One with an uncommitted one may be stuck.

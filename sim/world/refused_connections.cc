@@ -26,7 +26,7 @@ void RefusedConnections::MessageDone(const SimNode& node, const raft::Message& m
   }
   SimNode* const told = nodes_[node.id().value - 1].get();
   scheduler_.Call(WithinAHeartbeat(), [told, peer = message.from] {
-    told->HandIn(SimDriver::RefusedConnection{peer});
+    told->Deliver(SimDriver::RefusedConnection{peer});
   });
 }
 
@@ -39,7 +39,7 @@ void RefusedConnections::Connect(SimNode* node, const SimNode* peer, int attempt
       return;
     }
     if (!network_.IsCut(node->id(), peer->id())) {
-      node->HandIn(SimDriver::RefusedConnection{peer->id()});
+      node->Deliver(SimDriver::RefusedConnection{peer->id()});
     }
     Connect(node, peer, attempts - 1);
   });

@@ -40,7 +40,7 @@ World::World(const Plan& plan, Trace& trace)
       liveness_(static_cast<std::size_t>(plan.settings.nodes)),
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
                static_cast<std::size_t>(plan.settings.clients), Random(plan.seed).Child(kNetwork),
-               scheduler_, probes_, quiet_),
+               scheduler_, probes_, fault_free_),
       calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
              Microseconds(2 * plan.settings.election_timeout_us)),
       user_world_{plan, nodes_, scheduler_, calls_, liveness_, judge_, probes_, story_},
@@ -49,14 +49,15 @@ World::World(const Plan& plan, Trace& trace)
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, liveness_, identities_,
                  Random(plan.seed).Child(kOperators),
-                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}, story_),
+                 MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
+                 story_),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
-               trace, story_, quiet_),
+               trace, story_, fault_free_),
       refused_(plan.settings, nodes_, network_, scheduler_,
                Random(plan.seed).Child(kRefusedConnections)),
       buggifier_(plan.settings.buggify, Random(plan.seed).Child(kBuggify),
-                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}) {
+                 MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_}) {
   judge_.Begin(BeginningOf(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.Host(StateMachineOf(plan.settings));
@@ -71,11 +72,11 @@ World::World(const Plan& plan, Trace& trace)
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {
     nodes_.push_back(std::make_unique<SimNode>(
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
-        Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
+        MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
         std::vector<NodeListener*>{&story_, &identities_}));
   }
-  checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), judge_, quiet_, liveness_,
-                                 probes_, nodes_},
+  checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), judge_, fault_free_,
+                                 liveness_, probes_, nodes_},
                     judge_);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     for (NodeListener* const listener : std::initializer_list<NodeListener*>{
@@ -212,7 +213,7 @@ void World::Dispatch(const Event& event) {
       return;
     case EventKind::kLinkReady:
       if (const std::optional<Network::Loss> loss = network_.NoticedLoss(event); loss.has_value()) {
-        node(loss->from).HandIn(SimDriver::LostMessages{loss->to});
+        node(loss->from).Deliver(SimDriver::LostMessages{loss->to});
       }
       return;
     case EventKind::kCallback:

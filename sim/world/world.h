@@ -101,7 +101,7 @@ class World {
   std::vector<FaultKind> faults_begun() const { return nemesis_.Begun(); }
   // The nodes without a lasting fault.
   std::vector<NodeId> HealthyNodes(bool only_members) const;
-  story::Teller& story() { return story_; }
+  story::TraceRecorder& story() { return story_; }
 
   // The running node that leads, of several that think so the one of the latest term; 0 if none.
   NodeId Leader() const;
@@ -138,9 +138,9 @@ class World {
   Trace& trace_;
   ProbeCounts probes_;
   Scheduler scheduler_;
-  story::Teller story_;
+  story::TraceRecorder story_;
   Judge judge_;
-  Quiet quiet_;
+  FaultFreePeriod fault_free_;
   LivenessPhase liveness_;
   Network network_;
   RpcNetwork calls_;

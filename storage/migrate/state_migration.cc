@@ -30,8 +30,8 @@ absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std
   return image;
 }
 
-absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const std::string& vfs,
-                                         const Format& format, BlockWriter* rows) {
+absl::StatusOr<StoredSummary> MigrateTables(const Connection& connection, const std::string& vfs,
+                                            const Format& format, BlockWriter* rows) {
   LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, vfs, format));
   const auto copy = [&] {
     LOCKSTEP_RETURN_IF_ERROR(

@@ -31,8 +31,8 @@ absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std
 
 // Turns the tables of such a file into those of today, in the open transaction, and returns what
 // `summary` then says. It takes as much room as the data. `rows` writes to side A.
-absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const std::string& vfs,
-                                         const Format& format, BlockWriter* rows);
+absl::StatusOr<StoredSummary> MigrateTables(const Connection& connection, const std::string& vfs,
+                                            const Format& format, BlockWriter* rows);
 
 // `stored` once its data is on side A, and nothing is received.
 StoredSummary OnSideA(StoredSummary stored);

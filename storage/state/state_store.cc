@@ -327,7 +327,7 @@ absl::Status StateStore::Impl::Lift() {
   LOCKSTEP_RETURN_IF_ERROR(EnableShrinking(*writer_));
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
   LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored,
-                            LiftTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
+                            MigrateTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
   LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, StateFormat(), identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
   stored_ = std::move(stored);
@@ -353,7 +353,7 @@ absl::Status StateStore::Impl::TryLower(const Format& format) {
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
   if (format_ != &StateFormat()) {
     BlockWriter rows(*writer_, Side::kA);
-    LOCKSTEP_RETURN_IF_ERROR(LiftTables(*writer_, vfs_, *format_, &rows).status());
+    LOCKSTEP_RETURN_IF_ERROR(MigrateTables(*writer_, vfs_, *format_, &rows).status());
   }
   const bool has_blocks = &format == &StateFormat6();
   LOCKSTEP_RETURN_IF_ERROR(has_blocks ? LowerTablesTo6(*writer_, vfs_) : LowerTablesTo3(*writer_));

@@ -76,10 +76,10 @@ void ReadGatewayRequest(std::string_view bytes) {
   request.path = take_until('\n');
   const std::string_view name = take_until(':');
   request.TakeHeader(name, take_until('\n'));
-  request.body = bytes.substr(0, server::HttpAnswer::kSmallBodyBytes - 1);  // read on this thread
-  std::unique_ptr<server::HttpAnswer> response = gateway.Api(0).serve(std::move(request), [] {});
+  request.body = bytes.substr(0, server::HttpResponse::kSmallBodyBytes - 1);  // read on this thread
+  std::unique_ptr<server::HttpResponse> response = gateway.Api(0).serve(std::move(request), [] {});
   run_tasks();
-  const std::optional<server::HttpAnswer::Part> part = response->Next();
+  const std::optional<server::HttpResponse::Part> part = response->Next();
   CORE_ASSERT(part.has_value() && part->is_last && nlohmann::json::accept(part->text));
   response.reset();
   run_tasks();

@@ -18,10 +18,10 @@ using grpc::health::v1::HealthCheckRequest;
 using server::Page;
 using server::rpc::Call;
 using server::rpc::CallReturn;
+using server::rpc::Dependencies;
 using server::rpc::Exchange;
 using server::rpc::Http2Client;
 using server::rpc::Http2Connection;
-using server::rpc::Surroundings;
 
 constexpr char kUnary[] = "/a.B/C";
 constexpr char kEcho[] = "/a.B/D";
@@ -47,21 +47,21 @@ class Echo final : public Exchange {
 class Service final : public CallReturn {
  public:
   Service() {
-    surroundings_.returns = this;
-    surroundings_.message_bytes_max = 1 << 16;
-    surroundings_.receiving_bytes_max = 1 << 17;
-    surroundings_.streams_max = 200;
-    surroundings_.methods[kUnary] =
+    dependencies_.returns = this;
+    dependencies_.message_bytes_max = 1 << 16;
+    dependencies_.receiving_bytes_max = 1 << 17;
+    dependencies_.streams_max = 200;
+    dependencies_.methods[kUnary] =
         server::rpc::Unary<Call>([this](std::unique_ptr<Call> call) { Return(std::move(call)); });
-    surroundings_.methods[kEcho] = {
+    dependencies_.methods[kEcho] = {
         .open = [](server::rpc::Client* client) { return std::make_unique<Echo>(client); }};
-    surroundings_.pages = [](const std::string& path) -> std::optional<Page> {
+    dependencies_.pages = [](const std::string& path) -> std::optional<Page> {
       return path == "/p" ? std::optional<Page>({"text/plain", "page"}) : std::nullopt;
     };
   }
   ~Service() override {
-    CORE_ASSERT(surroundings_.receiving_bytes == 0);
-    CORE_ASSERT(surroundings_.streams == 0);
+    CORE_ASSERT(dependencies_.receiving_bytes == 0);
+    CORE_ASSERT(dependencies_.streams == 0);
   }
 
   void Return(std::unique_ptr<Call> call) override { waiting_.push_back(std::move(call)); }
@@ -81,10 +81,10 @@ class Service final : public CallReturn {
     }
   }
 
-  Surroundings* surroundings() { return &surroundings_; }
+  Dependencies* dependencies() { return &dependencies_; }
 
  private:
-  Surroundings surroundings_;
+  Dependencies dependencies_;
   std::vector<std::unique_ptr<Call>> waiting_;
 };
 
@@ -98,7 +98,7 @@ void Read(std::string_view bytes) {
   const std::size_t step = manner % 16 == 0 ? 1 << 16 : std::size_t{1} << (manner % 16);
   Service service;
   Instant now{1'000'000'000};
-  Http2Connection connection(1, "client", service.surroundings());
+  Http2Connection connection(1, "client", service.dependencies());
   std::string output;
   bool alive = true;
   while (alive && !bytes.empty()) {

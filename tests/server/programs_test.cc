@@ -39,7 +39,7 @@ int Lines(const std::string& text) {
 }
 
 // A node alone in its cluster, with ports of its own.
-Arguments LoneNode(const std::string& folder, const Arguments& more = {}) {
+Arguments StandaloneNode(const std::string& folder, const Arguments& more = {}) {
   const std::vector<int> ports = FreePorts(2);
   Arguments arguments = {
       "--node-id",
@@ -57,8 +57,8 @@ Arguments LoneNode(const std::string& folder, const Arguments& more = {}) {
 TEST(LockstepdTest, WrongFlagsAreOneLineAndExitCode2) {
   const storage::TemporaryFolder folder;
   for (const Arguments& arguments :
-       {Arguments{"--nonsense"}, Arguments{}, LoneNode(folder / "d", {"--heartbeat-ms", "x"}),
-        LoneNode(folder / "d", {"--node-id", "2"}),
+       {Arguments{"--nonsense"}, Arguments{}, StandaloneNode(folder / "d", {"--heartbeat-ms", "x"}),
+        StandaloneNode(folder / "d", {"--node-id", "2"}),
         Arguments{"--config", folder / "absent.toml"}}) {
     const Result result = Lockstepd(arguments);
     EXPECT_EQ(result.exit_code, 2);
@@ -76,7 +76,7 @@ TEST(LockstepdTest, HelpVersionAndCheckTouchNothing) {
   EXPECT_EQ(version.exit_code, 0);
   EXPECT_EQ(version.out.rfind("lockstepd ", 0), 0u) << version.out;
   EXPECT_NE(version.out.find("log.db 4"), std::string::npos) << version.out;
-  EXPECT_EQ(Lockstepd(LoneNode(folder / "d", {"--check-config"})).exit_code, 0);
+  EXPECT_EQ(Lockstepd(StandaloneNode(folder / "d", {"--check-config"})).exit_code, 0);
   EXPECT_FALSE(std::filesystem::exists(folder / "d"));
 }
 
@@ -86,7 +86,7 @@ TEST(LockstepdTest, ADataFolderThatIsNotItsOwnIsExitCode3AndUnchanged) {
   std::ofstream(folder / "damaged/log.db") << std::string(10'000, 'x');
   std::ofstream(folder / "file") << "a file";
   for (const char* name : {"damaged", "file"}) {
-    const Result result = Lockstepd(LoneNode(folder / name));
+    const Result result = Lockstepd(StandaloneNode(folder / name));
     EXPECT_EQ(result.exit_code, 3) << result.err;
     EXPECT_NE(result.err.find("event=start-failed"), std::string::npos) << result.err;
     EXPECT_NE(result.err.find(folder / name), std::string::npos) << result.err;
@@ -107,11 +107,11 @@ std::unique_ptr<Process> Started(Arguments arguments) {
 
 TEST(LockstepdTest, AnotherNodesFolderIsNamed) {
   const storage::TemporaryFolder folder;
-  const auto process = Started(LoneNode(folder / "d"));
+  const auto process = Started(StandaloneNode(folder / "d"));
   process->Signal(SIGTERM);
   ASSERT_EQ(process->Wait(std::chrono::seconds(20)).value().exit_code, 0) << process->err();
 
-  const Result other_cluster = Lockstepd(LoneNode(folder / "d", {"--cluster-name", "other"}));
+  const Result other_cluster = Lockstepd(StandaloneNode(folder / "d", {"--cluster-name", "other"}));
   EXPECT_EQ(other_cluster.exit_code, 3);
   EXPECT_NE(other_cluster.err.find("belongs to node 1 of cluster"), std::string::npos)
       << other_cluster.err;
@@ -124,15 +124,15 @@ TEST(LockstepdTest, AnotherNodesFolderIsNamed) {
   EXPECT_NE(other_node.err.find("not to node 2"), std::string::npos) << other_node.err;
 
   // And its own node starts as if nothing had been tried.
-  const auto again = Started(LoneNode(folder / "d"));
+  const auto again = Started(StandaloneNode(folder / "d"));
 }
 
 TEST(LockstepdTest, ASecondProcessOnTheFolderOrThePortIsRefused) {
   const storage::TemporaryFolder folder;
-  const Arguments first = LoneNode(folder / "d");
+  const Arguments first = StandaloneNode(folder / "d");
   const auto process = Started(first);
 
-  const Result same_folder = Lockstepd(LoneNode(folder / "d"));
+  const Result same_folder = Lockstepd(StandaloneNode(folder / "d"));
   EXPECT_EQ(same_folder.exit_code, 3);
   EXPECT_NE(same_folder.err.find("another process"), std::string::npos) << same_folder.err;
 
@@ -149,7 +149,7 @@ TEST(LockstepdTest, ASecondProcessOnTheFolderOrThePortIsRefused) {
 // With files limited to so many blocks a write fails as on a full disk.
 TEST(LockstepdTest, AFailingDiskEndsTheNodeWithExitCode5) {
   const storage::TemporaryFolder folder;
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   Arguments limited = {"/bin/sh", "-c", "trap '' XFSZ; ulimit -f 400; exec \"$@\"", "sh",
                        Program("lockstepd")};
   limited.insert(limited.end(), arguments.begin(), arguments.end());
@@ -170,7 +170,7 @@ TEST(LockstepdTest, AFailingDiskEndsTheNodeWithExitCode5) {
 // Both signals wait while the process is stopped, so that the second comes in mid-shutdown.
 TEST(LockstepdTest, ASecondSignalForcesTheEnd) {
   const storage::TemporaryFolder folder;
-  const auto process = Started(LoneNode(folder / "d"));
+  const auto process = Started(StandaloneNode(folder / "d"));
   process->Signal(SIGSTOP);
   process->Signal(SIGINT);
   process->Signal(SIGTERM);
@@ -190,7 +190,7 @@ Result Ctl(const std::string& endpoint, Arguments arguments) {
 // logrotate sends one of these, and a session that ends another.
 TEST(LockstepdTest, OtherSignalsEndNothing) {
   const storage::TemporaryFolder folder;
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   const auto process = Started(arguments);
   for (const int number : {SIGHUP, SIGUSR1, SIGUSR2}) {
     process->Signal(number);
@@ -212,7 +212,7 @@ TEST(LockstepdTest, ItsSupervisorLearnsHowFarItIs) {
   const int supervisor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   ASSERT_EQ(bind(supervisor, reinterpret_cast<sockaddr*>(&address), sizeof(address)), 0);
   Arguments command = {"/usr/bin/env", "NOTIFY_SOCKET=" + path, Program("lockstepd")};
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   command.insert(command.end(), arguments.begin(), arguments.end());
   Process process(command);
   const auto next = [supervisor] {
@@ -267,7 +267,7 @@ TEST(LockstepdTest, ALogThatNobodyReadsStopsNothing) {
   const std::string full(4096, 'x');
   ASSERT_EQ(write(ends[1], full.data(), full.size()), 4096);
   const storage::TemporaryFolder folder;
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   Arguments command = {"/bin/sh", "-c", "exec \"$@\" 2>&" + std::to_string(ends[1]), "sh",
                        Program("lockstepd")};
   command.insert(command.end(), arguments.begin(), arguments.end());
@@ -289,7 +289,7 @@ class LockstepctlTest : public ::testing::Test {
   void SetUp() override { ASSERT_EQ(Ctl(endpoint, {"put", "a", "1"}).exit_code, 0); }
 
   const storage::TemporaryFolder folder;
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   const std::unique_ptr<Process> process = Started(arguments);
   const std::string endpoint = ClientAddress(arguments);
 };
@@ -335,7 +335,7 @@ TEST_F(LockstepctlTest, AProxyInTheEnvironmentIsNotAsked) {
 // Else one of its files would get the number of the output, and messages would go into it.
 TEST(LockstepdTest, ServesWithoutStandardFiles) {
   const storage::TemporaryFolder folder;
-  const Arguments arguments = LoneNode(folder / "d");
+  const Arguments arguments = StandaloneNode(folder / "d");
   const std::string endpoint = ClientAddress(arguments);
   Arguments command = {"/bin/sh", "-c", "exec \"$@\" <&- >&- 2>&-", "sh", Program("lockstepd")};
   command.insert(command.end(), arguments.begin(), arguments.end());
@@ -358,7 +358,7 @@ TEST(LockstepdTest, ServesWithoutStandardFiles) {
 TEST(LockstepdTest, ARushOfConnectionsLeavesRoomForTheNode) {
   const storage::TemporaryFolder folder;
   const int metrics = FreePorts(1).front();
-  Arguments arguments = LoneNode(folder / "d");
+  Arguments arguments = StandaloneNode(folder / "d");
   const std::string endpoint = ClientAddress(arguments);
   arguments.insert(arguments.end(), {"--listen-metrics", "127.0.0.1:" + std::to_string(metrics)});
   arguments.erase(arguments.begin() + 4, arguments.begin() + 6);  // "off"

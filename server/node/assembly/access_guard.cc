@@ -94,9 +94,9 @@ class AccessGuard::Held final : public rpc::Exchange {
       serving_->OnHalfClosed();
     }
   }
-  void OnRoom() override {
+  void OnWritable() override {
     if (serving_ != nullptr) {
-      serving_->OnRoom();
+      serving_->OnWritable();
     }
   }
   bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
@@ -144,7 +144,7 @@ void AccessGuard::Ask(Need need, kv::Credentials credentials, Instant deadline,
                                                               : Kind::kRequireUser}},
        .deadline = std::min(deadline, node_.Now() + node_.thresholds.request_timeout),
        .done =
-           [this, next = std::move(next)](ReplyResult reply, const AnswerBytes::Hold&) {
+           [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
              run_([next, reply = std::move(reply)] { next(reply); });
            },
        .waits_for_leader = true,

@@ -77,8 +77,8 @@ std::function<void(std::string_view, std::unique_ptr<rpc::Call>)> Services::Cred
 }
 
 void Services::AfterTurn() {
-  kv_.HandOn();
-  batcher_.HandOn();
+  kv_.Flush();
+  batcher_.Flush();
 }
 
 rpc::Methods Services::PeerMethods() {

@@ -15,7 +15,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   };
   core.index_bytes_max = ceiling / 2;
   share("cache-bytes", 16, &core.cache_bytes);
-  share("answers-bytes-max", 8, &settings->answers_bytes_max);
+  share("answers-bytes-max", 8, &settings->response_bytes_max);
   share("snapshot-log-bytes-max", 8, &core.raft.snapshot_log_bytes_max);
   core.raft.snapshot_log_growth_max = ceiling / 8;
   share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
@@ -34,7 +34,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   // With small checkpoints, writes would otherwise wait for each one.
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
   core.backlog_bytes_max = std::max(4 * core.checkpoint_bytes, kBacklogBytesMin);
-  core.large_reads_bytes_max = settings->answers_bytes_max / 2;
+  core.large_reads_bytes_max = settings->response_bytes_max / 2;
   core.exclusive_read_bytes = ceiling / 8;
   constexpr std::uint64_t kProgramBytes = 48 << 20;  // its code, stacks and SQLite's caches
   core.read_and_index_bytes_max = std::max(ceiling / 4 * 3, kProgramBytes + 1) - kProgramBytes;

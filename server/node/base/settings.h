@@ -146,7 +146,7 @@ struct Settings {
   std::uint64_t memory_bytes_max = 0;  // 0: all that the process may use
   std::uint64_t queued_request_bytes_max = 64 << 20;
   std::uint64_t queued_peer_bytes_max = 256 << 20;
-  std::uint64_t answers_bytes_max = 256 << 20;
+  std::uint64_t response_bytes_max = 256 << 20;
   std::uint64_t open_files_max = 16'384;
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kLogfmt;

@@ -20,7 +20,7 @@ void AutoCompaction::Look() {
     // What is not done now is part of what is asked for the next time.
     node_.dispatcher->Submit(kv::Compact{wanted}, kv::Credentials::Member(),
                              node_.Now() + node_.thresholds.compaction_interval,
-                             [](const ReplyResult&, const AnswerBytes::Hold&) {});
+                             [](const ReplyResult&, const ResponseBudget::Hold&) {});
     compacted_ = wanted;
   }
 }

@@ -85,9 +85,9 @@ void Batcher::Submit(Dispatcher::ClientRequest request) {
   gathered_.push_back(std::move(request));
 }
 
-void Batcher::HandOn() {
+void Batcher::Flush() {
   if (!gathered_.empty()) {
-    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Caller::kMayStandIn);
+    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Execution::kMayRunInline);
   }
 }
 

@@ -70,7 +70,7 @@ class Batcher {
   const ServiceContext& context() const { return context_; }
   // Sets `request.forwards`.
   void Submit(Dispatcher::ClientRequest request);
-  void HandOn();
+  void Flush();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
   // there is none.
@@ -109,7 +109,7 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
 template <class Response>
 class ReplicaCall final : public EtcdCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
@@ -141,7 +141,7 @@ class ReplicaCall final : public EtcdCall {
   EncodeWithTail<Response> encode_with_tail;
   rpc::Continuation if_too_large;
   std::optional<ReplyResult> reply;
-  AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
+  ResponseBudget::Hold hold;  // for as long as the client does not have all of the answer
 };
 
 template <class Request, class Response>

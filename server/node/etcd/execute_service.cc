@@ -28,7 +28,7 @@ bool IsOfEtcdApi(const kv::TransactionResult& result) {
 
 class ExecuteCall final : public NodeCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
@@ -46,7 +46,7 @@ class ExecuteCall final : public NodeCall {
 
   std::optional<WantedPrevious> wanted_previous;
   std::optional<ReplyResult> reply;
-  AnswerBytes::Hold hold;  // until the client has all of the response
+  ResponseBudget::Hold hold;  // until the client has all of the response
 
  private:
   void Respond(const kv::CommandResult& command) {

@@ -130,7 +130,7 @@ class LargeRange final : public KeyWalk {
   }
 
   void Proceed() {
-    waits_for_room_ = keys_ != 0 && !HasRoom();
+    waits_for_room_ = keys_ != 0 && !IsWritable();
     if (keys_ == 0) {
       Succeed();
     } else if (!waits_for_room_) {
@@ -138,7 +138,7 @@ class LargeRange final : public KeyWalk {
     }
   }
 
-  void OnClientHasRoom() override {
+  void OnClientWritable() override {
     if (waits_for_room_) {
       Proceed();
     }

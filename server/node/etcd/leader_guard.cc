@@ -42,9 +42,9 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
       serving_->OnHalfClosed();
     }
   }
-  void OnRoom() override {
+  void OnWritable() override {
     if (serving_ != nullptr) {
-      serving_->OnRoom();
+      serving_->OnWritable();
     }
   }
   bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }

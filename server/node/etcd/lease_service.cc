@@ -116,7 +116,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   void Renew(std::uint64_t turn) {
     const Renewal& renewal = under_way_.at(turn - first_);
     const auto learn = [service = &service_, stream = number_, turn](ReplyResult reply,
-                                                                     const AnswerBytes::Hold&) {
+                                                                     const ResponseBudget::Hold&) {
       service->run_([service, stream, turn, reply = std::move(reply)] {
         if (KeepAlive* const open = service->streams_.Find(stream)) {
           open->Learn(turn, reply);

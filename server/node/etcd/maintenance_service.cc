@@ -210,7 +210,7 @@ rpc::Method Look(const ServiceContext* node, Method method) {
       return;
     }
     // Who has made room finds it, and need not wait for the next look.
-    node->dispatcher->LookAtDisk();
+    node->dispatcher->PollDiskSpace();
     node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
       std::unique_ptr<Kind> answered(waiting);
       if (status != nullptr) {

@@ -118,8 +118,8 @@ void Submit(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
   const Instant deadline = call->ReplyDeadline();
   kv::Credentials credentials = call->credentials;
   dispatcher->Submit(std::move(body), std::move(credentials), deadline,
-                     [waiting = call.release(), next = std::move(next)](ReplyResult reply,
-                                                                        const AnswerBytes::Hold&) {
+                     [waiting = call.release(), next = std::move(next)](
+                         ReplyResult reply, const ResponseBudget::Hold&) {
                        next(std::unique_ptr<MembersCall>(waiting), std::move(reply));
                      });
 }

@@ -9,9 +9,9 @@
 
 namespace lockstep::server::etcd {
 
-void MultiStepCalls::Take(std::vector<WatchAnswer> answers) {
+void MultiStepCalls::Take(std::vector<WatchResponse> answers) {
   run_([this, answers = std::move(answers)] {
-    for (const WatchAnswer& answer : answers) {
+    for (const WatchResponse& answer : answers) {
       if (MultiStepCall* const call = open_.Find(answer.stream.value)) {
         call->Hear(answer);
       }
@@ -21,13 +21,13 @@ void MultiStepCalls::Take(std::vector<WatchAnswer> answers) {
 
 void MultiStepCalls::Order(RequestBody body) {
   Submit(std::move(body), kv::Credentials::Member(), /*client=*/1,
-         [](const ReplyResult&, const AnswerBytes::Hold&) {});
+         [](const ReplyResult&, const ResponseBudget::Hold&) {});
 }
 
 void MultiStepCalls::OrderAs(kv::Credentials credentials, RequestBody body,
                              std::function<void(const ReplyResult&)> next) {
   Submit(std::move(body), std::move(credentials), /*client=*/1,
-         [this, next = std::move(next)](ReplyResult reply, const AnswerBytes::Hold&) {
+         [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
            run_([next, reply = std::move(reply)] { next(reply); });
          });
 }
@@ -75,12 +75,12 @@ void MultiStepCall::OnHalfClosed() {
   }
 }
 
-void MultiStepCall::OnRoom() {
+void MultiStepCall::OnWritable() {
   if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
     node().dispatcher->WatchTaken(id_, taken);
   }
   if (!has_ended_) {
-    OnClientHasRoom();
+    OnClientWritable();
   }
 }
 
@@ -126,13 +126,14 @@ void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
       if_left(reply);
     }
   };
-  all_.Submit(
-      std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
-      [all = &all_, learn](ReplyResult reply, AnswerBytes::Hold hold) {
-        // A std::function can be copied, and so must be what it has.
-        all->run_([learn, reply = std::move(reply),
-                   held = std::make_shared<AnswerBytes::Hold>(std::move(hold))] { learn(reply); });
-      });
+  all_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
+              [all = &all_, learn](ReplyResult reply, ResponseBudget::Hold hold) {
+                // A std::function can be copied, and so must be what it has.
+                all->run_([learn, reply = std::move(reply),
+                           held = std::make_shared<ResponseBudget::Hold>(std::move(hold))] {
+                  learn(reply);
+                });
+              });
 }
 
 const kv::Credentials& MultiStepCall::RefreshCredentials() {
@@ -175,7 +176,7 @@ void MultiStepCall::StopWatching() {
   }
 }
 
-void MultiStepCall::Hear(const WatchAnswer& answer) {
+void MultiStepCall::Hear(const WatchResponse& answer) {
   untaken_ += answer.bytes;
   // What is said of an earlier watch does not matter any more. `news` may end this one.
   if (const News news = has_ended_ ? nullptr : news_) {
@@ -191,8 +192,8 @@ void MultiStepCall::Hear(const WatchAnswer& answer) {
                : absl::UnknownError("the keys cannot be watched"));
     }
   }
-  if (HasRoom()) {
-    OnRoom();
+  if (IsWritable()) {
+    OnWritable();
   }
 }
 

@@ -39,7 +39,7 @@ class MultiStepCalls final : public WatchSink {
   void OrderAs(kv::Credentials credentials, RequestBody body,
                std::function<void(const ReplyResult&)> next);
 
-  void Take(std::vector<WatchAnswer> answers) override;
+  void Take(std::vector<WatchResponse> answers) override;
 
  private:
   friend class MultiStepCall;
@@ -62,7 +62,7 @@ class MultiStepCall : public rpc::Exchange {
 
   void OnMessage(std::string message) final;
   void OnHalfClosed() final;
-  void OnRoom() final;
+  void OnWritable() final;
 
  protected:
   using Next = std::function<void(const ReplyResult&)>;
@@ -100,9 +100,9 @@ class MultiStepCall : public rpc::Exchange {
 
   // One message of the answer.
   void Tell(const google::protobuf::MessageLite& message) { client_.Send(message); }
-  // Whether the client has taken so much that more can be told. OnClientHasRoom() follows if not.
-  bool HasRoom() const { return client_.waiting_bytes() <= rpc::Client::kRoomBytes; }
-  virtual void OnClientHasRoom() {}
+  // Whether the client has taken so much that more can be told. OnClientWritable() follows if not.
+  bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
+  virtual void OnClientWritable() {}
   // The end of it. Nothing is done if there was one.
   void Succeed(const google::protobuf::MessageLite& answer);
   void Succeed();  // the response was sent through client()
@@ -111,7 +111,7 @@ class MultiStepCall : public rpc::Exchange {
  private:
   friend class MultiStepCalls;
 
-  void Hear(const WatchAnswer& answer);
+  void Hear(const WatchResponse& answer);
 
   MultiStepCalls& all_;
   rpc::Client& client_;

@@ -99,13 +99,13 @@ class RangeStream final : public KeyWalk {
       return;
     }
     Tell(response);
-    waits_for_room_ = !HasRoom();
+    waits_for_room_ = !IsWritable();
     if (!waits_for_room_) {
       Next();
     }
   }
 
-  void OnClientHasRoom() override {
+  void OnClientWritable() override {
     if (std::exchange(waits_for_room_, false)) {
       Next();
     }

@@ -212,7 +212,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
       End(MalformedRequest());
     }
   }
-  void OnRoom() override {
+  void OnWritable() override {
     if (snapshot_ != nullptr) {
       snapshot_->TellRoom();
     }
@@ -222,8 +222,8 @@ class SnapshotService::Stream final : public rpc::Exchange {
     for (const std::string& message : messages) {
       client_.SendBytes(message);
     }
-    if (client_.waiting_bytes() <= rpc::Client::kRoomBytes) {
-      OnRoom();
+    if (client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes) {
+      OnWritable();
     }
   }
   void End(const absl::Status& status) { client_.Finish(ToStatus(status)); }

@@ -175,22 +175,22 @@ class WatchService::Stream final : public rpc::Exchange {
     } else if (request.has_cancel_request()) {
       dispatcher.Watch(id_, CancelWatch{request.cancel_request().watch_id()}, &service_);
     } else if (request.has_progress_request()) {
-      dispatcher.Watch(id_, AskWatchProgress{}, &service_);
+      dispatcher.Watch(id_, RequestWatchProgress{}, &service_);
     }
   }
   void OnHalfClosed() override {}  // and hears on
-  void OnRoom() override {
+  void OnWritable() override {
     client_.SetReadTimeout({});
     if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
       service_.context_.dispatcher->WatchTaken(id_, taken);
     }
   }
 
-  void Tell(const WatchAnswer& answer, EventBytes* bytes) {
+  void Tell(const WatchResponse& answer, EventBytes* bytes) {
     std::visit([&](const auto& said) { Say(said, bytes); }, answer.said);
     untaken_ += answer.bytes;
-    if (client_.waiting_bytes() <= rpc::Client::kRoomBytes) {
-      OnRoom();
+    if (client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes) {
+      OnWritable();
     } else if (answer.bytes > service_.context_.settings->core.watch_limits.large_bytes) {
       client_.SetReadTimeout(kLargeResponseReadTimeout);
     }
@@ -322,13 +322,13 @@ void WatchService::AddTo(rpc::Methods* methods) {
       }};
 }
 
-void WatchService::Take(std::vector<WatchAnswer> answers) {
+void WatchService::Take(std::vector<WatchResponse> answers) {
   run_([this, answers = std::move(answers)] { Tell(answers); });
 }
 
-void WatchService::Tell(const std::vector<WatchAnswer>& answers) {
+void WatchService::Tell(const std::vector<WatchResponse>& answers) {
   EventBytes bytes;
-  for (const WatchAnswer& answer : answers) {
+  for (const WatchResponse& answer : answers) {
     if (Stream* const stream = streams_.Find(answer.stream.value)) {
       stream->Tell(answer, &bytes);
     }

@@ -23,12 +23,12 @@ class WatchService final : public WatchSink {
 
   void AddTo(rpc::Methods* methods);
 
-  void Take(std::vector<WatchAnswer> answers) override;
+  void Take(std::vector<WatchResponse> answers) override;
 
  private:
   class Stream;
 
-  void Tell(const std::vector<WatchAnswer>& answers);
+  void Tell(const std::vector<WatchResponse>& answers);
 
   const ServiceContext& context_;
   RunOnPort run_;

@@ -330,7 +330,7 @@ std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
   const Promise<std::string> failure(*node_.environment);
   node_.dispatcher->Submit(raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
                            kv::Credentials::Member(), node_.Now() + kUpdateTimeout,
-                           [failure](const ReplyResult& reply, AnswerBytes::Hold) {
+                           [failure](const ReplyResult& reply, ResponseBudget::Hold) {
                              const auto* refusal = std::get_if<Refusal>(&reply);
                              failure.Set(std::holds_alternative<MembershipChanged>(reply) ? ""
                                          : refusal != nullptr

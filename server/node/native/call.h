@@ -35,7 +35,7 @@ net::Error SequenceReusedError();
 // A callback that owns `call` until it returns it with its `reply` and `hold`. It must be called exactly once.
 template <class Kind>
 ReplyCallback ReturnWithReply(std::unique_ptr<Kind> call) {
-  return [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+  return [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold hold) {
     std::unique_ptr<Kind> served(waiting);
     served->reply = std::move(reply);
     served->hold = std::move(hold);

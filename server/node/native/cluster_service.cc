@@ -139,7 +139,7 @@ rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
     const Instant deadline = DeadlineOf(*call);
     kv::Credentials credentials = std::move(call->credentials);
     node->dispatcher->Submit(*std::move(body), std::move(credentials), deadline,
-                             [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold) {
+                             [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold) {
                                std::unique_ptr<Kind> answered(waiting);
                                answered->reply = std::move(reply);
                                rpc::Call::Return(std::move(answered));

@@ -83,7 +83,7 @@ bool AsksForForwarding(const Request& request) {
 template <class Result, class Response>
 class KvCall final : public NodeCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
@@ -109,7 +109,7 @@ class KvCall final : public NodeCall {
   }
 
   std::optional<ReplyResult> reply;
-  AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
+  ResponseBudget::Hold hold;  // for as long as the client does not have all of the answer
 
  private:
   void Encode(const Result& result) {
@@ -196,9 +196,9 @@ void KvService::AddTo(rpc::Methods* methods) {
   Add<ReadResult, v1::QueryRequest, v1::QueryResponse>("Query", Method::kQuery, methods);
 }
 
-void KvService::HandOn() {
+void KvService::Flush() {
   if (!gathered_.empty()) {
-    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Caller::kMayStandIn);
+    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Execution::kMayRunInline);
   }
 }
 

@@ -22,7 +22,7 @@ class KvService {
 
   // Hands the requests that have come since the last time to the driver, in one step. Until then
   // they wait.
-  void HandOn();
+  void Flush();
 
  private:
   template <class Result, class Request, class Response>

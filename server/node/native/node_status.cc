@@ -175,13 +175,14 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_incarnation(node.incarnation.value);
   response.set_own_peer_address(settings.advertised_peer_address().ToString());
   const std::string claim = node.directory->claim();
-  response.set_other_cluster(!claim.empty() || BelongingOf(settings, status) != Belonging::kToThem);
+  response.set_other_cluster(!claim.empty() ||
+                             MatchCluster(settings, status) != ClusterMatch::kSameCluster);
   response.set_replaying(status.is_replaying);
   response.set_disk_stalled(status.is_disk_stalled || status.is_checkpoint_stalled);
   response.set_inconsistent(!status.inconsistency.empty());
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
-  for (const Trouble& trouble : TroublesOf(settings, status, node.links(), claim)) {
+  for (const Diagnostic& trouble : DiagnoseNode(settings, status, node.links(), claim)) {
     if (trouble.event != kDiskStalledEvent) {  // it has a field of its own
       response.add_troubles(trouble.text);
     }

@@ -219,9 +219,9 @@ class Client {
   // Ends the call. Nothing is sent after that; of several ends the first counts.
   virtual void Finish(Status status) = 0;
   // What the client has not taken yet: whoever can wait with more should, once it is more than
-  // kRoomBytes. Exchange::OnRoom() follows.
+  // kWritableBelowBytes. Exchange::OnWritable() follows.
   virtual std::size_t waiting_bytes() const = 0;
-  static constexpr std::size_t kRoomBytes = 256 << 10;
+  static constexpr std::size_t kWritableBelowBytes = 256 << 10;
   // From now on, the call is reset if its client reads nothing for this long. 0: never. gRPC's transport implements it.
   virtual void SetReadTimeout(Duration /*timeout*/) {}
 
@@ -240,8 +240,8 @@ class Exchange {
   virtual void OnMessage(std::string message) = 0;
   // The client sends no more.
   virtual void OnHalfClosed() = 0;
-  // More than Client::kRoomBytes waited for the client, and it has taken enough of them.
-  virtual void OnRoom() {}
+  // More than Client::kWritableBelowBytes waited for the client, and it has taken enough of them.
+  virtual void OnWritable() {}
   // False: a transport with flow control passes no message on until the exchange has sent one, and this is true.
   virtual bool takes_more() const { return true; }
 };

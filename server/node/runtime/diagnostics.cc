@@ -65,7 +65,7 @@ std::string JoinCommand(const Settings& settings, NodeId through) {
       " --listen-peer HOST:PORT --listen-client HOST:PORT --data-dir EMPTY_DIRECTORY");
 }
 
-Trouble NoMember(const Settings& settings, const Status& status) {
+Diagnostic NoMember(const Settings& settings, const Status& status) {
   const NodeId member = status.strangers.empty() ? NodeId() : status.strangers.begin()->first;
   return {"no-member",
           absl::StrCat("this node is not a member of any cluster: ", status.waits,
@@ -81,9 +81,9 @@ NodeId StrangerWithData(const Status& status) {
   return found == status.strangers.end() ? NodeId() : found->first;
 }
 
-Trouble OtherCluster(const Settings& settings, const Status& status, Belonging belonging) {
+Diagnostic OtherCluster(const Settings& settings, const Status& status, ClusterMatch belonging) {
   const std::string others = Nodes(Outsiders(settings, status));
-  if (belonging == Belonging::kOtherCluster) {
+  if (belonging == ClusterMatch::kOtherCluster) {
     std::string text = absl::StrCat(
         "this node's data belongs to another cluster than that of ", others,
         ", which its settings list as peers. Clusters never merge. First check data-dir (",
@@ -135,7 +135,7 @@ std::string DescribeStranger(const Settings& settings, const Status& status,
                       member != nullptr ? absl::StrCat(" --join-replaces ", id.value) : "");
 }
 
-Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
+Diagnostic NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
     return {kNoMajority, absl::StrCat(kNoLeaderPrefix,
@@ -170,7 +170,7 @@ std::string DescribeMissing(const PeerLinkStats& link) {
                       link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
 }
 
-Belonging BelongingOf(const Settings& settings, const Status& status) {
+ClusterMatch MatchCluster(const Settings& settings, const Status& status) {
   const auto& members = status.membership.membership.members;
   const auto own = static_cast<std::size_t>(
       std::count_if(members.begin(), members.end(),
@@ -178,14 +178,16 @@ Belonging BelongingOf(const Settings& settings, const Status& status) {
   // A list may be outdated, and name many that were replaced. Nobody is met of them.
   if (status.strangers.empty() || !status.waits.empty() ||
       own > Outsiders(settings, status).size()) {
-    return Belonging::kToThem;
+    return ClusterMatch::kSameCluster;
   }
-  return StrangerWithData(status) != NodeId() ? Belonging::kOtherCluster : Belonging::kNotToThem;
+  return StrangerWithData(status) != NodeId() ? ClusterMatch::kOtherCluster
+                                              : ClusterMatch::kUndetermined;
 }
 
-std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<PeerLinkStats>& links, const std::string& claim) {
-  std::vector<Trouble> troubles;
+std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& status,
+                                     const std::vector<PeerLinkStats>& links,
+                                     const std::string& claim) {
+  std::vector<Diagnostic> troubles;
   if (!status.inconsistency.empty()) {
     troubles.push_back(
         {"data-inconsistent",
@@ -194,12 +196,12 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
                       "'lockstepctl recover' on the one whose data is to be kept, and join the "
                       "others with empty data directories")});
   }
-  const Belonging belonging = BelongingOf(settings, status);
+  const ClusterMatch belonging = MatchCluster(settings, status);
   if (!claim.empty()) {
     troubles.push_back({"data-of-other-cluster", claim});
   } else if (!status.waits.empty()) {
     troubles.push_back(NoMember(settings, status));
-  } else if (belonging != Belonging::kToThem) {
+  } else if (belonging != ClusterMatch::kSameCluster) {
     troubles.push_back(OtherCluster(settings, status, belonging));
   } else if (!status.strangers.empty()) {
     for (const auto& [id, stranger] : status.strangers) {

@@ -17,23 +17,23 @@ namespace lockstep::server {
 inline constexpr char kNoMajority[] = "no-majority";
 inline constexpr char kDiskStalledEvent[] = "disk-stalled";
 
-struct Trouble {
+struct Diagnostic {
   std::string event;  // its name in the log; empty: an event of the replica's tells it there
   std::string text;
 };
 
 // `links` are those to the other members. `claim` is PeerDirectory::claim().
-std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<PeerLinkStats>& links,
-                                const std::string& claim = "");
+std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& status,
+                                     const std::vector<PeerLinkStats>& links,
+                                     const std::string& claim = "");
 
 // Where the data of a node belongs, as far as the nodes that it was started with go.
-enum class Belonging : std::uint8_t {
-  kToThem = 1,   // to most of them, or nobody says otherwise
-  kNotToThem,    // the others have none yet, or do not say of which cluster theirs is
-  kOtherCluster  // some of the others have data of another cluster
+enum class ClusterMatch : std::uint8_t {
+  kSameCluster = 1,  // to most of them, or nobody says otherwise
+  kUndetermined,     // the others have none yet, or do not say of which cluster theirs is
+  kOtherCluster      // some of the others have data of another cluster
 };
-Belonging BelongingOf(const Settings& settings, const Status& status);
+ClusterMatch MatchCluster(const Settings& settings, const Status& status);
 
 // "node 2 at 10.0.0.2:7101 (Connection refused)", for a peer that is not connected.
 std::string DescribeMissing(const PeerLinkStats& link);

@@ -68,7 +68,7 @@ Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environm
 
 Dispatcher::~Dispatcher() = default;
 
-void Dispatcher::Submit(std::vector<ClientRequest> requests, Caller caller) {
+void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution caller) {
   std::size_t admitted = 0;
   for (ClientRequest& request : requests) {
     if (Admit(request)) {
@@ -100,7 +100,7 @@ void Dispatcher::Submit(RequestBody body, kv::Credentials credentials, Instant d
 
 ReplyResult Dispatcher::Execute(ClientRequest request) {
   const Promise<ReplyResult> result(environment_);
-  request.done = [result](ReplyResult reply, const AnswerBytes::Hold&) {
+  request.done = [result](ReplyResult reply, const ResponseBudget::Hold&) {
     result.Set(std::move(reply));
   };
   Submit(std::move(request));
@@ -169,7 +169,7 @@ void Dispatcher::Watch(WatchStreamId stream, WatchRequest request, WatchSink* si
 }
 
 void Dispatcher::WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
-  Enqueue(TakenAnswers{stream, bytes});
+  Enqueue(ConsumedResponses{stream, bytes});
 }
 
 void Dispatcher::EndWatch(WatchStreamId stream) { Enqueue(EndedWatch{stream}); }
@@ -188,7 +188,7 @@ bool Dispatcher::CanRead(Duration timeout) {
   const Promise<bool> result(environment_);
   const Instant deadline = environment_.Now() + timeout;
   Submit(Read{.keys = {"k"}}, kv::Credentials::Member(), deadline,
-         [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
+         [result](const ReplyResult& reply, const ResponseBudget::Hold&) {
            const auto* refusal = std::get_if<Refusal>(&reply);
            const auto* unserved = std::get_if<Unserved>(&reply);
            result.Set(refusal != nullptr
@@ -205,8 +205,8 @@ void Dispatcher::StoreApplied(std::function<void(bool stored)> done) {
 AdmissionCounts Dispatcher::admission() const {
   return {.requests = paced_.requests + unpaced_.requests,
           .request_bytes = paced_.bytes + unpaced_.bytes + background_.bytes,
-          .answer_bytes = large_reads_.counted() + other_responses_.counted(),
-          .answers_refused = answers_refused_,
+          .response_bytes = large_reads_.counted() + other_responses_.counted(),
+          .responses_refused = answers_refused_,
           .refused = refused_};
 }
 
@@ -337,18 +337,19 @@ std::vector<RequestId> Dispatcher::TakeTakenResponses() {
 }
 
 // Each sink gets its answers in one step, and in their order.
-void Dispatcher::Notify(std::vector<WatchAnswer> answers) {
+void Dispatcher::Notify(std::vector<WatchResponse> answers) {
   while (!answers.empty()) {
     const auto first = watch_sinks_.find(answers.front().stream);
     WatchSink* const sink = first == watch_sinks_.end() ? nullptr : first->second;
-    const auto is_others = [&](const WatchAnswer& answer) {
+    const auto is_others = [&](const WatchResponse& answer) {
       const auto found = watch_sinks_.find(answer.stream);
       return (found == watch_sinks_.end() ? nullptr : found->second) != sink;
     };
-    const auto rest = std::stable_partition(
-        answers.begin(), answers.end(), [&](const WatchAnswer& each) { return !is_others(each); });
-    std::vector<WatchAnswer> others(std::make_move_iterator(rest),
-                                    std::make_move_iterator(answers.end()));
+    const auto rest =
+        std::stable_partition(answers.begin(), answers.end(),
+                              [&](const WatchResponse& each) { return !is_others(each); });
+    std::vector<WatchResponse> others(std::make_move_iterator(rest),
+                                      std::make_move_iterator(answers.end()));
     answers.erase(rest, answers.end());
     if (sink != nullptr) {
       sink->Take(std::move(answers));

@@ -41,7 +41,7 @@ using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, Members
 // Takes an answer on the core thread, or on the caller's if the request is refused at the door. It
 // must only hand the answer on: whatever takes time, such as encoding, has its place elsewhere. The
 // answer's bytes count for as long as somebody has the hold.
-using ReplyCallback = std::function<void(ReplyResult, AnswerBytes::Hold)>;
+using ReplyCallback = std::function<void(ReplyResult, ResponseBudget::Hold)>;
 // Null: the driver has stopped.
 using StatusCallback = std::function<void(const Status*)>;
 
@@ -50,7 +50,7 @@ class WatchSink {
  public:
   virtual ~WatchSink() = default;
   // Called on the core thread. Must not block.
-  virtual void Take(std::vector<WatchAnswer> answers) = 0;
+  virtual void Take(std::vector<WatchResponse> answers) = 0;
 };
 
 struct AdmissionLimits {
@@ -59,10 +59,10 @@ struct AdmissionLimits {
   std::uint64_t queued_peer_bytes_max = 256 << 20;
   // In the keys and values of responses that clients do not have yet. Half of it is for large reads, which wait in
   // the replica (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
-  std::uint64_t answers_bytes_max = 256 << 20;
+  std::uint64_t response_bytes_max = 256 << 20;
   // In the keys and values of queued requests. One is always admitted.
   std::uint64_t queued_request_bytes_max = 64 << 20;
-  std::uint64_t large_response_bytes = AnswerBytes::kLarge;
+  std::uint64_t large_response_bytes = ResponseBudget::kLarge;
   // The replica's limits. Requests wait, so that it need not refuse them.
   std::uint64_t pending_requests_max = Limits().pending_requests_max;
   std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
@@ -72,10 +72,10 @@ struct AdmissionLimits {
 };
 
 struct AdmissionCounts {
-  std::size_t requests = 0;           // that are queued
-  std::uint64_t request_bytes = 0;    // in them
-  std::uint64_t answer_bytes = 0;     // in responses that clients do not have yet
-  std::uint64_t answers_refused = 0;  // ever, because too many bytes of others were in flight
+  std::size_t requests = 0;             // that are queued
+  std::uint64_t request_bytes = 0;      // in them
+  std::uint64_t response_bytes = 0;     // in responses that clients do not have yet
+  std::uint64_t responses_refused = 0;  // ever, because too many bytes of others were in flight
   std::uint64_t refused = 0;  // requests, ever, with Unserved::kQueueFull or for their bytes
 };
 
@@ -107,14 +107,14 @@ class Dispatcher {
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
   // the sender or the observer takes: any of them may be called before it gets control back.
-  enum class Caller : std::uint8_t { kOnlyHandsIn, kMayStandIn };
+  enum class Execution : std::uint8_t { kEnqueueOnly, kMayRunInline };
 
   virtual ~Dispatcher();
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
 
   // Submits requests, all in one step.
-  void Submit(std::vector<ClientRequest> requests, Caller caller = Caller::kOnlyHandsIn);
+  void Submit(std::vector<ClientRequest> requests, Execution caller = Execution::kEnqueueOnly);
   void Submit(ClientRequest request);
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline, ReplyCallback done);
   // Block until the reply is there, in place of calling `done`. Not on the core thread.
@@ -145,7 +145,7 @@ class Dispatcher {
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
 
   // Reports the free disk space to the replica, which also learns it with each write.
-  virtual void LookAtDisk() = 0;
+  virtual void PollDiskSpace() = 0;
 
   AdmissionCounts admission() const;
   // The replica's current term.
@@ -173,7 +173,7 @@ class Dispatcher {
     WatchRequest request;
     WatchSink* sink = nullptr;
   };
-  struct TakenAnswers {
+  struct ConsumedResponses {
     WatchStreamId stream;
     std::uint64_t bytes = 0;
   };
@@ -184,14 +184,14 @@ class Dispatcher {
     absl::Status error;
   };
   using Control =
-      std::variant<StatusQuery, StoreQuery, WatchInput, TakenAnswers, EndedWatch, Corruption>;
+      std::variant<StatusQuery, StoreQuery, WatchInput, ConsumedResponses, EndedWatch, Corruption>;
 
  protected:
   // `environment` must outlive this.
   Dispatcher(const AdmissionLimits& limits, net::Environment* environment);
 
   // Queue their argument for the core thread, or pass it to Reject() if that has stopped.
-  virtual void Enqueue(std::vector<ClientRequest> requests, Caller caller) = 0;
+  virtual void Enqueue(std::vector<ClientRequest> requests, Execution caller) = 0;
   virtual void Enqueue(Control control) = 0;
   void Reject(ClientRequest& request);
   static void Reject(Control& control);
@@ -222,7 +222,7 @@ class Dispatcher {
   // For Replica::ResponseTaken(). Nobody is woken for these: poll while the replica awaits them.
   std::vector<RequestId> TakeTakenResponses();
   std::size_t counted_responses() const { return counted_.size(); }
-  void Notify(std::vector<WatchAnswer> answers);
+  void Notify(std::vector<WatchResponse> answers);
   // Updates term(), revision() and the other values that any thread may read.
   void Publish(const Replica& replica);
 
@@ -267,8 +267,8 @@ class Dispatcher {
   Queued background_;
   std::atomic<std::uint64_t> refused_ = 0;
   std::atomic<std::uint64_t> answers_refused_ = 0;
-  AnswerBytes large_reads_;
-  AnswerBytes other_responses_;
+  ResponseBudget large_reads_;
+  ResponseBudget other_responses_;
 };
 
 // Identifies the connection from this address. Always odd.

@@ -29,7 +29,7 @@ bool RefusesWrites(const Status& status) {
 bool IsReady(const Settings& settings, const Status& status) {
   // Two clusters behind one load balancer would show clients now the one's data and now the other's.
   return status.leader != NodeId() && !status.is_replaying && status.inconsistency.empty() &&
-         BelongingOf(settings, status) != Belonging::kOtherCluster;
+         MatchCluster(settings, status) != ClusterMatch::kOtherCluster;
 }
 
 HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callbacks callbacks)
@@ -39,7 +39,7 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
       callbacks_(std::move(callbacks)),
       task_(*node->environment, "health", node->thresholds.health_interval,
             PeriodicTask::First::kAtOnce, [this] {
-              node_.dispatcher->LookAtDisk();
+              node_.dispatcher->PollDiskSpace();
               LookAtLinks();
               LookAtLeader();
             }) {}
@@ -104,13 +104,13 @@ void HealthMonitor::LookForTroubles(const Status& status) {
   if (leaderless_since_ && now >= *leaderless_since_ + election_timeout_ * kEndsWatchesAfter) {
     callbacks_.lost_leader();
   }
-  const std::vector<Trouble> troubles =
-      TroublesOf(*node_.settings, status, node_.links(), node_.directory->claim());
+  const std::vector<Diagnostic> troubles =
+      DiagnoseNode(*node_.settings, status, node_.links(), node_.directory->claim());
   std::erase_if(troubles_, [&troubles](const auto& told) {
     return std::none_of(troubles.begin(), troubles.end(),
-                        [&told](const Trouble& trouble) { return trouble.event == told.first; });
+                        [&told](const Diagnostic& trouble) { return trouble.event == told.first; });
   });
-  for (const Trouble& trouble : troubles) {
+  for (const Diagnostic& trouble : troubles) {
     if (trouble.event.empty()) {
       continue;
     }

@@ -109,7 +109,7 @@ void ReplicaLoop::Handle(Control& control) {
                           Accept(watch);
                           Step(std::move(watch));
                         },
-                        [this](TakenAnswers& taken) { Step(taken); },
+                        [this](ConsumedResponses& taken) { Step(taken); },
                         [this](const Corruption& found) { Fail(found.error); },
                         [this](EndedWatch& ended) {
                           Accept(ended);
@@ -144,7 +144,9 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
             }
           },
           [&](const WatchInput& watch) { replica_.Watch(watch.stream, watch.request, now); },
-          [&](const TakenAnswers& taken) { replica_.WatchTaken(taken.stream, taken.bytes, now); },
+          [&](const ConsumedResponses& taken) {
+            replica_.WatchTaken(taken.stream, taken.bytes, now);
+          },
           [&](const EndedWatch& ended) { replica_.EndWatch(ended.stream); },
           [&](const CheckpointRequest&) { replica_.RequestCheckpoint(now); }},
       input);
@@ -184,7 +186,7 @@ void ReplicaLoop::CarryOut(Effects& effects) {
   }
 }
 
-void ReplicaLoop::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+void ReplicaLoop::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
   for (Reply& reply : replies) {
     Respond(std::move(reply));
   }

@@ -42,7 +42,7 @@ class ReplicaLoop : public Dispatcher {
   using ReplicaInput =
       std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
                    storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,
-                   TakenResponses, WatchInput, TakenAnswers, EndedWatch, CheckpointRequest>;
+                   TakenResponses, WatchInput, ConsumedResponses, EndedWatch, CheckpointRequest>;
   // What the inbox holds.
   using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
 
@@ -86,7 +86,7 @@ class ReplicaLoop : public Dispatcher {
   virtual void SetMembership(const raft::Membership& membership) = 0;
   virtual void Send(std::vector<raft::Message> messages) = 0;
   // An override may wrap this, to wake each receiving thread only once.
-  virtual void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events);
+  virtual void RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events);
   // The node must stop, as after an error of its disk.
   virtual void Fail(const absl::Status& status) = 0;
 

@@ -103,7 +103,7 @@ bool RequestScheduler::FitsLane(const Cost& cost, const Lane& lane) const {
   const std::uint64_t used_by_all = responses_.counted() + total_.response_bytes;
   return used == 0 || cost.response_bytes == 0 ||
          (used + cost.response_bytes <= lane_bytes_max() &&
-          used_by_all + cost.response_bytes <= limits_.answers_bytes_max / 2);
+          used_by_all + cost.response_bytes <= limits_.response_bytes_max / 2);
 }
 
 bool RequestScheduler::FitsLog(const Cost& cost) const {
@@ -235,7 +235,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   lane.reserved_bytes -= request.cost.response_bytes;
   total_.response_bytes -= request.cost.response_bytes;
   total_.log_bytes -= request.cost.log_bytes;
-  Finished finished{.done = std::move(request.done), .hold = AnswerBytes::Hold()};
+  Finished finished{.done = std::move(request.done), .hold = ResponseBudget::Hold()};
   if (request.cost.response_bytes != 0) {
     // It falls slowly, and never to 0.
     lane.expected_bytes = std::max(bytes, lane.expected_bytes - lane.expected_bytes / 4);
@@ -244,7 +244,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
     return finished;
   }
   if (lane.responses.counted() > lane_bytes_max() &&
-      responses_.counted() > limits_.answers_bytes_max) {
+      responses_.counted() > limits_.response_bytes_max) {
     finished.hold.reset();
   } else {
     finished.hold = lane.responses.Take(bytes);

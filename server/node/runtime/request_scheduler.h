@@ -29,7 +29,7 @@ class RequestScheduler {
   using ClientRequest = Dispatcher::ClientRequest;
 
   // Responses count in `responses`, which must outlive this.
-  RequestScheduler(const AdmissionLimits& limits, const AnswerBytes* responses)
+  RequestScheduler(const AdmissionLimits& limits, const ResponseBudget* responses)
       : limits_(limits), responses_(*responses) {}
 
   // Each member may fill an equal part of the leader's uncommitted bytes.
@@ -54,7 +54,7 @@ class RequestScheduler {
   struct Finished {
     ReplyCallback done;
     // Nullopt: the reservations were far too small, and there is no memory for this client's response.
-    std::optional<AnswerBytes::Hold> hold;
+    std::optional<ResponseBudget::Hold> hold;
   };
   // `bytes` is the response's size, or 0 if the replica has budgeted it.
   Finished Finish(RequestId id, std::uint64_t bytes);
@@ -66,15 +66,15 @@ class RequestScheduler {
 
  private:
   struct Lane {
-    explicit Lane(const AnswerBytes* all) : responses(all) {}
+    explicit Lane(const ResponseBudget* all) : responses(all) {}
     std::uint64_t used_bytes() const { return responses.counted() + reserved_bytes; }
 
     std::list<ClientRequest> waiting;
     std::uint64_t in_flight = 0;
     std::uint64_t reserved_bytes = 0;
     std::uint64_t expected_bytes =
-        1 << 20;            // of a response; before the first, about the largest value
-    AnswerBytes responses;  // that the client has not taken
+        1 << 20;               // of a response; before the first, about the largest value
+    ResponseBudget responses;  // that the client has not taken
   };
   struct Cost {
     std::uint64_t log_bytes = 0;
@@ -95,10 +95,10 @@ class RequestScheduler {
   Cost CostOf(const ClientRequest& request, const Lane& lane) const;
   bool FitsLane(const Cost& cost, const Lane& lane) const;
   bool FitsLog(const Cost& cost) const;
-  std::uint64_t lane_bytes_max() const { return limits_.answers_bytes_max / 8; }
+  std::uint64_t lane_bytes_max() const { return limits_.response_bytes_max / 8; }
 
   const AdmissionLimits limits_;
-  const AnswerBytes& responses_;
+  const ResponseBudget& responses_;
   RequestId last_id_;
   std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
 

@@ -14,7 +14,7 @@
 namespace lockstep::server {
 
 // Thread-safe. What it handed out may outlive it.
-class AnswerBytes {
+class ResponseBudget {
   struct Counter {
     explicit Counter(std::shared_ptr<Counter> of) : whole(std::move(of)) {}
     const std::shared_ptr<Counter> whole;
@@ -50,7 +50,7 @@ class AnswerBytes {
     std::weak_ptr<void> Observe() { return life_ = std::make_shared<bool>(); }
 
    private:
-    friend class AnswerBytes;
+    friend class ResponseBudget;
     Hold(std::shared_ptr<Counter> counted, std::uint64_t bytes)
         : counted_(std::move(counted)), bytes_(bytes) {}
 
@@ -60,7 +60,7 @@ class AnswerBytes {
   };
 
   // What counts here also counts in `whole`, unless that is null.
-  explicit AnswerBytes(const AnswerBytes* whole = nullptr)
+  explicit ResponseBudget(const ResponseBudget* whole = nullptr)
       : counted_(std::make_shared<Counter>(whole == nullptr ? nullptr : whole->counted_)) {}
 
   Hold Take(std::uint64_t bytes) {

@@ -14,7 +14,7 @@ void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration time
   const Instant deadline = node.Now() + timeout;
   node.dispatcher->Submit(
       TransferLeadership{}, kv::Credentials::Member(), deadline,
-      [result](ReplyResult reply, const AnswerBytes::Hold&) { result.Set(std::move(reply)); });
+      [result](ReplyResult reply, const ResponseBudget::Hold&) { result.Set(std::move(reply)); });
   const ReplyResult reply = result.Take(deadline).value_or(Unserved::kOutcomeUnknown);
   if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
     log.Write(LogLevel::kInfo, "handed-over", {Field("leader", moved->target)});

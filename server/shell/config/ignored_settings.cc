@@ -106,9 +106,9 @@ std::optional<Lapse> LapseOfJoinPriority(const MemberFolder& folder) {
                             " --priority ", folder.settings.join_priority)};
 }
 
-std::vector<LapsedSetting> LapsedSettings(const Settings& settings,
-                                          const raft::Membership& membership) {
-  std::vector<LapsedSetting> lapsed;
+std::vector<IgnoredSetting> FindIgnoredSettings(const Settings& settings,
+                                                const raft::Membership& membership) {
+  std::vector<IgnoredSetting> lapsed;
   for (const Setting& setting : AllSettings()) {
     const auto given = settings.given.find(setting.name);
     if (given == settings.given.end() || setting.lapse == nullptr) {

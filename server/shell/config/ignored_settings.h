@@ -14,18 +14,18 @@
 
 namespace lockstep::server {
 
-struct LapsedSetting {
+struct IgnoredSetting {
   std::string setting;
   std::string counts;  // instead
   std::string change;  // how to
 
-  friend bool operator==(const LapsedSetting&, const LapsedSetting&) = default;
+  friend bool operator==(const IgnoredSetting&, const IgnoredSetting&) = default;
 };
 
 // The lapsed settings of a node whose folder held data before this start. `settings` are those that
 // it runs with: node_id is its own number, whatever was given. In the order of --help.
-std::vector<LapsedSetting> LapsedSettings(const Settings& settings,
-                                          const raft::Membership& membership);
+std::vector<IgnoredSetting> FindIgnoredSettings(const Settings& settings,
+                                                const raft::Membership& membership);
 
 // What the node knows of itself when a rule is asked.
 struct MemberFolder {

@@ -264,7 +264,7 @@ std::vector<Setting> MakeSettings() {
              &S::queued_peer_bytes_max,
              "Maximum size of queued messages from peers. Beyond it, messages are dropped and "
              "later retransmitted."),
-      Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::answers_bytes_max,
+      Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::response_bytes_max,
              "Maximum size of responses that clients have not received yet. Half is for large "
              "reads, half for other requests. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,

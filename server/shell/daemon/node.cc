@@ -207,7 +207,7 @@ class Node::Impl {
     }
     sample.backups = services_->backups().status();
     sample.queues = runtime_->driver().queues();
-    sample.waiting_answers = clients_->port().waiting_answers();
+    sample.waiting_responses = clients_->port().waiting_responses();
     sample.links = context.links();
     sample.incoming = peers_->service().stats();
     sample.log_db_bytes = context.log_db_bytes();

@@ -21,7 +21,7 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
       service_(
           runtime->context().settings->cluster_id(), runtime->context().settings->node_id,
           [runtime](std::vector<raft::Message> messages) {
-            runtime->driver().Receive(std::move(messages), Driver::Caller::kMayStandIn);
+            runtime->driver().Receive(std::move(messages), Driver::Execution::kMayRunInline);
           },
           [runtime](const net::PeerAddress& peer, bool here) {
             runtime->context().directory->SetPresent(peer, here);
@@ -34,7 +34,7 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
 
 rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
   service_.AddTo(&options.methods);
-  options.after_turn = [this] { service_.HandOn(); };
+  options.after_turn = [this] { service_.Flush(); };
   options.pages = &FindPeerPage;
   options.serve_http = [this](int connection, const std::string&, bool) {
     pages_->Serve(connection);

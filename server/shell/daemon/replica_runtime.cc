@@ -16,9 +16,9 @@
 namespace lockstep::server {
 
 std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Start(
-    const Surroundings& surroundings) {
-  const Settings& settings = surroundings.settings;
-  NodeLog& log = surroundings.log;
+    const Dependencies& dependencies) {
+  const Settings& settings = dependencies.settings;
+  NodeLog& log = dependencies.log;
   const Instant begin = Driver::Now();
   auto opened = OpenNodeFiles(SystemHost(), settings, &log);
   if (const auto* failure = std::get_if<StartFailure>(&opened)) {
@@ -45,8 +45,8 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
             {Field("log_entries", entries), Field("keys", replica->machine().key_count()),
              Field("applied_index", applied), Field("took_ms", Driver::Now() - begin)});
   if (resumes) {
-    for (const LapsedSetting& lapsed :
-         LapsedSettings(settings, replica->GetStatus(Driver::Now()).membership.membership)) {
+    for (const IgnoredSetting& lapsed :
+         FindIgnoredSettings(settings, replica->GetStatus(Driver::Now()).membership.membership)) {
       log.Write(LogLevel::kWarning, "setting-without-effect",
                 {Field("setting", lapsed.setting), Field("counts", lapsed.counts),
                  Field("change", lapsed.change)});
@@ -54,30 +54,30 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
   }
 
   return std::unique_ptr<ReplicaRuntime>(
-      new ReplicaRuntime(surroundings, std::move(wal_lock), std::move(store), *std::move(replica)));
+      new ReplicaRuntime(dependencies, std::move(wal_lock), std::move(store), *std::move(replica)));
 }
 
-ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
+ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                                std::unique_ptr<DirectoryLock> wal_lock, storage::NodeStore store,
                                Replica replica)
-    : settings_(surroundings.settings),
-      log_(surroundings.log),
-      metrics_(surroundings.metrics),
+    : settings_(dependencies.settings),
+      log_(dependencies.log),
+      metrics_(dependencies.metrics),
       wal_lock_(std::move(wal_lock)),
       store_(std::move(store)),
       disk_(&store_, settings_.data_dir),
       member_file_(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
                    &log_),
       directory_(settings_.node_id, settings_.members, net::SystemEnvironment()),
-      transport_(TransportOptions(surroundings.certificates.outgoing()), {}),
-      peer_calls_(surroundings.certificates.outgoing().peers, settings_.dns_server),
-      client_calls_(surroundings.certificates.outgoing().clients, settings_.dns_server) {
+      transport_(TransportOptions(dependencies.certificates.outgoing()), {}),
+      peer_calls_(dependencies.certificates.outgoing().peers, settings_.dns_server),
+      client_calls_(dependencies.certificates.outgoing().clients, settings_.dns_server) {
   // The driver reports only changes.
   SetMembership(replica.GetStatus(Driver::Now()).membership.membership);
   directory_.Serve(&transport_);
   const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
                                .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
-                               .answers_bytes_max = settings_.answers_bytes_max,
+                               .response_bytes_max = settings_.response_bytes_max,
                                .queued_request_bytes_max = settings_.queued_request_bytes_max,
                                .pending_requests_max = settings_.core.limits.pending_requests_max,
                                .uncommitted_bytes_max = settings_.core.raft.uncommitted_bytes_max,
@@ -86,7 +86,7 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
                                .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max};
   PeerSender* const sender = this;
   driver_ =
-      std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);
+      std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &dependencies.observer);
   started_driver_ = driver_.get();
   context_ = {
       .settings = &settings_,
@@ -102,7 +102,7 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       .directory = &directory_,
       .peer_transport = &peer_calls_,
       .client_transport = &client_calls_,
-      .crypto = &surroundings.crypto,
+      .crypto = &dependencies.crypto,
       .verifies_peers = !settings_.peer_cert_file.empty(),
       .incarnation = store_.incarnation(),
       .log_link_target = store_.log().link_target(),
@@ -110,7 +110,7 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       .started = Driver::Now(),
       .log = &log_,
       .certificate_expiries =
-          [&certificates = surroundings.certificates] {
+          [&certificates = dependencies.certificates] {
             return certificates.SecondsUntilExpiry();
           }};
 }

@@ -27,7 +27,7 @@ namespace lockstep::server {
 class ReplicaRuntime final : private PeerSender {
  public:
   // All must outlive the runtime.
-  struct Surroundings {
+  struct Dependencies {
     const Settings& settings;
     const Certificates& certificates;
     AuthCrypto& crypto;
@@ -38,7 +38,7 @@ class ReplicaRuntime final : private PeerSender {
 
   // Opens the files, and creates them on a node's first start.
   static std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> Start(
-      const Surroundings& surroundings);
+      const Dependencies& dependencies);
   // REQUIRES: the driver has stopped.
   ~ReplicaRuntime() override;
   ReplicaRuntime(const ReplicaRuntime&) = delete;
@@ -52,7 +52,7 @@ class ReplicaRuntime final : private PeerSender {
   bool Stop(Duration timeout);
 
  private:
-  ReplicaRuntime(const Surroundings& surroundings, std::unique_ptr<DirectoryLock> wal_lock,
+  ReplicaRuntime(const Dependencies& dependencies, std::unique_ptr<DirectoryLock> wal_lock,
                  storage::NodeStore store, Replica replica);
   PeerTransportOptions TransportOptions(const OutgoingTls& tls);
 

@@ -90,10 +90,10 @@ Driver::~Driver() {
   }
 }
 
-void Driver::Enqueue(std::vector<ClientRequest> requests, Caller caller) {
+void Driver::Enqueue(std::vector<ClientRequest> requests, Execution caller) {
   std::vector<Input> inputs(std::make_move_iterator(requests.begin()),
                             std::make_move_iterator(requests.end()));
-  if (!HandIn(&inputs, caller)) {
+  if (!Deliver(&inputs, caller)) {
     for (Input& input : inputs) {
       Reject(input);
     }
@@ -107,17 +107,18 @@ void Driver::Enqueue(Control control) {
   }
 }
 
-bool Driver::HandIn(std::vector<Input>* inputs, Caller caller) {
-  if (caller != Caller::kMayStandIn || inputs->size() > kInputsOfStandInMax || !inbox_.StandIn()) {
+bool Driver::Deliver(std::vector<Input>* inputs, Execution caller) {
+  if (caller != Execution::kMayRunInline || inputs->size() > kInputsOfStandInMax ||
+      !inbox_.TryRunInline()) {
     return inbox_.PutAll(inputs);
   }
   HandleBatch(std::exchange(*inputs, {}));
   // Only the core thread itself sees whether a stop has come to its end.
-  inbox_.StandDown(ToTimePoint(is_draining() ? Instant() : deadline()));
+  inbox_.EndInline(ToTimePoint(is_draining() ? Instant() : deadline()));
   return true;
 }
 
-void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
+void Driver::Receive(std::vector<raft::Message> messages, Execution caller) {
   std::vector<Input> inputs;
   inputs.reserve(messages.size());
   for (raft::Message& message : messages) {
@@ -131,7 +132,7 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
       peer_dropped_.fetch_add(1);
     }
   }
-  if (inputs.empty() || HandIn(&inputs, caller)) {
+  if (inputs.empty() || Deliver(&inputs, caller)) {
     return;
   }
   queued_peer_bytes_.fetch_sub(PeerBytes(inputs));
@@ -142,7 +143,7 @@ void Driver::MessagesLost(NodeId peer) { inbox_.Put(LostMessages{peer}); }
 
 void Driver::ConnectionRefused(NodeId peer) { inbox_.Put(RefusedConnection{peer}); }
 
-void Driver::LookAtDisk() { inbox_.Put(disk_->Space()); }
+void Driver::PollDiskSpace() { inbox_.Put(disk_->Space()); }
 
 QueueLengths Driver::queues() const {
   QueueLengths lengths{admission()};
@@ -215,7 +216,7 @@ void Driver::SetMembership(const raft::Membership& membership) {
 
 void Driver::Send(std::vector<raft::Message> messages) { sender_->Send(std::move(messages)); }
 
-void Driver::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+void Driver::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
   const DeferredWakes wakes;
   ReplicaLoop::RespondAll(std::move(replies), std::move(events));
 }
@@ -257,7 +258,8 @@ void Driver::RunLog() {
     std::vector<Input> persisted;
     persisted.emplace_back(Persisted{writes.back().id});
     persisted.emplace_back(disk_->Space());
-    HandIn(&persisted, log_queue_.size() == 0 ? Caller::kMayStandIn : Caller::kOnlyHandsIn);
+    Deliver(&persisted,
+            log_queue_.size() == 0 ? Execution::kMayRunInline : Execution::kEnqueueOnly);
     writes.clear();
   }
 }

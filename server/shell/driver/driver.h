@@ -15,7 +15,7 @@
 // The log thread takes all writes that wait and makes one transaction of them.
 //
 // To wake a thread costs more than a few inputs do. So while the core thread sleeps, a thread that
-// brings a few may stand in for it (Mailbox::StandIn()). "On the core thread" includes such a thread:
+// brings a few may stand in for it (Mailbox::TryRunInline()). "On the core thread" includes such a thread:
 // there is never more than one at a time.
 
 #ifndef LOCKSTEP_SERVER_SHELL_DRIVER_DRIVER_H_
@@ -99,14 +99,14 @@ class Driver final : public ReplicaLoop {
 
   // Hands in messages of other members, in one step, but for those for which too much is queued: they
   // are dropped. Any thread.
-  void Receive(std::vector<raft::Message> messages, Caller caller = Caller::kOnlyHandsIn);
+  void Receive(std::vector<raft::Message> messages, Execution caller = Execution::kEnqueueOnly);
 
   // Messages to `peer` were dropped, or the connection that carried them has ended. Any thread.
   void MessagesLost(NodeId peer);
   // Any thread.
   void ConnectionRefused(NodeId peer);
 
-  void LookAtDisk() override;
+  void PollDiskSpace() override;
 
   QueueLengths queues() const;
 
@@ -119,10 +119,10 @@ class Driver final : public ReplicaLoop {
   // replica() may be called once Stop() has returned.
 
  private:
-  void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
+  void Enqueue(std::vector<ClientRequest> requests, Execution caller) override;
   void Enqueue(Control control) override;
   // Handles the inputs, or queues them. False, and they are left as they were, if the inbox is closed.
-  bool HandIn(std::vector<Input>* inputs, Caller caller);
+  bool Deliver(std::vector<Input>* inputs, Execution caller);
 
   // The core thread.
   void RunCore();
@@ -135,7 +135,7 @@ class Driver final : public ReplicaLoop {
   void LoadValues(std::vector<ValuesWanted> wanted) override;
   void SetMembership(const raft::Membership& membership) override;
   void Send(std::vector<raft::Message> messages) override;
-  void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) override;
+  void RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) override;
 
   void RunLog();
   void RunState();

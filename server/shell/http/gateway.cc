@@ -31,7 +31,7 @@ constexpr char kTypes[] = "type.googleapis.com";
 // Messages that a client may send to a stream in one body.
 constexpr std::size_t kMessagesMax = 1'000;
 // What is so large takes long to translate. No small one should wait for it.
-constexpr std::size_t kLarge = HttpAnswer::kSmallBodyBytes;
+constexpr std::size_t kLarge = HttpResponse::kSmallBodyBytes;
 // So does a small body with many values, and a burst of a stream's requests.
 constexpr std::ptrdiff_t kInlineValuesMax = 2'048;
 constexpr std::size_t kInlineStreamBytesMax = 2 << 10;
@@ -150,7 +150,7 @@ HttpStatus HttpStatusOf(StatusCode code) {
 }
 
 // Older clients look for the text under "error".
-HttpAnswer::Part ErrorPart(const rpc::Status& error) {
+HttpResponse::Part ErrorPart(const rpc::Status& error) {
   const std::string text = JsonString(error.text);
   return {.text = absl::StrCat("{\"error\":", text, ",\"code\":", static_cast<int>(error.code),
                                ",\"message\":", text, "}"),
@@ -158,7 +158,7 @@ HttpAnswer::Part ErrorPart(const rpc::Status& error) {
 }
 
 // The last line of an answer in parts. Each of etcd's versions has some of these names.
-HttpAnswer::Part ErrorLine(const rpc::Status& error) {
+HttpResponse::Part ErrorLine(const rpc::Status& error) {
   const auto [http_code, http_name] = HttpStatusOf(error.code);
   const int code = static_cast<int>(error.code);
   return {.text = absl::StrCat("{\"error\":{\"grpc_code\":", code, ",\"http_code\":", http_code,
@@ -168,11 +168,11 @@ HttpAnswer::Part ErrorLine(const rpc::Status& error) {
           .is_streamed = true};
 }
 
-HttpAnswer::Part TooManyRequests() {
+HttpResponse::Part TooManyRequests() {
   return ErrorPart(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
 }
 
-class ErrorAnswer final : public HttpAnswer {
+class ErrorAnswer final : public HttpResponse {
  public:
   explicit ErrorAnswer(const absl::Status& error) : error_(ToStatus(error)) {}
   std::optional<Part> Next() override { return ErrorPart(error_); }
@@ -340,14 +340,14 @@ class Gateway::Outbox {
   }
 
   // What was translated elsewhere.
-  void PutPart(HttpAnswer::Part part) {
+  void PutPart(HttpResponse::Part part) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
       part_ = std::move(part);
       wake_();
     }
   }
-  std::optional<HttpAnswer::Part> TakePart() {
+  std::optional<HttpResponse::Part> TakePart() {
     const std::lock_guard<std::mutex> lock(mutex_);
     return std::exchange(part_, std::nullopt);
   }
@@ -370,7 +370,7 @@ class Gateway::Outbox {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
       bytes_ += message.size();
-      lacks_room_ = lacks_room_ || bytes_ > rpc::Client::kRoomBytes;
+      lacks_room_ = lacks_room_ || bytes_ > rpc::Client::kWritableBelowBytes;
       messages_.push_back(std::move(message));
       wake_();
     }
@@ -401,7 +401,8 @@ class Gateway::Outbox {
     messages_.pop_front();
     bytes_ -= taken.message->size();
     RefundLocked(messages_.empty() ? charged_ : 0);
-    taken.makes_room = bytes_ <= rpc::Client::kRoomBytes && std::exchange(lacks_room_, false);
+    taken.makes_room =
+        bytes_ <= rpc::Client::kWritableBelowBytes && std::exchange(lacks_room_, false);
     return taken;
   }
 
@@ -415,7 +416,7 @@ class Gateway::Outbox {
   mutable std::mutex mutex_;
   std::function<void()> wake_;  // guarded by mutex_, as all below
   std::size_t charged_ = 0;
-  std::optional<HttpAnswer::Part> part_;
+  std::optional<HttpResponse::Part> part_;
   std::unique_ptr<rpc::Call> call_;
   std::deque<std::string> messages_;
   std::size_t bytes_ = 0;  // of them
@@ -424,7 +425,7 @@ class Gateway::Outbox {
 };
 
 // A unary call.
-class Gateway::UnaryAnswer final : public HttpAnswer {
+class Gateway::UnaryAnswer final : public HttpResponse {
  public:
   UnaryAnswer(Gateway* gateway, const Route* route, HttpRequest request, std::function<void()> wake)
       : gateway_(*gateway),
@@ -536,9 +537,9 @@ class Gateway::Stream final : public rpc::Client {
     Finish({.code = StatusCode::kDeadlineExceeded, .text = "context deadline exceeded"});
   }
 
-  void OnRoom() {
+  void OnWritable() {
     if (exchange_ != nullptr && !has_ended_) {
-      exchange_->OnRoom();
+      exchange_->OnWritable();
     }
   }
 
@@ -584,7 +585,7 @@ class Gateway::Stream final : public rpc::Client {
 };
 
 // The client's side of it: a line for each message, or the only one as it is.
-class Gateway::StreamAnswer final : public HttpAnswer {
+class Gateway::StreamAnswer final : public HttpResponse {
  public:
   StreamAnswer(Gateway* gateway, const Route* route, HttpRequest request,
                std::function<void()> wake)
@@ -743,7 +744,7 @@ HttpApi Gateway::Api(std::size_t body_bytes_max) {
           .body_bytes_max = body_bytes_max};
 }
 
-std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<void()> wake) {
+std::unique_ptr<HttpResponse> Gateway::Serve(HttpRequest request, std::function<void()> wake) {
   const auto fail = [](StatusCode code, std::string_view text) {
     return std::make_unique<ErrorAnswer>(absl::Status(code, {text.data(), text.size()}));
   };
@@ -870,7 +871,7 @@ void Gateway::ExpireStreams() {
 
 void Gateway::TellRoom(std::uint64_t stream) {
   if (const auto found = streams_.find(stream); found != streams_.end()) {
-    found->second->OnRoom();
+    found->second->OnWritable();
   }
 }
 

@@ -68,7 +68,7 @@ class Gateway {
     std::shared_ptr<Budget> budget;
   };
 
-  std::unique_ptr<HttpAnswer> Serve(HttpRequest request, std::function<void()> wake);
+  std::unique_ptr<HttpResponse> Serve(HttpRequest request, std::function<void()> wake);
   // Makes messages of a body and gives them to `done`, on this or another thread. If that fails, the
   // answer in `outbox` is the error.
   void Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,

@@ -146,7 +146,7 @@ struct HttpServer::Request {
 
   std::string body;
   absl::Status received;
-  std::unique_ptr<HttpAnswer> answer;
+  std::unique_ptr<HttpResponse> answer;
 
   WebSocket::Serve serve;  // until the upgrade
   std::unique_ptr<WebSocket> websocket;
@@ -361,7 +361,7 @@ struct HttpServer::Callbacks {
 
   // Moves the next part to `request.out` and returns its status, or nullopt if none is ready.
   static std::optional<int> TakePart(Request& request) {
-    std::optional<HttpAnswer::Part> part = request.answer->Next();
+    std::optional<HttpResponse::Part> part = request.answer->Next();
     part ? request.out.swap(part->text) : std::string().swap(request.out);
     request.sent = 0;
     request.is_framed = false;

@@ -126,7 +126,7 @@ void WebSocket::OnPayload(wslay_event_context_ptr context,
     return;
   }
   self.message_.append(reinterpret_cast<const char*>(payload->data), payload->data_length);
-  if (self.message_.size() >= HttpAnswer::kSmallBodyBytes) {
+  if (self.message_.size() >= HttpResponse::kSmallBodyBytes) {
     wslay_event_shutdown_read(context);
     wslay_event_queue_close(context, WSLAY_CODE_MESSAGE_TOO_BIG, nullptr, 0);
   }
@@ -134,7 +134,7 @@ void WebSocket::OnPayload(wslay_event_context_ptr context,
 
 void WebSocket::OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv_arg*, void* of) {
   auto& self = *static_cast<WebSocket*>(of);
-  if (self.is_control_frame_ || self.message_.size() >= HttpAnswer::kSmallBodyBytes) {
+  if (self.is_control_frame_ || self.message_.size() >= HttpResponse::kSmallBodyBytes) {
     return;
   }
   std::string body = std::exchange(self.message_, {});
@@ -146,7 +146,8 @@ void WebSocket::OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv
 }
 
 bool WebSocket::QueueResponse() {
-  const std::optional<HttpAnswer::Part> part = answer_ == nullptr ? std::nullopt : answer_->Next();
+  const std::optional<HttpResponse::Part> part =
+      answer_ == nullptr ? std::nullopt : answer_->Next();
   if (!part) {
     return false;
   }

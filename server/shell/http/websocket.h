@@ -19,7 +19,7 @@ namespace lockstep::server {
 class WebSocket {
  public:
   // Starts the call with the client's first message.
-  using Serve = std::function<std::unique_ptr<HttpAnswer>(std::string body)>;
+  using Serve = std::function<std::unique_ptr<HttpResponse>(std::string body)>;
 
   // Returns the Sec-WebSocket-Accept for a Sec-WebSocket-Key.
   static std::string AcceptanceOf(const std::string& key);
@@ -57,12 +57,12 @@ class WebSocket {
   std::string received_;
   const Serve serve_;
   wslay_event_context_ptr context_ = nullptr;
-  std::unique_ptr<HttpAnswer> answer_;  // null before the first message
-  std::string message_;                 // being received
-  bool is_control_frame_ = false;       // the frame being received
-  bool may_read_ = false;               // once in each Pump()
-  bool has_ended_ = false;              // the last response is queued
-  bool is_busy_ = false;                // more responses may be ready
+  std::unique_ptr<HttpResponse> answer_;  // null before the first message
+  std::string message_;                   // being received
+  bool is_control_frame_ = false;         // the frame being received
+  bool may_read_ = false;                 // once in each Pump()
+  bool has_ended_ = false;                // the last response is queued
+  bool is_busy_ = false;                  // more responses may be ready
 };
 
 }  // namespace lockstep::server

@@ -472,7 +472,7 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
   const QueueLengths& queues = sample.queues;
   const std::pair<const char*, std::size_t> kLengths[] = {{"inbox", queues.inbox},
                                                           {"log", queues.log_writes},
-                                                          {"replies", sample.waiting_answers},
+                                                          {"replies", sample.waiting_responses},
                                                           {"requests", queues.requests},
                                                           {"state", queues.state_jobs}};
   for (const auto& [queue, length] : kLengths) {
@@ -483,7 +483,7 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
                ToDouble(queues.peer_bytes));
   scrape.Count("lockstep_refused_requests_total",
                "Requests refused because a queue was full, or expired while queued.",
-               ToDouble(queues.refused + queues.answers_refused));
+               ToDouble(queues.refused + queues.responses_refused));
 }
 
 void AddProcess(const NodeSample& sample, Scrape& scrape) {

@@ -30,9 +30,9 @@ struct NodeSample {
   v1::StatusResponse described;         // the same for clients; empty without `status`
   std::optional<BackupStatus> backups;  // empty without backup-dir
   QueueLengths queues;
-  std::size_t waiting_answers = 0;   // that nobody has encoded yet
-  std::vector<PeerLinkStats> links;  // to the other members
-  PeerServiceStats incoming;         // from the other members
+  std::size_t waiting_responses = 0;  // that nobody has encoded yet
+  std::vector<PeerLinkStats> links;   // to the other members
+  PeerServiceStats incoming;          // from the other members
   std::uint64_t log_db_bytes = 0;
   std::uint64_t state_db_bytes = 0;
   std::uint64_t refused_connections = 0;  // for want of descriptors, ever

@@ -84,9 +84,9 @@ class Mailbox {
   }
 
   // Lets the caller do the taker's work in its place, which spares waking it. False unless the taker
-  // waits in TakeAll() with nothing to take. If true, the taker stays there until StandDown(), and
+  // waits in TakeAll() with nothing to take. If true, the taker stays there until EndInline(), and
   // each of the two sees all that the other has written.
-  [[nodiscard]] bool StandIn() {
+  [[nodiscard]] bool TryRunInline() {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (!waits_until_ || has_stand_in_ || MustWake()) {
       return false;
@@ -95,8 +95,8 @@ class Mailbox {
     return true;
   }
 
-  // Ends what StandIn() began. If the taker would wait beyond `deadline`, its wait ends now.
-  void StandDown(std::optional<Clock::time_point> deadline) {
+  // Ends what TryRunInline() began. If the taker would wait beyond `deadline`, its wait ends now.
+  void EndInline(std::optional<Clock::time_point> deadline) {
     {
       const std::lock_guard<std::mutex> lock(mutex_);
       has_stand_in_ = false;

@@ -35,7 +35,7 @@ std::uint64_t FreeBytesAt(const std::string& path) {
 SqliteDisk::SqliteDisk(storage::NodeStore* store, std::string folder)
     : StoreDisk(store), folder_(std::move(folder)), log_link_target_(store->log().link_target()) {
   WriteBackOfThread::Enable();
-  LookIntoState();
+  MeasureStateFile();
 }
 
 DiskSpace SqliteDisk::Space() const {

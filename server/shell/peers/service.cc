@@ -73,7 +73,7 @@ void PeerService::AddTo(rpc::Methods* methods) {
       }};
 }
 
-void PeerService::HandOn() {
+void PeerService::Flush() {
   if (!gathered_.empty()) {
     sink_(std::exchange(gathered_, {}));
   }

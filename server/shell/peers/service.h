@@ -54,7 +54,7 @@ class PeerService {
   void AddTo(rpc::Methods* methods);
 
   // Gives the sink what has come since the last time.
-  void HandOn();
+  void Flush();
 
   // Refuses new streams, for the moments until its port stops. Any thread.
   void Refuse() { refuses_ = true; }

@@ -51,7 +51,7 @@ class CredentialCheck final : public Call {
 }  // namespace
 
 bool Http2Connection::is_anonymous() const {
-  return !has_credentials_ && surroundings_.anonymous.requires_credentials();
+  return !has_credentials_ && dependencies_.anonymous.requires_credentials();
 }
 
 std::size_t Http2Connection::CountBytes() const {
@@ -78,13 +78,13 @@ std::size_t Http2Connection::NextPieceBytes(int pieces_taken) const {
 }
 
 std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
-  const std::shared_ptr<void>& ticket = surroundings_.anonymous_ticket;
+  const std::shared_ptr<void>& ticket = dependencies_.anonymous_ticket;
   return ticket.use_count() <= kAnonymousCallsMax ? ticket : nullptr;
 }
 
 void Http2Connection::CheckCredentials(Stream& stream) {
   const std::string_view path = stream.api_request ? stream.api_request->path : stream.method_path;
-  if (path.empty() || surroundings_.anonymous.check == nullptr || NeedsNoUser(path)) {
+  if (path.empty() || dependencies_.anonymous.check == nullptr || NeedsNoUser(path)) {
     // Or each such call could cause the verification of a signature.
     const auto is_token = [](const auto& header) { return IsTokenHeader(header.first); };
     stream.metadata.token.clear();
@@ -117,9 +117,9 @@ void Http2Connection::CheckCredentials(Stream& stream) {
   if (!check->metadata.waits_for_leader()) {
     check->deadline = std::min(check->deadline, now_ + Seconds(1));
   }
-  check->origin = {surroundings_.returns, id_, kCheckOrigin};
+  check->origin = {dependencies_.returns, id_, kCheckOrigin};
   checked_ = stream.id;
-  surroundings_.anonymous.check(path, std::move(check));
+  dependencies_.anonymous.check(path, std::move(check));
 }
 
 void Http2Connection::EndCheck(Status verdict) {
@@ -145,7 +145,7 @@ Status Http2Connection::AdmitAnonymous(const Stream& stream, std::size_t bytes) 
                                                        .text = "etcdserver: request is too large"};
   }
   return bytes <= kAnonymousMessageBytesMax &&
-                 surroundings_.denied_requests.Take(bytes + stream.metadata_bytes(), now_)
+                 dependencies_.denied_requests.Take(bytes + stream.metadata_bytes(), now_)
              ? Status()
              : stream.denial;
 }

@@ -21,7 +21,7 @@ absl::Status ToAbsl(const Status& status) { return {status.code, status.text}; }
 
 void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
   HttpRequest& request = *stream.api_request;
-  const std::size_t body_max = surroundings_.api.body_bytes_max;
+  const std::size_t body_max = dependencies_.api.body_bytes_max;
   if (!request.received.ok()) {
     return;
   }
@@ -30,11 +30,11 @@ void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
   } else if (request.body.size() + data.size() > body_max) {
     request.received = absl::ResourceExhaustedError(
         absl::StrCat("the request body exceeds the limit of ", body_max, " bytes"));
-  } else if (surroundings_.receiving_bytes + data.size() > surroundings_.receiving_bytes_max) {
+  } else if (dependencies_.receiving_bytes + data.size() > dependencies_.receiving_bytes_max) {
     request.received = absl::ResourceExhaustedError("too many requests");
   } else {
     request.body.append(data);
-    surroundings_.receiving_bytes += data.size();
+    dependencies_.receiving_bytes += data.size();
     stream.receiving += data.size();
     return;
   }
@@ -52,9 +52,9 @@ void Http2Connection::ServeApi(Stream& stream) {
   if (request.received.ok()) {
     request.received = ToAbsl(AdmitAnonymous(stream, request.body.size()));
   }
-  stream.api_answer = surroundings_.api.serve(
+  stream.api_answer = dependencies_.api.serve(
       std::move(request),
-      [wake = &surroundings_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });
+      [wake = &dependencies_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });
   Wake(stream.id);
 }
 
@@ -72,7 +72,7 @@ void Http2Connection::Wake(std::int32_t id) {
 }
 
 bool Http2Connection::TakeApiPart(Stream& stream, int* status) {
-  std::optional<HttpAnswer::Part> part = stream.api_answer->Next();
+  std::optional<HttpResponse::Part> part = stream.api_answer->Next();
   if (!part) {
     return false;
   }

@@ -69,20 +69,20 @@ std::string UnknownMethod(std::string_view path) {
 
 }  // namespace
 
-Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Surroundings* surroundings)
+Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Dependencies* dependencies)
     : id_(id),
       peer_(std::make_shared<const std::string>(std::move(peer))),
-      surroundings_(*surroundings) {
+      dependencies_(*dependencies) {
   static const Callbacks* const callbacks = new Callbacks();
   session_ = callbacks->NewSession(this);
   const std::array<nghttp2_settings_entry, 4> settings = {
       {{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, kStreamsMax},
-       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, surroundings_.stream_window},
+       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, dependencies_.stream_window},
        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderBytesMax},
        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1}}};
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size());
   nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0,
-                                        surroundings_.connection_window);
+                                        dependencies_.connection_window);
 }
 
 Http2Connection::~Http2Connection() {
@@ -90,8 +90,8 @@ Http2Connection::~Http2Connection() {
     ReleaseReceived(*stream, stream->receiving);
   }
   streams_.clear();
-  surroundings_.busy_connections -= serving_ > 0 ? 1 : 0;
-  surroundings_.serving_bytes -= serving_bytes_;
+  dependencies_.busy_connections -= serving_ > 0 ? 1 : 0;
+  dependencies_.serving_bytes -= serving_bytes_;
   nghttp2_session_del(session_);
 }
 
@@ -203,7 +203,7 @@ Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
 // The request.
 
 bool Http2Connection::BeginStream(std::int32_t id) {
-  if (surroundings_.streams >= surroundings_.streams_max && streams_.size() >= kOwnStreams) {
+  if (dependencies_.streams >= dependencies_.streams_max && streams_.size() >= kOwnStreams) {
     oddities_ += kWeightOfReset;
     return false;
   }
@@ -229,14 +229,14 @@ void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::str
     if (stream.method != nullptr || !stream.path.empty()) {
       return;  // the first one counts
     }
-    const auto found = surroundings_.methods.find(value);
-    if (found != surroundings_.methods.end()) {
+    const auto found = dependencies_.methods.find(value);
+    if (found != dependencies_.methods.end()) {
       stream.method = &found->second;
       stream.method_path = found->first;
     } else if (value.size() <= kPathMax) {
       stream.path = std::string(value);
       if (std::string path = stream.path.substr(0, stream.path.find('?'));
-          surroundings_.api.Serves(path)) {
+          dependencies_.api.Serves(path)) {
         stream.api_request.emplace().path = std::move(path);
       }
     }
@@ -315,7 +315,7 @@ void Http2Connection::BeginCall(Stream& stream) {
   if (stream.timeout) {
     stream.call->deadline = now_ + *stream.timeout;
   }
-  stream.call->origin = {surroundings_.returns, id_, stream.id};
+  stream.call->origin = {dependencies_.returns, id_, stream.id};
   stream.attachment = stream.call->cancellation.Attach();
 }
 
@@ -351,12 +351,12 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
         RespondError(stream, Failure(error.code(), std::string(error.message())));
         break;
       }
-      if (stream.prefix.length > surroundings_.message_bytes_max) {
+      if (stream.prefix.length > dependencies_.message_bytes_max) {
         // Our clients look for these words (net/status.cc), as they are gRPC's own.
         RespondError(
             stream, Failure(absl::StatusCode::kResourceExhausted,
                             absl::StrCat("Received message larger than max (", stream.prefix.length,
-                                         " vs. ", surroundings_.message_bytes_max, ")")));
+                                         " vs. ", dependencies_.message_bytes_max, ")")));
         break;
       }
       // A compressed message counts as the largest that it may be inflated to.
@@ -407,7 +407,7 @@ void Http2Connection::EndLargeRequest(Stream& stream) {
   large_requests_.erase(stream.id);
   large_request_bytes_ -= stream.prefix.length;
   if (large_requests_.empty() && std::exchange(has_narrow_windows_, false)) {
-    SetStreamWindow(surroundings_.stream_window);
+    SetStreamWindow(dependencies_.stream_window);
   }
   GrantWindows();
 }
@@ -433,8 +433,8 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 }
 
 bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
-  std::size_t& all = surroundings_.receiving_bytes;
-  if (all != stream.receiving && all + bytes > surroundings_.receiving_bytes_max) {
+  std::size_t& all = dependencies_.receiving_bytes;
+  if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max) {
     RespondError(stream, Failure(absl::StatusCode::kResourceExhausted,
                                  absl::StrCat("too many requests in flight: ", all, " bytes")));
     return false;
@@ -445,7 +445,7 @@ bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
 }
 
 void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
-  surroundings_.receiving_bytes -= bytes;
+  dependencies_.receiving_bytes -= bytes;
   stream.receiving -= bytes;
 }
 
@@ -464,7 +464,7 @@ void Http2Connection::TakeMessage(Stream& stream) {
       return;
     }
     absl::StatusOr<std::string> plain = Decompress(
-        message, is_anonymous() ? kAnonymousMessageBytesMax : surroundings_.message_bytes_max);
+        message, is_anonymous() ? kAnonymousMessageBytesMax : dependencies_.message_bytes_max);
     if (!plain.ok() && is_anonymous() && !stream.denial.ok()) {
       RespondError(stream, stream.denial);
       return;
@@ -524,9 +524,9 @@ void Http2Connection::EndRequest(Stream& stream) {
 }
 
 bool Http2Connection::CanServe() const {
-  const std::size_t shares = std::max<std::size_t>(surroundings_.busy_connections, 2);
-  const bool has_share = serving_ < kServedMax && serving_ * shares < surroundings_.served.calls &&
-                         serving_bytes_ * shares < surroundings_.served.bytes;
+  const std::size_t shares = std::max<std::size_t>(dependencies_.busy_connections, 2);
+  const bool has_share = serving_ < kServedMax && serving_ * shares < dependencies_.served.calls &&
+                         serving_bytes_ * shares < dependencies_.served.bytes;
   return (serving_ == 0 || has_share) && untaken_answers_ <= kUntakenAnswersMax;
 }
 
@@ -543,10 +543,10 @@ void Http2Connection::OpenWindow(std::size_t bytes) {
 
 void Http2Connection::Serve(Stream& stream) {
   ReleaseReceived(stream, stream.receiving);
-  surroundings_.busy_connections += serving_++ == 0 ? 1 : 0;
+  dependencies_.busy_connections += serving_++ == 0 ? 1 : 0;
   stream.call->request_bytes = stream.call->request.size();
   serving_bytes_ += stream.call->request_bytes;
-  surroundings_.serving_bytes += stream.call->request_bytes;
+  dependencies_.serving_bytes += stream.call->request_bytes;
   // The stream may be gone before the call is back.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);
@@ -584,7 +584,7 @@ bool Http2Connection::ServeWaiting() {
     }
     stream->held = false;
     if (std::exchange(stream->lacks_room, false) && stream->exchange != nullptr) {
-      stream->exchange->OnRoom();
+      stream->exchange->OnWritable();
     }
     if (!stream->untaken.empty()) {
       const std::string untaken = std::exchange(stream->untaken, {});

@@ -37,7 +37,7 @@ struct ServedLimits {
 };
 
 // What all connections of a port have in common.
-struct Surroundings {
+struct Dependencies {
   Methods methods;
   // Pages for browsers and monitors, which may also ask over HTTP/2. Called on other threads.
   Pages pages = nullptr;
@@ -76,9 +76,9 @@ struct Surroundings {
 
 class Http2Connection {
  public:
-  // `id` is the connection's name in CallOrigin, `peer` the client's in Call::peer. `surroundings`
+  // `id` is the connection's name in CallOrigin, `peer` the client's in Call::peer. `dependencies`
   // must outlive the connection.
-  Http2Connection(std::uint64_t id, std::string peer, Surroundings* surroundings);
+  Http2Connection(std::uint64_t id, std::string peer, Dependencies* dependencies);
   ~Http2Connection();
 
   Http2Connection(const Http2Connection&) = delete;
@@ -199,7 +199,7 @@ class Http2Connection {
   const std::uint64_t id_;
   const std::shared_ptr<const std::string> peer_;
   std::shared_ptr<const std::string> common_name_;
-  Surroundings& surroundings_;
+  Dependencies& dependencies_;
   nghttp2_session* session_ = nullptr;
   std::int64_t session_bytes_ = 0;
   FrameFilter filter_;

@@ -72,9 +72,9 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
   if (call->origin.stream == page_) {
     page_ = 0;
   } else {
-    surroundings_.busy_connections -= --serving_ == 0 ? 1 : 0;
+    dependencies_.busy_connections -= --serving_ == 0 ? 1 : 0;
     serving_bytes_ -= call->request_bytes;
-    surroundings_.serving_bytes -= call->request_bytes;
+    dependencies_.serving_bytes -= call->request_bytes;
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->answered = true;
@@ -125,11 +125,11 @@ void Http2Connection::RespondPage(Stream& stream) {
     stream.refusal = stream.method != nullptr ? 415 : 405;
     return;
   }
-  if (surroundings_.pages == nullptr || stream.method != nullptr) {
+  if (dependencies_.pages == nullptr || stream.method != nullptr) {
     RespondHttpError(stream, 404);
     return;
   }
-  auto call = std::make_unique<PageCall>(&surroundings_.pages, stream.path);
+  auto call = std::make_unique<PageCall>(&dependencies_.pages, stream.path);
   if (is_anonymous()) {
     call->ticket = waiting_pages_.size() < kAnonymousPagesMax ? TakeAnonymousTicket() : nullptr;
     if (call->ticket == nullptr) {
@@ -140,7 +140,7 @@ void Http2Connection::RespondPage(Stream& stream) {
   stream.answered = true;
   stream.is_page = true;
   stream.call = std::move(call);
-  stream.call->origin = {surroundings_.returns, id_, stream.id};
+  stream.call->origin = {dependencies_.returns, id_, stream.id};
   waiting_pages_.push_back(stream.id);  // a page is large, and takes long to make: one at a time
 }
 
@@ -149,7 +149,7 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
   stream.has_responded = true;
   const std::string code = std::to_string(status);
   const std::string bytes = std::to_string(length.value_or(0));
-  const auto others = surroundings_.api.Headers(status, stream.origin);
+  const auto others = dependencies_.api.Headers(status, stream.origin);
   std::vector<nghttp2_nv> headers = {Copied(":status", code)};
   if (!type.empty()) {
     headers.push_back(Copied("content-type", type));

@@ -21,7 +21,7 @@ namespace lockstep::server::rpc {
 
 // An exchange takes no more messages while so much waits for its client, and neither does any while
 // so much waits on their connection. Calls wait while so much of answers does.
-inline constexpr std::size_t kUntakenMax = Client::kRoomBytes;
+inline constexpr std::size_t kUntakenMax = Client::kWritableBelowBytes;
 inline constexpr std::size_t kUntakenMessagesMax = 16 << 20;
 inline constexpr std::size_t kUntakenAnswersMax = 16 << 20;
 
@@ -49,10 +49,10 @@ class Http2Connection::PageCall final : public Call {
 
 struct Http2Connection::Stream final : public Client {
   Stream(Http2Connection* of, std::int32_t number) : connection(*of), id(number) {
-    ++connection.surroundings_.streams;
+    ++connection.dependencies_.streams;
   }
   ~Stream() override {
-    --connection.surroundings_.streams;
+    --connection.dependencies_.streams;
     untaken_total() -= counted;
   }
 
@@ -175,7 +175,7 @@ struct Http2Connection::Stream final : public Client {
     if (deferred) {
       deferred = false;
       nghttp2_session_resume_data(connection.session_, id);
-      connection.surroundings_.speaking.push_back(connection.id_);
+      connection.dependencies_.speaking.push_back(connection.id_);
     }
   }
 
@@ -202,7 +202,7 @@ struct Http2Connection::Stream final : public Client {
   std::array<char, Prefix::kBytes> prefix_bytes{};
   std::size_t prefix_size = 0;  // so much of it is there
   Prefix prefix;
-  std::size_t receiving = 0;  // counted in Surroundings::receiving_bytes
+  std::size_t receiving = 0;  // counted in Dependencies::receiving_bytes
   std::string message;
   Instant moved;            // when something of the request came, or of the answer went
   bool is_large = false;    // is in large_requests_
@@ -214,13 +214,13 @@ struct Http2Connection::Stream final : public Client {
 
   std::unique_ptr<Call> call;          // until it is served, and again with its answer
   std::unique_ptr<Exchange> exchange;  // if messages go in both directions
-  std::unique_ptr<HttpAnswer> api_answer;
+  std::unique_ptr<HttpResponse> api_answer;
   std::shared_ptr<void> attachment;      // of Call::cancellation
   Instant deadline = Instant::Never();   // of an exchange
   std::optional<CountedCall> in_counts;  // of an exchange
   std::string untaken;                   // the exchange's input while its client does not read
   bool held = false;                     // is in held_
-  bool lacks_room = false;               // the exchange waits for OnRoom()
+  bool lacks_room = false;               // the exchange waits for OnWritable()
 
   // The response.
   std::vector<std::pair<std::string, std::string>> response_headers;

@@ -32,7 +32,7 @@ struct HttpRequest {
   absl::Status received;
   HttpMetadata metadata;
   std::optional<Duration> timeout = {};  // from the header Grpc-Timeout
-  bool has_more = false;  // HttpAnswer::Send() brings further bodies, as over a WebSocket
+  bool has_more = false;  // HttpResponse::Send() brings further bodies, as over a WebSocket
 
   // Takes one header, by its name in lower case. Ignores those that mean nothing here.
   void TakeHeader(std::string_view name, std::string_view value);
@@ -40,7 +40,7 @@ struct HttpRequest {
 
 // What a client gets. Belongs to the thread that has asked for it, and is destroyed when the client has all of it
 // or is gone.
-class HttpAnswer {
+class HttpResponse {
  public:
   // JSON.
   struct Part {
@@ -51,7 +51,7 @@ class HttpAnswer {
     bool is_streamed = false;
   };
 
-  virtual ~HttpAnswer() = default;
+  virtual ~HttpResponse() = default;
   // What is there for the client. Nullopt: nothing yet. The server asks again after it was woken.
   virtual std::optional<Part> Next() = 0;
   // Whether it is of no use once its client sends no more. Any other answer is still given then.
@@ -71,7 +71,7 @@ struct HttpApi {
   std::function<bool(const std::string& path)> serves = nullptr;
   // Thread-safe; must not block. `wake` may be called from any thread for as long
   // as the answer lives.
-  std::function<std::unique_ptr<HttpAnswer>(HttpRequest request, std::function<void()> wake)>
+  std::function<std::unique_ptr<HttpResponse>(HttpRequest request, std::function<void()> wake)>
       serve = nullptr;
   // A larger body is not received.
   std::size_t body_bytes_max = 0;

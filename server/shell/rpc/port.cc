@@ -129,17 +129,17 @@ Port::Port(PortOptions options)
       tick_(options_.silence == Duration()
                 ? Seconds(1)
                 : std::clamp(options_.silence / 4, Milliseconds(50), Seconds(1))) {
-  surroundings_.methods = std::move(options_.methods);
-  surroundings_.returns = this;
-  surroundings_.message_bytes_max = options_.message_bytes_max;
-  surroundings_.receiving_bytes_max = options_.receiving_bytes_max;
-  surroundings_.stream_window = options_.stream_window;
-  surroundings_.connection_window = options_.connection_window;
-  surroundings_.served = options_.served;
-  surroundings_.anonymous = std::move(options_.anonymous);
-  surroundings_.pages = std::move(options_.pages);
-  surroundings_.api = std::move(options_.api);
-  surroundings_.wake = [this](std::uint64_t id, std::int32_t stream) {
+  dependencies_.methods = std::move(options_.methods);
+  dependencies_.returns = this;
+  dependencies_.message_bytes_max = options_.message_bytes_max;
+  dependencies_.receiving_bytes_max = options_.receiving_bytes_max;
+  dependencies_.stream_window = options_.stream_window;
+  dependencies_.connection_window = options_.connection_window;
+  dependencies_.served = options_.served;
+  dependencies_.anonymous = std::move(options_.anonymous);
+  dependencies_.pages = std::move(options_.pages);
+  dependencies_.api = std::move(options_.api);
+  dependencies_.wake = [this](std::uint64_t id, std::int32_t stream) {
     Run([this, id, stream] {
       const auto found = connections_.find(id);
       if (found != connections_.end() && found->second->http2 != nullptr) {
@@ -196,7 +196,7 @@ void Port::Run(std::function<void()> task) {
   WakeLocked();
 }
 
-std::size_t Port::waiting_answers() {
+std::size_t Port::waiting_responses() {
   const std::lock_guard<std::mutex> lock(mutex_);
   return returned_.size() + long_calls_.size();
 }
@@ -250,7 +250,7 @@ void Port::Loop() {
   while (!Finished()) {
     TakeArrivals();
     options_.after_turn();
-    for (const std::uint64_t id : std::exchange(surroundings_.speaking, {})) {
+    for (const std::uint64_t id : std::exchange(dependencies_.speaking, {})) {
       if (const auto found = connections_.find(id); found != connections_.end()) {
         Touch(*found->second);
       }
@@ -450,13 +450,13 @@ bool Port::AwaitsUploadTurn(Connection& connection) {
   if (!connection.awaits_upload && connection.http2 != nullptr && !IsAnonymous(connection)) {
     connection.awaits_upload =
         !uploads_.TryRead(connection.id, connection.http2->large_request_bytes(),
-                          surroundings_.receiving_bytes + surroundings_.serving_bytes);
+                          dependencies_.receiving_bytes + dependencies_.serving_bytes);
   }
   return connection.awaits_upload;
 }
 
 void Port::StartUploadTurns() {
-  for (const std::uint64_t id : uploads_.StartTurns(surroundings_.serving_bytes, now_)) {
+  for (const std::uint64_t id : uploads_.StartTurns(dependencies_.serving_bytes, now_)) {
     if (const auto found = connections_.find(id); found != connections_.end()) {
       found->second->awaits_upload = false;
       unread_.push_back(id);
@@ -500,7 +500,7 @@ void Port::Begin(Connection& connection, std::string first) {
       return;
     }
     connection.http2 =
-        std::make_unique<Http2Connection>(connection.id, connection.peer, &surroundings_);
+        std::make_unique<Http2Connection>(connection.id, connection.peer, &dependencies_);
     if (const X509* const certificate = connection.socket.verified_certificate()) {
       connection.http2->SetCommonName(CommonNameOf(certificate));
     }
@@ -653,7 +653,7 @@ bool Port::IsAnonymous(const Connection& connection) const {
   }
   // The server for HTTP/1.1 has limits of its own.
   return connection.relay == nullptr &&
-         (!connection.socket.is_established() || surroundings_.anonymous.requires_credentials());
+         (!connection.socket.is_established() || dependencies_.anonymous.requires_credentials());
 }
 
 void Port::Account(Connection& connection) {
@@ -669,12 +669,12 @@ void Port::Account(Connection& connection) {
           connection.first.capacity() + connection.unsent.capacity() +
           (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
   const std::vector<std::uint64_t> excess =
-      anonymous_memory_.Excess(surroundings_.anonymous.bytes_max);
+      anonymous_memory_.Excess(dependencies_.anonymous.bytes_max);
   for (const std::uint64_t id : excess) {
     Close(*connections_.at(id));
   }
   if (!excess.empty()) {
-    surroundings_.anonymous.on_closed(excess.size());
+    dependencies_.anonymous.on_closed(excess.size());
   }
 }
 

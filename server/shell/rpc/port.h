@@ -95,7 +95,7 @@ class Port final : public CallReturn {
   void Run(std::function<void()> task);
 
   // Calls that were returned and are not completed. Any thread.
-  std::size_t waiting_answers();
+  std::size_t waiting_responses();
   // Of those who speak gRPC. Any thread.
   Traffic traffic() const { return {received_bytes_, sent_bytes_}; }
 
@@ -153,7 +153,7 @@ class Port final : public CallReturn {
   void RunLong();
 
   PortOptions options_;
-  Surroundings surroundings_;
+  Dependencies dependencies_;
   int epoll_ = -1;
   int wake_ = -1;
 

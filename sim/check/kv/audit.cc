@@ -49,7 +49,7 @@ class AuditChecker : public Checker {
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
-    if (!node.config().audits || node.is_another() || judge_.promises_are_void() ||
+    if (!node.config().audits || node.has_foreign_identity() || judge_.promises_are_void() ||
         judge_.HasSeenAlteredData()) {
       return;
     }
@@ -76,7 +76,7 @@ class AuditChecker : public Checker {
   std::vector<std::string> Expected(Index index) const {
     const Reference::Sender& sender = reference().SenderAt(index);
     std::vector<std::string> expected;
-    for (const PlainStore::Change& change : reference().ChangesBy(index)) {
+    for (const ModelStore::Change& change : reference().ChangesBy(index)) {
       const std::string action = change.id.revision <= sender.found_revision
                                      ? " expire"
                                      : sender.user + (change.made ? " put" : " delete");

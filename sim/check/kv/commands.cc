@@ -17,7 +17,7 @@ class CommandChecker : public Checker {
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (std::optional<kv::Command> command = CommandOf(request);
-        command.has_value() && !node.is_another()) {
+        command.has_value() && !node.has_foreign_identity()) {
       commands_.insert_or_assign(request.id, *std::move(command));
     }
   }

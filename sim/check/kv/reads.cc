@@ -72,7 +72,7 @@ class ReadChecker : public Checker {
 
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (const auto* read = std::get_if<Read>(&request.body);
-        read != nullptr && !node.is_another()) {
+        read != nullptr && !node.has_foreign_identity()) {
       const bool is_bounded = read->consistency == Consistency::kBoundedStaleness;
       reads_[request.id] = {.read = *read,
                             .at = node.now(),
@@ -198,7 +198,7 @@ class ReadChecker : public Checker {
   }
 
   void CheckData(const SimNode& node, const Read& read, const ReadResult& result) const {
-    const PlainStore& store = reference().store();
+    const ModelStore& store = reference().store();
     if (result.keys.size() != read.keys.size()) {
       Wrong(node, result, " with ", result.keys.size(), " keys, but ", read.keys.size(),
             " were requested");
@@ -270,7 +270,7 @@ class ReadChecker : public Checker {
 
   // A node may know less than what is committed, and never more. Denials are checked by the users who get them.
   void CheckError(const SimNode& node, const Asked& asked, kv::CommandError error) const {
-    const PlainStore& store = reference().store();
+    const ModelStore& store = reference().store();
     std::vector<Revision> wanted;
     if (asked.read.range.has_value()) {
       wanted.push_back(asked.read.range->revision);

@@ -68,8 +68,8 @@ class ClusterTimeChecker : public Checker {
     if (node.LocalTime() < raft.now()) {
       stepped_back_in_ = raft.current_term();  // it measures too little, or too much
     }
-    if (raft.role() == Role::kLeader && !node.is_another() && judge_.clocks().LeasesHold() &&
-        stepped_back_in_ != raft.current_term()) {
+    if (raft.role() == Role::kLeader && !node.has_foreign_identity() &&
+        judge_.clocks().LeasesHold() && stepped_back_in_ != raft.current_term()) {
       CheckClusterTime(node);
       CheckSilence(node);
     } else {

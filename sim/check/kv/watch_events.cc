@@ -10,7 +10,7 @@ std::string WatchName(WatchStreamId stream, WatchId watch) {
   return absl::StrCat("watch ", watch, " of ", StreamName(stream));
 }
 
-KeyChange KeyChangeOf(const PlainStore::Change& change) {
+KeyChange KeyChangeOf(const ModelStore::Change& change) {
   return {!change.made.has_value(), change.key, change.id.revision};
 }
 

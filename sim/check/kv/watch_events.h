@@ -32,7 +32,7 @@ struct KeyChange {
   friend bool operator==(const KeyChange&, const KeyChange&) = default;
 };
 
-KeyChange KeyChangeOf(const PlainStore::Change& change);
+KeyChange KeyChangeOf(const ModelStore::Change& change);
 KeyChange KeyChangeOf(const WatchEvent& event);
 
 // "the put of k0 at revision 2".

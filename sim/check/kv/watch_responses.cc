@@ -18,15 +18,15 @@ namespace {
 
 std::string At(Revision revision) { return "revision " + std::to_string(revision.value); }
 
-bool IsOfInterest(const PlainStore::Change& change, const CreateWatch& asked) {
-  return PlainStore::IsIn(change.key, asked.keys) &&
+bool IsOfInterest(const ModelStore::Change& change, const CreateWatch& asked) {
+  return ModelStore::IsIn(change.key, asked.keys) &&
          !(change.made.has_value() ? asked.without_puts : asked.without_deletes);
 }
 
-std::vector<const PlainStore::Change*> ChangesFor(const CreateWatch& asked, Revision after,
-                                                  Revision last, const PlainStore& store) {
-  std::vector<const PlainStore::Change*> changes;
-  for (const PlainStore::Change& change : store.ChangesBetween(after, last)) {
+std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& asked, Revision after,
+                                                  Revision last, const ModelStore& store) {
+  std::vector<const ModelStore::Change*> changes;
+  for (const ModelStore::Change& change : store.ChangesBetween(after, last)) {
     if (IsOfInterest(change, asked) && store.IsKnown(change)) {
       changes.push_back(&change);
     }
@@ -55,7 +55,7 @@ Violation WrongWatch(Property property, NodeId node, WatchStreamId stream, Watch
 }
 
 // What is to be said of a change, with what was there before if that is known.
-WatchEvent EventOf(const PlainStore::Change& change, bool with_previous, const PlainStore& store) {
+WatchEvent EventOf(const ModelStore::Change& change, bool with_previous, const ModelStore& store) {
   WatchEvent event;
   event.is_delete = !change.made.has_value();
   if (event.is_delete) {
@@ -72,11 +72,11 @@ WatchEvent EventOf(const PlainStore::Change& change, bool with_previous, const P
 
 }  // namespace
 
-struct WatchAnswers::Answer {
+struct WatchResponseChecker::Answer {
   NodeId node;
   WatchStreamId stream;
   Revision compacted;
-  const PlainStore& store;
+  const ModelStore& store;
 
   Violation Wrong(Property property, WatchId watch, const std::string& text,
                   std::vector<Evidence> evidence = {}) const {
@@ -105,7 +105,7 @@ struct WatchAnswers::Answer {
   }
 };
 
-void WatchAnswers::Asked(WatchStreamId id, const WatchRequest& request) {
+void WatchResponseChecker::Asked(WatchStreamId id, const WatchRequest& request) {
   Stream& stream = streams_[id];
   if (const auto* create = std::get_if<CreateWatch>(&request)) {
     stream.creating.push_back(*create);
@@ -114,8 +114,8 @@ void WatchAnswers::Asked(WatchStreamId id, const WatchRequest& request) {
   }
 }
 
-void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision compacted,
-                            const PlainStore& store) {
+void WatchResponseChecker::Answered(NodeId node, const WatchResponse& answer, Revision compacted,
+                                    const ModelStore& store) {
   const auto stream = streams_.find(answer.stream);
   if (stream == streams_.end()) {
     return;  // it has ended since
@@ -130,7 +130,7 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
       answer.said);
 }
 
-void WatchAnswers::MayFallBehind() {
+void WatchResponseChecker::MayFallBehind() {
   for (auto& [number, stream] : streams_) {
     for (auto& [id, watch] : stream.watches) {
       watch.keeps_up = false;
@@ -138,7 +138,8 @@ void WatchAnswers::MayFallBehind() {
   }
 }
 
-void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const {
+void WatchResponseChecker::CheckResumable(NodeId node, Revision compacted,
+                                          const ModelStore& store) const {
   for (const auto& [number, stream] : streams_) {
     for (const auto& [id, watch] : stream.watches) {
       // One that has just asked for compacted history is about to be canceled.
@@ -154,7 +155,7 @@ void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainSt
   }
 }
 
-void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer& answer) {
+void WatchResponseChecker::Check(Stream& stream, const WatchCreated& said, const Answer& answer) {
   if (stream.creating.empty() || stream.watches.contains(said.id) ||
       (stream.creating.front().id != 0 && stream.creating.front().id != said.id)) {
     throw answer.Wrong("response-format", said.id, "was created without a request for it");
@@ -167,7 +168,7 @@ void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer&
       Watch{.asked = asked, .told = told, .heard = told, .keeps_up = asked.start == Revision()});
 }
 
-void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
+void WatchResponseChecker::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
   const auto has_reason = [&](const CreateWatch& asked) {
     const std::string& end = asked.keys.end;
     return (said.reason == WatchRefused::Reason::kDenied && MayBeDenied(asked)) ||
@@ -183,7 +184,7 @@ void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer&
   stream.creating.pop_front();
 }
 
-void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& answer) {
+void WatchResponseChecker::Check(Stream& stream, const WatchEvents& said, const Answer& answer) {
   const auto found = stream.watches.find(said.id);
   if (found == stream.watches.end() || found->second.is_forgotten || said.events.empty()) {
     throw answer.Wrong("response-format", said.id,
@@ -225,7 +226,7 @@ void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& 
   watch.heard = said.events.back()->key_value.mod_revision;
 }
 
-void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer& answer) {
+void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& said, const Answer& answer) {
   const auto found = stream.watches.find(said.id);
   if (said.denial.has_value() && found != stream.watches.end() &&
       MayBeDenied(found->second.asked)) {
@@ -259,7 +260,7 @@ void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer
   found->second.is_forgotten = true;
 }
 
-void WatchAnswers::Check(Stream& stream, const WatchProgress& said, const Answer& answer) {
+void WatchResponseChecker::Check(Stream& stream, const WatchProgress& said, const Answer& answer) {
   if (said.id.has_value() && !stream.watches.contains(*said.id)) {
     throw answer.Wrong("response-format", *said.id,
                        "got a progress notification, but it does not exist");

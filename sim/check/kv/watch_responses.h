@@ -15,7 +15,7 @@
 namespace lockstep::sim {
 
 // Checks one node.
-class WatchAnswers {
+class WatchResponseChecker {
  public:
   // The node gets a request; a stream ends there.
   void Asked(WatchStreamId stream, const WatchRequest& request);
@@ -23,8 +23,8 @@ class WatchAnswers {
 
   // The node, which keeps the history from `compacted` on, gives this answer. `store` has all that is
   // committed. Throws Violation if that is not what it should say.
-  void Answered(NodeId node, const WatchAnswer& answer, Revision compacted,
-                const PlainStore& store);
+  void Answered(NodeId node, const WatchResponse& answer, Revision compacted,
+                const ModelStore& store);
 
   // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
   // is called, as it is when the node skips revisions.
@@ -32,7 +32,7 @@ class WatchAnswers {
 
   // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`,
   // unless events are still to be sent to it.
-  void CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const;
+  void CheckResumable(NodeId node, Revision compacted, const ModelStore& store) const;
 
  private:
   struct Watch {

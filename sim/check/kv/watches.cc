@@ -34,7 +34,7 @@ class WatchChecker : public Checker {
     const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
                                  HasTinyWindow(node) ||
                                  HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
-    for (const WatchAnswer& answer : effects.watch_answers) {
+    for (const WatchResponse& answer : effects.watch_answers) {
       const std::uint64_t unread =
           std::exchange(state_.unread[answer.stream], state_.unread[answer.stream] + answer.bytes);
       if (std::holds_alternative<WatchEvents>(answer.said) &&
@@ -58,8 +58,8 @@ class WatchChecker : public Checker {
     if (constexpr Duration kWithin = Milliseconds(2500); node.now() < compacted_at_ + kWithin) {
       return;
     }
-    if (!HasTinyWindow(node) && context_.quiet.HasLasted(node.now() - compacted_at_, node.now()) &&
-        IsJudged(node)) {
+    if (!HasTinyWindow(node) &&
+        context_.fault_free.HasLasted(node.now() - compacted_at_, node.now()) && IsJudged(node)) {
       state_.answers.CheckResumable(node.id(), state_.compacted, reference().store());
     }
     state_.compacted = node.replica().machine().store().history().compacted();
@@ -72,11 +72,11 @@ class WatchChecker : public Checker {
   }
   // A watch may see the key that alter-memory adds.
   bool IsJudged(const SimNode& node) const {
-    return !node.is_another() && !judge_.HasSeenAlteredData();
+    return !node.has_foreign_identity() && !judge_.HasSeenAlteredData();
   }
 
   struct State {
-    WatchAnswers answers;
+    WatchResponseChecker answers;
     std::map<WatchStreamId, std::uint64_t> unread;
     bool keeps_history = false;  // at the last step
     Revision compacted;          // as of compacted_at_
@@ -95,13 +95,13 @@ class WaiterChecker : public Checker {
     const auto* create = std::get_if<CreateWatch>(&request);
     // The names of all queues begin with "a-" (QueueName() in sim/workload).
     if (create == nullptr || !create->without_puts || !create->keys.end.empty() ||
-        !create->keys.key.starts_with("a-") || node.is_another() || judge_.promises_are_void() ||
-        judge_.HasSeenAlteredData()) {
+        !create->keys.key.starts_with("a-") || node.has_foreign_identity() ||
+        judge_.promises_are_void() || judge_.HasSeenAlteredData()) {
       return;
     }
     const Revision before = create->start == Revision() ? node.replica().machine().revision()
                                                         : create->start.Previous();
-    const PlainStore& store = reference().store();
+    const ModelStore& store = reference().store();
     if (before <= store.revision() && !store.Find(create->keys.key, before).has_value()) {
       Fail("lock-progress", node, "waits for the deletion of ", create->keys.key,
            " after revision ", before, ", but that key does not exist at that revision");

@@ -183,7 +183,8 @@ class SizeChecker : public Checker {
     }
     const Duration rest = RestTime(context_.settings);
     const bool rests = node.now() >= state_.busy + rest &&
-                       context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
+                       context_.fault_free.HasLasted(rest, node.now()) &&
+                       raft.leader() != NodeId() &&
                        applied >= std::max(state_.highest, judge_.canonical().last_index());
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
     const bool is_starting = node.now() <= state_.started + raft.config().election_timeout * 3;
@@ -234,7 +235,7 @@ class SizeChecker : public Checker {
 
  private:
   bool IsInCluster(const SimNode& node) const {
-    return !node.is_another() && !judge_.promises_are_void();
+    return !node.has_foreign_identity() && !judge_.promises_are_void();
   }
 
   // A finished compaction leaves, of earlier revisions, only values that were current at its own.

@@ -109,7 +109,7 @@ class BacklogChecker : public Checker {
  private:
   bool HasBacklog(const SimNode& node, std::uint64_t times = 1) const {
     const Index applied = node.replica().machine().applied_index();
-    return state_.in_flight && !node.is_another() && !judge_.promises_are_void() &&
+    return state_.in_flight && !node.has_foreign_identity() && !judge_.promises_are_void() &&
            judge_.canonical().BytesBetween(*state_.in_flight, applied) / times >
                node.config().backlog_bytes_max;
   }

@@ -297,7 +297,7 @@ class MemberChangeChecker : public Checker {
     }
   }
 
-  // Whether the denial is right, AuthJudge decides.
+  // Whether the denial is right, AuthChecker decides.
   static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
     if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {

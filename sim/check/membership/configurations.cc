@@ -107,7 +107,7 @@ class IdentityChecker : public Checker {
 
   void Expelled(const SimNode& node) override {
     const raft::Member* const member = judge_.committed_membership().Find(node.id());
-    if (!node.is_another() && member != nullptr &&
+    if (!node.has_foreign_identity() && member != nullptr &&
         (member->incarnation == Incarnation() ||
          member->incarnation == node.config().raft.incarnation)) {
       Fail<kAtStart>("cluster-identity", node,

@@ -94,7 +94,7 @@ void Identities::CheckFilesKept(const SimNode& node) const {
 }
 
 void Identities::Loaded(const SimNode& node, const StoredState& stored) {
-  if (node.is_another() || node.disk().may_have_forgotten()) {
+  if (node.has_foreign_identity() || node.disk().may_have_forgotten()) {
     return;
   }
   if (node.id().value > Founders(settings_)) {
@@ -155,7 +155,7 @@ void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
   const auto may_have_asked_twice = [](const auto& each) {
     return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
   };
-  if (effects.membership.has_value() && !node.is_another() &&
+  if (effects.membership.has_value() && !node.has_foreign_identity() &&
       effects.membership->membership.next_id > last_id_.Next() &&
       std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
     FailMachine(kOneId, node, "has a configuration that assigned node IDs up to ",
@@ -193,8 +193,9 @@ bool Identities::MayBeRefused(const SimNode& node) const {
 // The join record and the bootstrap state can be rebuilt, or done without.
 void Identities::GivenUp(const SimNode& node) {
   const Disk& disk = node.disk();
-  if (node.has_started() && !node.repairs() && !node.is_another() && !node.disk_is_gone() &&
-      !disk.may_have_forgotten() && machines_[node.id()].corrupt_files.empty() && !node.running() &&
+  if (node.has_started() && !node.repairs() && !node.has_foreign_identity() &&
+      !node.disk_is_gone() && !disk.may_have_forgotten() &&
+      machines_[node.id()].corrupt_files.empty() && !node.running() &&
       !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
       !disk.MayBeCorrupt("lockstep")) {
     FailMachine("storage-errors", node,

@@ -64,7 +64,7 @@ class Validator {
     // Which writes in different lists conflict is up to etcd's order of checking them.
     for (const std::string& key : puts_) {
       const auto covers = [&key](const kv::KeyRange& range) {
-        return PlainStore::IsIn(key, range);
+        return ModelStore::IsIn(key, range);
       };
       if (puts_.count(key) > 1 || std::any_of(deletes_.begin(), deletes_.end(), covers)) {
         errors_.possible.insert(EtcdError::kDuplicateKey);
@@ -120,7 +120,7 @@ class Validator {
     }
     for (const kv::KeyRange& range : deletes) {
       for (const std::string& key : puts) {
-        Require(!PlainStore::IsIn(key, range), EtcdError::kDuplicateKey);
+        Require(!ModelStore::IsIn(key, range), EtcdError::kDuplicateKey);
       }
       deletes_.push_back(range);
     }
@@ -187,7 +187,7 @@ void Select(const pb::RangeRequest& request, std::vector<kv::KeyValue> keys,
       .create_revision_max = BoundOf(request.max_create_revision()),
       .keys_only = request.keys_only(),
       .count_only = request.count_only()};
-  const kv::RangeResult result = PlainStore::Arrange(range, std::move(keys));
+  const kv::RangeResult result = ModelStore::Arrange(range, std::move(keys));
   response->set_count(static_cast<std::int64_t>(result.count));
   response->set_more(result.more);
   for (const kv::KeyValue& key : result.found) {
@@ -197,7 +197,7 @@ void Select(const pb::RangeRequest& request, std::vector<kv::KeyValue> keys,
 
 class Executor {
  public:
-  Executor(const PlainStore& store, Revision revision) : store_(store), revision_(revision) {}
+  Executor(const ModelStore& store, Revision revision) : store_(store), revision_(revision) {}
 
   EtcdExecution Run(const pb::TxnRequest& request) {
     Execute(request, &execution_.response);
@@ -223,10 +223,10 @@ class Executor {
     for (const kv::KeyValue& key : KeysAt(store_, range, revision_)) {
       keys[key.key] = key;
     }
-    for (const PlainStore::Change& change : execution_.changes) {
+    for (const ModelStore::Change& change : execution_.changes) {
       if (!change.made.has_value()) {
         keys.erase(change.key);
-      } else if (PlainStore::IsIn(change.key, range)) {
+      } else if (ModelStore::IsIn(change.key, range)) {
         keys[change.key] = *change.made;
       }
     }
@@ -310,7 +310,7 @@ class Executor {
     Stamp(response->mutable_header());
   }
 
-  const PlainStore& store_;
+  const ModelStore& store_;
   const Revision revision_;
   EtcdExecution execution_;
 };
@@ -353,7 +353,7 @@ mvccpb::KeyValue ToProto(const kv::KeyValue& key_value) {
   return proto;
 }
 
-std::vector<kv::KeyValue> KeysAt(const PlainStore& store, const kv::KeyRange& range,
+std::vector<kv::KeyValue> KeysAt(const ModelStore& store, const kv::KeyRange& range,
                                  Revision revision) {
   return store.Select({.keys = range}, revision).found;
 }
@@ -362,7 +362,7 @@ RequestErrors Validate(const pb::TxnRequest& request, int operations_max) {
   return Validator().Run(request, operations_max);
 }
 
-EtcdExecution Execute(const pb::TxnRequest& request, const PlainStore& store, Revision revision) {
+EtcdExecution Execute(const pb::TxnRequest& request, const ModelStore& store, Revision revision) {
   return Executor(store, revision).Run(request);
 }
 

@@ -60,7 +60,7 @@ bool IsCertain(EtcdError error);
 mvccpb::KeyValue ToProto(const kv::KeyValue& key_value);
 
 // The keys of a range at `revision`, in order.
-std::vector<kv::KeyValue> KeysAt(const PlainStore& store, const kv::KeyRange& range,
+std::vector<kv::KeyValue> KeysAt(const ModelStore& store, const kv::KeyRange& range,
                                  Revision revision);
 
 // Errors of the request by itself.
@@ -72,14 +72,14 @@ RequestErrors Validate(const pb::TxnRequest& request, int operations_max);
 
 struct EtcdExecution {
   pb::TxnResponse response;                 // without its own header
-  std::vector<PlainStore::Change> changes;  // without their IDs
+  std::vector<ModelStore::Change> changes;  // without their IDs
   // Of the branches that were taken: what they need beside the keys.
   std::vector<Revision> revisions_read;
   std::vector<LeaseId> leases_used;
   bool lacks_key = false;  // a put was to keep the value or lease of an absent key
 };
 // Executes a valid request on the data of `revision`.
-EtcdExecution Execute(const pb::TxnRequest& request, const PlainStore& store, Revision revision);
+EtcdExecution Execute(const pb::TxnRequest& request, const ModelStore& store, Revision revision);
 
 }  // namespace lockstep::sim
 

@@ -63,7 +63,7 @@ void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
 void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
   for (Index index = before.Next(); index <= applied; index = index.Next()) {
-    for (const PlainStore::Change& change : reference_.ChangesBy(index)) {
+    for (const ModelStore::Change& change : reference_.ChangesBy(index)) {
       const std::string& key = change.key;
       const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
       std::optional<kv::KeyValue> held;
@@ -94,7 +94,7 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
 // All that a store holds beside its keys.
 void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
-  const PlainStore& store = reference_.store();
+  const ModelStore& store = reference_.store();
   const Revision compacted = machine.store().history().compacted();
   if (compacted != store.compacted()) {
     FailAsDifferent(node, applied, applied, Sentence("compaction revision ", compacted),
@@ -112,7 +112,7 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   for (const auto& [id, lease] : store.leases()) {
     const kv::LeaseInfo expected{.lease = id,
                                  .time_to_live = lease.time_to_live,
-                                 .ends = PlainStore::EndOf(lease),
+                                 .ends = ModelStore::EndOf(lease),
                                  .keys = store.KeysOf(id)};
     const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
     if (held != expected) {

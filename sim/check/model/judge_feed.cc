@@ -24,7 +24,7 @@ class JudgeFeed : public Checker {
                         node.clock().HasLostMoreThan(bound));
   }
   void IdentityChanged(const SimNode& node) override {
-    if (node.is_another()) {
+    if (node.has_foreign_identity()) {
       fed_.SawAnother();
     }
   }
@@ -42,18 +42,18 @@ class JudgeFeed : public Checker {
     if (std::exchange(reverts_[node.id()], node.disk().reverts()) != node.disk().reverts()) {
       fed_.Reverted(node.id(), stored);
     }
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.Started(node.id(), stored, node.disk().forgot_by_lying());
     }
   }
   void Started(const SimNode& node) override {
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.Configured(node.id(), RaftOf(node));
     }
   }
 
   void MessageDone(const SimNode& node, const raft::Message& message) override {
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.Heard(node.id(), message.from, node.replica());
     }
     if (!IsAddressedTo(node, message) || message.term != RaftOf(node).current_term()) {
@@ -67,7 +67,7 @@ class JudgeFeed : public Checker {
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
-    if (node.is_another()) {
+    if (node.has_foreign_identity()) {
       return;
     }
     fed_.Now(node.now());
@@ -83,29 +83,29 @@ class JudgeFeed : public Checker {
     }
   }
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.Sent(message);
     }
   }
 
   void StoresLog(const SimNode& node, std::span<const raft::Write> writes) override {
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.StoringLog(node.id(), writes);
     }
   }
   void LogStored(const SimNode& node, WriteId) override {
-    if (!node.is_another()) {
+    if (!node.has_foreign_identity()) {
       fed_.LogStored(node.id());
     }
   }
   void StoresState(const SimNode& node, const StateWork& work) override {
-    if (!node.is_another() && work.summary.has_value()) {
+    if (!node.has_foreign_identity() && work.summary.has_value()) {
       fed_.StoringState(node.id(), *work.summary);
     }
   }
   void StateStored(const SimNode& node, const StateWork& work,
                    const PartOutcome& outcome) override {
-    if (!node.is_another() && work.summary.has_value()) {
+    if (!node.has_foreign_identity() && work.summary.has_value()) {
       fed_.StateStored(node.id(), /*was_accepted=*/outcome.rejected.empty());
     }
   }

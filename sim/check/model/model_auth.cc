@@ -14,14 +14,14 @@ using kv::CommandError;
 using Action = kv::AuthChange::Action;
 using Proof = kv::Credentials::Proof;
 
-void AddLease(LeaseId lease, const PlainStore& store, Needs& needs) {
+void AddLease(LeaseId lease, const ModelStore& store, Needs& needs) {
   for (const std::string& key :
        lease == LeaseId() ? std::vector<std::string>() : store.KeysOf(lease)) {
     needs.push_back({Need::kWrite, {key}, /*is_of_lease=*/true});
   }
 }
 
-void AddNeeds(const kv::Transaction& transaction, const PlainStore& store, Needs& needs) {
+void AddNeeds(const kv::Transaction& transaction, const ModelStore& store, Needs& needs) {
   const auto write = [&needs](const kv::KeyRange& keys, bool returns_previous) {
     needs.push_back({Need::kWrite, keys});
     if (returns_previous) {
@@ -72,7 +72,7 @@ bool AddsData(const kv::Command& command) {
                              : std::holds_alternative<kv::GrantLease>(command);
 }
 
-Needs NeedsOf(const kv::Command& command, const PlainStore& store) {
+Needs NeedsOf(const kv::Command& command, const ModelStore& store) {
   Needs needs = {{Need::kUser}};
   if (const auto* transact = std::get_if<kv::Transact>(&command)) {
     needs.front().kind = transact->session == SessionId() ? Need::kValidToken : Need::kUser;
@@ -96,7 +96,7 @@ Needs NeedsOf(const kv::Command& command, const PlainStore& store) {
   return needs;
 }
 
-std::string PlainAuth::NameOf(const kv::Credentials& sender) const {
+std::string ModelAuth::NameOf(const kv::Credentials& sender) const {
   if (sender.proof != Proof::kToken) {
     return sender.name;
   }
@@ -104,14 +104,14 @@ std::string PlainAuth::NameOf(const kv::Credentials& sender) const {
   return token != tokens.end() && token->second.digest == sender.name ? token->second.user : "";
 }
 
-bool PlainAuth::IsRoot(const kv::Credentials& sender) const {
+bool ModelAuth::IsRoot(const kv::Credentials& sender) const {
   const auto user = users.find(NameOf(sender));
   return !is_enabled || sender.proof == Proof::kMember ||
          (user != users.end() && user->second.roles.contains("root"));
 }
 
 // A gap in the permissions begins at the first key of the range, or where a permission ends.
-bool PlainAuth::Covers(const std::string& user, const Need& need) const {
+bool ModelAuth::Covers(const std::string& user, const Need& need) const {
   std::vector<kv::KeyRange> granted;
   for (const auto& [role, permissions] : roles) {
     for (const kv::Permission& each : permissions) {
@@ -124,17 +124,17 @@ bool PlainAuth::Covers(const std::string& user, const Need& need) const {
   }
   const auto is_granted = [&granted](const std::string& key) {
     return std::any_of(granted.begin(), granted.end(),
-                       [&key](const kv::KeyRange& each) { return PlainStore::IsIn(key, each); });
+                       [&key](const kv::KeyRange& each) { return ModelStore::IsIn(key, each); });
   };
   return is_granted(need.keys.key.empty() ? std::string(1, '\0') : need.keys.key) &&
          std::all_of(granted.begin(), granted.end(), [&](const kv::KeyRange& each) {
            const std::string after = each.end.empty() ? each.key + '\0' : each.end;
-           return each.end == kv::kNoEnd || !PlainStore::IsIn(after, need.keys) ||
+           return each.end == kv::kNoEnd || !ModelStore::IsIn(after, need.keys) ||
                   is_granted(after);
          });
 }
 
-PlainAuth::Error PlainAuth::Denies(const kv::Credentials& sender, const Needs& needs) const {
+ModelAuth::Error ModelAuth::Denies(const kv::Credentials& sender, const Needs& needs) const {
   if (sender.proof == Proof::kMember || needs.empty()) {
     return std::nullopt;
   }
@@ -174,7 +174,7 @@ PlainAuth::Error PlainAuth::Denies(const kv::Credentials& sender, const Needs& n
   return std::nullopt;
 }
 
-PlainAuth::Error PlainAuth::AlarmRefuses(const kv::Command& command) const {
+ModelAuth::Error ModelAuth::AlarmRefuses(const kv::Command& command) const {
   const auto* transact = std::get_if<kv::Transact>(&command);
   const bool grants = std::holds_alternative<kv::GrantLease>(command);
   const bool writes = transact != nullptr
@@ -193,7 +193,7 @@ PlainAuth::Error PlainAuth::AlarmRefuses(const kv::Command& command) const {
   return error;
 }
 
-PlainAuth::Error PlainAuth::Execute(const kv::AuthChange& change) {
+ModelAuth::Error ModelAuth::Execute(const kv::AuthChange& change) {
   if (change.action == Action::kEnable) {
     if (!users.contains("root")) {
       return CommandError::kRootUserMissing;
@@ -206,7 +206,7 @@ PlainAuth::Error PlainAuth::Execute(const kv::AuthChange& change) {
     tokens.clear();
     return std::nullopt;
   }
-  const PlainAuth before = *this;
+  const ModelAuth before = *this;
   if (const Error error =
           change.action < Action::kAddRole ? ChangeUser(change) : ChangeRole(change)) {
     return error;
@@ -215,7 +215,7 @@ PlainAuth::Error PlainAuth::Execute(const kv::AuthChange& change) {
   return std::nullopt;
 }
 
-PlainAuth::Error PlainAuth::ChangeUser(const kv::AuthChange& change) {
+ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
   const auto& [action, name, role, password_hash, no_password, permission] = change;
   if (action == Action::kAddUser) {
     if (name.empty()) {
@@ -254,7 +254,7 @@ PlainAuth::Error PlainAuth::ChangeUser(const kv::AuthChange& change) {
   return std::nullopt;
 }
 
-PlainAuth::Error PlainAuth::ChangeRole(const kv::AuthChange& change) {
+ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   const kv::Permission& permission = change.permission;
   if (change.action == Action::kAddRole) {
     if (change.role.empty()) {
@@ -265,7 +265,7 @@ PlainAuth::Error PlainAuth::ChangeRole(const kv::AuthChange& change) {
   if ((change.action == Action::kDeleteRole && is_enabled && change.role == "root") ||
       (change.action == Action::kGrantPermission &&
        (permission.key.empty() ||
-        !PlainStore::IsIn(permission.key, {permission.key, permission.end})))) {
+        !ModelStore::IsIn(permission.key, {permission.key, permission.end})))) {
     return CommandError::kInvalidAuthChange;
   }
   if (!roles.contains(change.role)) {
@@ -297,7 +297,7 @@ PlainAuth::Error PlainAuth::ChangeRole(const kv::AuthChange& change) {
   return std::nullopt;
 }
 
-PlainAuth::Error PlainAuth::Execute(const kv::LogIn& log_in, Index index, ClusterTime now) {
+ModelAuth::Error ModelAuth::Execute(const kv::LogIn& log_in, Index index, ClusterTime now) {
   if (!is_enabled) {
     return CommandError::kAuthNotEnabled;
   }
@@ -310,7 +310,7 @@ PlainAuth::Error PlainAuth::Execute(const kv::LogIn& log_in, Index index, Cluste
   return Renew({Proof::kToken, log_in.token_digest, index.value}, now);
 }
 
-PlainAuth::Error PlainAuth::Renew(const kv::Credentials& token, ClusterTime now) {
+ModelAuth::Error ModelAuth::Renew(const kv::Credentials& token, ClusterTime now) {
   if (token.proof != Proof::kToken || !tokens.contains(token.number)) {
     return CommandError::kInvalidToken;
   }
@@ -319,11 +319,11 @@ PlainAuth::Error PlainAuth::Renew(const kv::Credentials& token, ClusterTime now)
   return std::nullopt;
 }
 
-std::string PlainAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const {
+std::string ModelAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const {
   std::vector<kv::Row> stored;
   auth.rows().AddTo(stored);
   kv::AuthRows rows;
-  PlainAuth held{.is_enabled = auth.is_enabled(), .revision = auth.state().revision};
+  ModelAuth held{.is_enabled = auth.is_enabled(), .revision = auth.state().revision};
   for (const kv::Row& row : stored) {
     if (!kv::ReadAuthRow(row, rows)) {
       return "an unreadable user or role row";

@@ -28,9 +28,9 @@ struct Need {
 using Needs = std::vector<Need>;
 
 // In the order in which etcd checks them. `store` has the keys of leases.
-Needs NeedsOf(const kv::Command& command, const PlainStore& store);
+Needs NeedsOf(const kv::Command& command, const ModelStore& store);
 
-struct PlainAuth {
+struct ModelAuth {
   struct User {
     std::string password_hash;
     bool no_password = false;
@@ -60,7 +60,7 @@ struct PlainAuth {
   // How a replica's state differs, in words; empty if it does not.
   std::string DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const;
 
-  friend bool operator==(const PlainAuth&, const PlainAuth&) = default;
+  friend bool operator==(const ModelAuth&, const ModelAuth&) = default;
 
   bool is_enabled = false;
   std::uint64_t revision = 1;

@@ -33,8 +33,8 @@ kv::TransactionResult ResultAt(Revision revision, const std::optional<std::strin
 
 }  // namespace
 
-kv::TransactionResult PlainMachine::Apply(const std::string& command, Index index,
-                                          PlainStore& store) {
+kv::TransactionResult ModelMachine::Apply(const std::string& command, Index index,
+                                          ModelStore& store) {
   const Call apply = [&command](StateMachine& machine) {
     Effect effect{machine.Apply(command)};
     effect.changes = machine.SaveRows();
@@ -59,7 +59,7 @@ kv::TransactionResult PlainMachine::Apply(const std::string& command, Index inde
   return ResultAt(store.revision(), effect.response);
 }
 
-kv::TransactionResult PlainMachine::Query(const std::string& query, const PlainStore& store,
+kv::TransactionResult ModelMachine::Query(const std::string& query, const ModelStore& store,
                                           Revision revision) const {
   const Call ask = [&query](StateMachine& machine) { return Effect{machine.Query(query)}; };
   const Effect effect = revision == store.revision()
@@ -68,7 +68,7 @@ kv::TransactionResult PlainMachine::Query(const std::string& query, const PlainS
   return ResultAt(revision, effect.response);
 }
 
-std::unique_ptr<StateMachine> PlainMachine::Load(const PlainStore& store, Revision revision) const {
+std::unique_ptr<StateMachine> ModelMachine::Load(const ModelStore& store, Revision revision) const {
   std::unique_ptr<StateMachine> machine = type_.make();
   const kv::Range rows{.keys = {RowPrefixOf(type_.name), RowsEndOf(type_.name)}};
   for (const kv::KeyValue& row : store.Select(rows, revision).found) {
@@ -86,7 +86,7 @@ std::unique_ptr<StateMachine> PlainMachine::Load(const PlainStore& store, Revisi
   return machine;
 }
 
-PlainMachine::Effect PlainMachine::Try(const Call& call, StateMachine& machine) {
+ModelMachine::Effect ModelMachine::Try(const Call& call, StateMachine& machine) {
   try {
     Effect effect = call(machine);
     return effect.response.value_or("").size() <= kMachineResponseBytesMax &&
@@ -101,7 +101,7 @@ PlainMachine::Effect PlainMachine::Try(const Call& call, StateMachine& machine) 
 }
 
 // The first thing in which it differs from `other`.
-std::string PlainMachine::Describe(const Effect& effect, const Effect& other) {
+std::string ModelMachine::Describe(const Effect& effect, const Effect& other) {
   if (effect.response != other.response) {
     return effect.response.has_value() ? "returned " + Quoted(*effect.response) : "failed";
   }
@@ -120,8 +120,8 @@ std::string PlainMachine::Describe(const Effect& effect, const Effect& other) {
   return "did the same";
 }
 
-PlainMachine::Effect PlainMachine::CallBoth(const Call& call, const std::string& what, Index index,
-                                            const PlainStore& store) const {
+ModelMachine::Effect ModelMachine::CallBoth(const Call& call, const std::string& what, Index index,
+                                            const ModelStore& store) const {
   Effect effect = Try(call, *instance_);
   const Effect loaded = Try(call, *Load(store, store.revision()));
   if (effect == loaded) {

@@ -20,19 +20,19 @@ namespace lockstep::sim {
 kv::TransactionResult WithoutReason(kv::TransactionResult result);
 
 // Functions throw Violation if the user's code is wrong. The result of a failure has no reason.
-class PlainMachine {
+class ModelMachine {
  public:
   // REQUIRES: `type` outlives this.
-  explicit PlainMachine(const StateMachineType& type) : type_(type), instance_(type.make()) {}
+  explicit ModelMachine(const StateMachineType& type) : type_(type), instance_(type.make()) {}
 
   bool IsRow(const std::string& key) const { return key.starts_with(RowPrefixOf(type_.name)); }
 
   // Executes the committed entry at `index`.
-  kv::TransactionResult Apply(const std::string& command, Index index, PlainStore& store);
-  kv::TransactionResult Query(const std::string& query, const PlainStore& store,
+  kv::TransactionResult Apply(const std::string& command, Index index, ModelStore& store);
+  kv::TransactionResult Query(const std::string& query, const ModelStore& store,
                               Revision revision) const;
 
-  std::unique_ptr<StateMachine> Load(const PlainStore& store, Revision revision) const;
+  std::unique_ptr<StateMachine> Load(const ModelStore& store, Revision revision) const;
 
  private:
   struct Effect {
@@ -46,7 +46,7 @@ class PlainMachine {
   static std::string Describe(const Effect& effect, const Effect& other);
   // Makes the call on the instance that has applied all commands, and on a loaded one.
   Effect CallBoth(const Call& call, const std::string& what, Index index,
-                  const PlainStore& store) const;
+                  const ModelStore& store) const;
 
   const StateMachineType& type_;
   std::unique_ptr<StateMachine> instance_;

@@ -62,14 +62,14 @@ KeyValue Made(const kv::Put& put, const std::optional<KeyValue>& old, Revision r
 
 }  // namespace
 
-bool PlainStore::IsIn(const std::string& key, const kv::KeyRange& range) {
+bool ModelStore::IsIn(const std::string& key, const kv::KeyRange& range) {
   if (range.end.empty()) {
     return key == range.key;
   }
   return key >= range.key && (range.end == kv::kNoEnd || key < range.end);
 }
 
-void PlainStore::KeepHistory() {
+void ModelStore::KeepHistory() {
   if (!std::exchange(keeps_history_, true) && revision_ > Revision{1}) {
     began_ = revision_;
     compacted_ = revision_;
@@ -78,12 +78,12 @@ void PlainStore::KeepHistory() {
 
 // ---- Reading
 
-std::optional<KeyValue> PlainStore::Find(const std::string& key) const {
+std::optional<KeyValue> ModelStore::Find(const std::string& key) const {
   const auto found = keys_.find(key);
   return found == keys_.end() ? std::nullopt : std::optional(found->second);
 }
 
-std::optional<KeyValue> PlainStore::Find(const std::string& key, Revision revision) const {
+std::optional<KeyValue> ModelStore::Find(const std::string& key, Revision revision) const {
   const auto found = changes_of_.find(key);
   if (found == changes_of_.end()) {
     return std::nullopt;
@@ -95,7 +95,7 @@ std::optional<KeyValue> PlainStore::Find(const std::string& key, Revision revisi
   return later == found->second.begin() ? std::nullopt : changes_[*std::prev(later)].made;
 }
 
-PlainStore::Keys PlainStore::At(Revision revision) const {
+ModelStore::Keys ModelStore::At(Revision revision) const {
   Keys keys;
   for (const auto& [key, positions] : changes_of_) {
     if (std::optional<KeyValue> found = Find(key, revision)) {
@@ -105,7 +105,7 @@ PlainStore::Keys PlainStore::At(Revision revision) const {
   return keys;
 }
 
-std::span<const PlainStore::Change> PlainStore::ChangesBetween(Revision after,
+std::span<const ModelStore::Change> ModelStore::ChangesBetween(Revision after,
                                                                Revision last) const {
   const auto above = [this](Revision revision) {
     return std::upper_bound(
@@ -115,7 +115,7 @@ std::span<const PlainStore::Change> PlainStore::ChangesBetween(Revision after,
   return after < last ? std::span(above(after), above(last)) : std::span<const Change>();
 }
 
-std::variant<kv::RangeResult, CommandError> PlainStore::Read(const kv::Range& range) const {
+std::variant<kv::RangeResult, CommandError> ModelStore::Read(const kv::Range& range) const {
   if (range.revision > revision_) {
     return CommandError::kFutureRevision;
   }
@@ -125,7 +125,7 @@ std::variant<kv::RangeResult, CommandError> PlainStore::Read(const kv::Range& ra
   return Select(range, revision_);
 }
 
-kv::RangeResult PlainStore::Select(const kv::Range& range, Revision revision) const {
+kv::RangeResult ModelStore::Select(const kv::Range& range, Revision revision) const {
   const Revision at = range.revision == Revision() ? revision : range.revision;
   std::vector<KeyValue> keys;
   for (auto each = changes_of_.lower_bound(range.keys.key);
@@ -137,7 +137,7 @@ kv::RangeResult PlainStore::Select(const kv::Range& range, Revision revision) co
   return Arrange(range, std::move(keys));
 }
 
-kv::RangeResult PlainStore::Arrange(const kv::Range& range, std::vector<KeyValue> keys) {
+kv::RangeResult ModelStore::Arrange(const kv::Range& range, std::vector<KeyValue> keys) {
   kv::RangeResult result;
   result.count = keys.size();
   if (range.count_only) {
@@ -170,7 +170,7 @@ kv::RangeResult PlainStore::Arrange(const kv::Range& range, std::vector<KeyValue
 
 // ---- Transactions
 
-std::uint64_t PlainStore::NumberOf(const std::optional<KeyValue>& found, Target target) {
+std::uint64_t ModelStore::NumberOf(const std::optional<KeyValue>& found, Target target) {
   if (!found.has_value()) {
     return 0;
   }
@@ -183,7 +183,7 @@ std::uint64_t PlainStore::NumberOf(const std::optional<KeyValue>& found, Target 
   return target == Target::kLease ? found->lease.value : found->mod_revision.value;
 }
 
-bool PlainStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
+bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
                        std::uint32_t rules) {
   int order = 0;
   if (condition.target == Target::kValue) {
@@ -213,7 +213,7 @@ bool PlainStore::Holds(const kv::Condition& condition, const std::optional<KeyVa
   return false;
 }
 
-bool PlainStore::Succeeds(const kv::Transaction& transaction, Revision revision,
+bool ModelStore::Succeeds(const kv::Transaction& transaction, Revision revision,
                           std::uint32_t rules) const {
   return absl::c_all_of(transaction.conditions, [&](const kv::Condition& condition) {
     const std::vector<KeyValue> found =
@@ -225,7 +225,7 @@ bool PlainStore::Succeeds(const kv::Transaction& transaction, Revision revision,
   });
 }
 
-kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Revision revision,
+kv::TransactionResult ModelStore::Select(const kv::Transaction& transaction, Revision revision,
                                          std::uint32_t rules) const {
   kv::TransactionResult result;
   result.revision = revision;
@@ -243,7 +243,7 @@ kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Rev
   return result;
 }
 
-void PlainStore::Flatten(const kv::Transaction& transaction, Operations& operations) const {
+void ModelStore::Flatten(const kv::Transaction& transaction, Operations& operations) const {
   for (const kv::Operation& each :
        Succeeds(transaction) ? transaction.then : transaction.otherwise) {
     if (const auto* nested = std::get_if<kv::Nested>(&each)) {
@@ -254,7 +254,7 @@ void PlainStore::Flatten(const kv::Transaction& transaction, Operations& operati
   }
 }
 
-std::uint64_t PlainStore::EstimateReply(const Operations& operations, bool selects) const {
+std::uint64_t ModelStore::EstimateReply(const Operations& operations, bool selects) const {
   std::uint64_t bytes = 0;
   std::uint64_t written = 0;
   std::map<std::string, std::uint64_t> named;  // the size of each value so far
@@ -306,7 +306,7 @@ std::uint64_t PlainStore::EstimateReply(const Operations& operations, bool selec
   return bytes;
 }
 
-std::optional<CommandError> PlainStore::Refuses(const Operations& operations) const {
+std::optional<CommandError> ModelStore::Refuses(const Operations& operations) const {
   for (const kv::Operation* each : operations) {
     if (const auto* range = std::get_if<kv::Range>(each)) {
       const auto read = Read(*range);
@@ -329,7 +329,7 @@ std::optional<CommandError> PlainStore::Refuses(const Operations& operations) co
   return reply_fits ? std::nullopt : std::optional(CommandError::kReplyTooLarge);
 }
 
-kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
+kv::CommandResult ModelStore::Execute(const kv::Transaction& transaction) {
   Operations operations;
   Flatten(transaction, operations);
   if (const std::optional<CommandError> error = Refuses(operations)) {
@@ -341,13 +341,13 @@ kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
   return result;
 }
 
-kv::RowId PlainStore::NextChange() const {
+kv::RowId ModelStore::NextChange() const {
   constexpr std::uint32_t kChangesInOldRevision = 65'536;
   const bool splits = rules_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
   return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
 }
 
-void PlainStore::Add(const std::string& key, std::optional<KeyValue> made) {
+void ModelStore::Add(const std::string& key, std::optional<KeyValue> made) {
   next_ = NextChange();
   if (const auto before = keys_.find(key); before != keys_.end()) {
     keys_of_[before->second.lease].erase(key);
@@ -363,13 +363,13 @@ void PlainStore::Add(const std::string& key, std::optional<KeyValue> made) {
   ++next_.sub;
 }
 
-void PlainStore::End() {
+void ModelStore::End() {
   if (next_.sub > 0) {
     revision_ = next_.revision;
   }
 }
 
-kv::TransactionResult PlainStore::Perform(const kv::Transaction& transaction) {
+kv::TransactionResult ModelStore::Perform(const kv::Transaction& transaction) {
   kv::TransactionResult result;
   result.succeeded = Succeeds(transaction);
   for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
@@ -379,7 +379,7 @@ kv::TransactionResult PlainStore::Perform(const kv::Transaction& transaction) {
   return result;
 }
 
-kv::OperationResult PlainStore::Perform(const kv::Operation& operation) {
+kv::OperationResult ModelStore::Perform(const kv::Operation& operation) {
   if (const auto* get = std::get_if<kv::Get>(&operation)) {
     return kv::GetResult{Find(get->key)};
   }
@@ -414,7 +414,7 @@ kv::OperationResult PlainStore::Perform(const kv::Operation& operation) {
 
 // ---- History and leases
 
-kv::CommandResult PlainStore::Execute(const kv::Compact& command) {
+kv::CommandResult ModelStore::Execute(const kv::Compact& command) {
   if (command.advances && command.revision <= kv::kAdvanceRevisionMax) {
     revision_ = std::max(revision_, command.revision);
     compacted_ = std::max(compacted_, command.revision);
@@ -431,7 +431,7 @@ kv::CommandResult PlainStore::Execute(const kv::Compact& command) {
   return kv::Compacted{revision_};
 }
 
-kv::CommandResult PlainStore::Execute(const kv::GrantLease& command, Index index, ClusterTime now) {
+kv::CommandResult ModelStore::Execute(const kv::GrantLease& command, Index index, ClusterTime now) {
   LeaseId lease = command.lease;
   if (lease == LeaseId()) {
     // Any id that is free would do. All replicas must choose the same one, and so must this.
@@ -446,7 +446,7 @@ kv::CommandResult PlainStore::Execute(const kv::GrantLease& command, Index index
   return kv::LeaseGranted{lease, command.time_to_live, revision_};
 }
 
-kv::CommandResult PlainStore::Execute(const kv::RevokeLease& command) {
+kv::CommandResult ModelStore::Execute(const kv::RevokeLease& command) {
   if (leases_.count(command.lease) == 0) {
     return CommandError::kLeaseNotFound;
   }
@@ -454,7 +454,7 @@ kv::CommandResult PlainStore::Execute(const kv::RevokeLease& command) {
   return kv::LeaseRevoked{revision_};
 }
 
-kv::CommandResult PlainStore::Execute(const kv::RenewLease& command, Index index, ClusterTime now) {
+kv::CommandResult ModelStore::Execute(const kv::RenewLease& command, Index index, ClusterTime now) {
   const auto found = leases_.find(command.lease);
   if (found == leases_.end()) {
     return CommandError::kLeaseNotFound;
@@ -464,17 +464,17 @@ kv::CommandResult PlainStore::Execute(const kv::RenewLease& command, Index index
   return kv::LeaseRenewed{found->second.time_to_live, revision_};
 }
 
-ClusterTime PlainStore::EndOf(const Lease& lease) {
+ClusterTime ModelStore::EndOf(const Lease& lease) {
   return {lease.renewed.value + static_cast<std::uint64_t>(lease.time_to_live.ns)};
 }
 
-std::vector<std::string> PlainStore::KeysOf(LeaseId lease) const {
+std::vector<std::string> ModelStore::KeysOf(LeaseId lease) const {
   const auto found = keys_of_.find(lease);
   return found == keys_of_.end() ? std::vector<std::string>()
                                  : std::vector(found->second.begin(), found->second.end());
 }
 
-void PlainStore::EndLease(LeaseId lease) {
+void ModelStore::EndLease(LeaseId lease) {
   Begin();
   for (const std::string& key : KeysOf(lease)) {
     Add(key, std::nullopt);
@@ -483,7 +483,7 @@ void PlainStore::EndLease(LeaseId lease) {
   leases_.erase(lease);
 }
 
-std::vector<std::pair<LeaseId, PlainStore::Lease>> PlainStore::EndLeases(ClusterTime now) {
+std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::EndLeases(ClusterTime now) {
   std::vector<std::pair<ClusterTime, LeaseId>> due;
   for (const auto& [id, lease] : leases_) {
     if (EndOf(lease) <= now) {

@@ -21,7 +21,7 @@
 
 namespace lockstep::sim {
 
-class PlainStore {
+class ModelStore {
  public:
   struct Change {
     kv::RowId id;

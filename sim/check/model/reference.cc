@@ -165,7 +165,7 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
   if (!machine_.has_value()) {
     return result;
   }
-  for (const PlainStore::Change& change : store_.ChangesBetween(before, store_.revision())) {
+  for (const ModelStore::Change& change : store_.ChangesBetween(before, store_.revision())) {
     if (machine_->IsRow(change.key)) {
       throw Violation("state-machine-contract",
                       Sentence("only the state machine may change its row ", Quoted(change.key),

@@ -38,17 +38,17 @@ class Reference {
     }
   }
   bool has_machine() const { return machine_.has_value(); }
-  const PlainMachine& machine() const { return *machine_; }
+  const ModelMachine& machine() const { return *machine_; }
 
   // Executes the next committed entry. REQUIRES: entry.index follows the last one.
   void Apply(const raft::Entry& entry);
 
   // The data after all entries.
-  const PlainStore& store() const { return store_; }
+  const ModelStore& store() const { return store_; }
   std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
-  const PlainAuth& auth() const { return auth_history_.rbegin()->second; }
+  const ModelAuth& auth() const { return auth_history_.rbegin()->second; }
   // Each state of it, by the index that made it.
-  const std::map<Index, PlainAuth>& auth_history() const { return auth_history_; }
+  const std::map<Index, ModelAuth>& auth_history() const { return auth_history_; }
   Revision revision() const { return store_.revision(); }
   Index last_index() const { return {results_.size() - 1}; }
 
@@ -59,7 +59,7 @@ class Reference {
     return store_.Find(key, RevisionAt(index));
   }
   // What the entry at `index` has changed.
-  std::span<const PlainStore::Change> ChangesBy(Index index) const {
+  std::span<const ModelStore::Change> ChangesBy(Index index) const {
     return store_.ChangesBetween(RevisionAt(index.Previous()), RevisionAt(index));
   }
 
@@ -90,7 +90,7 @@ class Reference {
   struct Expiry {
     Index by;  // the entry that was that late
     LeaseId id;
-    PlainStore::Lease lease;
+    ModelStore::Lease lease;
   };
   const std::vector<Expiry>& expiries() const { return expiries_; }
 
@@ -106,11 +106,11 @@ class Reference {
 
   std::uint32_t rules_ = 1;  // raft::Membership::rules
   ClusterTime now_;          // of the last entry
-  PlainStore store_;
-  std::optional<PlainMachine> machine_;
+  ModelStore store_;
+  std::optional<ModelMachine> machine_;
   KeptReplies kept_replies_;
-  PlainAuth auth_;
-  std::map<Index, PlainAuth> auth_history_{{Index(), PlainAuth()}};
+  ModelAuth auth_;
+  std::map<Index, ModelAuth> auth_history_{{Index(), ModelAuth()}};
   kv::Credentials sender_;  // of the entry that is being applied
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;

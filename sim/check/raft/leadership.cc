@@ -146,7 +146,8 @@ class LeaderLeaseChecker : public Checker {
 
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
-    if (raft.role() != Role::kLeader || node.is_another() || !judge_.clocks().LeasesHold()) {
+    if (raft.role() != Role::kLeader || node.has_foreign_identity() ||
+        !judge_.clocks().LeasesHold()) {
       return;
     }
     CheckPromisesCount(node);
@@ -161,7 +162,7 @@ class LeaderLeaseChecker : public Checker {
 
  private:
   void CheckExclusive(const SimNode& node) const {
-    if (!node.running() || node.is_another() || RaftOf(node).current_term() >= latest_ ||
+    if (!node.running() || node.has_foreign_identity() || RaftOf(node).current_term() >= latest_ ||
         !node.driver().HoldsLease()) {
       return;
     }

@@ -96,8 +96,9 @@ class SpaceChecker : public Checker {
     const bool is_wronged = progress != nullptr && progress->short_of_space() &&
                             context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
     SimTime& since = state_.wronged.try_emplace(message.from, node.now()).first->second;
-    since =
-        is_wronged && context_.quiet.HasLasted(node.now() - since, node.now()) ? since : node.now();
+    since = is_wronged && context_.fault_free.HasLasted(node.now() - since, node.now())
+                ? since
+                : node.now();
     if (node.now() > since + node.config().raft.election_timeout * 10 &&
         context_.settings.data_bytes_max == 0) {
       Fail("disk-space", node, "treats the disk of node ", message.from,

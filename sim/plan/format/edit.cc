@@ -116,7 +116,7 @@ Plan WithoutTime(Plan plan, SimTime from, SimTime to, bool drop) {
 Plan WithoutNodes(const Plan& plan, std::uint64_t nodes) {
   const auto count = static_cast<std::uint64_t>(plan.settings.nodes);
   const auto gone = [&](std::uint64_t id) {
-    return id != kWhoeverLeads && (nodes >> (id - 1) & 1) != 0;
+    return id != kCurrentLeader && (nodes >> (id - 1) & 1) != 0;
   };
   std::set<std::uint64_t> kept;
   for (std::uint64_t id = 1; id <= count; ++id) {

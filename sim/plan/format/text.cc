@@ -105,7 +105,7 @@ class Arguments {
 
 std::uint64_t ReadNode(const std::string& text) {
   if (text == "leader") {
-    return kWhoeverLeads;
+    return kCurrentLeader;
   }
   const auto id = ReadNumber(text);
   if (id == 0) {

@@ -30,7 +30,7 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (fault.lasts == kForever && !MayLast(fault.kind)) {
     return "it cannot last forever";
   }
-  if (row.node && fault.node != kWhoeverLeads && !IsNode(plan, fault.node)) {
+  if (row.node && fault.node != kCurrentLeader && !IsNode(plan, fault.node)) {
     return "there is no node " + std::to_string(fault.node);
   }
   if (row.peer && !IsNode(plan, fault.peer)) {

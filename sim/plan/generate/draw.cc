@@ -223,9 +223,9 @@ class FaultDraw {
     const auto nodes = static_cast<std::uint64_t>(settings_.nodes);
     const FaultRow& row = RowOf(kind);
     if (row.node) {
-      fault.node = random_.Chance(1, 2) ? kWhoeverLeads : 1 + random_.Below(nodes);
+      fault.node = random_.Chance(1, 2) ? kCurrentLeader : 1 + random_.Below(nodes);
     }
-    if (row.damages_files) {
+    if (row.corrupts_files) {
       // A majority that starts anew is a cluster of its own, and nobody could tell.
       fault.node = victims_[random_.Below(kind == FaultKind::kStartAnew ? Minority(settings_)
                                                                         : victims_.size())];
@@ -288,7 +288,7 @@ void AddRequests(const Settings& settings, std::int64_t density, Random random,
     Fault request{.at = SimTime{} + Microseconds(at_us)};
     request.kind = kRequests[random.Below(std::size(kRequests))];
     request.node = random.Chance(1, 3)
-                       ? kWhoeverLeads
+                       ? kCurrentLeader
                        : 1 + random.Below(static_cast<std::uint64_t>(settings.nodes));
     if (!RowOf(request.kind).node) {
       request.node = 1;
@@ -306,7 +306,7 @@ void AddRequests(const Settings& settings, std::int64_t density, Random random,
 bool Possible(FaultKind kind, const Settings& settings, const std::vector<std::uint64_t>& victims,
               Budget budget) {
   const FaultRow& row = RowOf(kind);
-  if (row.in_company || (row.damages_files && victims.empty()) ||
+  if (row.in_company || (row.corrupts_files && victims.empty()) ||
       (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
       (kind == FaultKind::kStateStall &&
        settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches that
@@ -392,7 +392,7 @@ void CorrelateFaults(Random random, Draft& plan) {
   std::vector<Fault> copies;
   for (const Fault& fault : plan.faults) {
     const FaultRow& row = RowOf(fault.kind);
-    if (!row.harms_node || row.damages_files || row.is_beyond_model ||
+    if (!row.harms_node || row.corrupts_files || row.is_beyond_model ||
         !random.Child(static_cast<std::uint64_t>(fault.kind)).Chance(1, 6)) {
       continue;
     }
@@ -435,7 +435,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
     // A node that is lost does nothing more: within the model seldom enough that most runs lose one
     // or none.
-    const bool damages = row.damages_files || row.is_beyond_model;
+    const bool damages = row.corrupts_files || row.is_beyond_model;
     const bool often = damages && budget == Budget::kBeyond;
     // Few plans have a backlog limit that a stall of state.db can reach.
     const std::uint64_t quarters = row.kind == FaultKind::kStateStall ? 3 : often ? 2 : 1;

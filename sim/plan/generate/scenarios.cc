@@ -83,7 +83,7 @@ void ShrinkResponses(Random random, Draft& plan) {
 // the quorum that each read asks for keeps it from answering with old data.
 void StallSomeIsolatedLeaders(Random random, Draft& plan) {
   for (Fault fault : std::vector(plan.faults)) {
-    if (fault.kind == kIsolate && fault.node == kWhoeverLeads && random.Chance(1, 3)) {
+    if (fault.kind == kIsolate && fault.node == kCurrentLeader && random.Chance(1, 3)) {
       fault.kind = kClockStall;
       plan.faults.push_back(fault);
     }
@@ -144,7 +144,7 @@ void TrySomeAlone(Random random, Draft& plan) {
   for (std::uint64_t i = 0; i < count; ++i) {
     const std::uint64_t node = 1 + (first + i) % members;
     std::erase_if(plan.faults, [node](const Fault& fault) {
-      return RowOf(fault.kind).damages_files && fault.node == node;
+      return RowOf(fault.kind).corrupts_files && fault.node == node;
     });
     const std::int64_t trial_us = settings.election_timeout_us * Pick(random, {1, 4, 10, 20});
     plan.Add(kTriedAlone, 0, node, trial_us).amount = Pick(random, {0, 1, 5, 50});
@@ -227,7 +227,7 @@ void DuelForLeases(Random random, Draft& plan) {
   for (std::int64_t at_us = random.Between(0, 10 * timeout); at_us < settings.fault_phase_us;
        at_us += random.Between(6 * timeout, 15 * timeout)) {
     if (random.Chance(1, 2)) {
-      plan.Add(kIsolate, at_us, kWhoeverLeads, 2 * timeout);
+      plan.Add(kIsolate, at_us, kCurrentLeader, 2 * timeout);
       continue;
     }
     // A minority is cut off from the leader, which is most likely one of those named here, and
@@ -242,9 +242,9 @@ void DuelForLeases(Random random, Draft& plan) {
           .client = static_cast<std::uint64_t>(client);
     }
     for (std::uint64_t i = 1; i <= (members + 1) / 2; ++i) {
-      plan.Add(kCutLink, at_us, kWhoeverLeads, 4 * timeout).peer = (last + i) % members + 1;
+      plan.Add(kCutLink, at_us, kCurrentLeader, 4 * timeout).peer = (last + i) % members + 1;
     }
-    plan.Add(kCutLink, restart_us, kWhoeverLeads, timeout).peer = last + 1;
+    plan.Add(kCutLink, restart_us, kCurrentLeader, timeout).peer = last + 1;
     plan.Add(kCrash, restart_us, last + 1, timeout / 20);
   }
 }
@@ -265,13 +265,13 @@ void OvertakeLeaders(Random random, Draft& plan) {
   for (std::int64_t at_us = random.Between(2 * timeout, 10 * timeout);
        at_us < settings.fault_phase_us; at_us += random.Between(10 * timeout, 40 * timeout)) {
     const std::int64_t back_us = at_us + random.Between(3 * timeout, 6 * timeout);
-    plan.Add(kIsolate, at_us, kWhoeverLeads, back_us - at_us);
+    plan.Add(kIsolate, at_us, kCurrentLeader, back_us - at_us);
     for (std::int64_t i = 0; i < 4 * settings.clients; ++i) {
       const std::int64_t after_us = random.Between(1, timeout / 2);
       plan.Add(ClientAction::kPut, at_us + after_us, random).client =
           static_cast<std::uint64_t>(i % settings.clients);
     }
-    plan.Add(kCheckpoint, back_us - timeout / 2, kWhoeverLeads);
+    plan.Add(kCheckpoint, back_us - timeout / 2, kCurrentLeader);
     plan.Add(kCrashAll, back_us + random.Between(1, 2 * timeout), 1, timeout / 10);
   }
 }
@@ -300,7 +300,7 @@ void LetFaultsLast(Random random, Draft& plan) {
   const std::int64_t timeout = settings.election_timeout_us;
   if (settings.backlog_bytes_max < Settings().backlog_bytes_max) {
     settings.disk_stall_timeout_us = 6 * timeout;
-    plan.Add(kStateStall, 3 * timeout, kWhoeverLeads, settings.fault_phase_us);
+    plan.Add(kStateStall, 3 * timeout, kCurrentLeader, settings.fault_phase_us);
   }
   const std::int64_t lasts_us = settings.fault_phase_us / Pick(random, {1, 2, 4});
   for (std::int64_t at_us = Pick(random, {0, 6 * timeout}); at_us < settings.fault_phase_us;
@@ -480,7 +480,7 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
       const std::uint64_t alone = std::uint64_t{1} << (std::exchange(fault.node, 1) - 1);
       fault.group = random.Chance(1, 2) ? alone : (std::uint64_t{1} << settings.nodes) - 1 - alone;
     } else if (fault.kind != kCutLink && count == 1 && random.Chance(1, 3)) {
-      fault.node = kWhoeverLeads;
+      fault.node = kCurrentLeader;
     }
     if (fault.kind != kCutLink) {
       plan.faults.push_back(fault);

@@ -109,7 +109,7 @@ std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) 
   constexpr std::size_t kKeysShown = 2;
   std::vector<Evidence> evidence = {RevisionEvidence(revision)};
   const auto changes = reference.store().ChangesBetween(revision.Previous(), revision);
-  for (const PlainStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
+  for (const ModelStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
     if (const auto before = reference.store().Find(change.key, revision.Previous())) {
       evidence.push_back(RevisionEvidence(before->mod_revision));
     }
@@ -165,7 +165,7 @@ ApplicationRun::ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace
       workload_(application_.workload()) {}
 
 void ApplicationRun::Perform(const PlannedOperation& operation, Process& process) {
-  story::Teller& story = world_.story;
+  story::TraceRecorder& story = world_.story;
   const story::Call call{.number = story.NextCall(), .client = operation.client};
   if (story.on()) {
     story.Called(call, operation.name, "action " + operation.name);
@@ -250,7 +250,7 @@ void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence
 
 void ApplicationRun::Check() {
   const Reference& reference = world_.judge.reference();
-  const std::vector<PlainStore::Change>& changes = reference.store().changes();
+  const std::vector<ModelStore::Change>& changes = reference.store().changes();
   for (Revision checked; checked_changes_ < changes.size(); ++checked_changes_) {
     const Revision revision = changes[checked_changes_].id.revision;
     if (std::exchange(checked, revision) != revision) {

@@ -17,7 +17,7 @@ using Action = kv::AuthChange::Action;
 
 // The password stands in the place of its hash.
 kv::AuthChange DrawChange(User& user) {
-  const PlainAuth& auth = user.world.judge.reference().auth();
+  const ModelAuth& auth = user.world.judge.reference().auth();
   kv::AuthChange change{
       .user = DrawUserName(user), .role = DrawRoleName(user), .password_hash = DrawPassword(user)};
   if (!user.OneIn(8)) {
@@ -74,7 +74,7 @@ Request OfRole(const std::string& role) {
 }
 
 // Without salts, and without what time changes.
-PlainAuth Comparable(PlainAuth auth) {
+ModelAuth Comparable(ModelAuth auth) {
   auth.tokens.clear();
   for (auto& [name, each] : auth.users) {
     each.password_hash.erase(0, each.password_hash.find('$') + 1);
@@ -83,8 +83,8 @@ PlainAuth Comparable(PlainAuth auth) {
 }
 
 // All responses have only a header.
-void SendChange(User& user, AuthJudge& judge, const kv::AuthChange& change, const std::string& name,
-                const google::protobuf::Message& request) {
+void SendChange(User& user, AuthChecker& judge, const kv::AuthChange& change,
+                const std::string& name, const google::protobuf::Message& request) {
   const bool hashes = change.action == Action::kAddUser || change.action == Action::kChangePassword;
   const auto called = judge.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
                                                          {{Need::kRoot}}, /*is_local=*/hashes);
@@ -97,9 +97,9 @@ void SendChange(User& user, AuthJudge& judge, const kv::AuthChange& change, cons
     return;
   }
   // Some state has led to this result, and then to the state that the change makes of it.
-  std::vector<PlainAuth> expected;
-  const bool fits = judge.AnyDuringCall([&](const PlainAuth& auth) {
-    PlainAuth after = auth;
+  std::vector<ModelAuth> expected;
+  const bool fits = judge.AnyDuringCall([&](const ModelAuth& auth) {
+    ModelAuth after = auth;
     std::optional<kv::CommandError> result = auth.Denies(judge.credentials(), {{Need::kRoot}});
     result = result ? result : after.Execute(change);
     if (!result) {
@@ -116,7 +116,7 @@ void SendChange(User& user, AuthJudge& judge, const kv::AuthChange& change, cons
 
 }  // namespace
 
-void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change) {
+void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change) {
   const auto send = std::bind_front(SendChange, std::ref(user), std::ref(judge), change);
   const auto& [action, name, role, password, no_password, permission] = change;
   switch (action) {
@@ -172,7 +172,7 @@ void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change) {
 }
 
 void AdministerUsers(User& user) {
-  AuthJudge judge(user);
+  AuthChecker judge(user);
   if (user.OneIn(5)) {
     judge.DrawIdentity();
   }
@@ -182,7 +182,7 @@ void AdministerUsers(User& user) {
 }
 
 void RaiseAlarm(User& user) {
-  AuthJudge judge(user);
+  AuthChecker judge(user);
   if (user.OneIn(5)) {
     judge.DrawIdentity();
   }
@@ -195,7 +195,7 @@ void RaiseAlarm(User& user) {
     request.set_action(raises ? pb::AlarmRequest::ACTIVATE : pb::AlarmRequest::DEACTIVATE);
     const auto called = judge.Call<pb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm", request,
                                                       {{Need::kRoot}}, /*is_local=*/true);
-    user.Require(!called.ok() || judge.AnyDuringCall([&](const PlainAuth& auth) {
+    user.Require(!called.ok() || judge.AnyDuringCall([&](const ModelAuth& auth) {
       return auth.alarms.contains(alarm) == raises;
     }),
                  "permissions", called.start, "nothing has come of", request);
@@ -204,7 +204,7 @@ void RaiseAlarm(User& user) {
     const auto written =
         judge.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, {{Need::kWrite, {put.key()}}});
     user.Require(!written.ok() ||
-                     judge.AnyDuringCall([](const PlainAuth& auth) { return auth.alarms.empty(); }),
+                     judge.AnyDuringCall([](const ModelAuth& auth) { return auth.alarms.empty(); }),
                  "permissions", written.start, "an alarm was active during", put);
     if (AuthErrorOf(written.status.text) == kv::CommandError::kCorruptAlarm) {
       user.world.probes.Count(Probe::kRefusedByAlarm);

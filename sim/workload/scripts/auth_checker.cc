@@ -63,32 +63,32 @@ bool IsDenial(std::optional<CommandError> error) {
   return error >= CommandError::kNoCredentials && error <= CommandError::kPermissionDenied;
 }
 
-void AuthJudge::ShowCertificate(const std::string& common_name) {
+void AuthChecker::ShowCertificate(const std::string& common_name) {
   credentials_ = {Proof::kCertificate, common_name};
   user_.transport.headers() = {{kCommonNameHeader, common_name}};
 }
 
-void AuthJudge::ShowNothing() {
+void AuthChecker::ShowNothing() {
   credentials_ = {};
   user_.transport.headers() = {{kCommonNameHeader, kNoCertificate}};
 }
 
 // Beside root's certificate, which must not count then.
-void AuthJudge::ShowToken(std::string token) {
+void AuthChecker::ShowToken(std::string token) {
   token_ = std::move(token);
   user_.transport.headers() = {
       user_.OneIn(2) ? std::pair<std::string, std::string>("token", token_)
                      : std::pair<std::string, std::string>("authorization", "Bearer " + token_)};
 }
 
-bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
+bool AuthChecker::LogIn(const std::string& name, const std::string& password) {
   pb::AuthenticateRequest request;
   request.set_name(name);
   request.set_password(password);
   const auto called =
       Call<pb::AuthenticateResponse>("/etcdserverpb.Auth/Authenticate", request, {});
   request.clear_password();
-  const auto matches = [&](const PlainAuth& auth) {
+  const auto matches = [&](const ModelAuth& auth) {
     return auth.users.contains(name) &&
            SimCrypto::IsHashOf(auth.users.at(name).password_hash, password);
   };
@@ -96,7 +96,7 @@ bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
   if (!called.ok()) {
     const bool has_reason =
         error == CommandError::kAuthNotEnabled
-            ? AnyDuringCall([](const PlainAuth& auth) { return !auth.is_enabled; })
+            ? AnyDuringCall([](const ModelAuth& auth) { return !auth.is_enabled; })
             : MayRejectPassword(first_, name, password);
     if (error == CommandError::kAuthNotEnabled ||
         absl::StrContains(called.status.text, "authentication failed")) {
@@ -113,7 +113,7 @@ bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
                         : kv::Credentials{Proof::kToken};
   const bool is_numbered =
       claims || absl::SimpleAtoi(token.substr(token.find('.') + 1), &credentials_.number);
-  const bool is_right = is_numbered && AnyDuringCall([&](const PlainAuth& auth) {
+  const bool is_right = is_numbered && AnyDuringCall([&](const ModelAuth& auth) {
                           if (claims) {
                             return auth.is_enabled && matches(auth) && claims->user == name &&
                                    claims->revision == auth.revision;
@@ -133,13 +133,13 @@ bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
   return true;
 }
 
-void AuthJudge::SpoilToken() {
+void AuthChecker::SpoilToken() {
   ShowToken(credentials_.proof == Proof::kJwt ? SimCrypto::Expired(token_)
                                               : "A" + token_.substr(user_.OneIn(4) ? 0 : 1));
   credentials_ = {Proof::kInvalid};
 }
 
-void AuthJudge::DrawIdentity() {
+void AuthChecker::DrawIdentity() {
   if (user_.OneIn(3)) {
     ShowCertificate(user_.OneIn(8) ? "nobody" : DrawUserName(user_));
     return;
@@ -155,7 +155,7 @@ void AuthJudge::DrawIdentity() {
   }
 }
 
-Index AuthJudge::Begin(NodeId member, bool is_local) const {
+Index AuthChecker::Begin(NodeId member, bool is_local) const {
   if (!is_local) {
     return user_.world.judge.reference().last_index();
   }
@@ -167,30 +167,30 @@ Index AuthJudge::Begin(NodeId member, bool is_local) const {
   return credentials_.proof == Proof::kToken ? std::max(own, Index{credentials_.number}) : own;
 }
 
-bool AuthJudge::AnySince(Index first, const std::function<bool(const PlainAuth&)>& fits) const {
-  const std::map<Index, PlainAuth>& history = user_.world.judge.reference().auth_history();
+bool AuthChecker::AnySince(Index first, const std::function<bool(const ModelAuth&)>& fits) const {
+  const std::map<Index, ModelAuth>& history = user_.world.judge.reference().auth_history();
   return std::any_of(std::prev(history.upper_bound(first)), history.end(),
                      [&fits](const auto& each) { return fits(each.second); });
 }
 
-bool AuthJudge::MayRejectPassword(Index first, const std::string& name,
-                                  const std::string& password) const {
+bool AuthChecker::MayRejectPassword(Index first, const std::string& name,
+                                    const std::string& password) const {
   std::set<std::string> hashes;  // a password that is set again has another hash
-  return AnySince(first, [&](const PlainAuth& auth) {
+  return AnySince(first, [&](const ModelAuth& auth) {
     const std::string hash = auth.users.contains(name) ? auth.users.at(name).password_hash : "";
     hashes.insert(hash);
     return !SimCrypto::IsHashOf(hash, password) || hashes.size() > 1;
   });
 }
 
-void AuthJudge::Check(Index first, const CallStart& start, const net::CallStatus& status,
-                      const Needs& needs, const google::protobuf::Message& request) const {
+void AuthChecker::Check(Index first, const CallStart& start, const net::CallStatus& status,
+                        const Needs& needs, const google::protobuf::Message& request) const {
   const std::optional<CommandError> error = AuthErrorOf(status.text);
   if (needs.empty() || (!status.ok() && !IsDenial(error))) {
     return;
   }
   const bool fits = AnySince(
-      first, [&](const PlainAuth& auth) { return auth.Denies(credentials_, needs) == error; });
+      first, [&](const ModelAuth& auth) { return auth.Denies(credentials_, needs) == error; });
   user_.Require(fits, kPermissionsHold, start,
                 absl::StrCat("'", user_.world.judge.reference().auth().NameOf(credentials_),
                              "' (proof ", static_cast<int>(credentials_.proof), ")",

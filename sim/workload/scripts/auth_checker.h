@@ -29,10 +29,10 @@ std::optional<kv::CommandError> AuthErrorOf(const std::string& text);
 // Whether it is about the sender.
 bool IsDenial(std::optional<kv::CommandError> error);
 
-class AuthJudge {
+class AuthChecker {
  public:
   // The user is root until it is told otherwise.
-  explicit AuthJudge(User& user) : user_(user) {}
+  explicit AuthChecker(User& user) : user_(user) {}
 
   const kv::Credentials& credentials() const { return credentials_; }
 
@@ -49,7 +49,7 @@ class AuthJudge {
   // Before a call: the first state that it may be judged by. A member may judge by its own if `is_local`.
   Index Begin(NodeId member, bool is_local) const;
   // Whether any state since then fits.
-  bool AnySince(Index first, const std::function<bool(const PlainAuth&)>& fits) const;
+  bool AnySince(Index first, const std::function<bool(const ModelAuth&)>& fits) const;
   // Whether a login since then may have failed for its password.
   bool MayRejectPassword(Index first, const std::string& name, const std::string& password) const;
   // Throws Violation if the call has succeeded and was never permitted, or was denied without a reason.
@@ -67,7 +67,7 @@ class AuthJudge {
     return called;
   }
   // AnySince() for the last Call().
-  bool AnyDuringCall(const std::function<bool(const PlainAuth&)>& fits) const {
+  bool AnyDuringCall(const std::function<bool(const ModelAuth&)>& fits) const {
     return AnySince(first_, fits);
   }
 
@@ -81,7 +81,7 @@ class AuthJudge {
 };
 
 // Sends the change and judges its result. Its `password_hash` is the password.
-void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change);
+void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change);
 
 }  // namespace lockstep::sim
 

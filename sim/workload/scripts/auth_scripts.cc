@@ -59,7 +59,7 @@ void DrawOperation(User& user, int depth, pb::RequestOp* operation, Needs* needs
   }
 }
 
-void Transact(User& user, AuthJudge& judge) {
+void Transact(User& user, AuthChecker& judge) {
   pb::TxnRequest request;
   Needs needs;
   if (user.OneIn(3)) {
@@ -79,7 +79,7 @@ void Transact(User& user, AuthJudge& judge) {
   }
 }
 
-void ReadKeys(User& user, AuthJudge& judge) {
+void ReadKeys(User& user, AuthChecker& judge) {
   if (user.OneIn(4)) {
     v1::GetRequest request;
     Needs needs;
@@ -98,7 +98,7 @@ void ReadKeys(User& user, AuthJudge& judge) {
 }
 
 // Root attaches a key to the user's lease, so that the user needs a permission on that key too.
-void UseGuardedLease(User& user, AuthJudge& judge) {
+void UseGuardedLease(User& user, AuthChecker& judge) {
   pb::LeaseGrantRequest grant;
   grant.set_ttl(20 * user.election_timeout().ns / Seconds(1).ns);
   const auto granted =
@@ -120,7 +120,7 @@ void UseGuardedLease(User& user, AuthJudge& judge) {
       judge.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", inspect,
                                               inspect.keys() ? Needs() : Needs{{Need::kUser}});
   for (const std::string& key : told.response.keys()) {
-    const bool may_read = judge.AnyDuringCall([&](const PlainAuth& auth) {
+    const bool may_read = judge.AnyDuringCall([&](const ModelAuth& auth) {
       return !auth.Denies(judge.credentials(), {{Need::kRead, {key}, true}});
     });
     user.Require(may_read && inspect.keys(), kPermissionsHold, told.start,
@@ -146,7 +146,7 @@ void UseGuardedLease(User& user, AuthJudge& judge) {
 }
 
 // No event comes of a change that was made after the permission was revoked.
-void WatchGuardedKeys(User& user, AuthJudge& judge) {
+void WatchGuardedKeys(User& user, AuthChecker& judge) {
   const kv::KeyRange keys = DrawGuardedKeys(user, false);
   const Needs needs = {{Need::kRead, keys}};
   pb::WatchRequest request;
@@ -169,13 +169,13 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
   }
   // The watch belongs to the user from now on, whatever becomes of the token.
   kv::Credentials owner = judge.credentials();
-  judge.AnySince(first, [&](const PlainAuth& auth) {
+  judge.AnySince(first, [&](const ModelAuth& auth) {
     const std::string name = auth.NameOf(judge.credentials());
     owner = name.empty() ? owner : kv::Credentials{Proof::kCertificate, name};
     return !name.empty();
   });
   const auto own = std::exchange(user.transport.headers(), {});
-  AuthJudge root(user);
+  AuthChecker root(user);
   if (user.OneIn(2) && owner.proof != Proof::kToken) {  // a token's name is its digest
     ChangeUsers(user, root,
                 {.action = kv::AuthChange::Action::kRevokeRole,
@@ -188,7 +188,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
   user.transport.headers() = own;
 
   const Reference& reference = user.world.judge.reference();
-  const auto is_denied = [&](const PlainAuth& auth) {
+  const auto is_denied = [&](const ModelAuth& auth) {
     return auth.Denies(owner, needs).has_value();
   };
   for (const Instant end = user.process.Now() + user.election_timeout();
@@ -196,7 +196,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
     if (response.canceled() && response.compact_revision() == 0) {
       user.Require(
           judge.AnySince(first,
-                         [&](const PlainAuth& auth) {
+                         [&](const ModelAuth& auth) {
                            return is_denied(auth) || auth.Denies(judge.credentials(), needs);
                          }),
           kPermissionsHold, start, "the watch had its permission, and has ended with", response);
@@ -214,7 +214,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
                               static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
-      if (judge.AnySince(made, [&](const PlainAuth& auth) { return !is_denied(auth); })) {
+      if (judge.AnySince(made, [&](const ModelAuth& auth) { return !is_denied(auth); })) {
         continue;
       }
       Index revoked;
@@ -233,7 +233,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
 }
 
 // One user's reply, which holds a value, must not go to another one who repeats its sequence number.
-void BorrowSession(User& user, AuthJudge& judge) {
+void BorrowSession(User& user, AuthChecker& judge) {
   v1::OpenSessionRequest open;
   open.set_time_to_live_ms(
       static_cast<std::uint64_t>(10 * user.election_timeout().ns / Milliseconds(1).ns));
@@ -246,7 +246,7 @@ void BorrowSession(User& user, AuthJudge& judge) {
   const Index first = judge.Begin({}, /*is_local=*/false);
   const kv::Credentials owner = judge.credentials();
   const auto own = user.transport.headers();
-  AuthJudge other(user);
+  AuthChecker other(user);
   other.ShowCertificate(DrawUserName(user));
   const auto others = std::exchange(user.transport.headers(), own);
 
@@ -267,7 +267,7 @@ void BorrowSession(User& user, AuthJudge& judge) {
   const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
   std::set<std::string> owners;
   const bool may_use = judge.AnySince(
-      std::min(first, Index{opened.response.session_id()}), [&](const PlainAuth& auth) {
+      std::min(first, Index{opened.response.session_id()}), [&](const ModelAuth& auth) {
         owners.insert(auth.NameOf(owner));
         return auth.IsRoot(other.credentials()) || owners.contains(other.credentials().name);
       });
@@ -281,7 +281,7 @@ void BorrowSession(User& user, AuthJudge& judge) {
 }
 
 // None of these changes anything.
-void Operate(User& user, AuthJudge& judge) {
+void Operate(User& user, AuthChecker& judge) {
   constexpr std::uint64_t kNoMember = 99;
   const CallStart start = user.Begin(user.DrawMember());
   const Index first = judge.Begin(start.member, /*is_local=*/true);
@@ -329,11 +329,11 @@ void Operate(User& user, AuthJudge& judge) {
   }
 }
 
-void Inquire(User& user, AuthJudge& judge) {
+void Inquire(User& user, AuthChecker& judge) {
   const std::string name = DrawUserName(user);
   const std::string role = DrawRoleName(user);
   const auto check = [&](const auto& called, bool is_for_all, const auto& is_true) {
-    const bool fits = !called.ok() || judge.AnyDuringCall([&](const PlainAuth& auth) {
+    const bool fits = !called.ok() || judge.AnyDuringCall([&](const ModelAuth& auth) {
       return is_true(auth) && (is_for_all || !auth.Denies(judge.credentials(), {{Need::kUser}}));
     });
     user.Require(fits, kPermissionsHold, called.start, "this is not true, or not for this user",
@@ -347,7 +347,7 @@ void Inquire(User& user, AuthJudge& judge) {
   if (kind == 0) {
     const auto called = judge.Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus",
                                                            pb::AuthStatusRequest(), {});
-    check(called, true, [&](const PlainAuth& auth) {
+    check(called, true, [&](const ModelAuth& auth) {
       return called.response.enabled() == auth.is_enabled &&
              called.response.authrevision() == auth.revision;
     });
@@ -355,18 +355,18 @@ void Inquire(User& user, AuthJudge& judge) {
     const auto called = judge.Call<pb::AuthUserListResponse>(
         "/etcdserverpb.Auth/UserList", pb::AuthUserListRequest(), {{Need::kRoot}});
     check(called, false,
-          [&](const PlainAuth& auth) { return has_names(called.response.users(), auth.users); });
+          [&](const ModelAuth& auth) { return has_names(called.response.users(), auth.users); });
   } else if (kind == 2) {
     const auto called = judge.Call<pb::AuthRoleListResponse>(
         "/etcdserverpb.Auth/RoleList", pb::AuthRoleListRequest(), {{Need::kRoot}});
     check(called, false,
-          [&](const PlainAuth& auth) { return has_names(called.response.roles(), auth.roles); });
+          [&](const ModelAuth& auth) { return has_names(called.response.roles(), auth.roles); });
   } else if (kind == 3) {
     pb::AuthUserGetRequest request;
     request.set_name(name);
     const auto called =
         judge.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request, {});
-    check(called, false, [&](const PlainAuth& auth) {
+    check(called, false, [&](const ModelAuth& auth) {
       return (auth.IsRoot(judge.credentials()) || auth.NameOf(judge.credentials()) == name) &&
              auth.users.contains(name) &&
              auth.users.at(name).roles == std::set<std::string>(called.response.roles().begin(),
@@ -382,7 +382,7 @@ void Inquire(User& user, AuthJudge& judge) {
       told.push_back(
           {each.key(), each.range_end(), static_cast<kv::Permission::Type>(each.permtype())});
     }
-    check(called, false, [&](const PlainAuth& auth) {
+    check(called, false, [&](const ModelAuth& auth) {
       const auto asking = auth.users.find(auth.NameOf(judge.credentials()));
       return (auth.IsRoot(judge.credentials()) ||
               (asking != auth.users.end() && asking->second.roles.contains(role))) &&
@@ -392,7 +392,7 @@ void Inquire(User& user, AuthJudge& judge) {
 }
 
 // It writes its own key, and reads those of all who wait.
-void TakeGuardedLock(User& user, AuthJudge& judge) {
+void TakeGuardedLock(User& user, AuthChecker& judge) {
   v3lockpb::LockRequest request;
   request.set_name("p");
   const NodeId member = user.DrawMember();
@@ -405,7 +405,7 @@ void TakeGuardedLock(User& user, AuthJudge& judge) {
 }
 
 // A simple token that is used within its TTL lives on.
-void KeepTokenAlive(User& user, AuthJudge& judge) {
+void KeepTokenAlive(User& user, AuthChecker& judge) {
   const CallStart start = user.Begin(user.DrawMember());
   if (!judge.LogIn("root", "usual") || judge.credentials().proof != Proof::kToken) {
     return;
@@ -419,7 +419,7 @@ void KeepTokenAlive(User& user, AuthJudge& judge) {
     if (!called.ok()) {
       const bool has_excuse = AuthErrorOf(called.status.text) != CommandError::kInvalidToken ||
                               user.HasTinyLimits() || !user.MustProgress(start) ||
-                              judge.AnySince(first, [revision](const PlainAuth& auth) {
+                              judge.AnySince(first, [revision](const ModelAuth& auth) {
                                 return auth.revision != revision;
                               });
       user.Require(has_excuse, "permissions", start, "it has expired before", pb::StatusRequest());
@@ -429,7 +429,7 @@ void KeepTokenAlive(User& user, AuthJudge& judge) {
 }
 
 // The library logs in whenever it must, so that only a wrong password leaves it unauthenticated.
-void UseLibraryAsUser(User& user, AuthJudge& judge) {
+void UseLibraryAsUser(User& user, AuthChecker& judge) {
   judge.ShowNothing();
   const Index first = judge.Begin({}, /*is_local=*/false);
   net::ClientOptions options{
@@ -444,7 +444,7 @@ void UseLibraryAsUser(User& user, AuthJudge& judge) {
     const std::string key = DrawGuardedKey(user);
     const std::optional<net::Error> error =
         user.OneIn(2) ? client->Get(key).error() : client->Put(key, "").error();
-    const auto may_read = [&](const PlainAuth& auth) {
+    const auto may_read = [&](const ModelAuth& auth) {
       return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
     };
     const bool fits = error ? error->cause != net::ErrorCause::kUnauthenticated ||
@@ -461,12 +461,12 @@ void UseLibraryAsUser(User& user, AuthJudge& judge) {
 }  // namespace
 
 void ActAsUser(User& user) {
-  using Script = void (*)(User&, AuthJudge&);
+  using Script = void (*)(User&, AuthChecker&);
   constexpr Script kScripts[] = {
       Transact,        Transact,         Transact,         ReadKeys,      ReadKeys,
       UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys, BorrowSession, Operate,
       Operate,         Inquire,          TakeGuardedLock};
-  AuthJudge judge(user);
+  AuthChecker judge(user);
   if (user.OneIn(8)) {
     (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, judge);
     return;

@@ -255,9 +255,9 @@ class ScriptedConsole final : public ctl::ImportConsole {
 };
 
 // The last revision that removed the mark after `start`; 0 if none did. An earlier import's removal may commit late.
-Revision EndOfImport(const PlainStore& store, Revision start) {
+Revision EndOfImport(const ModelStore& store, Revision start) {
   Revision end;
-  for (const PlainStore::Change& change : store.ChangesBetween(start, store.revision())) {
+  for (const ModelStore::Change& change : store.ChangesBetween(start, store.revision())) {
     if (!change.made.has_value() && change.key == InTarget(ctl::kCopyMarkKey)) {
       end = change.id.revision;
     }
@@ -266,16 +266,16 @@ Revision EndOfImport(const PlainStore& store, Revision start) {
 }
 
 // Whether the mark was written exactly once after `start`, and not removed.
-bool MarkWasWrittenOnce(const PlainStore& store, Revision start) {
+bool MarkWasWrittenOnce(const ModelStore& store, Revision start) {
   int changes = 0;
-  for (const PlainStore::Change& change : store.ChangesBetween(start, store.revision())) {
+  for (const ModelStore::Change& change : store.ChangesBetween(start, store.revision())) {
     changes += change.key == InTarget(ctl::kCopyMarkKey) ? 1 : 0;
   }
   return changes == 1 && EndOfImport(store, start) == Revision();
 }
 
 void CheckEqual(const User& user, const ctl::CopyResult& result, Revision end) {
-  const PlainStore& store = user.store();
+  const ModelStore& store = user.store();
   std::vector<kv::KeyValue> source =
       KeysAt(store, {"u", "v"}, {static_cast<std::uint64_t>(result.source_revision)});
   std::stable_sort(source.begin(), source.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {

@@ -95,17 +95,17 @@ bool IsSerializable(const pb::TxnRequest& txn) {
   return has_operation && is_serializable;
 }
 
-bool HasSameChanges(const std::vector<PlainStore::Change>& expected,
-                    std::span<const PlainStore::Change> committed) {
+bool HasSameChanges(const std::vector<ModelStore::Change>& expected,
+                    std::span<const ModelStore::Change> committed) {
   return std::equal(expected.begin(), expected.end(), committed.begin(), committed.end(),
-                    [](const PlainStore::Change& a, const PlainStore::Change& b) {
+                    [](const ModelStore::Change& a, const ModelStore::Change& b) {
                       return a.key == b.key && a.made == b.made;
                     });
 }
 
 void CheckExecuted(User& user, const pb::TxnRequest& request,
                    const Called<pb::TxnResponse>& called) {
-  const PlainStore& store = user.store();
+  const ModelStore& store = user.store();
   const Revision after =
       user.CheckHeader(called.start, called.response.header(), !IsSerializable(request));
   if (IsSerializable(request) &&
@@ -140,7 +140,7 @@ bool IsReadInPages(const pb::RangeRequest& range) {
 
 // Whether the data explains `error`, at some revision while the call was in flight.
 bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start, EtcdError error) {
-  const PlainStore& store = user.store();
+  const ModelStore& store = user.store();
   if (IsSerializable(request) && !request.compare().empty()) {
     return error == EtcdError::kCompacted ||
            error == EtcdError::kFutureRevision;  // either branch, at any revision
@@ -152,7 +152,7 @@ bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start,
            IsReadInPages(request.success(0).request_range()) &&
            (!store.CanRead(revisions.front()) || !start.has_latest_version);
   }
-  for (const PlainStore::Change& change : store.ChangesBetween(start.revision, store.revision())) {
+  for (const ModelStore::Change& change : store.ChangesBetween(start.revision, store.revision())) {
     if (change.id.revision != revisions.back()) {
       revisions.push_back(change.id.revision);
     }

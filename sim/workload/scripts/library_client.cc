@@ -109,7 +109,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
 
  private:
   void RecordFault(const char* what, std::string_view method) {
-    story::Teller& story = user_.world.story;
+    story::TraceRecorder& story = user_.world.story;
     user_.library_fault = story.NextCall();
     if (story.on()) {
       story.Tell({.kind = story::Kind::kNote,
@@ -168,7 +168,7 @@ LibraryClient::LibraryClient(User& user, const Wrap& wrap)
 }
 
 story::Call LibraryClient::RecordBegin(const char* action, std::string_view subject) {
-  story::Teller& story = user_.world.story;
+  story::TraceRecorder& story = user_.world.story;
   const story::Call call{.number = story.NextCall(), .client = user_.operation.client};
   if (story.on()) {
     story.Called(call, action,
@@ -180,7 +180,7 @@ story::Call LibraryClient::RecordBegin(const char* action, std::string_view subj
 void LibraryClient::RecordEnd(const story::Call& call, const char* action,
                               const std::optional<net::Error>& error, Revision revision) {
   user_.library_call = call.number;
-  story::Teller& story = user_.world.story;
+  story::TraceRecorder& story = user_.world.story;
   if (!story.on()) {
     return;
   }

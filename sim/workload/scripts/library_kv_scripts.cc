@@ -183,7 +183,7 @@ class Write {
     if (condition.target == kv::Target::kValue) {
       condition.value = now.has_value() && user_.OneIn(2) ? std::string(now->value.view()) : value_;
     } else {
-      condition.number = PlainStore::NumberOf(now, condition.target) + user_.random.Below(2);
+      condition.number = ModelStore::NumberOf(now, condition.target) + user_.random.Below(2);
     }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
     const net::Outcome<kv::TransactionResult> done = Send("Transact", [&] {
@@ -200,7 +200,7 @@ class Write {
           user_.store().Find(key_, result.revision.Previous());
       Require(
           user_,
-          result.succeeded == PlainStore::Holds(condition, found, raft::kRulesKnown) &&
+          result.succeeded == ModelStore::Holds(condition, found, raft::kRulesKnown) &&
               (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
           kLibrary, "a transaction on " + key_ + " has the wrong result");
     }
@@ -310,14 +310,14 @@ class ExpectedEvents {
         next_(seen_.Next()) {}
 
   bool Covers(const mvccpb::Event& event) const {
-    return PlainStore::IsIn(event.kv().key(), keys_);
+    return ModelStore::IsIn(event.kv().key(), keys_);
   }
 
   void Take(const mvccpb::Event& event) {
     if (!NextRevision().has_value()) {
       Fail(Mismatch(std::nullopt, KeyChangeOf(event), next_));
     }
-    const PlainStore::Change& change = owed_.front();
+    const ModelStore::Change& change = owed_.front();
     const mvccpb::KeyValue expected = ToProto(
         change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
     if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
@@ -330,10 +330,10 @@ class ExpectedEvents {
 
   // Nullopt if nothing that is committed is owed.
   std::optional<Revision> NextRevision() {
-    const PlainStore& store = user_.store();
+    const ModelStore& store = user_.store();
     if (seen_ < store.revision()) {
-      for (const PlainStore::Change& change : store.ChangesBetween(seen_, store.revision())) {
-        if (PlainStore::IsIn(change.key, keys_) && store.IsKnown(change)) {
+      for (const ModelStore::Change& change : store.ChangesBetween(seen_, store.revision())) {
+        if (ModelStore::IsIn(change.key, keys_) && store.IsKnown(change)) {
           owed_.push_back(change);
         }
       }
@@ -353,7 +353,7 @@ class ExpectedEvents {
   const kv::KeyRange keys_;
   Revision seen_;
   Revision next_;  // no event of an earlier revision is due
-  std::deque<PlainStore::Change> owed_;
+  std::deque<ModelStore::Change> owed_;
 };
 
 class Watch {

@@ -180,7 +180,7 @@ class Contender {
     const auto changes = user_.store().ChangesBetween(before, user_.store().revision());
     Require(user_,
             std::any_of(changes.begin(), changes.end(),
-                        [&](const PlainStore::Change& change) {
+                        [&](const ModelStore::Change& change) {
                           return change.made.has_value() && change.made->value.view() == value &&
                                  FirstInQueue(user_, name_, change.id.revision) == change.made;
                         }),
@@ -220,7 +220,7 @@ void Observe(User& user, LibraryClient& library) {
     }
     const std::string leader = text(seen.value());
     bool has_led = leader_at(starts.front().revision) == leader;
-    for (const PlainStore::Change& change :
+    for (const ModelStore::Change& change :
          user.store().ChangesBetween(starts.front().revision, user.store().revision())) {
       has_led =
           has_led || (change.key.starts_with(name) && leader_at(change.id.revision) == leader);

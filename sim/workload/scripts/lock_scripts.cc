@@ -34,7 +34,7 @@ class WaitingCall {
   // The member has permitted the call. A change of users until now may have revoked the token before that.
   void NoteAccepted() {
     if (has_token_ && !std::exchange(is_accepted_, true)) {
-      must_outlive_token_ = !judge_.AnySince(first_, [this](const PlainAuth& auth) {
+      must_outlive_token_ = !judge_.AnySince(first_, [this](const ModelAuth& auth) {
         return !auth.is_enabled || auth.revision != auth_revision_;
       });
     }
@@ -58,7 +58,7 @@ class WaitingCall {
 
  private:
   User& user_;
-  AuthJudge judge_;
+  AuthChecker judge_;
   Index first_;
   std::uint64_t auth_revision_ = 0;
   bool has_token_ = false;
@@ -158,7 +158,7 @@ class Waiter {
 
   Evidence LastChangeInQueue() const {
     Revision last;
-    for (const PlainStore::Change& change :
+    for (const ModelStore::Change& change :
          user_.store().ChangesBetween(created_, turn_revision_)) {
       last = change.key.starts_with(name_ + "/") ? change.id.revision : last;
     }
@@ -296,7 +296,7 @@ void AskWhoIsElected(User& user, const v3electionpb::LeaderRequest& request) {
     return;
   }
   bool was_empty = !FirstInQueue(user, request.name(), called.start.revision).has_value();
-  for (const PlainStore::Change& change :
+  for (const ModelStore::Change& change :
        user.store().ChangesBetween(called.start.revision, user.store().revision())) {
     was_empty = was_empty || (change.key.starts_with(request.name()) &&
                               !FirstInQueue(user, request.name(), change.id.revision).has_value());
@@ -319,9 +319,9 @@ std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& na
 }
 
 Evidence LastChangeOf(const User& user, const std::string& key) {
-  const std::vector<PlainStore::Change>& changes = user.store().changes();
+  const std::vector<ModelStore::Change>& changes = user.store().changes();
   const auto last = std::find_if(changes.rbegin(), changes.rend(),
-                                 [&](const PlainStore::Change& each) { return each.key == key; });
+                                 [&](const ModelStore::Change& each) { return each.key == key; });
   return RevisionEvidence(last == changes.rend() ? Revision() : last->id.revision);
 }
 

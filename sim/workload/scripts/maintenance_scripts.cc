@@ -194,7 +194,7 @@ void SaveSnapshot(User& user) {
   const pb::SnapshotRequest request;
   const CallStart start = user.Begin(user.DrawMember());
   const SimNode& member = user.node(start.member);
-  const bool was_another = member.is_another();
+  const bool was_another = member.has_foreign_identity();
   const Judge& judge = user.world.judge;
   const Index highest = judge.HighestApplied(start.member);
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
@@ -232,7 +232,7 @@ void SaveSnapshot(User& user) {
   user.Require(hash.Finish() == last, "backup", start,
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
-  if (!was_another && !member.is_another() && (replays || user.OneIn(6)) &&
+  if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6)) &&
       RehearseRestore(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
                       user.settings(), judge, Random(user.random.Next()))) {
     user.world.probes.Count(Probe::kRestored);

@@ -37,17 +37,17 @@ pb::WatchCreateRequest DrawWatch(User& user) {
 }
 
 // The events that the watch is due from revision `next` to `last`.
-std::vector<mvccpb::Event> ExpectedEvents(const PlainStore& store,
+std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
                                           const pb::WatchCreateRequest& request, Revision next,
                                           Revision last) {
   std::vector<mvccpb::Event> events;
   if (last < next) {
     return events;
   }
-  for (const PlainStore::Change& change : store.ChangesBetween(next.Previous(), last)) {
+  for (const ModelStore::Change& change : store.ChangesBetween(next.Previous(), last)) {
     const auto filter =
         change.made.has_value() ? pb::WatchCreateRequest::NOPUT : pb::WatchCreateRequest::NODELETE;
-    if (!PlainStore::IsIn(change.key, {request.key(), request.range_end()}) ||
+    if (!ModelStore::IsIn(change.key, {request.key(), request.range_end()}) ||
         !store.IsKnown(change) ||
         std::find(request.filters().begin(), request.filters().end(), filter) !=
             request.filters().end()) {

@@ -302,7 +302,7 @@ TEST_F(AuthReplicasTest, AWatchEndsExactlyAtTheRevocation) {
   Send(leader_, As(kRoot), PermissionOfAlice(Action::kRevokePermission));
   Send(leader_, As(kRoot), PutCommand("a/after", ""));
   replicas_.Run(Seconds(1));
-  const std::vector<WatchAnswer>& answers = replicas_.watch_answers();
+  const std::vector<WatchResponse>& answers = replicas_.watch_answers();
   ASSERT_EQ(answers.size(), 3U);
   EXPECT_EQ(std::get<WatchEvents>(answers[1].said).events.size(), 1U);
   EXPECT_EQ(std::get<WatchCanceled>(answers[2].said).denial, kDenied);

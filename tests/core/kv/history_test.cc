@@ -44,7 +44,7 @@ void showValue(const Happening& happening, std::ostream& os) {
 
 namespace {
 
-using sim::PlainStore;
+using sim::ModelStore;
 
 constexpr ClusterTime kNow{100};
 
@@ -122,7 +122,7 @@ class StoredStore {
   Image image_;
 };
 
-void DoAlike(const Happening& happening, StoredStore& stored, PlainStore& plain) {
+void DoAlike(const Happening& happening, StoredStore& stored, ModelStore& plain) {
   using Kind = Happening::Kind;
   Store& store = stored.store();
   const LeaseId lease{happening.number};
@@ -165,9 +165,9 @@ void DoAlike(const Happening& happening, StoredStore& stored, PlainStore& plain)
 }
 
 // All that can still be followed.
-void CheckChanges(const Store& store, const PlainStore& plain) {
+void CheckChanges(const Store& store, const ModelStore& plain) {
   const Version* found = store.history().ChangeFrom({plain.compacted(), 0});
-  for (const PlainStore::Change& change : plain.changes()) {
+  for (const ModelStore::Change& change : plain.changes()) {
     if (change.id.revision < plain.compacted()) continue;
     RC_ASSERT(found != nullptr);
     RC_ASSERT(found->id() == change.id);
@@ -191,7 +191,7 @@ void CheckChanges(const Store& store, const PlainStore& plain) {
 RC_GTEST_PROP(HistoryProperty, ShowsAllThatHappenedUntilItIsCompacted, ()) {
   const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
   StoredStore stored;
-  PlainStore plain;
+  ModelStore plain;
   plain.KeepHistory();
   for (const Happening& happening : happenings) {
     DoAlike(happening, stored, plain);
@@ -208,7 +208,7 @@ RC_GTEST_PROP(HistoryProperty, ShowsAllThatHappenedUntilItIsCompacted, ()) {
 RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
   const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
   StoredStore stored;
-  PlainStore plain;
+  ModelStore plain;
   plain.KeepHistory();
   for (const Happening& happening : happenings) DoAlike(happening, stored, plain);
   stored.store().Sweep(1'000'000);
@@ -216,7 +216,7 @@ RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
 
   std::map<std::string, RowId> kept;  // the newest change of each key before the compacted revision
   std::size_t rows = 0;
-  for (const PlainStore::Change& change : plain.changes()) {
+  for (const ModelStore::Change& change : plain.changes()) {
     if (change.id.revision >= plain.compacted()) {
       ++rows;
     } else if (change.made.has_value()) {
@@ -226,7 +226,7 @@ RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
     }
   }
   // A change at the compacted revision takes the place of what was there.
-  for (const PlainStore::Change& change : plain.changes()) {
+  for (const ModelStore::Change& change : plain.changes()) {
     if (change.id.revision == plain.compacted()) kept.erase(change.key);
   }
   RC_ASSERT(ContentsOf(stored.image().rows).keys.size() == rows + kept.size());

@@ -178,7 +178,7 @@ struct StoredRows {
 RC_GTEST_PROP(MachineProperty, DoesWhatPlainMapsDo, ()) {
   const std::vector<Step> steps = *OldSteps();
   Machine machine;
-  PlainMachine plain;
+  ModelMachine plain;
   Story story(2);
   for (const Step& step : steps) {
     const Story::Chapter chapter = story.Next(step);

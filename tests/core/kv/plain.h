@@ -21,7 +21,7 @@
 namespace lockstep::kv {
 
 // Without a history (sim/check/model/model_store.h has one), and what came with it.
-struct PlainStore {
+struct ModelStore {
   std::uint64_t revision = 1;
   std::map<std::string, KeyRow> rows;
 
@@ -92,12 +92,12 @@ struct PlainStore {
 };
 
 // Commands come decoded; nullopt is an entry without a command.
-struct PlainMachine {
+struct ModelMachine {
   Index applied_index;
   Term applied_term;
   ClusterTime time;
   raft::MembershipAt membership;
-  PlainStore store;
+  ModelStore store;
   std::map<SessionId, SessionRow> sessions;
 
   std::optional<CommandResult> Apply(Term term, ClusterTime now,

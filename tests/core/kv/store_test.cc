@@ -279,7 +279,7 @@ RC_GTEST_PROP(StoreProperty, DoesWhatAPlainMapDoes, ()) {
   const auto transactions =
       *rc::gen::container<std::vector<Transaction>>(AnyTransaction()).as("transactions");
   Store store;
-  PlainStore plain;
+  ModelStore plain;
   for (const Transaction& transaction : transactions) {
     RC_ASSERT(store.Execute(transaction) == plain.Execute(transaction));
     RC_ASSERT(RowsOf(store) == plain.Rows());

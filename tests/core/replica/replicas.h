@@ -178,7 +178,7 @@ class Replicas {
   }
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }
-  const std::vector<WatchAnswer>& watch_answers() const { return watch_answers_; }
+  const std::vector<WatchResponse>& watch_answers() const { return watch_answers_; }
   const StepWork& most_work() const { return most_work_; }  // in any step so far
   std::size_t installations() const { return installations_; }
   // Who has found that its data is wrong, and why.
@@ -280,7 +280,7 @@ class Replicas {
   NodeId cut_;
   RequestId last_request_;
   std::map<RequestId, decltype(Reply::result)> replies_;
-  std::vector<WatchAnswer> watch_answers_;
+  std::vector<WatchResponse> watch_answers_;
   std::size_t installations_ = 0;
   StepWork most_work_;
   std::uint64_t loads_ = 0;

@@ -266,7 +266,7 @@ TEST_F(SlicesTest, ProgressIsReportedAfterTheFanOutToManyWatches) {
     leader().Watch({1}, CreateWatch{.keys = {"other"}, .start = {}}, cluster_.now());
   }
   Await(Start(PutCommand("other", "v")));
-  leader().Watch({1}, AskWatchProgress{}, cluster_.now());
+  leader().Watch({1}, RequestWatchProgress{}, cluster_.now());
   leader().Watch({1}, CancelWatch{kKeys - 1}, cluster_.now());
   cluster_.Run(Seconds(5));
   // Created, and an event or the cancellation.

@@ -155,7 +155,7 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
   cluster_.Run(Milliseconds(100));
   EXPECT_TRUE(IsAnswered(compact));
   std::vector<std::string> previous;
-  for (const WatchAnswer& answer : cluster_.watch_answers()) {
+  for (const WatchResponse& answer : cluster_.watch_answers()) {
     ASSERT_FALSE(std::holds_alternative<WatchCanceled>(answer.said));
     if (const auto* events = std::get_if<WatchEvents>(&answer.said)) {
       for (const auto& event : events->events) previous.push_back(event->previous.value().value);

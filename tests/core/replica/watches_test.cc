@@ -39,7 +39,7 @@ class Watched : public LoggedMachine {
   std::vector<std::string> Told() {
     watches.Proceed(machine, now);
     std::vector<std::string> told;
-    for (const WatchAnswer& answer : watches.TakeAnswers()) {
+    for (const WatchResponse& answer : watches.TakeResponses()) {
       told.push_back(std::visit([](const auto& said) { return Words(said); }, answer.said));
       on_the_way += answer.bytes;
     }
@@ -89,7 +89,7 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   const auto served = [&] {
     watches.Proceed(w.machine, w.now);
     std::vector<std::uint64_t> streams;
-    for (const WatchAnswer& answer : watches.TakeAnswers()) {
+    for (const WatchResponse& answer : watches.TakeResponses()) {
       if (std::holds_alternative<WatchEvents>(answer.said)) streams.push_back(answer.stream.value);
     }
     return streams;
@@ -111,7 +111,7 @@ TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
   Watches watches(Seconds(600), {.watches_max = 2}, {}, &w.loads);
   const auto is_created = [&](std::uint64_t stream) {
     watches.Request({stream}, CreateWatch{.keys = {"a"}}, w.machine, w.now);
-    return std::holds_alternative<WatchCreated>(watches.TakeAnswers().at(0).said);
+    return std::holds_alternative<WatchCreated>(watches.TakeResponses().at(0).said);
   };
   EXPECT_TRUE(is_created(1));
   EXPECT_TRUE(is_created(2));
@@ -176,11 +176,11 @@ TEST(WatchesTest, ReadsTheHistoryFirst) {
 TEST(WatchesTest, WaitsForARevisionThatIsToCome) {
   Watched w;
   w.Ask(CreateWatch{.keys = {"a"}, .start = {4}});
-  w.Ask(AskWatchProgress{});
+  w.Ask(RequestWatchProgress{});
   EXPECT_EQ(w.Told(), (Words{"0 created at 1"}));
   for (int i = 0; i < 3; ++i) w.Put("a");
   EXPECT_EQ(w.Told(), (Words{"0: +a.4"}));
-  w.Ask(AskWatchProgress{});
+  w.Ask(RequestWatchProgress{});
   EXPECT_EQ(w.Told(), (Words{"all told at 4"}));
 }
 
@@ -194,10 +194,10 @@ TEST(WatchesTest, SaysHowFarItWasCompacted) {
   EXPECT_EQ(w.Told(),
             (Words{"0 created at 7", "0 canceled, compacted at 7", "1 created at 7", "1: -a.7"}));
   // As long as the client has not canceled it, nobody can say that all was told.
-  w.Ask(AskWatchProgress{});
+  w.Ask(RequestWatchProgress{});
   EXPECT_EQ(w.Told(), Words());
   w.Ask(CancelWatch{0});
-  w.Ask(AskWatchProgress{});
+  w.Ask(RequestWatchProgress{});
   EXPECT_EQ(w.Told(), (Words{"0 canceled", "all told at 7"}));
 }
 
@@ -223,7 +223,7 @@ TEST(WatchesTest, AClientThatDoesNotReadIsToldLaterAndHarmsNobody) {
   for (int i = 0; i < 100; ++i) {
     w.Put("a", value);
     w.watches.Proceed(w.machine, w.now);
-    for (const WatchAnswer& answer : w.watches.TakeAnswers()) {
+    for (const WatchResponse& answer : w.watches.TakeResponses()) {
       const auto* news = std::get_if<WatchEvents>(&answer.said);
       ASSERT_NE(news, nullptr);
       if (answer.stream == slow) {
@@ -239,7 +239,7 @@ TEST(WatchesTest, AClientThatDoesNotReadIsToldLaterAndHarmsNobody) {
   while (bytes > 0) {
     w.watches.Taken(slow, std::exchange(bytes, 0));
     w.watches.Proceed(w.machine, w.now);
-    for (const WatchAnswer& answer : w.watches.TakeAnswers()) {
+    for (const WatchResponse& answer : w.watches.TakeResponses()) {
       bytes += answer.bytes;
       events_of_slow += std::get<WatchEvents>(answer.said).events.size();
     }
@@ -259,7 +259,7 @@ TEST(WatchesTest, AKeyWithMuchHistoryIsToldInParts) {
   std::size_t answers = 0;
   for (int turns = 0; events < kPuts && turns < 100; ++turns) {
     w.watches.Proceed(w.machine, w.now);
-    for (const WatchAnswer& answer : w.watches.TakeAnswers()) {
+    for (const WatchResponse& answer : w.watches.TakeResponses()) {
       w.watches.Taken(answer.stream, answer.bytes);
       if (const auto* news = std::get_if<WatchEvents>(&answer.said)) {
         EXPECT_TRUE(news->events.size() == 1 || answer.bytes < 2 << 20);
@@ -378,7 +378,7 @@ RC_GTEST_PROP(WatchesProperty, TellEveryChangeOnceAndInOrder, ()) {
   std::uint64_t on_the_way = 0;
   const auto hear = [&] {
     w.watches.Proceed(w.machine, w.now);
-    for (const WatchAnswer& answer : w.watches.TakeAnswers()) {
+    for (const WatchResponse& answer : w.watches.TakeResponses()) {
       on_the_way += answer.bytes;
       if (const auto* created = std::get_if<WatchCreated>(&answer.said)) {
         asked[created->id] = creating.front();
@@ -405,7 +405,7 @@ RC_GTEST_PROP(WatchesProperty, TellEveryChangeOnceAndInOrder, ()) {
       creating.push_back(*happening.create);
       w.Ask(*happening.create);
     }
-    if (happening.asks_progress) w.Ask(AskWatchProgress{});
+    if (happening.asks_progress) w.Ask(RequestWatchProgress{});
     hear();
     if (happening.is_read) w.watches.Taken(kStream, std::exchange(on_the_way, 0));
   }

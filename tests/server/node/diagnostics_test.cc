@@ -1,12 +1,12 @@
 // What is the matter with a node, in words.
 
+#include "server/node/runtime/diagnostics.h"
+
 #include <gtest/gtest.h>
 
 #include <initializer_list>
 #include <string>
 #include <vector>
-
-#include "server/node/runtime/diagnostics.h"
 
 namespace lockstep::server {
 namespace {
@@ -35,12 +35,12 @@ struct Case {
   }
   std::vector<std::string> Events() const {
     std::vector<std::string> events;
-    for (const Trouble& trouble : TroublesOf(settings, status, links)) {
+    for (const Diagnostic& trouble : DiagnoseNode(settings, status, links)) {
       events.push_back(trouble.event);
     }
     return events;
   }
-  std::string Text() const { return TroublesOf(settings, status, links).at(0).text; }
+  std::string Text() const { return DiagnoseNode(settings, status, links).at(0).text; }
 
   Settings settings;
   Status status;
@@ -52,7 +52,7 @@ using Events = std::vector<std::string>;
 TEST(TroubleTest, NoneWhileThereIsALeader) {
   const Case node{1, 2, 3};
   EXPECT_EQ(node.Events(), Events());
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem);
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster);
 }
 
 TEST(TroubleTest, WhoIsMissingForAMajorityIsNamed) {
@@ -73,16 +73,18 @@ TEST(TroubleTest, OneOfAListThatIsNoMemberIsToldHowToJoin) {
   node.Meet({2}, {7});
   EXPECT_EQ(node.Events(), Events({"no-member"}));
   EXPECT_NE(node.Text().find("lockstepd --join n2:2 "), std::string::npos) << node.Text();
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem) << "it has no data";
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
+      << "it has no data";
 }
 
 TEST(TroubleTest, ANodeWhoseListIsOfAnotherClusterIsNotHealthy) {
   Case node{1};
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem) << "nobody contradicts";
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
+      << "nobody contradicts";
   node.Meet({2}, Origin());
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kNotToThem);
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kUndetermined);
   node.Meet({3}, {7});
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kOtherCluster);
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kOtherCluster);
   EXPECT_EQ(node.Events(), Events({"data-of-other-cluster"}));
   EXPECT_NE(node.Text().find("to another cluster than that of nodes 2, 3"), std::string::npos)
       << node.Text();
@@ -128,13 +130,14 @@ TEST(TroubleTest, AMemberThatCannotReadWhatTheClusterWritesIsToBeUpgraded) {
 TEST(TroubleTest, AStrangerDoesNotMakeAClusterUnhealthy) {
   Case node{1, 2, 3};
   node.Meet({3}, {7});
-  EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem) << "two of three are";
+  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
+      << "two of three are";
   EXPECT_EQ(node.Events(), Events({""}));
   EXPECT_NE(node.Text().find("node 3 belongs to another cluster: it says so"), std::string::npos);
   EXPECT_NE(node.Text().find("which cluster has the data to keep"), std::string::npos);
   Case renewed{1, 4, 5};
   renewed.Meet({2}, {7});
-  EXPECT_EQ(BelongingOf(renewed.settings, renewed.status), Belonging::kToThem)
+  EXPECT_EQ(MatchCluster(renewed.settings, renewed.status), ClusterMatch::kSameCluster)
       << "the list is outdated, and one of the old machines was started anew";
 }
 

@@ -25,7 +25,7 @@ TEST(MemoryCeilingTest, TheSharesFitUnderIt) {
   for (const std::uint64_t ceiling : {64 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
     const Settings settings = WithCeiling(ceiling);
     const ReplicaConfig& core = settings.core;
-    EXPECT_LE(core.index_bytes_max + core.cache_bytes + settings.answers_bytes_max +
+    EXPECT_LE(core.index_bytes_max + core.cache_bytes + settings.response_bytes_max +
                   core.raft.snapshot_log_bytes_max + core.raft.uncommitted_bytes_max +
                   settings.queued_peer_bytes_max + settings.queued_request_bytes_max +
                   core.checkpoint_bytes + core.backlog_bytes_max,

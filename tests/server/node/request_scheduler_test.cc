@@ -64,10 +64,10 @@ class RequestSchedulerTest : public ::testing::Test {
   }
 
   AdmissionLimits limits_;
-  AnswerBytes responses_;
+  ResponseBudget responses_;
   std::optional<RequestScheduler> scheduler_;
   std::deque<Request> started_;
-  std::vector<AnswerBytes::Hold> untaken_;
+  std::vector<ResponseBudget::Hold> untaken_;
 };
 
 TEST_F(RequestSchedulerTest, OneClientLeavesCapacityToOthers) {
@@ -176,8 +176,8 @@ TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {
       ASSERT_TRUE(FinishOldest(kValue));
     }
   }
-  EXPECT_GT(responses_.counted(), limits_.answers_bytes_max / 4);
-  EXPECT_LE(responses_.counted(), limits_.answers_bytes_max / 2 + 10 * kValue);
+  EXPECT_GT(responses_.counted(), limits_.response_bytes_max / 4);
+  EXPECT_LE(responses_.counted(), limits_.response_bytes_max / 2 + 10 * kValue);
   Add(1, 101, Swap());
   EXPECT_EQ(StartWaiting(), Clients{101});
   untaken_.clear();

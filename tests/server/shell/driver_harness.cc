@@ -103,7 +103,7 @@ RequestBody GetRequest(const std::string& key) { return Read{{key}}; }
 std::future<ReplyResult> Ask(Driver& driver, RequestBody body, Instant deadline) {
   const auto answer = std::make_shared<std::promise<ReplyResult>>();
   // set_value() throws if the driver answers twice.
-  driver.Submit(std::move(body), {}, deadline, [answer](ReplyResult result, AnswerBytes::Hold) {
+  driver.Submit(std::move(body), {}, deadline, [answer](ReplyResult result, ResponseBudget::Hold) {
     answer->set_value(std::move(result));
   });
   return answer->get_future();
@@ -139,7 +139,8 @@ StoredState FirstState(int nodes) {
 
 }  // namespace
 
-LoneNode::LoneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits options, ReplicaConfig config)
+StandaloneNode::StandaloneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits options,
+                               ReplicaConfig config)
     : disk(std::move(fake)) {
   std::string error;
   std::optional<Replica> replica =
@@ -147,7 +148,7 @@ LoneNode::LoneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits options, Repl
   driver = std::make_unique<Driver>(*std::move(replica), options, disk.get(), &sender, &observer);
 }
 
-void LoneNode::WaitUntilItLeads() {
+void StandaloneNode::WaitUntilItLeads() {
   const bool leads = Eventually([this] {
     const std::optional<Status> status = driver->GetStatusNow(Seconds(10));
     return status && status->role == Role::kLeader && status->summary.applied_index > Index{0};

@@ -131,10 +131,10 @@ std::future<ReplyResult> Ask(Driver& driver, RequestBody body, Instant deadline 
 bool Eventually(const std::function<bool()>& condition);
 
 // A node on a fake disk, alone in its cluster.
-class LoneNode {
+class StandaloneNode {
  public:
-  explicit LoneNode(std::unique_ptr<FakeDisk> disk, AdmissionLimits options = {},
-                    ReplicaConfig config = TestConfig(NodeId{1}));
+  explicit StandaloneNode(std::unique_ptr<FakeDisk> disk, AdmissionLimits options = {},
+                          ReplicaConfig config = TestConfig(NodeId{1}));
   void WaitUntilItLeads();
 
   Network network;

@@ -93,15 +93,15 @@ TEST(MailboxTest, NothingIsLostBetweenManyThreads) {
 
 TEST(MailboxTest, TheTakerWaitsForWhoStandsIn) {
   Mailbox<int> mailbox;
-  EXPECT_FALSE(mailbox.StandIn()) << "the taker is at work";
+  EXPECT_FALSE(mailbox.TryRunInline()) << "the taker is at work";
   std::vector<int> taken;
   auto taker = std::async(std::launch::async, [&] { mailbox.TakeAll(std::nullopt, &taken); });
-  ASSERT_TRUE(Eventually([&] { return mailbox.StandIn(); }));
-  EXPECT_FALSE(mailbox.StandIn());
+  ASSERT_TRUE(Eventually([&] { return mailbox.TryRunInline(); }));
+  EXPECT_FALSE(mailbox.TryRunInline());
   mailbox.Put(1);
   mailbox.Close();
   EXPECT_EQ(taker.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
-  mailbox.StandDown(std::nullopt);
+  mailbox.EndInline(std::nullopt);
   taker.get();
   EXPECT_EQ(taken, std::vector<int>{1});
 }
@@ -111,10 +111,10 @@ TEST(MailboxTest, AStandInWithAnEarlierDeadlineEndsTheWait) {
   const auto later = Mailbox<int>::Clock::now() + std::chrono::hours(1);
   std::vector<int> taken;
   auto taker = std::async(std::launch::async, [&] { mailbox.TakeAll(later, &taken); });
-  ASSERT_TRUE(Eventually([&] { return mailbox.StandIn(); }));
-  mailbox.StandDown(later);
-  EXPECT_TRUE(mailbox.StandIn()) << "the taker sleeps on";
-  mailbox.StandDown(later - std::chrono::minutes(1));
+  ASSERT_TRUE(Eventually([&] { return mailbox.TryRunInline(); }));
+  mailbox.EndInline(later);
+  EXPECT_TRUE(mailbox.TryRunInline()) << "the taker sleeps on";
+  mailbox.EndInline(later - std::chrono::minutes(1));
   EXPECT_EQ(taker.wait_for(std::chrono::seconds(30)), std::future_status::ready);
   mailbox.Close();
 }
@@ -137,9 +137,9 @@ TEST(MailboxTest, TakerAndStandInsNeverWorkTogether) {
   });
   const auto bring = [&] {
     for (int i = 0; i < 500; ++i) {
-      if (mailbox.StandIn()) {
+      if (mailbox.TryRunInline()) {
         work(1);
-        mailbox.StandDown(std::nullopt);
+        mailbox.EndInline(std::nullopt);
       } else {
         mailbox.Put(1);
       }
@@ -155,19 +155,19 @@ TEST(MailboxTest, TakerAndStandInsNeverWorkTogether) {
 }
 
 TEST(DriverTest, ACallerMayStandInForACoreThreadThatSleeps) {
-  LoneNode node(std::make_unique<FakeDisk>());
+  StandaloneNode node(std::make_unique<FakeDisk>());
   node.WaitUntilItLeads();
-  const auto is_answered_here = [&](Driver::Caller caller) {
+  const auto is_answered_here = [&](Driver::Execution caller) {
     const auto thread = std::make_shared<std::promise<std::thread::id>>();
     std::vector<Driver::ClientRequest> one;
-    one.push_back({GetRequest("a"), Instant::Never(), [thread](ReplyResult, AnswerBytes::Hold) {
+    one.push_back({GetRequest("a"), Instant::Never(), [thread](ReplyResult, ResponseBudget::Hold) {
                      thread->set_value(std::this_thread::get_id());
                    }});
     node.driver->Submit(std::move(one), caller);
     return thread->get_future().get() == std::this_thread::get_id();
   };
-  EXPECT_TRUE(Eventually([&] { return is_answered_here(Driver::Caller::kMayStandIn); }));
-  EXPECT_FALSE(is_answered_here(Driver::Caller::kOnlyHandsIn));
+  EXPECT_TRUE(Eventually([&] { return is_answered_here(Driver::Execution::kMayRunInline); }));
+  EXPECT_FALSE(is_answered_here(Driver::Execution::kEnqueueOnly));
 }
 
 // Group commit: what arrives while the disk is busy shares the next transaction.
@@ -183,7 +183,7 @@ TEST(DriverTest, WritesThatWaitShareOneTransaction) {
     }
     return absl::OkStatus();
   };
-  LoneNode node(std::move(disk));
+  StandaloneNode node(std::move(disk));
   node.WaitUntilItLeads();
   hold = true;
   std::vector<std::future<ReplyResult>> answers;
@@ -220,7 +220,7 @@ TEST(DriverTest, ALoadThatWaitsForTheDeviceDoesNotDelayTheNext) {
   ReplicaConfig config = TestConfig(NodeId{1});
   config.checkpoint_entries = 1;
   config.cache_bytes = 0;
-  LoneNode node(std::move(disk), {}, config);
+  StandaloneNode node(std::move(disk), {}, config);
   node.WaitUntilItLeads();
   ASSERT_TRUE(Done(Ask(*node.driver, PutRequest("key", "value")).get()));
   ASSERT_TRUE(Eventually([&] {
@@ -247,7 +247,7 @@ TEST(DriverTest, ACheckpointDoesNotStandInTheWayOfACommit) {
   };
   ReplicaConfig config = TestConfig(NodeId{1});
   config.checkpoint_entries = 1;
-  LoneNode node(std::move(disk), {}, config);
+  StandaloneNode node(std::move(disk), {}, config);
   node.WaitUntilItLeads();
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "1")).get()));
   ASSERT_TRUE(Eventually([&] { return stores == 1; }));
@@ -266,7 +266,7 @@ TEST(DriverTest, WhatIsAppliedIsStoredWhenSomebodyAsks) {
     gate.Pass();
     return absl::OkStatus();
   };
-  LoneNode node(std::move(disk));
+  StandaloneNode node(std::move(disk));
   node.WaitUntilItLeads();
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "1")).get()));
   std::atomic<int> stored = 0;
@@ -290,7 +290,7 @@ TEST(DriverTest, WhatIsAppliedIsStoredWhenSomebodyAsks) {
 }
 
 // Lets the core thread wait until the gate opens.
-bool HoldsCoreThread(LoneNode& node, Gate& gate) {
+bool HoldsCoreThread(StandaloneNode& node, Gate& gate) {
   const auto waits = std::make_shared<std::atomic<bool>>(false);
   node.driver->GetStatus([waits, &gate](const Status*) {
     *waits = true;
@@ -302,7 +302,7 @@ bool HoldsCoreThread(LoneNode& node, Gate& gate) {
 TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
   AdmissionLimits options;
   options.queued_requests_max = 5;
-  LoneNode node(std::make_unique<FakeDisk>(), options);
+  StandaloneNode node(std::make_unique<FakeDisk>(), options);
   node.WaitUntilItLeads();
   Gate gate;
   ASSERT_TRUE(HoldsCoreThread(node, gate));
@@ -324,7 +324,7 @@ TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
 TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   AdmissionLimits options;
   options.queued_request_bytes_max = 1000;
-  LoneNode node(std::make_unique<FakeDisk>(), options);
+  StandaloneNode node(std::make_unique<FakeDisk>(), options);
   node.WaitUntilItLeads();
   Gate gate;
   ASSERT_TRUE(HoldsCoreThread(node, gate));
@@ -344,7 +344,7 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
 }
 
 TEST(DriverTest, QueuedRangesAndReadOnlyTransactionsCountTheirBytes) {
-  LoneNode node(std::make_unique<FakeDisk>(), AdmissionLimits());
+  StandaloneNode node(std::make_unique<FakeDisk>(), AdmissionLimits());
   node.WaitUntilItLeads();
   Gate gate;
   ASSERT_TRUE(HoldsCoreThread(node, gate));
@@ -369,14 +369,14 @@ TEST(DriverTest, PacedRequestsWaitBeyondAllLimits) {
   config.raft.uncommitted_bytes_max = options.uncommitted_bytes_max;
   std::atomic<int> done = 0;
   std::atomic<int> failed = 0;
-  LoneNode node(std::make_unique<FakeDisk>(), options, config);
+  StandaloneNode node(std::make_unique<FakeDisk>(), options, config);
   node.WaitUntilItLeads();
   std::vector<Driver::ClientRequest> burst;
   for (std::uint64_t i = 0; i < 300; ++i) {
     burst.push_back({.body = i < 200 ? PutRequest("a", std::string(1000, 'x')) : GetRequest("a"),
                      .deadline = Instant::Never(),
                      .done =
-                         [&](const ReplyResult& result, AnswerBytes::Hold) {
+                         [&](const ReplyResult& result, ResponseBudget::Hold) {
                            ++(Done(result) || std::holds_alternative<ReadResult>(result) ? done
                                                                                          : failed);
                          },
@@ -393,20 +393,20 @@ TEST(DriverTest, PacedRequestsWaitBeyondAllLimits) {
 TEST(DriverTest, AnswersThatAreStillHeldCount) {
   constexpr std::size_t kValue = 100'000;
   AdmissionLimits options;
-  options.answers_bytes_max = 5 * kValue;
+  options.response_bytes_max = 5 * kValue;
   ReplicaConfig config = TestConfig(NodeId{1});
   config.large_reads_bytes_max = 3 * kValue;  // half of it for one client
-  LoneNode node(std::make_unique<FakeDisk>(), options, config);
+  StandaloneNode node(std::make_unique<FakeDisk>(), options, config);
   node.WaitUntilItLeads();
   ASSERT_TRUE(Done(Ask(*node.driver, PutRequest("a", std::string(kValue, 'x'))).get()));
-  const auto counted = [&node] { return node.driver->queues().answer_bytes; };
+  const auto counted = [&node] { return node.driver->queues().response_bytes; };
 
   std::mutex mutex;
-  std::vector<AnswerBytes::Hold> held;
+  std::vector<ResponseBudget::Hold> held;
   const auto ask_and_hold = [&](RequestBody body) {
     auto answer = std::make_shared<std::promise<ReplyResult>>();
     node.driver->Submit(std::move(body), {}, Instant::Never(),
-                        [&, answer](ReplyResult result, AnswerBytes::Hold hold) {
+                        [&, answer](ReplyResult result, ResponseBudget::Hold hold) {
                           const std::lock_guard<std::mutex> lock(mutex);
                           held.push_back(std::move(hold));
                           answer->set_value(std::move(result));
@@ -435,7 +435,7 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
 
   held.clear();
   EXPECT_TRUE(Done(command.get()));
-  EXPECT_EQ(node.driver->queues().answers_refused, 0u);
+  EXPECT_EQ(node.driver->queues().responses_refused, 0u);
   EXPECT_TRUE(std::holds_alternative<ReadResult>(waiting.get()));
   EXPECT_TRUE(Eventually([&] { return counted() == 0; }));
   // One is possible, however large.
@@ -447,7 +447,7 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
 TEST(DriverTest, MessagesBeyondTheQueueAreDropped) {
   AdmissionLimits options;
   options.queued_peer_bytes_max = 1 << 20;
-  LoneNode node(std::make_unique<FakeDisk>(), options);
+  StandaloneNode node(std::make_unique<FakeDisk>(), options);
   Gate gate;
   std::atomic<bool> blocked = false;
   node.driver->GetStatus([&](const Status*) {
@@ -474,7 +474,7 @@ TEST(DriverTest, AFailedDiskEndsTheNode) {
   disk->on_save = [&](const std::vector<raft::Write>&) {
     return broken ? absl::DataLossError("log.db: disk I/O error") : absl::OkStatus();
   };
-  LoneNode node(std::move(disk));
+  StandaloneNode node(std::move(disk));
   node.WaitUntilItLeads();
   broken = true;
   std::future<ReplyResult> under_way = Ask(*node.driver, PutRequest("a", "1"));
@@ -489,7 +489,7 @@ TEST(DriverTest, AFailedDiskEndsTheNode) {
 TEST(DriverTest, AFailedCheckpointEndsTheNodeToo) {
   auto disk = std::make_unique<FakeDisk>();
   disk->on_store = [] { return absl::DataLossError("state.db: disk I/O error"); };
-  LoneNode node(std::move(disk));
+  StandaloneNode node(std::move(disk));
   node.WaitUntilItLeads();
   EXPECT_FALSE(node.driver->Stop(Seconds(30)));
   EXPECT_EQ(node.observer.disk_failures, 1);
@@ -500,10 +500,10 @@ TEST(DriverTest, ADiskWithoutRoomIsStillRead) {
   std::atomic<std::uint64_t>& free_bytes = disk->free_bytes;
   ReplicaConfig config = TestConfig(NodeId{1});
   config.disk_reserve_bytes = 1000;
-  LoneNode node(std::move(disk), {}, config);
+  StandaloneNode node(std::move(disk), {}, config);
   node.WaitUntilItLeads();
   const auto is_refused = [&] {
-    node.driver->LookAtDisk();
+    node.driver->PollDiskSpace();
     return Is(Ask(*node.driver, PutRequest("a", "1")).get(), RefusalKind::kNoSpace);
   };
   EXPECT_FALSE(is_refused());
@@ -524,7 +524,7 @@ TEST(DriverTest, AStopAnswersWhatIsUnderWay) {
     }
     return absl::OkStatus();
   };
-  LoneNode node(std::move(disk));
+  StandaloneNode node(std::move(disk));
   node.WaitUntilItLeads();
   hold = true;
   std::future<ReplyResult> stuck = Ask(*node.driver, PutRequest("a", "1"));
@@ -540,7 +540,7 @@ TEST(DriverTest, AStopAnswersWhatIsUnderWay) {
 }
 
 TEST(DriverTest, TheSenderIsToldTheMembershipWhenItChanges) {
-  LoneNode node(std::make_unique<FakeDisk>());
+  StandaloneNode node(std::make_unique<FakeDisk>());
   node.WaitUntilItLeads();
   raft::MembershipChange change;
   change.add = raft::NewMember{

@@ -1,5 +1,7 @@
 // What a node was told and does not go by, because its folder knows better.
 
+#include "server/shell/config/ignored_settings.h"
+
 #include <gtest/gtest.h>
 
 #include <map>
@@ -7,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "server/shell/config/ignored_settings.h"
 #include "server/shell/config/table.h"
 
 namespace lockstep::server {
@@ -26,12 +27,12 @@ raft::Membership OfTwo() {
 }
 
 // What a node with the folder of node 2 says when it is given this setting.
-std::vector<LapsedSetting> Said(const std::string& name, const Values& values) {
+std::vector<IgnoredSetting> Said(const std::string& name, const Values& values) {
   Settings settings;
   const absl::Status status = Give(*FindSetting(name), values, &settings);
   EXPECT_TRUE(status.ok()) << status.message();
   settings.node_id = {2};
-  return LapsedSettings(settings, OfTwo());
+  return FindIgnoredSettings(settings, OfTwo());
 }
 
 struct Case {
@@ -60,7 +61,7 @@ const std::map<std::string, Case>& Cases() {
 
 TEST(LapsedSettingsTest, EachSettingOfTheKindIsToldWhenItHasNoEffect) {
   for (const auto& [name, one] : Cases()) {
-    const std::vector<LapsedSetting> said = Said(name, one.lapsed);
+    const std::vector<IgnoredSetting> said = Said(name, one.lapsed);
     ASSERT_EQ(said.size(), 1u) << name;
     EXPECT_EQ(said.front().setting, name);
     EXPECT_NE(said.front().counts.find(one.named), std::string::npos) << said.front().counts;
@@ -89,12 +90,12 @@ TEST(LapsedSettingsTest, NoSettingIsForgotten) {
 }
 
 TEST(LapsedSettingsTest, AListIsComparedMemberByMember) {
-  const std::vector<LapsedSetting> said = Said("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
+  const std::vector<IgnoredSetting> said = Said("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
   ASSERT_EQ(said.size(), 1u);
   EXPECT_EQ(said.front().counts,
             "the cluster's membership: node 1 is at n1:1, and x:1 is only tried if it does not "
             "respond there; clients reach node 1 at n1:2, not at x:2; node 3 is not a member");
-  const std::vector<LapsedSetting> alone = Said("peer", {"2=n2:1,n2:2"});
+  const std::vector<IgnoredSetting> alone = Said("peer", {"2=n2:1,n2:2"});
   ASSERT_EQ(alone.size(), 1u);
   EXPECT_EQ(alone.front().counts, "the cluster's membership: node 1 is also a member");
 }

@@ -1,5 +1,3 @@
-#include "server/shell/peers/transport.h"
-
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/server_builder.h>
@@ -25,6 +23,7 @@
 #include "net/proto/peer.grpc.pb.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/peers/service.h"
+#include "server/shell/peers/transport.h"
 #include "server/shell/rpc/port.h"
 #include "server/shell/rpc/tls.h"
 #include "server/tools/bench/certificates.h"
@@ -124,7 +123,7 @@ class Receiver {
     listener_ = *std::move(bound);
     rpc::PortOptions options = PeerPortOptions(Milliseconds(1000));
     service_.AddTo(&options.methods);
-    options.after_turn = [this] { service_.HandOn(); };
+    options.after_turn = [this] { service_.Flush(); };
     if (tls != nullptr) {
       options.start_tls = [tls](int connection) { return tls->Start(connection); };
     }

@@ -159,9 +159,9 @@ class SimulatedCallTest : public ProcessTest {
   }
 
   ProbeCounts probes_;
-  Quiet quiet_;
+  FaultFreePeriod fault_free_;
   Trace trace_;
-  Network network_{{}, 1, 1, Random(2), scheduler_, probes_, quiet_};
+  Network network_{{}, 1, 1, Random(2), scheduler_, probes_, fault_free_};
   RpcNetwork calls_{scheduler_, network_, trace_, Random(3), Seconds(1)};
   RpcPort port_{
       calls_,

@@ -371,7 +371,7 @@ class WatchAnswersTest : public testing::Test {
     Say(WatchCreated{0, Revision{4}});
   }
 
-  void Say(decltype(WatchAnswer::said) said) {
+  void Say(decltype(WatchResponse::said) said) {
     oracle_.Answered(kA, {.stream = kStream, .said = std::move(said)}, store_.compacted(), store_);
   }
   static std::shared_ptr<const WatchEvent> PutOf(const std::string& key, std::uint64_t revision) {
@@ -387,13 +387,13 @@ class WatchAnswersTest : public testing::Test {
                                                    .key_value = {.key = "a", .mod_revision = {4}},
                                                    .previous = PutOf("a", 2)->key_value});
   }
-  std::string BrokenBy(decltype(WatchAnswer::said) said) {
+  std::string BrokenBy(decltype(WatchResponse::said) said) {
     return Broken([&] { Say(std::move(said)); });
   }
 
   static constexpr WatchStreamId kStream{1};
-  PlainStore store_;
-  WatchAnswers oracle_;
+  ModelStore store_;
+  WatchResponseChecker oracle_;
 };
 
 TEST_F(WatchAnswersTest, AllThatHappenedMayBeToldInParts) {

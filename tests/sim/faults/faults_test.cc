@@ -151,7 +151,7 @@ TEST(FaultsTest, ANodeMayFailAtEveryStorageOperationInTurn) {
       plan.operations.resize(70);
       Add(plan, {.at = SimTime{} + Milliseconds(1000),
                  .kind = kind,
-                 .node = kWhoeverLeads,
+                 .node = kCurrentLeader,
                  .lasts = Milliseconds(400),
                  .amount = nth});
       const RunResult result = RunPlan(plan);
@@ -217,11 +217,11 @@ TEST(FaultsTest, AFaultMayBeginWhileAnotherEnds) {
     Add(plan, {.at = at(2000), .kind = FaultKind::kIsolate, .node = 3, .lasts = Seconds(2)});
     Add(plan, {.at = at(2500),
                .kind = FaultKind::kCutSnapshot,
-               .node = kWhoeverLeads,
+               .node = kCurrentLeader,
                .lasts = Milliseconds(50)});
     Add(plan, {.at = at(3900 + offset),
                .kind = FaultKind::kPause,
-               .node = kWhoeverLeads,
+               .node = kCurrentLeader,
                .lasts = Milliseconds(100)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value()) << result.failure->text;

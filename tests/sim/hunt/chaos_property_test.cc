@@ -76,7 +76,7 @@ Fault AnyFault(const Settings& settings) {
   const auto nodes = static_cast<std::uint64_t>(settings.nodes);
   Fault fault{.at = SimTime{} + AnyTimeBelow(settings.fault_phase_us), .kind = row.kind};
   if (row.node) {
-    fault.node = *inRange<std::uint64_t>(row.peer ? 1 : kWhoeverLeads, nodes + 1);
+    fault.node = *inRange<std::uint64_t>(row.peer ? 1 : kCurrentLeader, nodes + 1);
   }
   if (row.peer) {
     fault.peer = 1 + (fault.node - 1 + *inRange<std::uint64_t>(1, nodes)) % nodes;

@@ -41,7 +41,7 @@ class NarrowLinkTest : public testing::Test {
                     .bytes_per_second = 100'000,
                     .queue_bytes = queue_bytes,
                     .tells_losses = true},
-                   2, 1, Random(1), scheduler_, probes_, quiet_);
+                   2, 1, Random(1), scheduler_, probes_, fault_free_);
   }
 
   // How many arrive, and how often the sender is told of a loss.
@@ -61,7 +61,7 @@ class NarrowLinkTest : public testing::Test {
 
   Scheduler scheduler_;
   ProbeCounts probes_;
-  Quiet quiet_;
+  FaultFreePeriod fault_free_;
 };
 
 TEST_F(NarrowLinkTest, EveryByteTakesItsTime) {

@@ -22,7 +22,7 @@ raft::Message Heartbeat(NodeId from, NodeId to, std::uint64_t round) {
 class NetworkTest : public testing::Test {
  protected:
   Network Make(const NetworkSettings& settings) {
-    return Network(settings, 3, 1, Random(1), scheduler_, probes_, quiet_);
+    return Network(settings, 3, 1, Random(1), scheduler_, probes_, fault_free_);
   }
 
   void SendMany(Network& network, NodeId from, NodeId to, std::uint64_t count) {
@@ -45,7 +45,7 @@ class NetworkTest : public testing::Test {
 
   Scheduler scheduler_;
   ProbeCounts probes_;
-  Quiet quiet_;
+  FaultFreePeriod fault_free_;
 };
 
 TEST_F(NetworkTest, AGoodNetworkDeliversEachMessageOnceWithinItsDelay) {

@@ -72,8 +72,8 @@ class NodeListenerTest : public testing::Test {
   Scheduler scheduler_;
   Trace trace_;
   ProbeCounts probes_;
-  Quiet quiet_;
-  Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, quiet_};
+  FaultFreePeriod fault_free_;
+  Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, fault_free_};
   Recorder recorder_;
   int answers_ = 0;
   RpcNetwork calls_{scheduler_, network_, trace_, Random(2), Seconds(1)};
@@ -81,7 +81,7 @@ class NodeListenerTest : public testing::Test {
                 settings_,
                 ClockError(),
                 Random(1),
-                Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
+                MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
                 {&recorder_}};
 };
 
@@ -94,7 +94,7 @@ TEST_F(NodeListenerTest, HearsOfAWriteFromTheRequestToTheAnswer) {
   recorder_.facts.clear();
   node_.services().context().dispatcher->Submit(
       kv::Transact{.transaction = kv::PutTransaction("k", "v")}, {}, Instant::Never(),
-      [this](const server::ReplyResult&, const server::AnswerBytes::Hold&) { ++answers_; });
+      [this](const server::ReplyResult&, const server::ResponseBudget::Hold&) { ++answers_; });
   HeardUntil([&] { return !recorder_.facts.empty(); });
   EXPECT_EQ(recorder_.facts,
             (std::vector<std::string>{"request", "handled", "effects", "waits", "rest"}));

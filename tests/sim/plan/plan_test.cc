@@ -101,7 +101,7 @@ TEST(PlanTest, WithinTheFaultModelAMajorityKeepsItsFiles) {
           fault.kind == FaultKind::kWipe || fault.kind == FaultKind::kStartAnew ||
           fault.kind == FaultKind::kAlterMemory || fault.kind == FaultKind::kGarbagePage) {
         damaged.insert(fault.node);
-        EXPECT_NE(fault.node, kWhoeverLeads);
+        EXPECT_NE(fault.node, kCurrentLeader);
       }
       EXPECT_NE(fault.kind, FaultKind::kLyingDisk);
     }
@@ -191,7 +191,7 @@ TEST(PlanTest, LinesMayComeInAnyOrderWithRemarksBetween) {
   ASSERT_EQ(plan->faults.size(), 2u);
   EXPECT_EQ(plan->faults[0].kind, FaultKind::kPause);
   EXPECT_EQ(plan->faults[1].at, SimTime{} + Milliseconds(2500));
-  EXPECT_EQ(plan->faults[1].node, kWhoeverLeads);
+  EXPECT_EQ(plan->faults[1].node, kCurrentLeader);
 }
 
 TEST(PlanTest, WhatIsNoPlanIsRefusedWithTheLineAndTheReason) {

@@ -93,7 +93,7 @@ int main(int argc, char** argv) {
   const std::string folder = argv[1];
   Plan plan = lockstep::sim::DrawBenchmarkPlan(1, /*operations_per_second=*/20);
   // So that all nodes end with the same log.
-  std::erase_if(plan.faults, [](const auto& fault) { return RowOf(fault.kind).damages_files; });
+  std::erase_if(plan.faults, [](const auto& fault) { return RowOf(fault.kind).corrupts_files; });
   std::vector<story::Event> events = Told(plan);
   Write(folder + "/healthy.html", plan, events);
 

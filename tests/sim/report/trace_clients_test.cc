@@ -178,7 +178,7 @@ std::vector<std::string> ProofTexts(std::vector<Event> events, const Violation& 
 TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
   constexpr NodeId kNode{1};
   constexpr WatchStreamId kStream{4};
-  PlainStore store;
+  ModelStore store;
   store.KeepHistory();
   std::vector<Event> events;
   for (const std::string value : {"a", "b", "c"}) {
@@ -186,9 +186,9 @@ TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
     events.push_back(
         {.kind = Kind::kExecute, .number = store.revision().value, .text = "put " + value});
   }
-  WatchAnswers oracle;
-  const auto respond = [&](decltype(WatchAnswer::said) said) {
-    const WatchAnswer response{.stream = kStream, .said = std::move(said)};
+  WatchResponseChecker oracle;
+  const auto respond = [&](decltype(WatchResponse::said) said) {
+    const WatchResponse response{.stream = kStream, .said = std::move(said)};
     events.push_back(WatchResponded(kNode, response));
     oracle.Answered(kNode, response, {}, store);
   };

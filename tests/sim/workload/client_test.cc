@@ -150,7 +150,7 @@ TEST(ClientTest, ClientsGoOnWithARecoveredCluster) {
   for (std::int64_t i = 1; i <= 3; ++i) {
     plan.faults.push_back({.at = SimTime{} + Milliseconds(1100 * i - 600),
                            .kind = FaultKind::kIsolate,
-                           .node = kWhoeverLeads,
+                           .node = kCurrentLeader,
                            .lasts = Milliseconds(1050)});
     for (std::uint64_t node = 1; node <= 3; ++node) {
       plan.faults.push_back({.at = SimTime{} + Milliseconds(1100 * i + 400),

@@ -45,11 +45,11 @@ TEST(FoundingTest, ANodeThatWasTriedAloneIsNoMemberUntilItsDiskIsEmptied) {
     World world(plan, trace);
     world.Start();
     world.RunUntil(SimTime{} + Milliseconds(2'900));
-    EXPECT_TRUE(world.node(NodeId{2}).was_tried_alone());
+    EXPECT_TRUE(world.node(NodeId{2}).ran_standalone());
     EXPECT_EQ(world.node(NodeId{2}).replica().node().leader(), NodeId{2}) << "it serves its data";
     EXPECT_GT(world.probes().Of(Probe::kOtherClusterMet), 0U);
     world.Run(std::nullopt);
-    EXPECT_FALSE(world.node(NodeId{2}).is_another());
+    EXPECT_FALSE(world.node(NodeId{2}).has_foreign_identity());
     EXPECT_EQ(world.node(NodeId{2}).replica().machine().applied_index(),
               world.judge().canonical().last_index());
   }

@@ -172,7 +172,7 @@ TEST_F(LivenessPhaseTest, LastingFaultsReturnAfterAJoin) {
 TEST_F(LivenessPhaseTest, AnIdleLeaderWithAStalledDiskIsReplacedBeforeThePhase) {
   plan_.faults = {{.at = SimTime{} + Milliseconds(3900),
                    .kind = FaultKind::kDiskStall,
-                   .node = kWhoeverLeads,
+                   .node = kCurrentLeader,
                    .lasts = kForever}};
   ASSERT_EQ(Run(), "");
   EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);

@@ -20,12 +20,12 @@ constexpr char kLogin[] = "/etcdserverpb.Auth/Authenticate";
 class AnonymousConnectionTest : public Http2ConnectionTest {
  protected:
   AnonymousConnectionTest() {
-    surroundings_.anonymous.requires_credentials = [] { return true; };
-    surroundings_.anonymous.check = [this](std::string_view, std::unique_ptr<Call> call) {
+    dependencies_.anonymous.requires_credentials = [] { return true; };
+    dependencies_.anonymous.check = [this](std::string_view, std::unique_ptr<Call> call) {
       ASSERT_EQ(check_, nullptr);
       check_ = std::move(call);
     };
-    surroundings_.methods[kLogin] =
+    dependencies_.methods[kLogin] =
         Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
   }
 
@@ -53,7 +53,7 @@ TEST_F(AnonymousConnectionTest, NoBodyIsReadBeforeTheCheckAndOneValidTokenIsEnou
   client_.Call(kUnary, std::string(500'000, 'v'));
   Talk();
   EXPECT_TRUE(connection_->is_paused());
-  EXPECT_EQ(surroundings_.receiving_bytes, 0U);
+  EXPECT_EQ(dependencies_.receiving_bytes, 0U);
   EXPECT_EQ(Settle(), 1);
   EXPECT_EQ(served_.size(), 2U);
   EXPECT_FALSE(connection_->is_anonymous());
@@ -101,7 +101,7 @@ TEST_F(AnonymousConnectionTest, ATurnTakesOnlySomeFrames) {
     client_.Call(kLogin, "name");
   }
   ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
-  EXPECT_LE(surroundings_.streams, 32U);
+  EXPECT_LE(dependencies_.streams, 32U);
   Settle();
   EXPECT_EQ(served_.size(), 90U);
 }

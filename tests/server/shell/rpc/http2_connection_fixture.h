@@ -51,19 +51,19 @@ class Echo final : public Exchange {
 class Http2ConnectionTest : public ::testing::Test, public CallReturn {
  protected:
   Http2ConnectionTest() {
-    surroundings_.returns = this;
-    surroundings_.message_bytes_max = 1 << 20;
-    surroundings_.receiving_bytes_max = 3 << 20;
-    surroundings_.methods[kUnary] =
+    dependencies_.returns = this;
+    dependencies_.message_bytes_max = 1 << 20;
+    dependencies_.receiving_bytes_max = 3 << 20;
+    dependencies_.methods[kUnary] =
         Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
-    surroundings_.methods[kEcho] = {
+    dependencies_.methods[kEcho] = {
         .open = [this](Client* client) { return std::make_unique<Echo>(client, &echoes_); }};
-    surroundings_.pages = [](const std::string& target) -> std::optional<Page> {
+    dependencies_.pages = [](const std::string& target) -> std::optional<Page> {
       return target.substr(0, target.find('?')) == "/page"
                  ? std::optional<Page>({"text/plain", "hello"})
                  : std::nullopt;
     };
-    connection_ = std::make_unique<Http2Connection>(7, "ipv4:10.0.0.1:1", &surroundings_);
+    connection_ = std::make_unique<Http2Connection>(7, "ipv4:10.0.0.1:1", &dependencies_);
   }
 
   void Return(std::unique_ptr<Call> call) override {
@@ -99,7 +99,7 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
     return client_.response(stream).headers["grpc-status"];
   }
 
-  Surroundings surroundings_;
+  Dependencies dependencies_;
   std::vector<std::unique_ptr<Call>> served_;
   int echoes_ = 0;
   Instant now_{1'000'000'000};

@@ -99,7 +99,7 @@ TEST_F(Http2ConnectionTest, WhatIsNoCallIsToldSo) {
   EXPECT_EQ(StatusOf(no_coding), "13");
   EXPECT_TRUE(served_.empty());
   EXPECT_TRUE(connection_->idle());
-  EXPECT_EQ(surroundings_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
 }
 
 TEST_F(Http2ConnectionTest, ARequestThatIsTooLargeEndsAloneAndEarly) {
@@ -113,7 +113,7 @@ TEST_F(Http2ConnectionTest, ARequestThatIsTooLargeEndsAloneAndEarly) {
   EXPECT_NE(client_.response(stream).headers["grpc-message"].find("message larger than max"),
             std::string::npos);
   EXPECT_TRUE(client_.response(stream).closed) << "the rest need not be sent";
-  EXPECT_EQ(surroundings_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
   AnswerNext();
   Talk();
   EXPECT_EQ(StatusOf(other), "0");
@@ -129,16 +129,16 @@ TEST_F(Http2ConnectionTest, UnfinishedRequestsAreBoundedTogether) {
     client_.Write(streams.back(), begun, false);
     ASSERT_TRUE(Talk());
   }
-  EXPECT_EQ(surroundings_.receiving_bytes, 3 * kArrived);
+  EXPECT_EQ(dependencies_.receiving_bytes, 3 * kArrived);
   EXPECT_EQ(StatusOf(streams[3]), "8");
   EXPECT_EQ(StatusOf(streams[0]), "");
   // What does not come is given up, and what was cancelled is forgotten.
   client_.Cancel(streams[0]);
   ASSERT_TRUE(Talk());
-  EXPECT_EQ(surroundings_.receiving_bytes, 2 * kArrived);
+  EXPECT_EQ(dependencies_.receiving_bytes, 2 * kArrived);
   connection_->Tick(now_ + Seconds(61));
   ASSERT_TRUE(Talk());
-  EXPECT_EQ(surroundings_.receiving_bytes, 0u);
+  EXPECT_EQ(dependencies_.receiving_bytes, 0u);
   EXPECT_EQ(StatusOf(streams[1]), "4");
 }
 
@@ -307,7 +307,7 @@ TEST_F(Http2ConnectionTest, CallsThatWereCancelledBeforeTheyBeganAreNoError) {
   const std::string cancel("\0\0\0\x8", 4);
   for (const std::size_t step : {1, 7, 10'000}) {
     Http2Client client;
-    Http2Connection connection(8, "", &surroundings_);
+    Http2Connection connection(8, "", &dependencies_);
     const std::int32_t first = client.Call(kUnary, "request");
     std::string sent =
         client.Output() + Frame(kReset, 0, first + 2, cancel) + Frame(kReset, 0, first + 4, cancel);
@@ -428,7 +428,7 @@ TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
 }
 
 TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
-  surroundings_.methods[kUnary].message_bytes_max = 100;
+  dependencies_.methods[kUnary].message_bytes_max = 100;
   const std::int32_t stream = client_.Open(kUnary);
   client_.Write(stream, Framed(std::string(101, 'x')).substr(0, Prefix::kBytes), false);
   client_.Call(kUnary, std::string(100, 'x'));
@@ -440,16 +440,16 @@ TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
 }
 
 TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
-  surroundings_.connection_window = 1 << 20;
-  surroundings_.served.bytes = 100'000;
-  connection_ = std::make_unique<Http2Connection>(7, "", &surroundings_);
+  dependencies_.connection_window = 1 << 20;
+  dependencies_.served.bytes = 100'000;
+  connection_ = std::make_unique<Http2Connection>(7, "", &dependencies_);
   std::vector<std::int32_t> streams;
   for (int i = 0; i < 1000; ++i) {  // three times what may be received
     streams.push_back(client_.Call(kUnary, std::string(10'000, 'x')));
     ASSERT_TRUE(Talk());
   }
   EXPECT_EQ(served_.size(), 5u);
-  EXPECT_LE(surroundings_.receiving_bytes, 1u << 20);
+  EXPECT_LE(dependencies_.receiving_bytes, 1u << 20);
   EXPECT_EQ(StatusOf(streams.back()), "");
   while (!served_.empty()) {
     AnswerNext();
@@ -457,13 +457,13 @@ TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
   }
   EXPECT_TRUE(std::all_of(streams.begin(), streams.end(),
                           [this](std::int32_t stream) { return StatusOf(stream) == "0"; }));
-  EXPECT_EQ(surroundings_.busy_connections, 0u);
+  EXPECT_EQ(dependencies_.busy_connections, 0u);
 }
 
 TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
-  surroundings_.connection_window = 4 << 20;
-  surroundings_.receiving_bytes_max = 16 << 20;
-  connection_ = std::make_unique<Http2Connection>(7, "", &surroundings_);
+  dependencies_.connection_window = 4 << 20;
+  dependencies_.receiving_bytes_max = 16 << 20;
+  connection_ = std::make_unique<Http2Connection>(7, "", &dependencies_);
   ASSERT_TRUE(Talk());
   const std::string request(500'000, 'x');
   for (int burst = 0; burst < 2; ++burst) {
@@ -479,20 +479,20 @@ TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
     ASSERT_TRUE(Talk());
     EXPECT_EQ(nghttp2_session_get_remote_settings(client_.session(),
                                                   NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE),
-              surroundings_.stream_window);
+              dependencies_.stream_window);
   }
 }
 
 TEST_F(Http2ConnectionTest, BusyConnectionsShareWhatIsServed) {
-  surroundings_.served.calls = 12;
-  surroundings_.busy_connections = 3;
+  dependencies_.served.calls = 12;
+  dependencies_.busy_connections = 3;
   for (int i = 0; i < 10; ++i) {
     client_.Call(kUnary, "");
   }
   ASSERT_TRUE(Talk());
   EXPECT_EQ(served_.size(), 3u);
   connection_.reset();
-  EXPECT_EQ(surroundings_.busy_connections, 3u);
+  EXPECT_EQ(dependencies_.busy_connections, 3u);
 }
 
 }  // namespace

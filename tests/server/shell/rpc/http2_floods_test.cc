@@ -26,7 +26,7 @@ class Http2FloodTest : public Http2ConnectionTest {
  protected:
   // Sends `frames` again and again after what `client` has to say. How often they were taken.
   int Flood(Http2Client& client, std::string_view frames) {
-    Http2Connection connection(8, "", &surroundings_);
+    Http2Connection connection(8, "", &dependencies_);
     EXPECT_TRUE(connection.Receive(client.Output(), now_));
     int taken = 0;
     while (taken < kFlood && connection.Receive(frames, now_)) {
@@ -125,7 +125,7 @@ TEST_F(Http2FloodTest, HeadersThatGrowWhileTheyAreReadEndTheirCall) {
 // What follows is about clients that ask and ask, and do not read on.
 
 TEST_F(Http2FloodTest, AnswersThatNobodyTakesHoldUpFurtherCalls) {
-  surroundings_.pages = [](const std::string&) {
+  dependencies_.pages = [](const std::string&) {
     return Page{"text/plain", std::string(100'000, 'x')};
   };
   for (int i = 0; i < 2000; ++i) {
@@ -148,7 +148,7 @@ TEST_F(Http2FloodTest, AllExchangesTogetherWaitForTheirClient) {
   }
   EXPECT_GT(connection_->untaken_bytes(), 10'000'000u);
   EXPECT_LT(connection_->untaken_bytes(), 20'000'000u);
-  EXPECT_LE(surroundings_.receiving_bytes, surroundings_.receiving_bytes_max);
+  EXPECT_LE(dependencies_.receiving_bytes, dependencies_.receiving_bytes_max);
 }
 
 TEST_F(Http2FloodTest, AnAnswerThatNobodyTakesIsGivenUp) {
@@ -167,14 +167,14 @@ TEST_F(Http2FloodTest, AnAnswerThatNobodyTakesIsGivenUp) {
 }
 
 TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
-  surroundings_.streams_max = 1000;
+  dependencies_.streams_max = 1000;
   for (int i = 0; i < 1500; ++i) {
     client_.Open(kUnary);
   }
   Talk();
-  EXPECT_EQ(surroundings_.streams, 1000u);
+  EXPECT_EQ(dependencies_.streams, 1000u);
   // Others have room for some calls whatever one client does.
-  Http2Connection other(8, "", &surroundings_);
+  Http2Connection other(8, "", &dependencies_);
   Http2Client other_client;
   const std::int32_t stream = other_client.Call("/test.Test/Nothing", "");
   ASSERT_TRUE(other.Receive(other_client.Output(), now_));
@@ -185,7 +185,7 @@ TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
   // In the end they are given up.
   connection_->Tick(now_ + Seconds(61));
   Talk();
-  EXPECT_EQ(surroundings_.streams, 0u);
+  EXPECT_EQ(dependencies_.streams, 0u);
 }
 
 TEST_F(Http2FloodTest, RequestsThatStallCountOnlyWithWhatHasArrived) {
@@ -196,7 +196,7 @@ TEST_F(Http2FloodTest, RequestsThatStallCountOnlyWithWhatHasArrived) {
     ASSERT_TRUE(Talk());
     EXPECT_EQ(StatusOf(stream), "");
   }
-  EXPECT_EQ(surroundings_.receiving_bytes, 1000u);
+  EXPECT_EQ(dependencies_.receiving_bytes, 1000u);
 }
 
 TEST_F(Http2FloodTest, CompressedRequestsCountAsWhatTheyBecome) {

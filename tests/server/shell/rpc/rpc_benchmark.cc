@@ -24,8 +24,8 @@ constexpr int kCallsInARead = 50;
 class Service final : public CallReturn {
  public:
   Service() {
-    surroundings_.returns = this;
-    surroundings_.methods[kPath] = Unary<Call>([this](std::unique_ptr<Call> call) {
+    dependencies_.returns = this;
+    dependencies_.methods[kPath] = Unary<Call>([this](std::unique_ptr<Call> call) {
       v1::PutRequest request;
       request.ParseFromString(call->request);
       benchmark::DoNotOptimize(net::DecodeRequest(std::move(request)));
@@ -47,11 +47,11 @@ class Service final : public CallReturn {
   }
 
  private:
-  Surroundings surroundings_;
+  Dependencies dependencies_;
   std::vector<std::unique_ptr<Call>> served_;
 
  public:
-  Http2Connection connection{1, "ipv4:127.0.0.1:1", &surroundings_};
+  Http2Connection connection{1, "ipv4:127.0.0.1:1", &dependencies_};
 };
 
 void Put(benchmark::State& state) {
