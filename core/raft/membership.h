@@ -79,7 +79,7 @@ struct Membership {
   // is not a member was removed for good.
   NodeId next_id = {1};
   // Of the cluster; 0 until all members can read it. A leader proposes it, and the configuration
-  // after that has it (core/raft/membership_origin.h).
+  // after that has it (core/raft/foreign_nodes.h).
   Origin origin;
   Origin proposed_origin;
   std::uint32_t rules = 1;  // in force for the entries after this configuration's

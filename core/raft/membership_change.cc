@@ -5,7 +5,7 @@
 namespace lockstep::raft {
 namespace {
 
-std::string NodeText(NodeId id) { return "node " + std::to_string(id.value); }
+std::string NodeLabel(NodeId id) { return "node " + std::to_string(id.value); }
 
 std::string Add(Membership& to, const NewMember& add) {
   if (add.incarnation == Incarnation()) {
@@ -13,7 +13,7 @@ std::string Add(Membership& to, const NewMember& add) {
       return "a new member needs an incarnation or a peer address";
     }
   } else if (const NodeId known = FindIncarnation(to, add.incarnation); known != NodeId()) {
-    return NodeText(known) + " is that member already";
+    return NodeLabel(known) + " is that member already";
   }
   if (add.origin != Origin() && to.origin != Origin() && add.origin != to.origin) {
     return "the request is for another cluster of the same name, with the origin " +
@@ -28,7 +28,7 @@ std::string Add(Membership& to, const NewMember& add) {
   }
   const Member* replaced = to.Find(add.replaces);
   if (add.replaces != NodeId() && replaced == nullptr) {
-    return NodeText(add.replaces) + " is not a member";
+    return NodeLabel(add.replaces) + " is not a member";
   }
   const bool stays_learner =
       replaced != nullptr && add.keeps_standing && replaced->learner && !replaced->promote;
@@ -53,7 +53,7 @@ std::string Add(Membership& to, const NewMember& add) {
 std::string Update(Membership& to, const MemberUpdate& update) {
   const auto found = to.members.find(update.id);
   if (found == to.members.end()) {
-    return NodeText(update.id) + " is not a member";
+    return NodeLabel(update.id) + " is not a member";
   }
   Member& member = found->second;
   member.peer_address = update.peer_address.value_or(member.peer_address);
@@ -61,10 +61,10 @@ std::string Update(Membership& to, const MemberUpdate& update) {
   member.priority = update.priority.value_or(member.priority);
   if (update.promote_replacing) {
     if (!member.learner) {
-      return NodeText(update.id) + " is not a learner";
+      return NodeLabel(update.id) + " is not a learner";
     }
     if (*update.promote_replacing != NodeId() && to.members.count(*update.promote_replacing) == 0) {
-      return NodeText(*update.promote_replacing) + " is not a member";
+      return NodeLabel(*update.promote_replacing) + " is not a member";
     }
     member.promote = true;
     member.replaces = *update.promote_replacing;

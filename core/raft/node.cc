@@ -76,10 +76,10 @@ Node::Node(const Config& config, const DurableState& durable, AppliedState appli
       durability_(Index{durable.base.index.value + durable.entries.size()}),
       commit_index_(applied.position.index),
       role_(Follower{}),
+      priorities_(now + config.election_timeout * 2),
       receiver_(applied.received),
-      covered_(applied.position.index),
+      retention_(applied.position.index),
       held_(config.held_messages_max) {
-  may_wish_ = now_ + config_.election_timeout * 2;
   for (const Entry& entry : durable.entries) {
     if (entry.kind == EntryKind::kMembership && entry.index > applied.position.index) {
       history_.Append({entry.index, *DecodeMembership(entry.payload.view())});
@@ -129,9 +129,9 @@ void Node::Advance(Instant now) {
       // The rounds of reads must not postpone this timer: stalls are checked when it expires.
       leader->next_heartbeat = now_ + config_.heartbeat_interval;
       HeartbeatAll();
-      PreferAnother();
+      TransferByPolicy();
     }
-    if (defers_compaction_) {
+    if (retention_.defers_compaction()) {
       CompactLog();
     }
     return;
@@ -170,7 +170,8 @@ void Node::Receive(const Message& message, Instant now) {
       leader->first_heard.emplace(message.from, message.incarnation);
     }
     if (message.rules_known == 0) {
-      NoteWish(message.from);  // a member of the first release cannot say it
+      priorities_.RecordTransferRequest(
+          *this, message.from);  // a member of the first release cannot say it
     }
   }
   if (const auto* refused = std::get_if<Refused>(&message.body)) {
@@ -182,11 +183,11 @@ void Node::Receive(const Message& message, Instant now) {
   if (message.term > current_term()) {
     if (vote != nullptr && !vote->transfer && ListensToLeader(message.from)) {
       if (vote->pre_vote) {
-        NoteWish(message.from);
+        priorities_.RecordTransferRequest(*this, message.from);
       }
       return;  // §4.2.3: whoever hears from a leader does not help to depose it
     }
-    if (vote_reply != nullptr && vote_reply->pre_vote && !hearers_.empty()) {
+    if (vote_reply != nullptr && vote_reply->pre_vote && priorities_.is_probing()) {
       return;  // asked for nothing but a sign of life: the leader stays
     }
     const bool asks_only = vote != nullptr && vote->pre_vote;
@@ -213,7 +214,7 @@ void Node::Persisted(WriteId id, Instant now) {
   durability_.Persisted(id);
   while (!storing_.empty() && storing_.front().first <= id) {
     if (now_ >= storing_.front().second + config_.election_timeout) {
-      WasUnfit(config_.id);
+      priorities_.BackOff(*this, config_.id);
     }
     if (storing_.front().first == hard_state_write_) {
       AllowForSlowVotes(now_ - storing_.front().second);
@@ -335,8 +336,9 @@ void Node::Handle(NodeId from, const RequestVote& request, Term term) {
 }
 
 void Node::Handle(NodeId from, const RequestVoteReply& reply, Term term) {
-  if (reply.pre_vote) {
-    CountHearer(from);
+  if (reply.pre_vote && priorities_.CountProbeResponse(*this, from)) {
+    SendNow(leader(), current_term().Next(),
+            RequestVote{.pre_vote = true, .last_log = log_.last()});
   }
   if (!reply.granted) {
     return;  // a later term in it was acted on already
@@ -398,7 +400,7 @@ void Node::SetHardState(HardState state) {
   CORE_ASSERT(state.current_term >= current_term());
   CORE_ASSERT(state.current_term > current_term() || voted_for() == NodeId());
   hard_state_ = state;
-  hurries_until_.reset();
+  early_pre_votes_until_.reset();
   pending_.hard_state = state;
   has_pending_ = true;
   hard_state_write_ = last_write_.Next();
@@ -406,28 +408,19 @@ void Node::SetHardState(HardState state) {
 
 void Node::BecomeFollower(Term term, NodeId leader, const std::string& why, Event::Reason reason) {
   RefuseForwardedReads();
-  ForgetWish();
+  AbandonPriorityTransfer();
   if (auto* was = std::get_if<Leader>(&role_)) {
     EndTransfer(true, {});
     const std::vector<RequestId> reads = was->reads.TakeAll();
     effects_.refused_reads.insert(effects_.refused_reads.end(), reads.begin(), reads.end());
-    Emit({.kind = Event::Kind::kSteppedDown,
-          .term = current_term(),
-          .peer = {},
-          .index = log_.last_index(),
-          .text = why,
-          .reason = reason});
+    Emit(Event::Kind::kSteppedDown, {}, log_.last_index(), why, reason);
   }
   if (term > current_term()) {
     SetHardState({term, NodeId()});
   }
   role_ = Follower{};
   RestartElectionTimer();
-  Emit({.kind = Event::Kind::kBecameFollower,
-        .term = term,
-        .peer = leader,
-        .index = log_.last_index(),
-        .text = why});
+  Emit(Event::Kind::kBecameFollower, leader, log_.last_index(), why);
 }
 
 Node::Follower& Node::FollowLeader(NodeId leader) {
@@ -439,26 +432,22 @@ Node::Follower& Node::FollowLeader(NodeId leader) {
   auto& follower = std::get<Follower>(role_);
   CORE_ASSERT(follower.leader == NodeId() || follower.leader == leader);
   if (follower.leader == NodeId()) {
-    NoteLeader(leader);
+    priorities_.ObserveLeader(*this, leader);
     follower.leader = leader;
     follower.matched = {};
     follower.acknowledged = {};
-    Emit({.kind = Event::Kind::kLeaderChanged,
-          .term = current_term(),
-          .peer = leader,
-          .index = log_.last_index(),
-          .text = {}});
+    Emit(Event::Kind::kLeaderChanged, leader, log_.last_index());
   }
   heard_ = Heard{.leader = leader, .at = now_};
   blocks_election_ = false;
-  hurries_until_.reset();
+  early_pre_votes_until_.reset();
   RestartElectionTimer();
   return follower;
 }
 
 void Node::BecomePreCandidate() {
   RefuseForwardedReads();
-  ForgetWish();
+  AbandonPriorityTransfer();
   std::set<NodeId> votes;
   if (const auto* candidate = std::get_if<Candidate>(&role_)) {
     votes = candidate->granted;
@@ -469,12 +458,8 @@ void Node::BecomePreCandidate() {
   // vote given in this term stays given.
   role_ = PreCandidate{.granted = {config_.id}, .votes = std::move(votes)};
   RestartElectionTimer();
-  Hurry(now_ + config_.heartbeat_interval);
-  Emit({.kind = Event::Kind::kBecamePreCandidate,
-        .term = current_term(),
-        .peer = {},
-        .index = log_.last_index(),
-        .text = {}});
+  ScheduleEarlyPreVote(now_ + config_.heartbeat_interval);
+  Emit(Event::Kind::kBecamePreCandidate, {}, log_.last_index());
   for (const auto& [id, member] : membership().membership.members) {
     if (id != config_.id && (member.voter || member.outgoing)) {
       SendNow(id, current_term().Next(), RequestVote{.pre_vote = true, .last_log = log_.last()});
@@ -485,16 +470,12 @@ void Node::BecomePreCandidate() {
 
 void Node::BecomeCandidate(bool transfer) {
   RefuseForwardedReads();
-  ForgetWish();
+  AbandonPriorityTransfer();
   SetHardState({current_term().Next(), NodeId()});
   SetHardState({current_term(), config_.id});
   role_ = Candidate{.granted = {}, .asked = transfer};
   RestartElectionTimer();
-  Emit({.kind = Event::Kind::kBecameCandidate,
-        .term = current_term(),
-        .peer = {},
-        .index = log_.last_index(),
-        .text = {}});
+  Emit(Event::Kind::kBecameCandidate, {}, log_.last_index());
   // Held until the term and our own vote are durable: after a crash in between this node could
   // campaign in the same term again with a shorter log, and take these votes for it.
   for (const auto& [id, member] : membership().membership.members) {
@@ -514,17 +495,12 @@ void Node::BecomeLeader() {
   leader.round_times = RoundTimes(config_.election_timeout);
   leader.since = now_;
   leader.time_at_election = log_.last_time();
-  leader.may_prefer_another = now_ + config_.election_timeout * 2;
   role_ = std::move(leader);
   blocks_election_ = false;
   election_deadline_ = Instant::Never();
-  NoteLeader(config_.id);
+  priorities_.BecameLeader(*this);
   TrackMembers();
-  Emit({.kind = Event::Kind::kBecameLeader,
-        .term = current_term(),
-        .peer = config_.id,
-        .index = log_.last_index(),
-        .text = {}});
+  Emit(Event::Kind::kBecameLeader, config_.id, log_.last_index());
   AppendOwn(EntryKind::kNoOp, Bytes());
   std::get<Leader>(role_).next_heartbeat = now_ + config_.heartbeat_interval;
   HeartbeatAll();
@@ -591,7 +567,7 @@ void Node::RejectStale(const Message& message) {
              std::holds_alternative<InstallSnapshot>(message.body)) {
     // It may lead our term by now: then this says nothing of its rounds, nor of its log.
     SendWhenDurable(message.from,
-                    AppendEntriesReply{.success = false, .short_of_space = short_of_space_});
+                    AppendEntriesReply{.success = false, .short_of_space = space_.is_short()});
   }
 }
 
@@ -612,11 +588,11 @@ void Node::Handle(NodeId from, const AppendEntries& request, Term) {
                                              .hint = log_.LastNotAbove(previous),
                                              .round = request.round,
                                              .promise = Promise(),
-                                             .short_of_space = short_of_space_});
+                                             .short_of_space = space_.is_short()});
     return;
   }
   Match(follower, Append(request.entries, previous), request.leader_commit);
-  WishToLead();
+  ProbeForPriorityTransfer();
 }
 
 // Makes the log agree with a leader's that has `entries` after `previous`, and returns up to where
@@ -647,11 +623,7 @@ Index Node::Append(const std::vector<Entry>& entries, LogPosition previous) {
 
 void Node::TruncateFrom(Index index) {
   CORE_ASSERT(index > commit_index_);  // what is committed stays (Leader Completeness, §3.6.3)
-  Emit({.kind = Event::Kind::kTruncatedLog,
-        .term = current_term(),
-        .peer = leader(),
-        .index = index,
-        .text = {}});
+  Emit(Event::Kind::kTruncatedLog, leader(), index);
   log_.TruncateFrom(index);
   durability_.Truncated(index);
   while (!pending_.entries.empty() && pending_.entries.back().index >= index) {
@@ -682,7 +654,7 @@ void Node::Acknowledge(Follower& follower, Index durable) {
                                                       .hint = {},
                                                       .round = follower.round,
                                                       .promise = Promise(),
-                                                      .short_of_space = short_of_space_});
+                                                      .short_of_space = space_.is_short()});
 }
 
 // ---- Leading ----------------------------------------------------------------------------------
@@ -769,7 +741,7 @@ void Node::CommitTo(Index index) {
   }
   commit_index_ = index;
   history_.ForgetBefore(index);
-  conflicting_leader_ = {};
+  foreign_nodes_.set_conflicting_leader({});
 }
 
 Index Node::appliable_index() const { return std::min(commit_index_, durability_.index()); }
@@ -814,7 +786,7 @@ void Node::Replicate(NodeId peer, Progress& progress) {
   if (now_ >= progress.last_contact() + config_.election_timeout) {
     return;  // away: heartbeats go on, and its first answer brings us back here
   }
-  if (CanRead(peer) != true) {
+  if (SupportsClusterVersion(*this, peer) != true) {
     progress.Lost();  // a snapshot of no use
     return;
   }

@@ -20,20 +20,26 @@
 #include <variant>
 #include <vector>
 
+#include "core/raft/cluster_version.h"
 #include "core/raft/config.h"
 #include "core/raft/durability.h"
 #include "core/raft/event.h"
+#include "core/raft/foreign_nodes.h"
 #include "core/raft/forwarded_reads.h"
 #include "core/raft/held_messages.h"
+#include "core/raft/learner_tracker.h"
 #include "core/raft/log.h"
+#include "core/raft/log_retention.h"
 #include "core/raft/membership_change.h"
 #include "core/raft/membership_history.h"
 #include "core/raft/message.h"
+#include "core/raft/priority_policy.h"
 #include "core/raft/progress.h"
 #include "core/raft/reads.h"
 #include "core/raft/round_times.h"
 #include "core/raft/snapshot_receiver.h"
 #include "core/raft/snapshot_view.h"
+#include "core/raft/space_policy.h"
 #include "core/raft/state_sink.h"
 #include "core/random.h"
 #include "core/sizes.h"
@@ -183,16 +189,12 @@ class Node {
   // if it was the last part.
   void PartRejected(const std::string& why);
 
-  // The owner's durable state covers `index`: compacts the log. It keeps the last entries_retained
-  // entries before that index, of at most entries_retained_bytes; those that a live follower lacks;
-  // and those that follow a snapshot in flight. With `save_space` it keeps only those of the first
-  // that a live follower lacks. REQUIRES: index <= appliable_index().
+  // The owner's durable state covers `index`: compacts the log as LogRetention decides.
+  // REQUIRES: index <= appliable_index().
   void CheckpointCovers(Index index, bool save_space = false);
 
-  // Why this node has no room for more data. It tells its leader. A leader with a full disk hands
-  // leadership to a voter that has room, as long as a quorum has. A leader at the quota stays: the
-  // others reach the quota as soon as they have applied the same entries.
-  enum class Shortage : std::uint8_t { kNone, kQuota, kDisk };
+  // Reports whether this node can store more data. SpacePolicy decides what follows.
+  using Shortage = raft::Shortage;
   void SetShortage(Shortage shortage, Instant now);
 
   // Lets the only voter of a cluster campaign with the next Advance(): nobody else can lead.
@@ -255,17 +257,22 @@ class Node {
   // Why this node, which belongs to no cluster, founds none. Empty if it may, or belongs to one.
   std::string WhyItWaits() const;
   // Whether the cluster is new, and a leader has yet to write its cluster version.
-  bool AwaitsVersion() const;
+  bool AwaitsVersion() const { return AwaitsClusterVersion(*this); }
   // Whether the only leader that this node hears has a log of another history.
-  bool ConflictsWithLeader() const;
+  bool ConflictsWithLeader() const { return foreign_nodes_.ConflictsWithLeader(leader()); }
   // When the lease of this node ends, by its clock; long ago if it has none, Never() if it is the
   // only voter.
   Instant LeaseEnd() const;
   // Null unless this node leads and `peer` is another member.
   const Progress* progress(NodeId peer) const;
+  // REQUIRES: this node leads.
+  const std::map<NodeId, Progress>& peers() const { return std::get<Leader>(role_).peers; }
+  // Whether `member` is this node, or has responded to this leader within an election timeout.
+  bool IsLive(NodeId member) const;
+  bool HasQuorum(const std::set<NodeId>& granted) const;
   // Whether `peer` has told this node, as leader of this term, that it cannot read what the cluster
   // writes: it gets nothing until it is upgraded. One that was away when the cluster was founded.
-  bool IsOutdated(NodeId peer) const { return CanRead(peer) == false; }
+  bool IsOutdated(NodeId peer) const { return SupportsClusterVersion(*this, peer) == false; }
   // Of the entry committed last while leading, from append to commit.
   std::optional<Duration> commit_time() const { return commit_time_; }
   // What this node says to another member, in an envelope of its own.
@@ -293,14 +300,6 @@ class Node {
     std::set<NodeId> granted;
     bool asked = false;  // by the leader of the term before
   };
-  // How a learner catches up (§4.2.1): in rounds, each of which is to copy what the log held when
-  // the round began.
-  struct CatchUp {
-    Index target;
-    std::uint64_t answered_round = 0;  // of heartbeats, to be answered before the round ends
-    Instant since;
-    std::uint64_t fast_rounds = 0;  // one after the other
-  };
   struct Transfer {
     NodeId target;
     Instant deadline;
@@ -318,13 +317,9 @@ class Node {
     ClusterTime time_at_election;
     std::deque<std::pair<Index, Instant>> appended;  // not committed yet, and when they came
     std::uint64_t uncommitted_bytes = 0;
-    std::map<NodeId, CatchUp> catching_up;      // learners to be promoted
+    LearnerTracker learners;
     std::map<NodeId, Incarnation> first_heard;  // of members whose incarnation is not known
     std::optional<Transfer> transfer;
-    Instant
-        may_prefer_another;  // not before then is leadership given to a member of higher priority
-    std::map<NodeId, Instant>
-        wishes;         // of members that would win an election, and when they said so
     Instant next_part;  // of a snapshot, whoever it is for, is not read before then
   };
 
@@ -365,7 +360,6 @@ class Node {
   void RestartElectionTimer();
   void AllowForSlowVotes(Duration own_sync);
   void StepDownUnlessQuorumHeard();
-  bool HasQuorum(const std::set<NodeId>& granted) const;
 
   Index Append(const std::vector<Entry>& entries, LogPosition previous);
   void AppendOwn(EntryKind kind, Bytes payload);
@@ -378,27 +372,14 @@ class Node {
   // ---- node_failover.cc
   // Whether the leader that was last heard from still counts as alive.
   bool HearsLeader() const;
-  // Brings the next pre-vote forward to shortly after `from`, if this node is in a hurry.
-  void Hurry(Instant from);
+  // Brings the next pre-vote forward to shortly after `from`, while early pre-votes are due.
+  void ScheduleEarlyPreVote(Instant from);
 
   // ---- node_membership.cc
   void MembershipChanged();
   void TrackMembers();
   void AppendMembership(const Membership& membership);
   void ProceedWithMembership();
-  std::optional<Membership> WithIncarnations() const;
-  bool IsBootstrapping() const;
-  // The highest cluster version that all members of this leader support. With `skip_absent`, those
-  // that have never taken part in the cluster do not count.
-  std::uint32_t CommonVersion(bool skip_absent) const;
-  // Whether a peer of this leader can read what the cluster writes. Nullopt: it has not said so.
-  std::optional<bool> CanRead(NodeId peer) const;
-  std::optional<Membership> WithPromotion();
-  bool IsCaughtUp(NodeId learner, const Progress& progress);
-  // Whether a learner lacks nothing that is older than two election timeouts, and can be heard.
-  bool IsReady(NodeId learner, const CatchUp& rounds) const;
-  bool IsLive(NodeId member) const;  // heard of within an election timeout
-  std::string LacksLiveQuorum(const Membership& membership) const;
   void ExpelIfRemoved();
 
   // ---- node_transfer.cc
@@ -409,17 +390,9 @@ class Node {
   NodeId BestSuccessor() const;
   void ProceedWithTransfer();
   void EndTransfer(bool moved, const std::string& why);
-  void PreferAnother();
-  void WishToLead();
-  void CountHearer(NodeId from);
-  void ForgetWish();
-  void NoteWish(NodeId from);
-  bool IsPreferred(NodeId member) const;  // to any other
-  std::uint32_t PriorityOf(NodeId member) const;
-  void NoteLeader(NodeId leader);
-  void WasUnfit(NodeId member);
-  bool IsUnfit(NodeId member) const;
-  bool QuorumHasSpace() const;
+  void TransferByPolicy();
+  void ProbeForPriorityTransfer();
+  void AbandonPriorityTransfer();
   // Gives up leadership, and asks the best voter to take it.
   void Abdicate(const std::string& why, Event::Reason reason);
 
@@ -453,7 +426,15 @@ class Node {
   void SendNow(NodeId to, Term term, Body body);
   void SendWhenDurable(NodeId to, Body body);
   bool HardStateIsDurable() const { return hard_state_write_ <= durability_.persisted(); }
-  void Emit(Event event) { effects_.events.push_back(std::move(event)); }
+  void Emit(Event::Kind kind, NodeId peer, Index index, std::string text = {},
+            Event::Reason reason = Event::Reason::kOther) {
+    effects_.events.push_back({.kind = kind,
+                               .term = current_term(),
+                               .peer = peer,
+                               .index = index,
+                               .text = std::move(text),
+                               .reason = reason});
+  }
   Instant NextDeadline() const;
   // When the oldest write under way will have taken too long; Never() if none is under way.
   Instant DiskStallsAt() const;
@@ -465,12 +446,11 @@ class Node {
   HardState hard_state_;
   Log log_;
   MembershipHistory history_;  // what is committed, and all since
-  Term origin_since_;          // in which it first saw a committed origin; 0: it has seen none
+  ForeignNodeDetector foreign_nodes_;
   bool expelled_ = false;
   // This learner has refused a candidate whose log promotes it in an entry that a later leader has replaced. The
   // candidate may need its vote, so the learner campaigns itself, and steps down after its first commit.
   bool blocks_election_ = false;
-  NodeId conflicting_leader_;  // its log contradicts this one; 0: none is known
   // The leader last heard from, of whatever term, and when. 0: this node does not remember, and may
   // have heard from any.
   struct Heard {
@@ -480,7 +460,7 @@ class Node {
   };
   std::optional<Heard> heard_;
   // Pre-votes are repeated quickly until then. A leader or a new term ends that.
-  std::optional<Instant> hurries_until_;
+  std::optional<Instant> early_pre_votes_until_;
   ForwardedReads forwarded_;
   // At `since` nothing was committed anywhere beyond `index`. Stays true for ever.
   struct Freshness {
@@ -494,23 +474,11 @@ class Node {
   Index commit_index_;
   std::variant<Follower, PreCandidate, Candidate, Leader> role_;
   Instant election_deadline_ = Instant::Never();
-  bool short_of_space_ = false;
-  bool disk_is_short_ = false;
-
-  // ---- Who is preferred and cannot lead (node_transfer.cc)
-  struct Unfit {
-    Instant until;   // nobody prefers it before
-    Duration pause;  // that there was after the last trouble
-  };
-  std::map<NodeId, Unfit> unfit_;  // of members that are preferred to others
-  NodeId preferred_leader_;        // the last leader if it is one of them, else 0
-  Instant may_wish_;               // to lead, not before
-  std::set<NodeId> hearers_;       // who has answered since this node last asked who hears it
+  SpacePolicy space_;
+  PriorityPolicy priorities_;
 
   SnapshotReceiver receiver_;
-  Index covered_;                   // by the owner's durable state
-  bool save_space_ = false;         // of the log
-  bool defers_compaction_ = false;  // for a follower; each timer tries again
+  LogRetention retention_;
   SnapshotView view_;
 
   WriteId last_write_;        // handed out

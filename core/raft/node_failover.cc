@@ -24,15 +24,16 @@ void Node::ConnectionRefused(NodeId peer, Instant now) {
   }
   heard_->refuses = true;
   if (leader() == peer) {
-    hurries_until_ = heard_->at + config_.election_timeout;
-    Hurry(std::max(now_, heard_->at + SuspiciousSilence(config_)));
+    early_pre_votes_until_ = heard_->at + config_.election_timeout;
+    ScheduleEarlyPreVote(std::max(now_, heard_->at + SuspiciousSilence(config_)));
   }
 }
 
 void Node::CampaignEarly() {
   if (config_.early_election && !config_.lease_reads && current_term() != Term()) {
-    hurries_until_ = now_ + config_.election_timeout;
-    Hurry(now_ + config_.heartbeat_interval);  // a leader that is alive connects first
+    early_pre_votes_until_ = now_ + config_.election_timeout;
+    ScheduleEarlyPreVote(now_ +
+                         config_.heartbeat_interval);  // a leader that is alive connects first
   }
 }
 
@@ -42,8 +43,8 @@ bool Node::HearsLeader() const {
 }
 
 // All voters notice the same thing at the same time. They take turns by ID, so that votes are not split.
-void Node::Hurry(Instant from) {
-  if (hurries_until_ <= from || !IsVoter() || expelled_) {
+void Node::ScheduleEarlyPreVote(Instant from) {
+  if (early_pre_votes_until_ <= from || !IsVoter() || expelled_) {
     return;
   }
   std::int64_t turn = 0;

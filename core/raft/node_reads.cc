@@ -126,7 +126,7 @@ void Node::Handle(NodeId from, const ReadIndexReply& reply, Term) {
     return;
   }
   if (forwarded_.IsBehindCommit(reply.number, reply.read_index)) {
-    conflicting_leader_ = from;
+    foreign_nodes_.set_conflicting_leader(from);
     return RefuseForwardedReads();
   }
   const Instant started = forwarded_.started();

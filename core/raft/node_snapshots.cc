@@ -10,23 +10,11 @@
 namespace lockstep::raft {
 namespace {
 
-// The memory that an entry takes beside its payload.
-constexpr std::uint64_t kEntryOverheadBytes = 128;
-
 Duration TimeFor(std::size_t bytes, std::uint64_t bytes_per_second) {
   constexpr std::uint64_t kSecond = 1'000'000'000;
   constexpr std::uint64_t kBytesMax = std::uint64_t{1} << 32;  // no overflow
   return {static_cast<std::int64_t>(std::min<std::uint64_t>(bytes, kBytesMax) * kSecond /
                                     bytes_per_second)};
-}
-
-bool HoldsOnlyNoOps(const Log& log, Index to) {
-  for (Index index{1}; index <= to; index = index.Next()) {
-    if (index <= log.base().index || log.At(index).kind != EntryKind::kNoOp) {
-      return false;
-    }
-  }
-  return true;
 }
 
 }  // namespace
@@ -35,92 +23,30 @@ bool HoldsOnlyNoOps(const Log& log, Index to) {
 
 void Node::CheckpointCovers(Index index, bool save_space) {
   CORE_ASSERT(index <= appliable_index());
-  covered_ = index;
-  save_space_ = save_space;
+  retention_.set_covered(index);
+  retention_.set_saves_space(save_space);
   CompactLog();
 }
 
 void Node::CompactLog() {
-  Index replicated = covered_;  // by all live followers that need no snapshot
-  bool sends_snapshot = false;
-  if (const auto* leader = std::get_if<Leader>(&role_)) {
-    for (const auto& [peer, progress] : leader->peers) {
-      if (!IsLive(peer) || IsOutdated(peer)) {
-        continue;
-      }
-      if (progress.state() == Progress::State::kSnapshot) {
-        sends_snapshot = true;
-      } else {
-        replicated = std::min(replicated, progress.match_index());
-      }
-    }
-  }
-  std::uint64_t retained = std::min(covered_.value, config_.entries_retained);
-  bool keeps_for_snapshot = log_.bytes() <= log_bytes_max();
-  if (save_space_) {
-    retained = std::min(retained, covered_.value - replicated.value);
-    keeps_for_snapshot &= sends_snapshot;
-  } else {
-    retained = std::min(retained, log_.CountBefore(covered_, config_.entries_retained_bytes));
-  }
-  Index to{covered_.value - retained};
-  // A busy leader appends entries_retained entries in less time than one slow sync takes. That sync
-  // may outlast the retransmission timeout, so a follower that is being probed counts too.
-  const std::uint64_t entries = log_.last_index().value - log_.base().index.value;
-  defers_compaction_ =
-      replicated < to && !save_space_ &&
-      log_.bytes() + entries * kEntryOverheadBytes <= config_.snapshot_log_bytes_max;
-  if (defers_compaction_) {
-    to = replicated;
-  }
-  if (view_.is_open() && view_.keeps_log_after() < to) {
-    // A follower needs that log until it has caught up, and a silent one only to resume its transfer.
-    const auto needs_log = [&](const auto& each) {
-      const Progress& progress = each.second;
-      return progress.match_index() < to &&
-             (IsLive(each.first) || progress.state() == Progress::State::kSnapshot ||
-              progress.match_index() >= view_.keeps_log_after() ||
-              (view_.position() && progress.received().last_included == *view_.position()));
-    };
-    const auto* const sender = std::get_if<Leader>(&role_);
-    keeps_for_snapshot &= sender != nullptr && std::ranges::any_of(sender->peers, needs_log);
-    if (keeps_for_snapshot) {
-      to = view_.keeps_log_after();
-      defers_compaction_ = true;
-    } else {
-      // What follows the snapshot is about to be gone: it would be of no use.
-      if (const auto* leader = std::get_if<Leader>(&role_)) {
-        for (const auto& [peer, progress] : leader->peers) {
-          if (progress.state() == Progress::State::kSnapshot) {
-            Emit({.kind = Event::Kind::kSnapshotReplaced,
-                  .term = current_term(),
-                  .peer = peer,
-                  .index = view_.keeps_log_after(),
-                  .text = {}});
-          }
+  const auto [to, closes_view] = retention_.Decide(*this, view_);
+  if (closes_view) {
+    if (const auto* leader = std::get_if<Leader>(&role_)) {
+      for (const auto& [peer, progress] : leader->peers) {
+        if (progress.state() == Progress::State::kSnapshot) {
+          Emit(Event::Kind::kSnapshotReplaced, peer, view_.keeps_log_after());
         }
       }
-      CloseView();
     }
+    CloseView();
   }
   if (to <= log_.base().index) {
-    return;
-  }
-  // Only its log shows that a cluster of members who agreed on their first configuration is still
-  // new (IsBootstrapping).
-  const Member* self = committed_membership().membership.Find(config_.id);
-  if (committed_membership().index == Index() && self != nullptr &&
-      self->incarnation != Incarnation() && HoldsOnlyNoOps(log_, to)) {
     return;
   }
   log_.CompactTo(to);
   pending_.compact_to = log_.base();
   has_pending_ = true;
-  Emit({.kind = Event::Kind::kCompactedLog,
-        .term = current_term(),
-        .peer = {},
-        .index = log_.base().index,
-        .text = {}});
+  Emit(Event::Kind::kCompactedLog, {}, log_.base().index);
 }
 
 void Node::CloseView() {
@@ -136,7 +62,7 @@ void Node::ReadSnapshots() {
   if (view_.is_open() && (leader == nullptr || now_ >= view_.used() + config_.snapshot_kept)) {
     CloseView();
     CompactLog();
-  } else if (defers_compaction_ && leader == nullptr) {
+  } else if (retention_.defers_compaction() && leader == nullptr) {
     CompactLog();
   }
   if (leader == nullptr || now_ < leader->next_part) {
@@ -154,7 +80,7 @@ void Node::ReadSnapshots() {
       continue;
     }
     if (!view_.is_open()) {
-      view_.Open(covered_);
+      view_.Open(retention_.covered());
     }
     view_.UsedAt(now_);
     effects_.parts_wanted.push_back({.peer = peer,
@@ -186,13 +112,7 @@ void Node::PartRead(NodeId peer, std::uint64_t view, SnapshotPart part, Instant 
   leader->next_part = std::max(leader->next_part, now_) +
                       TimeFor(part.data.size(), config_.snapshot_bytes_per_second);
   view_.UsedAt(leader->next_part);  // nobody may use it before
-  const auto emit = [&](Event::Kind kind) {
-    Emit({.kind = kind,
-          .term = current_term(),
-          .peer = peer,
-          .index = part.last_included.index,
-          .text = {}});
-  };
+  const auto emit = [&](Event::Kind kind) { Emit(kind, peer, part.last_included.index); };
   // The last part is sent again while the follower installs: that is no news.
   if (part.next != 0 && progress.ResumesWith(part)) {
     emit(Event::Kind::kSnapshotResumed);
@@ -291,17 +211,13 @@ void Node::SnapshotInstalled(AppliedState applied, Instant now) {
   history_.claims() = std::move(claims);
   durability_.Reset(applied.position.index);
   commit_index_ = applied.position.index;
-  covered_ = applied.position.index;
+  retention_.set_covered(applied.position.index);
   MembershipChanged();
   pending_.entries.clear();
   pending_.compact_to.reset();
   pending_.reset_to = applied.position;
   has_pending_ = true;
-  Emit({.kind = Event::Kind::kSnapshotInstalled,
-        .term = current_term(),
-        .peer = leader(),
-        .index = applied.position.index,
-        .text = {}});
+  Emit(Event::Kind::kSnapshotInstalled, leader(), applied.position.index);
   if (auto* follower = std::get_if<Follower>(&role_); follower != nullptr && leader() != NodeId()) {
     // A leader of any later term has this prefix too (Leader Completeness, §3.6.3).
     follower->matched = std::max(follower->matched, applied.position.index);
@@ -312,11 +228,7 @@ void Node::SnapshotInstalled(AppliedState applied, Instant now) {
 
 void Node::PartRejected(const std::string& why) {
   const LogPosition last_included = receiver_.Rejected();
-  Emit({.kind = Event::Kind::kSnapshotRejected,
-        .term = current_term(),
-        .peer = leader(),
-        .index = last_included.index,
-        .text = why});
+  Emit(Event::Kind::kSnapshotRejected, leader(), last_included.index, why);
   ForgetReceived();
 }
 

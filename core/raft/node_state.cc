@@ -32,14 +32,14 @@ void Node::TellState(StateSink& sink) const {
   sink.Number(committed_membership().index.value);
   sink.Text(EncodeMembership(committed_membership().membership));
   sink.Number((expelled_ ? 1U : 0U) | (blocks_election_ ? 2U : 0U));
-  sink.Number(origin_since_.value);
+  sink.Number(foreign_nodes_.origin_since().value);
   sink.Number(DiskStalls() ? 1 : 0);
-  sink.Number((short_of_space_ ? 1U : 0U) | (disk_is_short_ ? 2U : 0U));
+  sink.Number(static_cast<std::uint64_t>(space_.shortage()));
   durability_.TellState(sink);
   sink.Number(commit_index_.value);
   receiver_.TellState(current_term(), sink);
-  sink.Number(covered_.value);
-  sink.Number(save_space_ ? 1 : 0);
+  sink.Number(retention_.covered().value);
+  sink.Number(retention_.saves_space() ? 1 : 0);
   view_.TellState(now_, config_.snapshot_kept, sink);
   sink.Number(told_relative(last_write_));
   sink.Number(told_relative(hard_state_write_));
@@ -51,28 +51,10 @@ void Node::TellState(StateSink& sink) const {
     sink.Node(heard_->leader);
   }
   if (config_.fast_failover || config_.early_election) {
-    sink.Number((listens && heard_->refuses ? 1U : 0U) | (hurries_until_ > now_ ? 2U : 0U));
+    sink.Number((listens && heard_->refuses ? 1U : 0U) | (early_pre_votes_until_ > now_ ? 2U : 0U));
   }
   forwarded_.TellState(sink);
-  const auto tell_left = [&](Instant until) {
-    sink.Number(until > now_ ? static_cast<std::uint64_t>((until - now_).ns) : 0);
-  };
-  for (const auto& [member, unfit] : unfit_) {
-    sink.Section(member);
-    tell_left(unfit.until);
-    tell_left(unfit.until + unfit.pause * 16);
-    sink.Number(static_cast<std::uint64_t>(unfit.pause.ns));
-  }
-  sink.Section(NodeId());
-  sink.Node(preferred_leader_);
-  if (IsPreferred(config_.id)) {
-    tell_left(may_wish_);
-  }
-  for (const NodeId hearer : hearers_) {
-    sink.Section(hearer);
-    sink.Number(1);
-  }
-  sink.Section(NodeId());
+  priorities_.Serialize(*this, sink);
   sink.Number(role_.index());
   const auto tell_granted = [&](const std::set<NodeId>& granted) {
     for (const NodeId node : granted) {
@@ -111,18 +93,7 @@ void Node::TellState(StateSink& sink) const {
       sink.Number(leader.transfer->sent ? 1 : 0);
       sink.Number(static_cast<std::uint64_t>((leader.transfer->deadline - now_).ns));
     }
-    for (const auto& [id, wished] : leader.wishes) {
-      sink.Section(id);
-      tell_left(wished + config_.election_timeout);
-    }
-    sink.Section(NodeId());
-    for (const auto& [id, rounds] : leader.catching_up) {
-      sink.Section(id);
-      sink.Number(rounds.target.value);
-      sink.Number(rounds.answered_round);
-      sink.Number(rounds.fast_rounds);
-    }
-    sink.Section(NodeId());
+    leader.learners.Serialize(sink);
     for (const auto& [peer, progress] : leader.peers) {
       sink.Section(peer);
       progress.TellState(config_, now_, sink);

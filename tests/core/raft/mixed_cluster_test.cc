@@ -8,8 +8,8 @@
 #include <variant>
 #include <vector>
 
+#include "core/raft/cluster_version.h"
 #include "core/raft/membership_change.h"
-#include "core/raft/membership_origin.h"
 #include "tests/core/raft/raft_cluster.h"
 
 namespace lockstep::raft {
@@ -130,7 +130,7 @@ TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
   Membership membership = MembershipOf({{1}, {2}});
   const MembershipChange change = {.add = NewMember{.incarnation = {9}, .rules_known = 1}};
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
-  membership = *WithOriginAndRules(membership, {5}, kRulesKnown);
+  membership = *WithOriginAndVersion(membership, {5}, kRulesKnown);
   EXPECT_EQ(std::get<std::string>(Change(membership, change)),
             "the node's release is too old for this cluster version: upgrade it first");
   EXPECT_TRUE(std::holds_alternative<Membership>(
@@ -139,15 +139,15 @@ TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
 
 TEST(RulesTest, RulesAreNeverLowered) {
   Membership membership = MembershipOf({{1}, {2}});
-  EXPECT_EQ(WithOriginAndRules(membership, {5}, 1), std::nullopt);
-  EXPECT_EQ(WithOriginAndRules(membership, {5}, 0), std::nullopt);
-  membership = *WithOriginAndRules(membership, {5}, kRulesKnown + 1);
+  EXPECT_EQ(WithOriginAndVersion(membership, {5}, 1), std::nullopt);
+  EXPECT_EQ(WithOriginAndVersion(membership, {5}, 0), std::nullopt);
+  membership = *WithOriginAndVersion(membership, {5}, kRulesKnown + 1);
   EXPECT_EQ(membership.rules, kRulesKnown) << "more than this release knows";
   EXPECT_EQ(membership.origin, Origin());
-  membership = *WithOriginAndRules(membership, {6}, kRulesKnown);
+  membership = *WithOriginAndVersion(membership, {6}, kRulesKnown);
   EXPECT_EQ(membership.origin, Origin{5}) << "of who has proposed it";
-  EXPECT_EQ(WithOriginAndRules(membership, {6}, kRulesKnown), std::nullopt);
-  EXPECT_EQ(WithOriginAndRules(membership, {6}, 1), std::nullopt);
+  EXPECT_EQ(WithOriginAndVersion(membership, {6}, kRulesKnown), std::nullopt);
+  EXPECT_EQ(WithOriginAndVersion(membership, {6}, 1), std::nullopt);
 }
 
 TEST(RulesTest, APlainMembershipHasTheBytesOfTheFirstRelease) {

@@ -1,6 +1,6 @@
 // Clusters that were founded apart must never take each other for one.
 
-#include "core/raft/membership_origin.h"
+#include "core/raft/foreign_nodes.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

@@ -1,0 +1,156 @@
+#include "core/raft/priority_policy.h"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "core/raft/node.h"
+
+namespace lockstep::raft {
+namespace {
+
+// In election timeouts.
+constexpr std::int64_t kFirstBackoff = 60;
+constexpr std::int64_t kLongestBackoff = kFirstBackoff * 64;
+// A backoff starts over if the member has not failed for this multiple of its length.
+constexpr std::int64_t kBackoffResetFactor = 16;
+
+std::uint32_t PriorityOf(const Node& node, NodeId member) {
+  const Member* found = node.membership().membership.Find(member);
+  return found == nullptr ? 0 : found->priority;
+}
+
+bool IsPreferred(const Node& node, NodeId member) {
+  const std::uint32_t priority = PriorityOf(node, member);
+  const auto& members = node.membership().membership.members;
+  return std::any_of(members.begin(), members.end(),
+                     [&](const auto& other) { return other.second.priority < priority; });
+}
+
+}  // namespace
+
+bool PriorityPolicy::BeginProbe(const Node& node) {
+  const NodeId id = node.config().id;
+  const Member* self = node.membership().membership.Find(id);
+  if (node.now() < next_probe_ || self == nullptr || !self->voter ||
+      self->priority <= PriorityOf(node, node.leader()) || IsBackingOff(node, id)) {
+    return false;
+  }
+  next_probe_ = node.now() + node.config().election_timeout * 2;
+  probe_acks_ = {id};
+  return true;
+}
+
+bool PriorityPolicy::CountProbeResponse(const Node& node, NodeId from) {
+  if (!is_probing() || node.role() != Role::kFollower || node.leader() == NodeId()) {
+    CancelProbe();
+    return false;
+  }
+  probe_acks_.insert(from);
+  if (node.HasQuorum(probe_acks_)) {
+    probe_acks_.clear();
+    return true;
+  }
+  return false;
+}
+
+void PriorityPolicy::BecameLeader(const Node& node) {
+  next_transfer_ = node.now() + node.config().election_timeout * 2;
+  requests_.clear();
+  ObserveLeader(node, node.config().id);
+}
+
+void PriorityPolicy::RecordTransferRequest(const Node& node, NodeId from) {
+  if (node.role() == Role::kLeader && PriorityOf(node, from) > PriorityOf(node, node.config().id)) {
+    requests_.insert_or_assign(from, node.now());
+  }
+}
+
+NodeId PriorityPolicy::ChooseTarget(const Node& node, bool any) {
+  const Member* self = node.membership().membership.Find(node.config().id);
+  if (node.is_transferring() || self == nullptr || node.now() < next_transfer_ ||
+      node.membership().index > node.commit_index() || node.membership().membership.IsJoint()) {
+    return {};
+  }
+  NodeId preferred;
+  std::uint32_t priority = self->priority;
+  for (const auto& [id, progress] : node.peers()) {
+    const Member& member = node.membership().membership.members.at(id);
+    const auto request = requests_.find(id);
+    const bool would_win =
+        request != requests_.end() && node.now() < request->second + node.config().election_timeout;
+    const bool better = (member.priority > priority && would_win && !IsBackingOff(node, id)) ||
+                        (any && preferred == NodeId());
+    if (member.voter && better && !progress.short_of_space() && node.IsLive(id) &&
+        progress.state() == Progress::State::kReplicate &&
+        progress.match_index() >= node.commit_index()) {
+      preferred = id;
+      priority = member.priority;
+    }
+  }
+  if (preferred != NodeId()) {
+    // A transfer blocks proposals, so a failed one is not repeated soon.
+    next_transfer_ = node.now() + node.config().election_timeout * 10;
+  }
+  return preferred;
+}
+
+void PriorityPolicy::ObserveLeader(const Node& node, NodeId leader) {
+  if (leader != preferred_leader_ &&
+      PriorityOf(node, preferred_leader_) > PriorityOf(node, leader)) {
+    BackOff(node, preferred_leader_);
+  }
+  preferred_leader_ = IsPreferred(node, leader) ? leader : NodeId();
+}
+
+void PriorityPolicy::BackOff(const Node& node, NodeId member) {
+  if (!IsPreferred(node, member)) {
+    return;
+  }
+  std::erase_if(backoffs_, [&](const auto& each) { return !IsPreferred(node, each.first); });
+  const Duration first = node.config().election_timeout * kFirstBackoff;
+  const auto [known, is_first] = backoffs_.try_emplace(member, Backoff{node.now() + first, first});
+  Backoff& backoff = known->second;
+  if (!is_first && node.now() >= backoff.until) {
+    const bool starts_over = node.now() >= backoff.until + backoff.length * kBackoffResetFactor;
+    backoff.length = starts_over ? first
+                                 : std::min(backoff.length * 2,
+                                            node.config().election_timeout * kLongestBackoff);
+  }
+  backoff.until = node.now() + backoff.length;
+}
+
+bool PriorityPolicy::IsBackingOff(const Node& node, NodeId member) const {
+  const auto found = backoffs_.find(member);
+  return found != backoffs_.end() && node.now() < found->second.until;
+}
+
+void PriorityPolicy::Serialize(const Node& node, StateSink& sink) const {
+  const auto write_remaining = [&](Instant until) {
+    sink.Number(until > node.now() ? static_cast<std::uint64_t>((until - node.now()).ns) : 0);
+  };
+  for (const auto& [member, backoff] : backoffs_) {
+    sink.Section(member);
+    write_remaining(backoff.until);
+    write_remaining(backoff.until + backoff.length * kBackoffResetFactor);
+    sink.Number(static_cast<std::uint64_t>(backoff.length.ns));
+  }
+  sink.Section(NodeId());
+  sink.Node(preferred_leader_);
+  if (IsPreferred(node, node.config().id)) {
+    write_remaining(next_probe_);
+  }
+  for (const NodeId voter : probe_acks_) {
+    sink.Section(voter);
+    sink.Number(1);
+  }
+  sink.Section(NodeId());
+  if (node.role() == Role::kLeader) {
+    for (const auto& [id, requested] : requests_) {
+      sink.Section(id);
+      write_remaining(requested + node.config().election_timeout);
+    }
+    sink.Section(NodeId());
+  }
+}
+
+}  // namespace lockstep::raft
