@@ -50,73 +50,39 @@ endforeach
 
 # The Python that runs Meson has Debian's modules.
 debian_python = import('python').find_installation()
-bin = meson.project_build_root() / 'server'
+pytest_args = ['-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_root()]
 
-# The test 'a b' is the script a_b_test.py, with these arguments.
-script_tests = {
-  'access' : bin,
-  'anonymous grpc' : bin,
-  'anonymous http' : bin,
-  'auth' : bin,
-  'auth routes' : [meson.project_source_root(), bin],
-  'auto join' : bin,
-  'backpressure' : bin,
-  'backup drill' : bin,
-  'bench kubernetes' : bin,
-  'ctl' : bin,
-  'ctl import' : bin,
-  'ctl lock' : bin,
-  'disk faults' : bin,
-  'doctor' : bin,
-  'etcd flags' : bin,
-  'etcd installers' : bin,
-  'etcd program' : [meson.project_source_root(), bin],
-  'etcd restore' : bin,
-  'etcd snapshots' : [bin, files('../data/formats/etcd-3.4.snapshot.xz')],
-  'etcd wal dir' : bin,
-  'etcd wire' : bin,
-  'floods' : bin,
-  'large data' : bin,
-  'formats' : [bin, files('../data/formats/log-2-state-3.tar.xz', '../data/formats/log-4-state-6.tar.xz')],
-  'grpc clients' : [meson.project_source_root(), bin],
-  'slow clients' : [meson.project_source_root(), bin],
-  'http clients' : bin,
-  'json clients' : bin,
-  'jwt' : bin,
-  'kv limits' : bin,
-  'manual' : bin,
-  'next steps' : bin,
-  'recovered history' : bin,
-  'restarts' : bin,
-  'scheduled backups' : bin,
-  'small disk' : bin,
-  'stalled member' : bin,
-  'tls layouts' : bin,
-  'two clusters' : bin,
-  'waiting calls' : bin,
+# The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
+python_tests = {
+  'api' : ['backpressure', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits', 'large data',
+    'slow clients'],
+  'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'scheduled backups',
+    'small disk'],
+  'cluster' : ['auto join', 'disk faults', 'restarts', 'stalled member', 'two clusters'],
+  'ctl' : ['bench kubernetes', 'ctl', 'ctl import', 'ctl lock', 'doctor', 'next steps'],
+  'docs' : ['api page', 'library pages', 'manual', 'reference pages'],
+  'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir'],
+  'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'floods', 'jwt', 'tls layouts',
+    'waiting calls'],
 }
 under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
-foreach name, arguments : script_tests
-  test(name, debian_python, args : [files(name.underscorify() + '_test.py'), arguments], protocol : 'tap',
-    suite : name in under_asan ? ['asan'] : [], timeout : 600, priority : 1,
-    depends : [lockstepd, lockstepctl] + (name.startswith('bench') ? [lockstep_bench] : []))
+installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
+python_test_options = {
+  'api page' : {'depends' : installed_libs, 'timeout' : 900, 'priority' : 0},
+  'bench kubernetes' : {'depends' : lockstep_bench},
+  'library pages' : {'depends' : installed_libs, 'timeout' : 1200, 'priority' : 2},
+  'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 300, 'priority' : 0},
+}
+foreach directory, names : python_tests
+  foreach name : names
+    options = python_test_options.get(name, {})
+    test(name, debian_python, args : [pytest_args, files(directory / (name.underscorify() + '_test.py'))],
+      protocol : 'tap', suite : name in under_asan ? ['asan'] : [], timeout : options.get('timeout', 600),
+      priority : options.get('priority', 1), depends : [lockstepd, lockstepctl, options.get('depends', [])])
+  endforeach
 endforeach
 
-test('reference pages', debian_python,
-  args : [files('reference_pages_test.py'), meson.project_source_root(), meson.project_build_root()],
-  protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
-
-installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
-# What docs/develop/api.md shows to programs elsewhere.
-test('api page', debian_python,
-  args : [files('api_page_test.py'), meson.project_source_root(), meson.project_build_root()],
-  protocol : 'tap', timeout : 900, depends : [installed_libs, lockstepd, lockstepctl])
-
-# The examples, as docs/develop/tutorial.md and docs/develop/library.md build them from the installed libraries.
-test('library pages', debian_python,
-  args : [files('library_pages_test.py'), meson.project_source_root(), meson.project_build_root()],
-  protocol : 'tap', priority : 2, timeout : 1200, depends : [installed_libs, lockstepd, lockstepctl])
-# For the linters, and for work on the libraries.
+# The examples of the manual, for the linters and for work on the libraries.
 examples = meson.project_source_root() / 'docs/examples'
 foreach name, example : {
   'worker-sim' : ['worker/worker_sim.cc', sim_cli_dep],

@@ -16,7 +16,7 @@ from typing import Callable
 from manual_stand_ins import COMMANDS, HOME, SITE, SUDO, USER, login
 from restore_hosts import ETCDUTL, PATIENCE, run
 
-SOURCE = Path(__file__).resolve().parents[2]
+SOURCE = Path(__file__).resolve().parents[3]
 ISOLATE = ['unshare', '--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
 FROM_ETC = ['adduser.conf', 'alternatives', 'deluser.conf', 'ld.so.cache', 'login.defs', 'ssl/openssl.cnf']
 MOUNTS = ['etc', 'var', 'home', 'tmp', 'usr/local']

@@ -1,0 +1,93 @@
+"""Injects disk and network faults. A wrapper is a command prefix, for `wrapper=` of Member.start() and ctl()."""
+
+import contextlib
+import select
+import socket
+import threading
+import time
+from typing import Optional
+
+from .process import run
+
+
+def with_tmpfs(directory, size):
+    """Returns a wrapper that mounts a private tmpfs of `size`, such as '16m', on an existing directory."""
+    return ['unshare', '--mount', 'sh', '-c', f'mount -t tmpfs -o size={size} none "$0" && exec "$@"', directory]
+
+
+def can_mount():
+    return run(*with_tmpfs('/tmp', '4k'), 'true', code=None).returncode == 0
+
+
+class SyscallFault:
+    """Makes a system call fail or stall under `wrapper`; only for the file `path`, if one is given.
+
+    `action` has the syntax of strace's --inject, such as 'error=EIO:when=2'. `path` is relative to the data directory.
+    """
+
+    def __init__(self, member, call, action, path=None):
+        self.trace = member.directory / f'{member.id}.strace'
+        # With -D the program stays our child, and strace exits with it. LeakSanitizer does not work under ptrace.
+        self.wrapper = ['sh', '-c', 'ASAN_OPTIONS="$ASAN_OPTIONS:detect_leaks=0" exec strace "$@"', 'sh',
+                        '-Df', '-o', self.trace, '-e', f'trace={call}', '-e', f'inject={call}:{action}',
+                        *(['-P', (member.data_dir / path).resolve()] if path else [])]
+
+    def was_injected(self):
+        return self.trace.exists() and '(INJECTED)' in self.trace.read_text()
+
+
+class Proxy:
+    """Forwards TCP connections to a local server. It can stall the responses, or cut the server off."""
+
+    def __init__(self, server: str, handshake_seconds: float = 0) -> None:
+        self.handshake_seconds = handshake_seconds
+        self.port = int(server.split(':')[1])
+        self.listener = socket.create_server(('127.0.0.1', 0))
+        self.address = f'127.0.0.1:{self.listener.getsockname()[1]}'
+        self.changed = threading.Condition()
+        self.budget: Optional[int] = None
+        self.is_cut = False
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def __enter__(self) -> 'Proxy':
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.cut()
+        self.stall_after(None)
+        self.listener.shutdown(socket.SHUT_RDWR)
+
+    def cut(self) -> None:
+        self.is_cut = True
+
+    def stall_after(self, response_bytes: Optional[int]) -> None:
+        """Stalls after forwarding this many more bytes of responses. None resumes."""
+        with self.changed:
+            self.budget = response_bytes
+            self.changed.notify_all()
+
+    @property
+    def stalled(self) -> bool:
+        with self.changed:
+            return self.budget is not None and self.budget < 0
+
+    def accept(self) -> None:
+        with self.listener, contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.forward, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def forward(self, client: socket.socket) -> None:
+        with client, contextlib.suppress(OSError), socket.create_connection(('127.0.0.1', self.port)) as server:
+            for end in (client, server):
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            time.sleep(self.handshake_seconds)
+            while True:
+                for end in select.select([client, server], [], [])[0]:
+                    data = end.recv(4096)
+                    if not data or self.is_cut:
+                        return
+                    with self.changed:
+                        if end is server and self.budget is not None:
+                            self.budget -= len(data)
+                            self.changed.wait_for(lambda: not self.stalled)
+                    (client if end is server else server).sendall(data)
