@@ -25,13 +25,13 @@ bool IsDiagnostic(std::string_view path) {
 }  // namespace
 
 enum class AccessGuard::Need : std::uint8_t {
-  kNothing,     // anybody may call it, or the replica checks its requests
-  kKnownToken,  // the same, but the replica cannot wait for the entry of a new token
+  kNothing,     // the method is public, or the replica checks its requests
+  kKnownToken,  // the replica checks, but cannot wait until a new token is applied
   kUser,
   kRoot,
 };
 
-// A method that is not listed is root's.
+// A method that is not listed requires root.
 AccessGuard::Need AccessGuard::NeedOf(std::string_view path) {
   static constexpr std::pair<std::string_view, Need> kPrefixes[] = {
       {"/etcdserverpb.KV/", Need::kNothing},
@@ -41,7 +41,7 @@ AccessGuard::Need AccessGuard::NeedOf(std::string_view path) {
       {"/v3lockpb.Lock/", Need::kNothing},
       {"/v3electionpb.Election/", Need::kNothing},
       {"/grpc.health.v1.Health/", Need::kNothing},
-      // Before a password is hashed.
+      // These are checked before the password is hashed.
       {"/etcdserverpb.Auth/UserAdd", Need::kRoot},
       {"/etcdserverpb.Auth/UserChangePassword", Need::kRoot},
       {"/etcdserverpb.Auth/", Need::kNothing},
@@ -59,29 +59,26 @@ AccessGuard::Need AccessGuard::NeedOf(std::string_view path) {
   return Need::kRoot;
 }
 
-// Keeps a stream's messages from its exchange until the replica has given its verdict.
-class AccessGuard::Held final : public rpc::Exchange {
+// Buffers a stream's messages until the replica has authorized the call.
+class AccessGuard::GuardedStream final : public rpc::Exchange {
  public:
-  Held(AccessGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving)
-      : guard_(*guard),
-        client_(*client),
-        serving_(std::move(serving)),
-        number_(++guard->last_held_) {
-    guard_.held_.Add(number_, this);
+  GuardedStream(AccessGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> inner)
+      : guard_(*guard), client_(*client), inner_(std::move(inner)), id_(++guard->last_stream_) {
+    guard_.streams_.Add(id_, this);
   }
-  ~Held() override { guard_.held_.Remove(number_); }
-  Held(const Held&) = delete;
-  Held& operator=(const Held&) = delete;
+  ~GuardedStream() override { guard_.streams_.Remove(id_); }
+  GuardedStream(const GuardedStream&) = delete;
+  GuardedStream& operator=(const GuardedStream&) = delete;
 
-  std::uint64_t number() const { return number_; }
+  std::uint64_t id() const { return id_; }
 
   void OnMessage(std::string message) override {
     constexpr std::size_t kBytesMax = 16 << 20;
-    if (serving_ == nullptr) {
+    if (inner_ == nullptr) {
       return;
     }
     if (is_released_) {
-      serving_->OnMessage(std::move(message));
+      inner_->OnMessage(std::move(message));
     } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
       messages_.push_back(std::move(message));
     } else {
@@ -90,16 +87,16 @@ class AccessGuard::Held final : public rpc::Exchange {
   }
   void OnHalfClosed() override {
     is_half_closed_ = true;
-    if (is_released_ && serving_ != nullptr) {
-      serving_->OnHalfClosed();
+    if (is_released_ && inner_ != nullptr) {
+      inner_->OnHalfClosed();
     }
   }
   void OnWritable() override {
-    if (serving_ != nullptr) {
-      serving_->OnWritable();
+    if (inner_ != nullptr) {
+      inner_->OnWritable();
     }
   }
-  bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
+  bool takes_more() const override { return inner_ == nullptr || inner_->takes_more(); }
 
   void Release() {
     is_released_ = true;
@@ -111,31 +108,31 @@ class AccessGuard::Held final : public rpc::Exchange {
     }
   }
   void Refuse(const absl::Status& error) {
-    serving_.reset();
+    inner_.reset();
     client_.Finish(etcd::ToStatus(error));
   }
 
  private:
   AccessGuard& guard_;
   rpc::Client& client_;
-  std::unique_ptr<rpc::Exchange> serving_;  // null once the stream is refused
-  const std::uint64_t number_;
+  std::unique_ptr<rpc::Exchange> inner_;  // null once the stream is refused
+  const std::uint64_t id_;
   std::vector<std::string> messages_;
   std::size_t bytes_ = 0;
   bool is_half_closed_ = false;
   bool is_released_ = false;
 };
 
-// A token shows that this member may not have applied the enabling yet.
-bool AccessGuard::MustAsk(Need need, const kv::Credentials& credentials) const {
+// A token is checked even if authentication seems disabled: this member may not have applied AuthEnable yet.
+bool AccessGuard::NeedsAuthorization(Need need, const kv::Credentials& credentials) const {
   using Proof = kv::Credentials::Proof;
   return need != Need::kNothing &&
          (credentials.proof == Proof::kToken || credentials.proof == Proof::kJwt ||
           (need != Need::kKnownToken && node_.dispatcher->auth_is_enabled()));
 }
 
-void AccessGuard::Ask(Need need, kv::Credentials credentials, Instant deadline,
-                      std::function<void(const ReplyResult&)> next) {
+void AccessGuard::Authorize(Need need, kv::Credentials credentials, Instant deadline,
+                            std::function<void(const ReplyResult&)> next) {
   using Kind = kv::AuthQuery::Kind;
   node_.dispatcher->Submit(
       {.body = Read{.keys = {},
@@ -161,7 +158,7 @@ std::optional<rpc::Status> AccessGuard::RefusalForClaim(std::string_view path) c
 }
 
 void AccessGuard::EndStreams() {
-  held_.ForEach([](Held& stream) { stream.Refuse(absl::UnavailableError(kClaimed)); });
+  streams_.ForEach([](GuardedStream& stream) { stream.Refuse(absl::UnavailableError(kClaimed)); });
 }
 
 void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
@@ -171,22 +168,22 @@ void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
       return rpc::Refuse(std::move(call), *refusal);
     }
     call->credentials = authenticator_.Resolve(call->metadata);
-    if (!MustAsk(need, call->credentials)) {
+    if (!NeedsAuthorization(need, call->credentials)) {
       serve(std::move(call));
       return;
     }
     const auto waiting = std::make_shared<std::unique_ptr<rpc::Call>>(std::move(call));
-    Ask(need, (*waiting)->credentials, (*waiting)->deadline,
-        [this, is_native, serve, waiting](const ReplyResult& reply) {
-          if (const std::optional<net::Error> error =
-                  is_native ? ErrorOf(node_, reply) : std::nullopt) {
-            rpc::Refuse(std::move(*waiting), StatusOf(*error));
-          } else if (const std::optional<absl::Status> status = etcd::ErrorOf(reply)) {
-            rpc::Refuse(std::move(*waiting), etcd::ToStatus(*status));
-          } else {
-            serve(std::move(*waiting));
-          }
-        });
+    Authorize(need, (*waiting)->credentials, (*waiting)->deadline,
+              [this, is_native, serve, waiting](const ReplyResult& reply) {
+                if (const std::optional<net::Error> error =
+                        is_native ? ErrorOf(node_, reply) : std::nullopt) {
+                  rpc::Refuse(std::move(*waiting), StatusOf(*error));
+                } else if (const std::optional<absl::Status> status = etcd::ErrorOf(reply)) {
+                  rpc::Refuse(std::move(*waiting), etcd::ToStatus(*status));
+                } else {
+                  serve(std::move(*waiting));
+                }
+              });
   };
 }
 
@@ -200,32 +197,32 @@ void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
     client->credentials = [this, metadata = client->Metadata()] {
       return authenticator_.Resolve(metadata);
     };
-    std::unique_ptr<rpc::Exchange> serving = open(client);
+    std::unique_ptr<rpc::Exchange> inner = open(client);
     kv::Credentials credentials = client->credentials();
-    if (serving == nullptr || IsDiagnostic(path)) {
-      return serving;
+    if (inner == nullptr || IsDiagnostic(path)) {
+      return inner;
     }
-    auto held = std::make_unique<Held>(this, client, std::move(serving));
-    if (!MustAsk(need, credentials)) {
-      held->Release();
-      return held;
+    auto stream = std::make_unique<GuardedStream>(this, client, std::move(inner));
+    if (!NeedsAuthorization(need, credentials)) {
+      stream->Release();
+      return stream;
     }
-    Ask(need, std::move(credentials), Instant::Never(),
-        [this, need, number = held->number()](const ReplyResult& reply) {
-          Held* const open_stream = held_.Find(number);
-          if (open_stream == nullptr) {
-            return;
-          }
-          // A watch is denied in a response, as its client expects.
-          const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
-          if (const std::optional<absl::Status> error = etcd::ErrorOf(reply);
-              error && !(need == Need::kKnownToken && has_verdict)) {
-            open_stream->Refuse(*error);
-          } else {
-            open_stream->Release();
-          }
-        });
-    return held;
+    Authorize(need, std::move(credentials), Instant::Never(),
+              [this, need, id = stream->id()](const ReplyResult& reply) {
+                GuardedStream* const open_stream = streams_.Find(id);
+                if (open_stream == nullptr) {
+                  return;
+                }
+                // A watch is denied in a response, as its client expects.
+                const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
+                if (const std::optional<absl::Status> error = etcd::ErrorOf(reply);
+                    error && !(need == Need::kKnownToken && has_verdict)) {
+                  open_stream->Refuse(*error);
+                } else {
+                  open_stream->Release();
+                }
+              });
+    return stream;
   };
 }
 
@@ -244,7 +241,7 @@ void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
   for (auto& [path, method] : *methods) {
     method.serve = [this, path = path,
                     serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
-      // An empty node is to join the cluster that claims this one's address.
+      // A new node must join the cluster that claims this address, not this node's.
       if (const std::optional<rpc::Status> refusal = RefusalForClaim(path);
           refusal && path == "/lockstep.v1.Cluster/JoinCluster") {
         return rpc::Refuse(std::move(call), *refusal);

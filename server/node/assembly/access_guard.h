@@ -1,7 +1,7 @@
-// Stands before all methods of a port, and gives each call its credentials. The replica checks them with every
-// request that it gets. For a method that a member serves without one, the guard asks it first.
+// Wraps all methods of a port, and resolves each call's credentials. The replica checks them with every request. For a
+// method that submits no request, the guard has the replica authorize the call first.
 //
-// While another cluster claims the node's address (server/node/membership/identity.h), it admits only diagnostics.
+// While another cluster claims the node's address (server/node/membership/identity.h), only diagnostics are served.
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
@@ -19,7 +19,7 @@
 
 namespace lockstep::server {
 
-// Belongs to the thread of its port, and must outlive the methods.
+// Used only on the port's thread. It must outlive the methods.
 class AccessGuard {
  public:
   // `node` must outlive this.
@@ -33,15 +33,15 @@ class AccessGuard {
   void EndStreams();
 
  private:
-  class Held;
+  class GuardedStream;
   enum class Need : std::uint8_t;
 
   static Need NeedOf(std::string_view path);
-  bool MustAsk(Need need, const kv::Credentials& credentials) const;
+  bool NeedsAuthorization(Need need, const kv::Credentials& credentials) const;
   // Calls `next` on the port's thread with the replica's verdict.
-  void Ask(Need need, kv::Credentials credentials, Instant deadline,
-           std::function<void(const ReplyResult&)> next);
-  // Nullopt unless the node's address is claimed and the method is none of the diagnostics.
+  void Authorize(Need need, kv::Credentials credentials, Instant deadline,
+                 std::function<void(const ReplyResult&)> next);
+  // Returns a refusal if the node's address is claimed and `path` is not a diagnostic method.
   std::optional<rpc::Status> RefusalForClaim(std::string_view path) const;
   void GuardUnary(const std::string& path, rpc::Method& method);
   void GuardStream(const std::string& path, rpc::Method& method);
@@ -49,8 +49,8 @@ class AccessGuard {
   const ServiceContext& node_;
   Authenticator authenticator_;
   etcd::RunOnPort run_;
-  etcd::OpenStreams<Held> held_;
-  std::uint64_t last_held_ = 0;
+  etcd::OpenStreams<GuardedStream> streams_;
+  std::uint64_t last_stream_ = 0;
 };
 
 }  // namespace lockstep::server

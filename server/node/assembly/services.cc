@@ -82,9 +82,9 @@ void Services::AfterTurn() {
 }
 
 rpc::Methods Services::PeerMethods() {
-  // Members ask each other where they are reached. By then, their client addresses may be wrong.
+  // Members query each other's addresses on the peer port, because their client addresses may be stale.
   rpc::Methods methods = ClusterMethods(&context_, &backups_);
-  etcd::AddMemberChanges(&member_changes_, /*for_members=*/true, &methods);
+  etcd::AddMemberChanges(&member_changes_, /*for_peers=*/true, &methods);
   AddBootstrapService(
       [this, view = ViewOfMember(*context_.files, *context_.settings)](const std::string&) mutable {
         if (!view.ok()) {

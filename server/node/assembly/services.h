@@ -39,19 +39,19 @@ class Services {
   // `run` queues a task for the client port's thread. `context` must outlive this.
   Services(const ServiceContext* context, const etcd::RunOnPort& run);
 
-  // For the client port.
+  // These return the methods of the client port.
   rpc::Methods EtcdMethods();
   rpc::Methods NativeMethods();
-  // To be called by the client port after it has served a batch of calls: submits their requests.
+  // Submits the buffered requests. The client port calls this after each batch of calls.
   void AfterTurn();
 
-  // Whether requests need a user, by this member's state. Any thread.
+  // Whether authentication is enabled, as far as this member knows. Thread-safe.
   bool requires_credentials() const { return context_.dispatcher->auth_is_enabled(); }
-  // Returns a function for the client port's thread. It returns a call with OK if its metadata proves a user, and else
-  // with the error of the API that has the method `path`.
+  // Returns a function for the client port's thread that only authenticates a call. The call ends with OK, or with the
+  // error of the API that `path` belongs to.
   std::function<void(std::string_view path, std::unique_ptr<rpc::Call>)> CredentialCheck();
 
-  // For the peer port, beside Raft's messages.
+  // Returns the methods that the peer port serves besides Raft's messages.
   rpc::Methods PeerMethods();
 
   // REQUIRES: the client port runs; `log` outlives the tasks.
@@ -59,8 +59,7 @@ class Services {
 
   const BackupScheduler& backups() const { return backups_; }
 
-  // The steps of a stop, in their order.
-  // Stops the tasks, and reports to health checks that the node does not serve.
+  // Shutdown calls the next three in order. This one stops the tasks, and sets the health status to NOT_SERVING.
   void StopTasks();
   // Fails the calls that wait for the replica. REQUIRES: the core thread has stopped.
   void ReplicaStopped() {

@@ -30,40 +30,40 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
   std::string key = CacheKeyOf(metadata.token);
   auto found = tokens_.find(key);
   if (found == tokens_.end()) {
-    Known known{.credentials = {}, .due = now};
+    CachedToken cached{.credentials = {}, .due = now};
     if (std::optional<kv::Credentials> simple = ParseSimpleToken(metadata.token)) {
-      known.credentials = *std::move(simple);
+      cached.credentials = *std::move(simple);
     } else if (const std::optional<JwtClaims> claims = node_.crypto->uses_jwt()
                                                            ? node_.crypto->VerifyJwt(metadata.token)
                                                            : std::nullopt) {
-      known = {{Proof::kJwt, claims->user, claims->revision}, claims->expires};
+      cached = {{Proof::kJwt, claims->user, claims->revision}, claims->expires};
     } else {
       return {Proof::kInvalid};
     }
     if (tokens_.size() >= node_.thresholds.cached_tokens_max) {
       tokens_.clear();
     }
-    found = tokens_.emplace(std::move(key), std::move(known)).first;
+    found = tokens_.emplace(std::move(key), std::move(cached)).first;
   }
-  Known& known = found->second;
-  if (now < known.due) {
-    return known.credentials;
+  CachedToken& cached = found->second;
+  if (now < cached.due) {
+    return cached.credentials;
   }
-  if (known.credentials.proof == Proof::kJwt) {
+  if (cached.credentials.proof == Proof::kJwt) {
     return {Proof::kInvalid};
   }
   if (node_.dispatcher->auth_is_enabled()) {
-    known.due = now + node_.settings->auth_token_ttl / 4;
-    // If it fails, the token may expire early, and its client logs in again.
+    cached.due = now + node_.settings->auth_token_ttl / 4;
+    // If the renewal fails, the token may expire early, and its client logs in again.
     node_.dispatcher->Submit({.body = kv::RenewToken{},
                               .deadline = now + node_.thresholds.request_timeout,
                               .done = [](const ReplyResult&, const ResponseBudget::Hold&) {},
                               .forwards = true,
                               .waits_for_leader = true,
-                              .credentials = known.credentials,
+                              .credentials = cached.credentials,
                               .is_background = true});
   }
-  return known.credentials;
+  return cached.credentials;
 }
 
 }  // namespace lockstep::server

@@ -19,24 +19,24 @@ inline Duration TokenLifetime(const Settings& settings) {
   return settings.auth_token_ttl + settings.auth_token_ttl / 4;
 }
 
-// Belongs to the thread of one port.
+// Used only on the thread of one port.
 class Authenticator {
  public:
   // `node` must outlive this.
   explicit Authenticator(const ServiceContext* node) : node_(*node) {}
 
-  // A token counts before a certificate.
+  // Returns the call's credentials. A token takes precedence over a certificate.
   kv::Credentials Resolve(const rpc::CallMetadata& metadata);
 
  private:
-  struct Known {
+  struct CachedToken {
     kv::Credentials credentials;
-    Instant due;  // a JWT expires, a simple token is to be renewed
+    Instant due;  // when a JWT expires, or a simple token needs renewal
   };
 
   const ServiceContext& node_;
-  // By their SHA-256, so that the time of a lookup reveals nothing of a token, and an entry has a fixed size.
-  std::map<std::string, Known, std::less<>> tokens_;
+  // Keyed by SHA-256, so that lookup timing reveals nothing about a token, and entries have a fixed size.
+  std::map<std::string, CachedToken, std::less<>> tokens_;
 };
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-// How a member proves to another one's peer port that it is a member, where no certificate does.
+// Authenticates calls to another member's peer port when peer certificates are not in use.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_MEMBER_TOKEN_H_
 #define LOCKSTEP_SERVER_NODE_AUTH_MEMBER_TOKEN_H_
@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-// Adds a short-lived token of root to the call, if it needs one. Blocks; false if none was issued.
+// Adds a short-lived root token to `call` if it needs one. Blocks. Returns false if the token could not be issued.
 bool AddMemberToken(const ServiceContext& node, net::CallParameters* call);
 
 }  // namespace lockstep::server

@@ -6,24 +6,24 @@
 namespace lockstep::server {
 
 void PasswordQueue::Add(const std::string& peer, std::size_t request_bytes, Job job) {
-  Turn refusal = Turn::kQueueFull;
+  Admission refusal = Admission::kQueueFull;
   std::vector<Job> refused;
   {
     const net::MonitorLock lock(*monitor_);
     if (stop_) {
-      refusal = Turn::kStopping;
+      refusal = Admission::kStopping;
       refused.push_back(std::move(job));
     } else {
       while (tasks_.size() < node_.thresholds.password_tasks) {
         tasks_.push_back(node_.environment->Spawn("passwords", [this] {
           while (const std::optional<Job> next = Next()) {
-            (*next)(Turn::kRuns);
+            (*next)(Admission::kAdmitted);
           }
         }));
       }
-      const std::size_t places = 1 + request_bytes / 1024;
-      jobs_[peer.substr(0, peer.rfind(':'))].push_back({std::move(job), places});
-      size_ += places;
+      const std::size_t slots = 1 + request_bytes / 1024;
+      jobs_[peer.substr(0, peer.rfind(':'))].push_back({std::move(job), slots});
+      size_ += slots;
       monitor_->NotifyAll();
     }
     while (!stop_ && size_ > node_.thresholds.queued_passwords_max) {
@@ -31,7 +31,7 @@ void PasswordQueue::Add(const std::string& peer, std::size_t request_bytes, Job 
           jobs_.begin(), jobs_.end(),
           [](const auto& a, const auto& b) { return a.second.size() < b.second.size(); });
       refused.push_back(std::move(longest->second.back().job));
-      size_ -= longest->second.back().places;
+      size_ -= longest->second.back().slots;
       longest->second.pop_back();
       if (longest->second.empty()) {
         jobs_.erase(longest);
@@ -55,7 +55,7 @@ std::optional<PasswordQueue::Job> PasswordQueue::Next() {
   }
   served_last_ = host->first;
   Job job = std::move(host->second.front().job);
-  size_ -= host->second.front().places;
+  size_ -= host->second.front().slots;
   host->second.pop_front();
   if (host->second.empty()) {
     jobs_.erase(host);
@@ -73,7 +73,7 @@ void PasswordQueue::Stop() {
   }
   for (const auto& [host, jobs] : left) {
     for (const Waiting& each : jobs) {
-      each.job(Turn::kStopping);
+      each.job(Admission::kStopping);
     }
   }
   tasks_.clear();

@@ -1,5 +1,5 @@
-// Work with passwords, which takes long, in tasks of its own. Hosts take turns, so that one that floods the
-// member with logins delays only itself.
+// Runs slow password hashing in background tasks. Hosts are served round-robin, so that a host that floods the member
+// with logins delays only itself.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_PASSWORD_QUEUE_H_
 #define LOCKSTEP_SERVER_NODE_AUTH_PASSWORD_QUEUE_H_
@@ -22,9 +22,9 @@ namespace lockstep::server {
 // Thread-safe.
 class PasswordQueue {
  public:
-  enum class Turn : std::uint8_t { kRuns, kQueueFull, kStopping };
-  // Called exactly once. It may block only with kRuns.
-  using Job = std::function<void(Turn)>;
+  enum class Admission : std::uint8_t { kAdmitted, kQueueFull, kStopping };
+  // Called exactly once. It may block only with kAdmitted.
+  using Job = std::function<void(Admission)>;
 
   // `node` must outlive this.
   explicit PasswordQueue(const ServiceContext* node)
@@ -33,29 +33,29 @@ class PasswordQueue {
   PasswordQueue(const PasswordQueue&) = delete;
   PasswordQueue& operator=(const PasswordQueue&) = delete;
 
-  // `peer` is as rpc::Call::peer. A job takes one place, and another for each KiB of its request. A full queue
-  // refuses the last jobs of the host that has most.
+  // Queues `job` for the host of `peer` (see rpc::Call::peer). A job takes one slot, plus one per KiB of its request. A
+  // full queue refuses the newest jobs of the host that has the most.
   void Add(const std::string& peer, std::size_t request_bytes, Job job);
 
-  // Refuses what waits and whatever comes. REQUIRES: the driver has stopped, or will answer soon.
+  // Refuses all queued and future jobs. REQUIRES: the core thread has stopped, or will reply soon.
   void Stop();
 
  private:
   struct Waiting {
     Job job;
-    std::size_t places = 1;
+    std::size_t slots = 1;
   };
 
-  // Nullopt once the tasks are to stop.
+  // Waits for the next job. Returns nullopt after Stop().
   std::optional<Job> Next();
 
   const ServiceContext& node_;
   const std::unique_ptr<net::Monitor> monitor_;      // guards all below
   std::map<std::string, std::deque<Waiting>> jobs_;  // by host; none is empty
-  std::size_t size_ = 0;                             // in places
+  std::size_t size_ = 0;                             // in slots
   std::string served_last_;
   bool stop_ = false;
-  std::vector<std::unique_ptr<net::Task>> tasks_;  // from the first job on
+  std::vector<std::unique_ptr<net::Task>> tasks_;  // started by the first job
 };
 
 }  // namespace lockstep::server

@@ -10,11 +10,11 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::size_t kLetters = 16;
+constexpr std::size_t kTokenLetters = 16;
 // More than the 91 bits of the letters, and few enough for a std::string to hold without an allocation.
 constexpr std::size_t kDigestBytes = 15;
 
-std::string DigestOf(std::string_view letters) {
+std::string TokenDigestOf(std::string_view letters) {
   Sha256 hash;
   hash.Add(letters);
   return hash.Finish().substr(0, kDigestBytes);
@@ -24,23 +24,23 @@ std::string DigestOf(std::string_view letters) {
 
 std::optional<kv::Credentials> ParseSimpleToken(std::string_view token) {
   constexpr std::size_t kIndexDigitsMax = 20;
-  if (token.size() > kLetters + 1 + kIndexDigitsMax || token.find('.') != kLetters) {
+  if (token.size() > kTokenLetters + 1 + kIndexDigitsMax || token.find('.') != kTokenLetters) {
     return std::nullopt;
   }
   std::uint64_t index = 0;
   const char* const last = token.data() + token.size();
-  const auto [end, error] = std::from_chars(token.data() + kLetters + 1, last, index);
+  const auto [end, error] = std::from_chars(token.data() + kTokenLetters + 1, last, index);
   if (error != std::errc() || end != last) {
     return std::nullopt;
   }
-  return kv::Credentials{kv::Credentials::Proof::kToken, DigestOf(token.substr(0, kLetters)),
-                         index};
+  return kv::Credentials{kv::Credentials::Proof::kToken,
+                         TokenDigestOf(token.substr(0, kTokenLetters)), index};
 }
 
 std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& node,
                                                         kv::LogIn log_in, Instant deadline) {
-  const std::string letters = node.crypto->RandomLetters(kLetters);
-  log_in.token_digest = DigestOf(letters);
+  const std::string letters = node.crypto->RandomLetters(kTokenLetters);
+  log_in.token_digest = TokenDigestOf(letters);
   ReplyResult reply = node.dispatcher->Execute({.body = std::move(log_in),
                                                 .deadline = deadline,
                                                 .done = nullptr,

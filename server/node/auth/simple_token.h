@@ -16,11 +16,10 @@
 
 namespace lockstep::server {
 
-// Nullopt for a token of another form.
+// Returns nullopt if `token` is not in this format.
 std::optional<kv::Credentials> ParseSimpleToken(std::string_view token);
 
-// Blocks until the cluster has issued a token, and returns it or the reply that says why not. The digest of
-// `log_in` is set here.
+// Blocks until the cluster has issued a token. Returns the token, or the error reply. Fills in `log_in.token_digest`.
 std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& node,
                                                         kv::LogIn log_in, Instant deadline);
 

@@ -21,14 +21,14 @@ namespace lockstep::server::etcd {
 namespace {
 
 using Action = kv::AuthChange::Action;
-using Kind = kv::AuthQuery::Kind;
+using QueryKind = kv::AuthQuery::Kind;
 
 constexpr char kNoPassword[] =
     "auth: authentication failed, password was given for no password user";
 
-std::string PathOf(const char* name) { return absl::StrCat("/etcdserverpb.Auth/", name); }
+std::string AuthPath(const char* name) { return absl::StrCat("/etcdserverpb.Auth/", name); }
 
-// ---- With passwords
+// ---- Methods that hash passwords
 
 template <class Response>
 class PasswordCall final : public EtcdCall {
@@ -45,12 +45,12 @@ class PasswordCall final : public EtcdCall {
   absl::StatusOr<Response> response;
 };
 
-// A call waits for its turn until its own deadline, if it has one.
+// A call may stay queued until the client's deadline, if there is one.
 Instant QueueDeadline(const EtcdCall& call) {
   return call.deadline == Instant::Never() ? call.ReplyDeadline() : call.deadline;
 }
 
-// For a request to the replica, however long the call has waited before it.
+// Each request to the replica gets a full timeout, however long the call was queued.
 Instant StepDeadline(const EtcdCall& call) {
   return std::min(call.deadline, call.node->Now() + call.node->thresholds.request_timeout);
 }
@@ -62,7 +62,7 @@ rpc::Method WithPassword(const ServiceContext* node, PasswordQueue* passwords, M
   return rpc::Unary<PasswordCall<Response>>([=](std::unique_ptr<PasswordCall<Response>> call) {
     call->node = node;
     call->method = method;
-    // Far more than names and passwords have. Strangers can fill the queue with such requests.
+    // This is ample for a name and a password. Unauthenticated clients can fill the queue with such requests.
     constexpr std::size_t kBytesMax = 16 << 10;
     const std::string bytes = std::exchange(call->request, {});
     Request request;
@@ -73,28 +73,28 @@ rpc::Method WithPassword(const ServiceContext* node, PasswordQueue* passwords, M
       return;
     }
     const std::string peer = *call->peer;
-    std::string().swap(call->metadata.token);  // the credentials are resolved, and it may be large
-    passwords->Add(
-        peer, bytes.size(),
-        [serve, request = std::move(request),
-         waiting = std::make_shared<decltype(call)>(std::move(call))](PasswordQueue::Turn turn) {
-          PasswordCall<Response>& served = **waiting;
-          if (turn != PasswordQueue::Turn::kRuns) {
-            served.response =
-                *ErrorOf(turn == PasswordQueue::Turn::kQueueFull ? Unserved::kQueueFull
-                                                                 : Unserved::kStopping);
-          } else if (served.cancellation.is_canceled() ||
-                     served.node->Now() >= QueueDeadline(served)) {
-            served.response = *ErrorOf(Unserved::kQueueFull);
-          } else {
-            served.response = serve(served, request);
-          }
-          rpc::Call::Return(std::move(*waiting));
-        });
+    std::string().swap(call->metadata.token);  // frees the token, which is already resolved
+    passwords->Add(peer, bytes.size(),
+                   [serve, request = std::move(request),
+                    waiting = std::make_shared<decltype(call)>(std::move(call))](
+                       PasswordQueue::Admission admission) {
+                     PasswordCall<Response>& served = **waiting;
+                     if (admission != PasswordQueue::Admission::kAdmitted) {
+                       served.response = *ErrorOf(admission == PasswordQueue::Admission::kQueueFull
+                                                      ? Unserved::kQueueFull
+                                                      : Unserved::kStopping);
+                     } else if (served.cancellation.is_canceled() ||
+                                served.node->Now() >= QueueDeadline(served)) {
+                       served.response = *ErrorOf(Unserved::kQueueFull);
+                     } else {
+                       served.response = serve(served, request);
+                     }
+                     rpc::Call::Return(std::move(*waiting));
+                   });
   });
 }
 
-ReplyResult Execute(const EtcdCall& call, RequestBody body, kv::Credentials credentials) {
+ReplyResult ExecuteForCall(const EtcdCall& call, RequestBody body, kv::Credentials credentials) {
   return call.node->dispatcher->Execute({.body = std::move(body),
                                          .deadline = StepDeadline(call),
                                          .done = nullptr,
@@ -106,9 +106,9 @@ ReplyResult Execute(const EtcdCall& call, RequestBody body, kv::Credentials cred
 absl::StatusOr<pb::AuthenticateResponse> Authenticate(const EtcdCall& call,
                                                       const pb::AuthenticateRequest& request) {
   const ServiceContext& node = *call.node;
-  const ReplyResult read =
-      Execute(call, Read{.keys = {}, .auth = kv::AuthQuery{Kind::kPasswordHash, request.name()}},
-              kv::Credentials::Member());
+  const ReplyResult read = ExecuteForCall(
+      call, Read{.keys = {}, .auth = kv::AuthQuery{QueryKind::kPasswordHash, request.name()}},
+      kv::Credentials::Member());
   if (std::optional<absl::Status> error = ErrorOf(read)) {
     if (*error == ErrorOf(kv::CommandError::kAuthFailed)) {
       // An unknown user takes as long as a wrong password.
@@ -146,7 +146,7 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(const EtcdCall& call,
 template <class Response>
 absl::StatusOr<Response> Change(const EtcdCall& call, kv::AuthChange change) {
   if (std::optional<absl::Status> error =
-          ErrorOf(Execute(call, std::move(change), call.credentials))) {
+          ErrorOf(ExecuteForCall(call, std::move(change), call.credentials))) {
     return *std::move(error);
   }
   return Response();
@@ -174,39 +174,39 @@ absl::StatusOr<pb::AuthUserChangePasswordResponse> ChangePassword(
   } else if (!absl::Base64Unescape(request.hashedpassword(), &change.password_hash) ||
              absl::Base64Escape(change.password_hash).size() !=
                  absl::StrReplaceAll(request.hashedpassword(), {{"\r", ""}, {"\n", ""}}).size()) {
-    return absl::UnknownError(kNoPassword);  // as etcd has it
+    return absl::UnknownError(kNoPassword);  // as in etcd
   }
   return Change<pb::AuthUserChangePasswordResponse>(call, std::move(change));
 }
 
-// ---- Without
+// ---- Other methods
 
-// Adds the methods of one shape.
-struct Adder {
+// Registers methods that change or query users and roles.
+struct AuthRegistrar {
   Batcher& batcher;
   rpc::Methods& methods;
 
-  // `decode` makes an absl::StatusOr<kv::AuthChange> of the request.
+  // `decode` converts the request to an absl::StatusOr<kv::AuthChange>.
   template <class Request, class Response, class Decode>
   void Change(const char* name, Decode decode) const {
-    methods[PathOf(name)] = batcher.Unary<Request, Response>(
+    methods[AuthPath(name)] = batcher.Unary<Request, Response>(
         Method::kAuth,
-        [decode](const Request& request) -> absl::StatusOr<Batcher::Asked<Response>> {
+        [decode](const Request& request) -> absl::StatusOr<Batcher::Prepared<Response>> {
           LOCKSTEP_ASSIGN_OR_RETURN(kv::AuthChange change,
                                     absl::StatusOr<kv::AuthChange>(decode(request)));
-          return Batcher::Asked<Response>{std::move(change), [](ReplyResult&, Response*) {}};
+          return Batcher::Prepared<Response>{std::move(change), [](ReplyResult&, Response*) {}};
         });
   }
 
   template <class Request, class Response, class Decode, class Encode>
   void Query(const char* name, Decode decode, Encode encode) const {
-    methods[PathOf(name)] = batcher.Unary<Request, Response>(
+    methods[AuthPath(name)] = batcher.Unary<Request, Response>(
         Method::kAuth,
-        [decode, encode](const Request& request) -> absl::StatusOr<Batcher::Asked<Response>> {
-          return Batcher::Asked<Response>{Read{.keys = {}, .auth = decode(request)},
-                                          [encode](ReplyResult& reply, Response* response) {
-                                            encode(std::get<ReadResult>(reply).auth, *response);
-                                          }};
+        [decode, encode](const Request& request) -> absl::StatusOr<Batcher::Prepared<Response>> {
+          return Batcher::Prepared<Response>{Read{.keys = {}, .auth = decode(request)},
+                                             [encode](ReplyResult& reply, Response* response) {
+                                               encode(std::get<ReadResult>(reply).auth, *response);
+                                             }};
         });
   }
 };
@@ -225,7 +225,7 @@ absl::StatusOr<kv::AuthChange> DecodeGrant(const pb::AuthRoleGrantPermissionRequ
                                        static_cast<kv::Permission::Type>(permission.permtype())}};
 }
 
-void AddChanges(const Adder& add) {
+void AddChanges(const AuthRegistrar& add) {
   using kv::AuthChange;
   add.Change<pb::AuthEnableRequest, pb::AuthEnableResponse>(
       "AuthEnable", [](const auto&) { return AuthChange{Action::kEnable}; });
@@ -260,35 +260,35 @@ void AddChanges(const Adder& add) {
       });
 }
 
-void AddQueries(const Adder& add) {
+void AddQueries(const AuthRegistrar& add) {
   using kv::AuthInfo;
   using kv::AuthQuery;
   const auto encode_roles = [](const AuthInfo& info, auto& response) {
     response.mutable_roles()->Add(info.names.begin(), info.names.end());
   };
   add.Query<pb::AuthStatusRequest, pb::AuthStatusResponse>(
-      "AuthStatus", [](const auto&) { return AuthQuery{Kind::kStatus}; },
+      "AuthStatus", [](const auto&) { return AuthQuery{QueryKind::kStatus}; },
       [](const AuthInfo& info, auto& response) {
         response.set_enabled(info.is_enabled);
         response.set_authrevision(info.revision);
       });
   add.Query<pb::AuthUserListRequest, pb::AuthUserListResponse>(
-      "UserList", [](const auto&) { return AuthQuery{Kind::kUsers}; },
+      "UserList", [](const auto&) { return AuthQuery{QueryKind::kUsers}; },
       [](const AuthInfo& info, auto& response) {
         response.mutable_users()->Add(info.names.begin(), info.names.end());
       });
   add.Query<pb::AuthRoleListRequest, pb::AuthRoleListResponse>(
-      "RoleList", [](const auto&) { return AuthQuery{Kind::kRoles}; }, encode_roles);
+      "RoleList", [](const auto&) { return AuthQuery{QueryKind::kRoles}; }, encode_roles);
   add.Query<pb::AuthUserGetRequest, pb::AuthUserGetResponse>(
       "UserGet",
       [](const auto& request) {
-        return AuthQuery{Kind::kUser, request.name()};
+        return AuthQuery{QueryKind::kUser, request.name()};
       },
       encode_roles);
   add.Query<pb::AuthRoleGetRequest, pb::AuthRoleGetResponse>(
       "RoleGet",
       [](const auto& request) {
-        return AuthQuery{Kind::kRole, request.role()};
+        return AuthQuery{QueryKind::kRole, request.role()};
       },
       [](const AuthInfo& info, auto& response) {
         for (const kv::Permission& permission : info.permissions) {
@@ -302,9 +302,11 @@ void AddQueries(const Adder& add) {
 void AddAuth(Batcher* batcher, PasswordQueue* passwords, rpc::Methods* methods) {
   const ServiceContext* const node = &batcher->context();
   rpc::Methods& all = *methods;
-  all[PathOf("Authenticate")] = WithPassword(node, passwords, Method::kAuthenticate, &Authenticate);
-  all[PathOf("UserAdd")] = WithPassword(node, passwords, Method::kAuth, &AddUser);
-  all[PathOf("UserChangePassword")] = WithPassword(node, passwords, Method::kAuth, &ChangePassword);
+  all[AuthPath("Authenticate")] =
+      WithPassword(node, passwords, Method::kAuthenticate, &Authenticate);
+  all[AuthPath("UserAdd")] = WithPassword(node, passwords, Method::kAuth, &AddUser);
+  all[AuthPath("UserChangePassword")] =
+      WithPassword(node, passwords, Method::kAuth, &ChangePassword);
   AddChanges({*batcher, all});
   AddQueries({*batcher, all});
 }

@@ -1,5 +1,5 @@
-// Keeps the history to a number of revisions: what etcd calls auto-compaction by revision. That by time is
-// the core's (core/replica/retention.h).
+// etcd's auto-compaction by revision: limits the history to a number of revisions. Compaction by age is in
+// core/replica/retention.h.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_AUTO_COMPACTION_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_AUTO_COMPACTION_H_
@@ -16,7 +16,7 @@ class AutoCompaction {
   explicit AutoCompaction(const ServiceContext* node);
 
  private:
-  void Look();
+  void MaybeCompact();
 
   const ServiceContext& node_;
   Revision compacted_;

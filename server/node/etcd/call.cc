@@ -10,9 +10,9 @@
 
 namespace lockstep::server::etcd {
 
-void EtcdCall::Succeed(const google::protobuf::MessageLite& answer,
+void EtcdCall::Succeed(const google::protobuf::MessageLite& response,
                        std::unique_ptr<rpc::MessageTail> rest) {
-  SetMessage(answer, std::move(rest));
+  SetMessage(response, std::move(rest));
   Count();
 }
 
@@ -60,7 +60,7 @@ bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* reque
   if (request->ParseFromString(bytes)) {
     return true;
   }
-  // Two messages for each transaction, and twice the limit: a request beyond it gets the limit's error.
+  // Each level has two messages. Allow twice the limit, so that a request beyond it gets the nesting error.
   constexpr int kDepthMax = 4 * kv::kCommandNestingMax;
   google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t*>(bytes.data()),
                                             static_cast<int>(bytes.size()));
@@ -82,12 +82,12 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
 
 void Batcher::Submit(Dispatcher::ClientRequest request) {
   request.forwards = true;
-  gathered_.push_back(std::move(request));
+  batch_.push_back(std::move(request));
 }
 
 void Batcher::Flush() {
-  if (!gathered_.empty()) {
-    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Execution::kMayRunInline);
+  if (!batch_.empty()) {
+    context_.dispatcher->Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
   }
 }
 

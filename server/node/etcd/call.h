@@ -1,5 +1,4 @@
-// What the calls of etcd's API have in common: how a request reaches the replica, and how its answer gets
-// a header.
+// The common path of unary calls in etcd's API: parse the request, submit it to the replica, and encode the response.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
@@ -27,21 +26,21 @@ namespace lockstep::server::etcd {
 
 namespace pb = etcdserverpb;
 
-// Ends with one of Succeed() and Fail(), which count it.
+// A unary call of etcd's API. It ends with Succeed(), Fail() or ContinueWith(), which record its metrics.
 class EtcdCall : public rpc::Call {
  public:
-  void Succeed(const google::protobuf::MessageLite& answer,
+  void Succeed(const google::protobuf::MessageLite& response,
                std::unique_ptr<rpc::MessageTail> rest = nullptr);
   void Fail(const absl::Status& error);
-  // Or leaves the response to an exchange.
+  // Delegates the response to a streaming exchange.
   void ContinueWith(rpc::Continuation exchange);
 
-  // For a call that does not wait beyond the request timeout.
+  // Returns the client's deadline, capped by the request timeout.
   Instant ReplyDeadline() const {
     return std::min(deadline, began + node->thresholds.request_timeout);
   }
 
-  // Set by whoever serves it, first of all.
+  // The method's handler sets these first.
   const ServiceContext* node = nullptr;
   Method method = Method::kPut;
 
@@ -49,61 +48,60 @@ class EtcdCall : public rpc::Call {
   void Count();
 };
 
-// Who answers. `revision` is the store's.
+// Sets the cluster ID, member ID, Raft term and store revision.
 void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header);
-// As a reply tells it; 0 if it does not.
+// Returns the store revision in `reply`, or 0 if it has none.
 Revision RevisionOf(const ReplyResult& reply);
 
-// Why `reply` is no answer; nullopt if it is one.
+// Returns the error in `reply`, or nullopt on success.
 std::optional<absl::Status> WhyFailed(const ReplyResult& reply);
 
 template <class Response>
 using EncodeWithTail = std::function<std::unique_ptr<rpc::MessageTail>(
     ReplyResult&, std::size_t piece_bytes, Response*)>;
 
-// Hands the requests of a turn to the driver in one step. Belongs to the thread of the port whose methods
-// it makes.
+// Creates unary methods, and submits their requests to the dispatcher in batches. Used only on the port's thread.
 class Batcher {
  public:
   explicit Batcher(const ServiceContext* context) : context_(*context) {}
 
   const ServiceContext& context() const { return context_; }
-  // Sets `request.forwards`.
+  // Sets `request.forwards`, and buffers the request until Flush().
   void Submit(Dispatcher::ClientRequest request);
   void Flush();
 
-  // What the replica is to be asked for, what fills the answer, but for its header, and what says why
-  // there is none.
+  // A decoded request for the replica, and the functions that convert its reply. `encode` fills all of the response but
+  // the header.
   template <class Response>
-  struct Asked {
+  struct Prepared {
     RequestBody body;
     std::function<void(ReplyResult&, Response*)> encode;
-    std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-    // In place of `encode`. Returns further fields, which it takes out of the reply.
+    std::optional<absl::Status> (*error_of)(const ReplyResult&) = &WhyFailed;
+    // If set, replaces `encode`. It moves large fields from the reply into the tail that it returns.
     EncodeWithTail<Response> encode_with_tail = nullptr;
     // Sends a response that the replica refuses as too large.
     rpc::Continuation if_too_large = nullptr;
   };
-  // A method with one request and one answer. `ask` makes an Asked of a request, or says what is wrong with
-  // it.
+  // Returns a unary method. `prepare` validates and decodes each request.
   template <class Request, class Response>
-  rpc::Method Unary(Method method, std::function<absl::StatusOr<Asked<Response>>(Request)> ask);
-  // For answers that do not depend on the request.
+  rpc::Method Unary(Method method,
+                    std::function<absl::StatusOr<Prepared<Response>>(Request)> prepare);
+  // As above, for a response whose encoding does not depend on the request.
   template <class Request, class Response>
   rpc::Method Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
                     void (*encode)(ReplyResult&, Response*));
 
  private:
   const ServiceContext& context_;
-  std::vector<Dispatcher::ClientRequest> gathered_;
+  std::vector<Dispatcher::ClientRequest> batch_;
 };
 
-// ---- Only templates follow.
+// ---- Request parsing, and the implementation of the templates
 
-// As ParseFromString(), but for transactions that are nested deeper than protobuf's default allows.
+// Like ParseFromString(), but accepts transactions that are nested deeper than protobuf's default limit.
 bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
 absl::Status MalformedRequest();
-// Whether a request may have so many bytes.
+// Returns etcd's error if a request of `bytes` exceeds the size limit.
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
 
 template <class Response>
@@ -114,13 +112,13 @@ class ReplicaCall final : public EtcdCall {
 
   void Complete() override {
     if (!reply) {
-      return;  // it has failed before the replica had it
+      return;  // the call failed before it was submitted
     }
     node->metrics->CountOperations(*reply);
     const auto* const refusal = std::get_if<Refusal>(&*reply);
     if (refusal != nullptr && refusal->is_response_too_large && if_too_large != nullptr) {
       ContinueWith(std::move(if_too_large));
-    } else if (const std::optional<absl::Status> error = why_failed(*reply)) {
+    } else if (const std::optional<absl::Status> error = error_of(*reply)) {
       Fail(*error);
     } else {
       Response response;
@@ -133,48 +131,48 @@ class ReplicaCall final : public EtcdCall {
       }
       Succeed(response, std::move(rest));
     }
-    reply.reset();  // its values may be large, and are encoded
+    reply.reset();  // frees the values, which may be large
   }
 
   std::function<void(ReplyResult&, Response*)> encode;
-  std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
+  std::optional<absl::Status> (*error_of)(const ReplyResult&) = &WhyFailed;
   EncodeWithTail<Response> encode_with_tail;
   rpc::Continuation if_too_large;
   std::optional<ReplyResult> reply;
-  ResponseBudget::Hold hold;  // for as long as the client does not have all of the answer
+  ResponseBudget::Hold hold;  // until the client has read the response
 };
 
 template <class Request, class Response>
 rpc::Method Batcher::Unary(Method method,
-                           std::function<absl::StatusOr<Asked<Response>>(Request)> ask) {
+                           std::function<absl::StatusOr<Prepared<Response>>(Request)> prepare) {
   using Kind = ReplicaCall<Response>;
-  return rpc::Unary<Kind>([this, method, ask = std::move(ask)](std::unique_ptr<Kind> call) {
+  return rpc::Unary<Kind>([this, method, prepare = std::move(prepare)](std::unique_ptr<Kind> call) {
     call->node = &context_;
     call->method = method;
-    const auto read = [&]() -> absl::StatusOr<Asked<Response>> {
+    const auto read = [&]() -> absl::StatusOr<Prepared<Response>> {
       const std::string bytes = std::exchange(call->request, {});
       if (absl::Status size = CheckSize(bytes.size(), context_); !size.ok()) {
         return size;
       }
       Request request;
-      return ParseRequest(bytes, &request) ? ask(std::move(request)) : MalformedRequest();
+      return ParseRequest(bytes, &request) ? prepare(std::move(request)) : MalformedRequest();
     };
-    absl::StatusOr<Asked<Response>> asked = read();
-    if (!asked.ok()) {
-      call->Fail(asked.status());
+    absl::StatusOr<Prepared<Response>> prepared = read();
+    if (!prepared.ok()) {
+      call->Fail(prepared.status());
       rpc::Call::Return(std::move(call));
       return;
     }
-    call->encode = std::move(asked->encode);
-    call->why_failed = asked->why_failed;
-    call->encode_with_tail = std::move(asked->encode_with_tail);
-    call->if_too_large = call->has_flow_control ? std::move(asked->if_too_large) : nullptr;
-    if (Read* const as_read = std::get_if<Read>(&asked->body)) {
+    call->encode = std::move(prepared->encode);
+    call->error_of = prepared->error_of;
+    call->encode_with_tail = std::move(prepared->encode_with_tail);
+    call->if_too_large = call->has_flow_control ? std::move(prepared->if_too_large) : nullptr;
+    if (Read* const as_read = std::get_if<Read>(&prepared->body)) {
       as_read->is_buffered = !call->has_flow_control;
       as_read->memory_bytes_max =
           call->if_too_large != nullptr ? context_.thresholds.streamed_range_bytes : 0;
     }
-    Dispatcher::ClientRequest request{.body = std::move(asked->body),
+    Dispatcher::ClientRequest request{.body = std::move(prepared->body),
                                       .deadline = call->deadline,
                                       .done = nullptr,
                                       .waits_for_leader = call->metadata.waits_for_leader(),
@@ -194,12 +192,12 @@ template <class Request, class Response>
 rpc::Method Batcher::Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
                            void (*encode)(ReplyResult&, Response*)) {
   return Unary<Request, Response>(
-      method, [decode, encode](Request request) -> absl::StatusOr<Asked<Response>> {
+      method, [decode, encode](Request request) -> absl::StatusOr<Prepared<Response>> {
         absl::StatusOr<RequestBody> body = decode(std::move(request));
         if (!body.ok()) {
           return body.status();
         }
-        return Asked<Response>{*std::move(body), encode};
+        return Prepared<Response>{*std::move(body), encode};
       });
 }
 

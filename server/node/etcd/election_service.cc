@@ -34,7 +34,7 @@ class Campaign final : public QueueCall {
     }
   }
 
-  void OnTurn(Revision now) override {
+  void OnAcquired(Revision now) override {
     v3electionpb::CampaignResponse response;
     FillHeader(node(), now, response.mutable_header());
     LeaderKey& leader = *response.mutable_leader();
@@ -45,11 +45,11 @@ class Campaign final : public QueueCall {
     Succeed(response);
   }
 
-  // etcd does not look, and takes the client for the leader.
-  absl::Status PlaceLost() const override { return NotElected(); }
+  // etcd does not check this, and reports the client as the leader.
+  absl::Status KeyLostError() const override { return NotElected(); }
 };
 
-absl::Status Check(bool has_leader, const LeaderKey& leader) {
+absl::Status CheckLeaderKey(bool has_leader, const LeaderKey& leader) {
   if (!has_leader) {
     return ElectionError("\"leader\" field must be provided");
   }
@@ -59,12 +59,12 @@ absl::Status Check(bool has_leader, const LeaderKey& leader) {
 Revision CreatedAt(const LeaderKey& leader) { return {static_cast<std::uint64_t>(leader.rev())}; }
 
 struct Proclaim {
-  static absl::StatusOr<RequestBody> Ask(const v3electionpb::ProclaimRequest& request) {
+  static absl::StatusOr<RequestBody> Prepare(const v3electionpb::ProclaimRequest& request) {
     const LeaderKey& leader = request.leader();
-    if (absl::Status checked = Check(request.has_leader(), leader); !checked.ok()) {
+    if (absl::Status checked = CheckLeaderKey(request.has_leader(), leader); !checked.ok()) {
       return checked;
     }
-    // If it leads, its key has a lease.
+    // A leader's key always has a lease.
     kv::Transact proclaim;
     proclaim.transaction.conditions.push_back({.key = leader.key(),
                                                .target = kv::Target::kCreateRevision,
@@ -77,29 +77,30 @@ struct Proclaim {
                 .keeps_lease = leader.lease() == 0});
     return RequestBody(std::move(proclaim));
   }
-  static absl::Status Answer(const ReplyResult& reply, v3electionpb::ProclaimResponse*) {
+  static absl::Status FillResponse(const ReplyResult& reply, v3electionpb::ProclaimResponse*) {
     const auto& result = std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
     return result.succeeded ? absl::OkStatus() : NotElected();
   }
 };
 
 struct Resign {
-  static absl::StatusOr<RequestBody> Ask(const v3electionpb::ResignRequest& request) {
-    if (absl::Status checked = Check(request.has_leader(), request.leader()); !checked.ok()) {
+  static absl::StatusOr<RequestBody> Prepare(const v3electionpb::ResignRequest& request) {
+    if (absl::Status checked = CheckLeaderKey(request.has_leader(), request.leader());
+        !checked.ok()) {
       return checked;
     }
     return RequestBody(LeaveQueue(request.leader().key(), CreatedAt(request.leader())));
   }
-  static absl::Status Answer(const ReplyResult&, v3electionpb::ResignResponse*) {
+  static absl::Status FillResponse(const ReplyResult&, v3electionpb::ResignResponse*) {
     return absl::OkStatus();
   }
 };
 
 struct Leader {
-  static absl::StatusOr<RequestBody> Ask(const v3electionpb::LeaderRequest& request) {
+  static absl::StatusOr<RequestBody> Prepare(const v3electionpb::LeaderRequest& request) {
     return RequestBody(Read{.keys = {}, .range = OldestOf(request.name())});
   }
-  static absl::Status Answer(const ReplyResult& reply, LeaderResponse* response) {
+  static absl::Status FillResponse(const ReplyResult& reply, LeaderResponse* response) {
     const std::vector<kv::KeyValue>& found = std::get<ReadResult>(reply).range.found;
     if (found.empty()) {
       return ElectionError("election: no leader");
@@ -109,7 +110,7 @@ struct Leader {
   }
 };
 
-// Tells who leads, and what it proclaims, each time when that changes.
+// Sends the leader's key and value whenever they change.
 class Observe final : public ConcurrencyCall {
  public:
   using ConcurrencyCall::ConcurrencyCall;
@@ -119,20 +120,20 @@ class Observe final : public ConcurrencyCall {
     v3electionpb::LeaderRequest request;
     if (request.ParseFromString(bytes)) {
       name_ = std::move(*request.mutable_name());
-      Look();
+      ReadLeader();
     } else {
       Fail(MalformedRequest());
     }
   }
 
-  void Look() {
-    AskToRead({.keys = {}, .range = OldestOf(name_)}, [this](const ReplyResult& reply) {
+  void ReadLeader() {
+    SubmitRead({.keys = {}, .range = OldestOf(name_)}, [this](const ReplyResult& reply) {
       const auto& read = std::get<ReadResult>(reply);
       const Revision from = read.revision.Next();
       if (read.range.found.empty()) {
         OutliveToken([this, from] { AwaitLeader(from); });
       } else {
-        TellLeader(read.range.found.front(), read.revision);
+        SendLeader(read.range.found.front(), read.revision);
         OutliveToken([this, from, key = read.range.found.front().key] { Follow(key, from); });
       }
     });
@@ -140,35 +141,35 @@ class Observe final : public ConcurrencyCall {
 
   void AwaitLeader(Revision from) {
     Watch({.keys = QueueKeys(name_), .start = from, .without_deletes = true},
-          [this](const WatchEvents*) { LookAgain(); });
+          [this](const WatchEvents*) { RereadLeader(); });
   }
 
   void Follow(const std::string& key, Revision from) {
-    Watch({.keys = {key}, .start = from}, [this](const WatchEvents* news) {
-      if (news == nullptr) {
-        LookAgain();
+    Watch({.keys = {key}, .start = from}, [this](const WatchEvents* batch) {
+      if (batch == nullptr) {
+        RereadLeader();
         return;
       }
-      for (const std::shared_ptr<const WatchEvent>& event : news->events) {
+      for (const std::shared_ptr<const WatchEvent>& event : batch->events) {
         if (event->is_delete) {
-          LookAgain();
+          RereadLeader();
           return;
         }
-        TellLeader(event->key_value, news->revision);
+        SendLeader(event->key_value, batch->revision);
       }
     });
   }
 
-  void LookAgain() {
+  void RereadLeader() {
     StopWatching();
-    Look();
+    ReadLeader();
   }
 
-  void TellLeader(const kv::KeyValue& leader, Revision now) {
+  void SendLeader(const kv::KeyValue& leader, Revision now) {
     LeaderResponse response;
     FillHeader(node(), now, response.mutable_header());
     Encode(leader, response.mutable_kv());
-    Tell(response);
+    Send(response);
   }
 
   std::string name_;

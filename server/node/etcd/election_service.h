@@ -1,5 +1,5 @@
-// etcd's Election service: elections that are queues of keys (server/node/etcd/key_queue.h). Whose turn it is
-// leads, and the value of its key is what it proclaims.
+// etcd's Election service. Candidates form a queue of keys (key_queue.h). The owner of the oldest key leads, and that
+// key holds the proclaimed value.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_ELECTION_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_ELECTION_SERVICE_H_

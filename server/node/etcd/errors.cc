@@ -40,7 +40,7 @@ StatusCode CodeOfAuthError(kv::CommandError error) {
   }
 }
 
-absl::Status ErrorOf(const Refusal& refusal) {
+absl::Status ErrorOfRefusal(const Refusal& refusal) {
   switch (refusal.kind) {
     case RefusalKind::kNotLeader:
       if (refusal.is_state_unconfirmed || refusal.is_disk_stalled) {
@@ -64,7 +64,7 @@ absl::Status ErrorOf(const Refusal& refusal) {
   CORE_ASSERT(false);
 }
 
-absl::Status ErrorOf(Unserved why) {
+absl::Status ErrorOfUnserved(Unserved why) {
   return why == Unserved::kQueueFull ? Error(StatusCode::kResourceExhausted, "too many requests")
                                      : Error(StatusCode::kUnavailable, "server stopped");
 }
@@ -81,7 +81,7 @@ absl::Status Compacted() {
   return Error(StatusCode::kOutOfRange, "mvcc: required revision has been compacted");
 }
 
-// Clients recognize it by its beginning.
+// Clients match on the beginning of this text.
 absl::Status ResponseTooLarge(std::string_view limit) {
   return Error(StatusCode::kResourceExhausted,
                absl::StrCat("the answer is too large: ask for less (", std::string(limit), ")"));
@@ -130,10 +130,10 @@ absl::Status ErrorOf(kv::CommandError error) {
 
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
   if (const auto* unserved = std::get_if<Unserved>(&reply)) {
-    return ErrorOf(*unserved);
+    return ErrorOfUnserved(*unserved);
   }
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
-    return ErrorOf(*refusal);
+    return ErrorOfRefusal(*refusal);
   }
   const auto* command = std::get_if<kv::CommandResult>(&reply);
   const auto* error = command == nullptr ? nullptr : std::get_if<kv::CommandError>(command);

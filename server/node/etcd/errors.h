@@ -1,5 +1,4 @@
-// What etcd's clients are told when something was not done. They look for the words, so that both the
-// words and the codes are etcd's.
+// Errors of etcd's API. Clients match on the text, so both the texts and the codes are etcd's.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
@@ -13,7 +12,7 @@
 
 namespace lockstep::server::etcd {
 
-// `text` without the "etcdserver: " that all of them begin with.
+// Returns an error whose message is "etcdserver: " followed by `text`.
 absl::Status Error(absl::StatusCode code, std::string_view text);
 absl::Status Invalid(std::string_view text);
 absl::Status Compacted();
@@ -28,7 +27,7 @@ bool IsServerError(const absl::Status& status);
 rpc::Status ToStatus(const absl::Status& error);
 
 absl::Status ErrorOf(kv::CommandError error);
-// Why the replica has not served a request; nullopt if it has.
+// Returns the error in `reply`, or nullopt on success.
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
 
 }  // namespace lockstep::server::etcd

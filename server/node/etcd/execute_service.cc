@@ -17,7 +17,7 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// False for the saved result of a native method, which a client gets that reuses a sequence number.
+// Returns false for the saved result of a native method, which a client gets if it reuses a sequence number.
 bool IsOfEtcdApi(const kv::TransactionResult& result) {
   return std::none_of(result.results.begin(), result.results.end(),
                       [](const kv::OperationResult& one) {
@@ -33,7 +33,7 @@ class ExecuteCall final : public NodeCall {
 
   void Complete() override {
     if (!reply) {
-      return;  // it has ended before the replica had it
+      return;  // the call ended before it was submitted
     }
     node->metrics->CountOperations(*reply);
     if (const std::optional<net::Error> error = server::ErrorOf(*node, *reply)) {
@@ -41,10 +41,10 @@ class ExecuteCall final : public NodeCall {
     } else {
       Respond(std::get<kv::CommandResult>(*reply));
     }
-    reply.reset();  // its values may be large, and are encoded
+    reply.reset();  // frees the values, which may be large
   }
 
-  std::optional<WantedPrevious> wanted_previous;
+  std::optional<PrevKvFilter> prev_kv_filter;
   std::optional<ReplyResult> reply;
   ResponseBudget::Hold hold;  // until the client has all of the response
 
@@ -60,7 +60,7 @@ class ExecuteCall final : public NodeCall {
       pb::TxnResponse txn;
       FillHeader(*node, result.revision, txn.mutable_header());
       Encode(result, &txn);
-      wanted_previous->DropOthers(&txn);
+      prev_kv_filter->Apply(&txn);
       response.set_txn(txn.SerializeAsString());
     }
     Succeed(response);
@@ -68,7 +68,7 @@ class ExecuteCall final : public NodeCall {
 };
 
 absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node,
-                                           std::optional<WantedPrevious>* wanted_previous) {
+                                           std::optional<PrevKvFilter>* prev_kv_filter) {
   v1::ExecuteRequest request;
   if (!request.ParseFromString(bytes)) {
     return absl::InvalidArgumentError(MalformedRequest().message());
@@ -83,7 +83,7 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
   if (!ParseRequest(request.txn(), &txn)) {
     return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
   }
-  wanted_previous->emplace(txn);
+  prev_kv_filter->emplace(txn);
   absl::StatusOr<kv::Transaction> transaction = Decode(
       std::move(txn), static_cast<int>(node.settings->core.limits.transaction_operations_max));
   if (!transaction.ok()) {
@@ -108,7 +108,7 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
           return;
         }
         absl::StatusOr<kv::Transact> command =
-            DecodeExecute(std::exchange(call->request, {}), *call->node, &call->wanted_previous);
+            DecodeExecute(std::exchange(call->request, {}), *call->node, &call->prev_kv_filter);
         if (!command.ok()) {
           const absl::Status& status = command.status();
           call->Fail(

@@ -14,10 +14,10 @@
 namespace lockstep::server::etcd {
 namespace {
 
-constexpr int kFieldMax = 15;  // one more, and its tag takes two bytes
+constexpr int kFieldMax = 15;  // a higher number needs a two-byte tag
 
 template <class Out>
-void Write(const kv::KeyValue& key_value, Out* out) {
+void WriteKeyValue(const kv::KeyValue& key_value, Out* out) {
   using Message = mvccpb::KeyValue;
   kv::CanonicalWriterTo<Out>(out)
       .Bytes(Message::kKeyFieldNumber, key_value.key)
@@ -28,16 +28,16 @@ void Write(const kv::KeyValue& key_value, Out* out) {
       .Number(Message::kLeaseFieldNumber, key_value.lease.value);
 }
 
-std::size_t BytesOf(const kv::KeyValue& key_value) {
+std::size_t KeyValueBytes(const kv::KeyValue& key_value) {
   kv::ByteCount count;
-  Write(key_value, &count);
+  WriteKeyValue(key_value, &count);
   return count.size();
 }
 
 }  // namespace
 
 std::size_t KeyValueFieldBytes(const kv::KeyValue& key_value) {
-  return MessageFieldBytes(BytesOf(key_value));
+  return MessageFieldBytes(KeyValueBytes(key_value));
 }
 
 void AppendMessageHead(int field, std::size_t length, std::string* to) {
@@ -57,8 +57,8 @@ void AppendMessage(int field, std::string_view message, std::string* to) {
 }
 
 void AppendKeyValue(int field, const kv::KeyValue& key_value, std::string* to) {
-  AppendMessageHead(field, BytesOf(key_value), to);
-  Write(key_value, to);
+  AppendMessageHead(field, KeyValueBytes(key_value), to);
+  WriteKeyValue(key_value, to);
 }
 
 void FieldsTail::Add(std::string encoded) {
@@ -79,7 +79,7 @@ void FieldsTail::AppendPiece(std::string* message) {
   while (next_run_ < runs_.size() && message->size() - begin < piece_bytes_) {
     Run& run = runs_[next_run_];
     if (next_key_ < run.keys.size()) {
-      const kv::KeyValue key_value = std::move(run.keys[next_key_++]);  // its memory goes here
+      const kv::KeyValue key_value = std::move(run.keys[next_key_++]);  // freed after encoding
       AppendKeyValue(run.field, key_value, message);
     } else {
       message->append(std::exchange(run.encoded, {}));

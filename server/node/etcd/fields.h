@@ -1,5 +1,5 @@
-// Fields of messages in protobuf's encoding, without the messages. Keys are sent so often that making a
-// message of each would cost more than all else.
+// Writes protobuf fields directly in wire format. Building a message object for each key would dominate the cost of a
+// response.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FIELDS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FIELDS_H_
@@ -14,20 +14,20 @@
 
 namespace lockstep::server::etcd {
 
-// Each adds one field to the end of a message. `field` is its number, below 16.
+// Each Append function appends one field to a serialized message. `field` is the field number, below 16.
 
-// Of a field that holds a message, `message` being the bytes of that.
+// Appends a field that holds the serialized `message`.
 void AppendMessage(int field, std::string_view message, std::string* to);
-// Of one that holds an mvccpb.KeyValue.
+// Appends a field that holds an mvccpb.KeyValue.
 void AppendKeyValue(int field, const kv::KeyValue& key_value, std::string* to);
-// How many bytes that adds.
+// Returns the number of bytes that AppendKeyValue() appends.
 std::size_t KeyValueFieldBytes(const kv::KeyValue& key_value);
-// What precedes the bytes of a field that holds a message of that length.
+// Appends only the tag and the length of a message field.
 void AppendMessageHead(int field, std::size_t length, std::string* to);
-// The size of such a field with its message.
+// Returns the size of a field that holds a message of `length` bytes.
 std::size_t MessageFieldBytes(std::size_t length);
 
-// Fields of which the keys are encoded as the client takes them. Until then their values share the cache's memory.
+// A message tail that encodes keys as the client reads them. Until then their values share the cache's memory.
 class FieldsTail final : public rpc::MessageTail {
  public:
   // A piece ends with the first key beyond `piece_bytes`.

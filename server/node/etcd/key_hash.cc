@@ -14,9 +14,9 @@ namespace lockstep::server::etcd {
 namespace {
 
 template <class Request>
-class KeyHash final : public KeyWalk {
+class KeyHash final : public KeyScan {
  public:
-  using KeyWalk::KeyWalk;
+  using KeyScan::KeyScan;
 
  private:
   static constexpr bool kIsHashKv = std::is_same_v<Request, pb::HashKVRequest>;
@@ -27,13 +27,13 @@ class KeyHash final : public KeyWalk {
       Fail(MalformedRequest());
       return;
     }
-    std::uint64_t asked = 0;
+    std::uint64_t requested = 0;
     if constexpr (kIsHashKv) {
-      asked = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
+      requested = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
     }
-    Ask(ReadHere(AnyKeyAt({asked})), [this, asked](const ReplyResult& reply) {
-      at_ = asked == 0 ? std::get<ReadResult>(reply).revision : Revision{asked};
-      FindCompacted({0}, at_);
+    Submit(LocalRead(AnyKeyAt({requested})), [this, requested](const ReplyResult& reply) {
+      revision_ = requested == 0 ? std::get<ReadResult>(reply).revision : Revision{requested};
+      FindCompacted({0}, revision_);
     });
   }
 
@@ -41,27 +41,27 @@ class KeyHash final : public KeyWalk {
     return {.keys = {"a"}, .revision = revision, .keys_only = true};
   }
 
-  // What can be read tells how far the history is compacted: from `readable` on it can, and at `gone` it
-  // cannot, or there is no such revision.
+  // Finds the compaction revision by binary search. `readable` can be read; `gone` is compacted, or 0.
   void FindCompacted(Revision gone, Revision readable) {
     if (gone.Next() == readable) {
       compacted_ = readable;
-      const std::string all(kv::kNoEnd);  // which is also the first key that there can be
-      Begin({.keys = {all, all}, .revision = at_});
+      const std::string all(kv::kNoEnd);  // also the smallest possible key
+      Begin({.keys = {all, all}, .revision = revision_});
       Next();
       return;
     }
     const Revision middle{gone.value + (readable.value - gone.value) / 2};
-    Try(ReadHere(AnyKeyAt(middle)), [this, gone, readable, middle](const ReplyResult& reply) {
-      const std::optional<absl::Status> error = ErrorOf(reply);
-      if (!error) {
-        FindCompacted(gone, middle);
-      } else if (HasError(reply, kv::CommandError::kCompacted)) {
-        FindCompacted(middle, readable);
-      } else {
-        Fail(*error);
-      }
-    });
+    TrySubmit(LocalRead(AnyKeyAt(middle)),
+              [this, gone, readable, middle](const ReplyResult& reply) {
+                const std::optional<absl::Status> error = ErrorOf(reply);
+                if (!error) {
+                  FindCompacted(gone, middle);
+                } else if (HasError(reply, kv::CommandError::kCompacted)) {
+                  FindCompacted(middle, readable);
+                } else {
+                  Fail(*error);
+                }
+              });
   }
 
   void OnKeys(const ReadResult& read) override {
@@ -78,18 +78,18 @@ class KeyHash final : public KeyWalk {
 
   void OnEnd(Revision now) override {
     std::conditional_t<kIsHashKv, pb::HashKVResponse, pb::HashResponse> response;
-    FillHeader(node(), kIsHashKv ? now : at_, response.mutable_header());
+    FillHeader(node(), kIsHashKv ? now : revision_, response.mutable_header());
     response.set_hash(static_cast<std::uint32_t>(hash_.value()));
     if constexpr (kIsHashKv) {
-      // As etcd has it while nothing was compacted.
+      // etcd reports -1 before the first compaction.
       response.set_compact_revision(
           compacted_ == Revision{1} ? -1 : static_cast<std::int64_t>(compacted_.value));
-      response.set_hash_revision(static_cast<std::int64_t>(at_.value));
+      response.set_hash_revision(static_cast<std::int64_t>(revision_.value));
     }
     Succeed(response);
   }
 
-  Revision at_;
+  Revision revision_;
   Revision compacted_;  // the first revision that can be read
   storage::Checksum hash_{storage::RowKind::kKey};
 };

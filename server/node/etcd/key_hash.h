@@ -1,8 +1,8 @@
-// etcd's HashKV: a hash of all keys as they were at a revision, by which members are compared. It is the
-// same on each member that can read the revision, whatever was compacted. etcd's Hash is that of the current revision.
+// etcd's HashKV: a hash of all keys at a revision, for comparing members. It is equal on all members that can read the
+// revision, regardless of compaction. Hash does the same for the current revision.
 //
-// The keys are read little by little, so that the replica does all else in between. A hash is refused if its
-// revision is compacted meanwhile.
+// Keys are read in pages, so that the replica can do other work in between. The call fails if its revision is compacted
+// meanwhile.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KEY_HASH_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KEY_HASH_H_

@@ -1,6 +1,6 @@
-// Queues that clients stand in, as etcd's programs for locks and elections make them: each has a key
-// NAME/LEASE, with its lease in hexadecimal digits, and the oldest key is whose turn it is. Clients that
-// make these keys themselves stand in the same queues.
+// The wait queues behind locks and elections, as in etcd's concurrency package. Each waiter owns a key NAME/LEASE, with
+// the lease ID in hexadecimal, and the oldest key holds the lock. Clients that create such keys themselves share the
+// same queues.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KEY_QUEUE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KEY_QUEUE_H_
@@ -14,29 +14,29 @@
 
 namespace lockstep::server::etcd {
 
-// The keys of all who stand in a queue.
+// Returns the range of all keys in queue `name`.
 kv::KeyRange QueueKeys(const std::string& name);
-// Finds the one whose turn it is.
+// Returns a query for the oldest key in queue `name`.
 kv::Range OldestOf(const std::string& name);
 
-// Deletes a key if it is the one that was made at `created`.
+// Returns a transaction that deletes `key` if its create revision is `created`.
 kv::Transact LeaveQueue(const std::string& key, Revision created);
 
-// A call that stands in a queue until it is its turn. If it ends before, its key goes.
+// A call that waits until its key is the oldest in a queue. If the call ends earlier, the key is deleted.
 class QueueCall : public ConcurrencyCall {
  public:
   using ConcurrencyCall::ConcurrencyCall;
   ~QueueCall() override;
 
  protected:
-  // A lease of 0 stands for one of a minute that nobody renews. Who stands there already with this lease
-  // keeps the place, and the value too, unless `sets_value`.
+  // Joins queue `name`. If `lease` is 0, grants a lease of default_lock_ttl that is never renewed. An existing key of
+  // this lease keeps its position, and also its value unless `sets_value`.
   void Enter(std::string name, std::int64_t lease, std::string value, bool sets_value);
 
-  // It is this call's turn, and the store's revision is `now`. To be answered at once.
-  virtual void OnTurn(Revision now) = 0;
-  // The key went while the call was waiting, with its lease or otherwise.
-  virtual absl::Status PlaceLost() const = 0;
+  // Called when the key is the oldest, at store revision `now`. It must respond immediately.
+  virtual void OnAcquired(Revision now) = 0;
+  // Returns the error for a key that was deleted while the call waited, as when its lease expired.
+  virtual absl::Status KeyLostError() const = 0;
 
   const std::string& name() const { return name_; }
   const std::string& key() const { return key_; }
@@ -44,15 +44,15 @@ class QueueCall : public ConcurrencyCall {
   Revision created() const { return created_; }
 
  private:
-  void MakeKey(std::string value, bool sets_value);
-  void Look();
-  void TakeTurn(Revision now);
+  void CreateKey(std::string value, bool sets_value);
+  void CheckPosition();
+  void Acquire(Revision now);
 
   std::string name_;
   std::int64_t lease_ = 0;
   std::string key_;
-  Revision created_;  // 0: there is no key yet
-  bool had_turn_ = false;
+  Revision created_;  // 0 until the key exists
+  bool has_acquired_ = false;
 };
 
 }  // namespace lockstep::server::etcd

@@ -10,73 +10,74 @@
 
 namespace lockstep::server::etcd {
 
-Read KeyWalk::ReadHere(kv::Range range) {
+Read KeyScan::LocalRead(kv::Range range) {
   return {.keys = {}, .consistency = Consistency::kSerializable, .range = std::move(range)};
 }
 
-void KeyWalk::Begin(kv::Range range) {
+void KeyScan::Begin(kv::Range range) {
   range_ = std::move(range);
-  at_once_ = node().thresholds.scan_first_keys;
-  stretch_keys_ = node().thresholds.scan_keys;
-  until_.clear();
-  has_ended_ = false;
+  page_keys_ = node().thresholds.scan_first_keys;
+  segment_keys_ = node().thresholds.scan_keys;
+  segment_end_.clear();
+  is_exhausted_ = false;
 }
 
-void KeyWalk::Next() {
-  if (has_ended_) {
+void KeyScan::Next() {
+  if (is_exhausted_) {
     OnEnd(now_);
-  } else if (until_.empty()) {
-    NextStretch();
+  } else if (segment_end_.empty()) {
+    NextSegment();
   } else {
-    NextKeys();
+    NextPage();
   }
 }
 
-// Old revisions are read between two keys of today: to count all keys of then would take long.
-void KeyWalk::NextStretch() {
-  Try(ReadHere({.keys = range_.keys, .limit = stretch_keys_, .keys_only = true}),
-      [this](const ReplyResult& reply) {
-        if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-          const auto* const refusal = std::get_if<Refusal>(&reply);
-          stretch_keys_ /= 2;
-          refusal != nullptr && refusal->is_response_too_large&& stretch_keys_ > 0 ? NextStretch()
-                                                                                   : Fail(*error);
-          return;
-        }
-        const kv::RangeResult& today = std::get<ReadResult>(reply).range;
-        until_ = today.more ? After(today.found.back().key) : range_.keys.end;
-        NextKeys();
-      });
+// Bounds the next segment by current keys, because counting the whole range at an old revision would be slow.
+void KeyScan::NextSegment() {
+  TrySubmit(LocalRead({.keys = range_.keys, .limit = segment_keys_, .keys_only = true}),
+            [this](const ReplyResult& reply) {
+              if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+                const auto* const refusal = std::get_if<Refusal>(&reply);
+                segment_keys_ /= 2;
+                refusal != nullptr && refusal->is_response_too_large&& segment_keys_ > 0
+                    ? NextSegment()
+                    : Fail(*error);
+                return;
+              }
+              const kv::RangeResult& current = std::get<ReadResult>(reply).range;
+              segment_end_ = current.more ? After(current.found.back().key) : range_.keys.end;
+              NextPage();
+            });
 }
 
-void KeyWalk::NextKeys() {
-  kv::Range some = range_;
-  some.keys.end = until_;
-  some.limit = at_once_;
-  Try(ReadHere(std::move(some)), [this](const ReplyResult& reply) {
+void KeyScan::NextPage() {
+  kv::Range page = range_;
+  page.keys.end = segment_end_;
+  page.limit = page_keys_;
+  TrySubmit(LocalRead(std::move(page)), [this](const ReplyResult& reply) {
     const std::optional<absl::Status> error = ErrorOf(reply);
     if (!error) {
-      Take(std::get<ReadResult>(reply));
-    } else if (std::holds_alternative<Refusal>(reply) && at_once_ > 1) {
-      at_once_ /= 2;  // so many may be too large for one answer
-      NextKeys();
+      OnPage(std::get<ReadResult>(reply));
+    } else if (std::holds_alternative<Refusal>(reply) && page_keys_ > 1) {
+      page_keys_ /= 2;  // the page may have exceeded the response limit
+      NextPage();
     } else {
       Fail(*error);
     }
   });
 }
 
-void KeyWalk::Take(const ReadResult& read) {
+void KeyScan::OnPage(const ReadResult& read) {
   now_ = read.revision;
   const std::uint64_t bytes = kv::PayloadOf(read.range.found);
-  at_once_ = bytes > node().thresholds.scan_bytes
-                 ? std::max<std::uint64_t>(at_once_ / 2, 1)
-                 : std::min(at_once_ * 2, node().thresholds.scan_keys);
+  page_keys_ = bytes > node().thresholds.scan_bytes
+                   ? std::max<std::uint64_t>(page_keys_ / 2, 1)
+                   : std::min(page_keys_ * 2, node().thresholds.scan_keys);
   if (read.range.more) {
     range_.keys.key = After(read.range.found.back().key);
   } else {
-    has_ended_ = until_ == range_.keys.end;
-    range_.keys.key = std::exchange(until_, {});
+    is_exhausted_ = segment_end_ == range_.keys.end;
+    range_.keys.key = std::exchange(segment_end_, {});
   }
   if (read.range.found.empty()) {
     Next();

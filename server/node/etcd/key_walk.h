@@ -1,5 +1,5 @@
-// A call that reads all keys of a range as they were at one revision, little by little, so that the replica
-// does all else in between and nobody holds them all at once.
+// A base class for calls that scan a range at one revision. It reads in pages, so that the replica can do other work in
+// between, and the range is never fully in memory.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KEY_WALK_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KEY_WALK_H_
@@ -12,38 +12,38 @@
 
 namespace lockstep::server::etcd {
 
-class KeyWalk : public MultiStepCall {
+class KeyScan : public MultiStepCall {
  public:
   using MultiStepCall::MultiStepCall;
 
  protected:
-  // What this member has, by a range in key order, whatever its limit. Next() reads the first keys.
+  // Prepares a scan of this member's data in key order, ignoring `range.limit`. Next() reads the first page.
   // REQUIRES: `range.revision` is not 0; `range.keys.end` is not empty.
   void Begin(kv::Range range);
-  // Reads on. The call fails if the revision was compacted meanwhile.
+  // Reads the next page. The call fails if the revision has been compacted.
   void Next();
 
-  // Some keys, at least one, in their order. Next() may be called at once, or later.
+  // Receives a page of at least one key. It may call Next() immediately, or later.
   virtual void OnKeys(const ReadResult& read) = 0;
-  // There are no more. `now` is the store's revision.
+  // Called after the last page. `now` is the store's revision.
   virtual void OnEnd(Revision now) = 0;
 
-  // As this member has it, without asking others.
-  static Read ReadHere(kv::Range range);
-  // The first key after this one.
+  // Returns a serializable read, which involves no other member.
+  static Read LocalRead(kv::Range range);
+  // Returns the smallest key greater than `key`.
   static std::string After(const std::string& key) { return key + '\0'; }
 
  private:
-  void NextStretch();
-  void NextKeys();
-  void Take(const ReadResult& read);
+  void NextSegment();
+  void NextPage();
+  void OnPage(const ReadResult& read);
 
-  kv::Range range_;         // what is still to be read
-  std::string until_;       // the end of the stretch that is being read; empty: there is none
-  bool has_ended_ = false;  // all is read
+  kv::Range range_;          // the unread remainder
+  std::string segment_end_;  // empty between segments
+  bool is_exhausted_ = false;
   Revision now_;
-  std::uint64_t at_once_ = 0;  // keys
-  std::uint64_t stretch_keys_ = 0;
+  std::uint64_t page_keys_ = 0;
+  std::uint64_t segment_keys_ = 0;
 };
 
 }  // namespace lockstep::server::etcd

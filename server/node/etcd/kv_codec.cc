@@ -21,15 +21,15 @@ namespace {
 
 absl::Status NoKey() { return Invalid("key is not provided"); }
 
-// 0 for what is not above it: it sets no bound.
+// Clamps a negative number to 0, which means no limit.
 std::uint64_t Positive(std::int64_t number) {
   return number > 0 ? static_cast<std::uint64_t>(number) : 0;
 }
 
-// A filter on revisions. A negative one is below every key's revision, and so is 1.
+// Converts a revision filter. A negative bound becomes 1, which is also below every key's revision.
 Revision BoundOf(std::int64_t number) { return {number < 0 ? 1 : Positive(number)}; }
 
-// Makes `condition` one that always holds, or never, at any cluster version: no key has this version.
+// Makes `condition` always true or always false, at any cluster version: no key has this version.
 void SetConstant(bool holds, kv::Condition* condition) {
   condition->target = kv::Target::kVersion;
   condition->comparison = holds ? kv::Comparison::kNotEqual : kv::Comparison::kEqual;
@@ -49,7 +49,7 @@ kv::Comparison ComparisonOf(pb::Compare::CompareResult result) {
   }
 }
 
-// A member of the union that the target does not name says nothing: what is compared with is 0 then.
+// If the union's field does not match the target, the operand is 0.
 absl::StatusOr<kv::Condition> DecodeCompare(pb::Compare* compare) {
   if (compare->key().empty()) {
     return NoKey();
@@ -100,7 +100,7 @@ absl::StatusOr<kv::Condition> DecodeCompare(pb::Compare* compare) {
   return condition;
 }
 
-absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int room);
+absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operations_max);
 
 template <class Body>
 absl::StatusOr<kv::Operation> AsOperation(absl::StatusOr<Body> body) {
@@ -110,7 +110,7 @@ absl::StatusOr<kv::Operation> AsOperation(absl::StatusOr<Body> body) {
   return kv::Operation(*std::move(body));
 }
 
-absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int room) {
+absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int operations_max) {
   switch (operation->request_case()) {
     case pb::RequestOp::kRequestRange:
       return AsOperation(Decode(operation->request_range()));
@@ -119,7 +119,8 @@ absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int room
     case pb::RequestOp::kRequestDeleteRange:
       return AsOperation(Decode(operation->request_delete_range()));
     case pb::RequestOp::kRequestTxn: {
-      absl::StatusOr<kv::Transaction> nested = DecodeTxn(operation->mutable_request_txn(), room);
+      absl::StatusOr<kv::Transaction> nested =
+          DecodeTxn(operation->mutable_request_txn(), operations_max);
       if (!nested.ok()) {
         return nested.status();
       }
@@ -131,10 +132,10 @@ absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int room
   return Invalid("key not found");
 }
 
-absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int room) {
+absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operations_max) {
   const int longest =
       std::max({request->compare_size(), request->success_size(), request->failure_size()});
-  if (longest > room) {
+  if (longest > operations_max) {
     return Invalid("too many operations in txn request");
   }
   kv::Transaction transaction;
@@ -148,7 +149,7 @@ absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int room) {
   for (auto [from, to] : {std::pair(request->mutable_success(), &transaction.then),
                           std::pair(request->mutable_failure(), &transaction.otherwise)}) {
     for (pb::RequestOp& each : *from) {
-      absl::StatusOr<kv::Operation> operation = DecodeOperation(&each, room - longest);
+      absl::StatusOr<kv::Operation> operation = DecodeOperation(&each, operations_max - longest);
       if (!operation.ok()) {
         return operation.status();
       }
@@ -158,12 +159,12 @@ absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int room) {
   return transaction;
 }
 
-// What a list of operations puts and deletes.
-struct Written {
+// The keys that a list of operations puts and deletes.
+struct WriteSet {
   std::set<std::string_view> put;
   std::vector<const kv::KeyRange*> deleted;
 
-  // This check takes a range without an end for an empty one, as etcd's does.
+  // As in etcd, this check treats an open-ended range as empty.
   bool IsDeleted(std::string_view key) const {
     return std::any_of(deleted.begin(), deleted.end(), [key](const kv::KeyRange* keys) {
       return keys->end.empty() ? key == keys->key : key >= keys->key && key < keys->end;
@@ -171,8 +172,8 @@ struct Written {
   }
 };
 
-// Whether a key is put twice, or put and deleted, by what may be executed together.
-bool HasDuplicates(const std::vector<kv::Operation>& operations, Written* written) {
+// Whether operations that may execute together put a key twice, or both put and delete it.
+bool HasDuplicates(const std::vector<kv::Operation>& operations, WriteSet* written) {
   for (const kv::Operation& operation : operations) {
     if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
       written->deleted.push_back(&removal->keys);
@@ -183,8 +184,8 @@ bool HasDuplicates(const std::vector<kv::Operation>& operations, Written* writte
     if (nested == nullptr) {
       continue;
     }
-    Written then;
-    Written otherwise;
+    WriteSet then;
+    WriteSet otherwise;
     if (HasDuplicates(nested->transaction.front().then, &then) ||
         HasDuplicates(nested->transaction.front().otherwise, &otherwise)) {
       return true;
@@ -200,7 +201,7 @@ bool HasDuplicates(const std::vector<kv::Operation>& operations, Written* writte
         return true;
       }
     }
-    for (const Written& branch : {then, otherwise}) {
+    for (const WriteSet& branch : {then, otherwise}) {
       written->deleted.insert(written->deleted.end(), branch.deleted.begin(), branch.deleted.end());
     }
   }
@@ -211,7 +212,7 @@ bool HasDuplicates(const std::vector<kv::Operation>& operations, Written* writte
   });
 }
 
-// Whether it changed a key.
+// Whether the operation changed a key.
 bool HasChanged(const kv::OperationResult& result) {
   const auto* removal = std::get_if<kv::DeleteRangeResult>(&result);
   const auto* nested = std::get_if<kv::NestedResult>(&result);
@@ -223,8 +224,8 @@ bool HasChanged(const kv::OperationResult& result) {
          (removal != nullptr && removal->deleted > 0);
 }
 
-// Adds the results of one transaction. Until something has changed, their headers tell the revision
-// before; `has_changed` goes on from one transaction to the next.
+// Encodes one transaction's results. Headers have revision `before` until the first change, and `after` from then on.
+// `has_changed` carries that state through nested transactions.
 void EncodeResults(const kv::TransactionResult& result, std::int64_t before, std::int64_t after,
                    bool* has_changed, pb::TxnResponse* out) {
   out->set_succeeded(result.succeeded);
@@ -258,7 +259,7 @@ void EncodeCount(const kv::RangeResult& result, pb::RangeResponse* out) {
   out->set_count(static_cast<std::int64_t>(result.count));
 }
 
-// Null for a result that has no list of keys.
+// Returns the result's list of keys, or null if it has none.
 std::vector<kv::KeyValue>* KeysOf(kv::OperationResult& result) {
   if (auto* range = std::get_if<kv::RangeResult>(&result)) {
     return &range->found;
@@ -267,7 +268,7 @@ std::vector<kv::KeyValue>* KeysOf(kv::OperationResult& result) {
   return removal == nullptr ? nullptr : &removal->previous;
 }
 
-// Adds one of a TxnResponse's responses, with `keys` in the list that it lacks.
+// Appends `response` to the tail of a TxnResponse, with `keys` as its list of keys.
 void AddResponse(const pb::ResponseOp& response, std::vector<kv::KeyValue> keys, FieldsTail* tail) {
   std::string head;
   if (keys.empty()) {
@@ -350,8 +351,8 @@ absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request) {
 absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max) {
   absl::StatusOr<kv::Transaction> transaction = DecodeTxn(&request, operations_max);
   if (transaction.ok()) {
-    Written then;
-    Written otherwise;
+    WriteSet then;
+    WriteSet otherwise;
     if (HasDuplicates(transaction->then, &then) ||
         HasDuplicates(transaction->otherwise, &otherwise)) {
       return Invalid("duplicate key given in txn request");

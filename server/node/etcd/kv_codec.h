@@ -1,4 +1,4 @@
-// Keys and transactions as etcd's API writes them, and as the core does.
+// Converts keys, operations and transactions between etcd's messages and the core's types.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KV_CODEC_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KV_CODEC_H_
@@ -15,23 +15,23 @@ namespace lockstep::server::etcd {
 
 namespace pb = etcdserverpb;
 
-// Each fails with what etcd says of such a request.
+// These return etcd's error for an invalid request.
 absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request);
 absl::StatusOr<kv::Put> Decode(pb::PutRequest request);
 absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request);
-// `operations_max` bounds the longest of its lists; a nested transaction gets what that list leaves.
+// `operations_max` limits the longest of the three lists. Nested transactions get the remainder.
 absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max);
 
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);
 void Encode(const kv::RangeResult& result, pb::RangeResponse* out);
-// The same, to follow a response that has only a header: for answers with many keys.
+// Returns the fields that follow the header as a tail, which is encoded in pieces of about `piece_bytes`.
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result, std::size_t piece_bytes);
 void Encode(const kv::PutResult& result, pb::PutResponse* out);
 void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
-// Of a transaction that Decode() has made. The response's own header is left to the caller.
+// Fills all but the outer header. REQUIRES: the transaction came from Decode().
 void Encode(const kv::TransactionResult& result, pb::TxnResponse* out);
-// The same two, but lists of keys are left to the tail, which may be null. Those of nested transactions are not.
-// `adjust` sees the response without these lists.
+// Like Encode(), but lists of keys go into the returned tail, which may be null. Nested transactions are encoded
+// immediately. `adjust` may edit the response, which then lacks these lists.
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
                                                  std::size_t piece_bytes,
                                                  pb::DeleteRangeResponse* out);

@@ -25,7 +25,7 @@ kv::TransactionResult& TransactionOf(ReplyResult& reply) {
   return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
 }
 
-// Of a transaction with one operation.
+// Returns the result of a transaction's only operation.
 template <class Result>
 Result& OnlyResult(ReplyResult& reply) {
   std::vector<kv::OperationResult>& results = TransactionOf(reply).results;
@@ -43,8 +43,8 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
   return RequestBody(std::move(transact));
 }
 
-absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request,
-                                                           MultiStepCalls* calls) {
+absl::StatusOr<Batcher::Prepared<pb::RangeResponse>> PrepareRange(const pb::RangeRequest& request,
+                                                                  MultiStepCalls* calls) {
   absl::StatusOr<kv::Range> range = Decode(request);
   if (!range.ok()) {
     return range.status();
@@ -52,7 +52,7 @@ absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeReques
   Read read{
       .keys = {}, .consistency = ConsistencyOf(request.serializable()), .range = *std::move(range)};
   rpc::Continuation if_too_large = LargeRangeOf(read, calls);
-  return Batcher::Asked<pb::RangeResponse>{
+  return Batcher::Prepared<pb::RangeResponse>{
       .body = std::move(read),
       .encode = nullptr,
       .encode_with_tail =
@@ -62,13 +62,13 @@ absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeReques
       .if_too_large = std::move(if_too_large)};
 }
 
-absl::StatusOr<Batcher::Asked<pb::DeleteRangeResponse>> AskDeleteRange(
+absl::StatusOr<Batcher::Prepared<pb::DeleteRangeResponse>> PrepareDeleteRange(
     const pb::DeleteRangeRequest& request) {
   absl::StatusOr<RequestBody> body = AsTransaction(Decode(request));
   if (!body.ok()) {
     return body.status();
   }
-  return Batcher::Asked<pb::DeleteRangeResponse>{
+  return Batcher::Prepared<pb::DeleteRangeResponse>{
       .body = *std::move(body),
       .encode = nullptr,
       .encode_with_tail = [](ReplyResult& reply, std::size_t piece_bytes,
@@ -79,13 +79,13 @@ absl::StatusOr<Batcher::Asked<pb::DeleteRangeResponse>> AskDeleteRange(
 }
 
 // At cluster version 1 every put returns the previous value. A client gets it only on request.
-absl::StatusOr<Batcher::Asked<pb::PutResponse>> AskPut(pb::PutRequest request) {
+absl::StatusOr<Batcher::Prepared<pb::PutResponse>> PreparePut(pb::PutRequest request) {
   const bool wants_previous = request.prev_kv();
   absl::StatusOr<RequestBody> body = AsTransaction(Decode(std::move(request)));
   if (!body.ok()) {
     return body.status();
   }
-  return Batcher::Asked<pb::PutResponse>{
+  return Batcher::Prepared<pb::PutResponse>{
       .body = *std::move(body),
       .encode = [wants_previous](ReplyResult& reply, pb::PutResponse* response) {
         if (wants_previous) {
@@ -108,8 +108,8 @@ bool HasNested(const kv::Transaction& transaction) {
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_nested);
 }
 
-// What reads only goes around the log.
-absl::StatusOr<RequestBody> AskTxn(pb::TxnRequest request, const Limits& limits) {
+// A read-only transaction without nesting bypasses the log.
+absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest request, const Limits& limits) {
   // A transaction of comparisons alone has not asked for a stale result.
   const bool is_serializable = request.success_size() + request.failure_size() > 0 &&
                                IsSerializable(request.success()) &&
@@ -129,7 +129,7 @@ absl::StatusOr<RequestBody> AskTxn(pb::TxnRequest request, const Limits& limits)
                           .transaction = *std::move(transaction)});
 }
 
-absl::StatusOr<RequestBody> AskCompact(pb::CompactionRequest request) {
+absl::StatusOr<RequestBody> PrepareCompact(pb::CompactionRequest request) {
   if (request.revision() < 0) {
     return Compacted();
   }
@@ -142,34 +142,34 @@ void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
   all["/etcdserverpb.KV/Range"] = batcher->Unary<pb::RangeRequest, pb::RangeResponse>(
       Method::kRange,
-      [calls](const pb::RangeRequest& request) { return AskRange(request, calls); });
+      [calls](const pb::RangeRequest& request) { return PrepareRange(request, calls); });
   all["/etcdserverpb.KV/Put"] =
-      batcher->Unary<pb::PutRequest, pb::PutResponse>(Method::kPut, AskPut);
+      batcher->Unary<pb::PutRequest, pb::PutResponse>(Method::kPut, PreparePut);
   all["/etcdserverpb.KV/DeleteRange"] =
       batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(Method::kDeleteRange,
-                                                                      AskDeleteRange);
+                                                                      PrepareDeleteRange);
   all["/etcdserverpb.KV/Txn"] = batcher->Unary<pb::TxnRequest, pb::TxnResponse>(
       Method::kTxn,
-      [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Asked<pb::TxnResponse>> {
-        WantedPrevious wanted(request);
+      [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Prepared<pb::TxnResponse>> {
+        PrevKvFilter filter(request);
         absl::StatusOr<RequestBody> body =
-            AskTxn(std::move(request), batcher->context().settings->core.limits);
+            PrepareTxn(std::move(request), batcher->context().settings->core.limits);
         if (!body.ok()) {
           return body.status();
         }
-        return Batcher::Asked<pb::TxnResponse>{
+        return Batcher::Prepared<pb::TxnResponse>{
             .body = *std::move(body),
             .encode = nullptr,
-            .encode_with_tail = [wanted = std::move(wanted)](ReplyResult& reply,
+            .encode_with_tail = [filter = std::move(filter)](ReplyResult& reply,
                                                              std::size_t piece_bytes,
                                                              pb::TxnResponse* response) {
               return EncodeInPieces(
                   std::move(TransactionOf(reply)), piece_bytes,
-                  [&wanted](pb::TxnResponse* txn) { wanted.DropOthers(txn); }, response);
+                  [&filter](pb::TxnResponse* txn) { filter.Apply(txn); }, response);
             }};
       });
   all["/etcdserverpb.KV/Compact"] = batcher->Unary<pb::CompactionRequest, pb::CompactionResponse>(
-      Method::kCompact, AskCompact, [](ReplyResult&, pb::CompactionResponse*) {});
+      Method::kCompact, PrepareCompact, [](ReplyResult&, pb::CompactionResponse*) {});
 }
 
 }  // namespace lockstep::server::etcd

@@ -17,7 +17,7 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Of gRPC and protobuf.
+// The message size limit of gRPC and protobuf.
 constexpr std::uint64_t kResponseBytesMax = std::numeric_limits<std::int32_t>::max();
 
 // An unknown field that completes a message. Go's gRPC reports a truncated message in place of the call's status.
@@ -48,10 +48,10 @@ class Padding final : public rpc::MessageTail {
   bool has_begun_ = false;
 };
 
-class LargeRange final : public KeyWalk {
+class LargeRange final : public KeyScan {
  public:
-  LargeRange(MultiStepCalls* all, rpc::Client* client, Read read)
-      : KeyWalk(all, client),
+  LargeRange(MultiStepCalls* calls, rpc::Client* client, Read read)
+      : KeyScan(calls, client),
         read_(std::move(read)),
         has_revision_(range().revision != Revision()) {}
 
@@ -62,7 +62,7 @@ class LargeRange final : public KeyWalk {
   void Start(const std::string&) override {
     Read count = read_;
     count.range->count_only = true;
-    Ask(std::move(count), [this](const ReplyResult& reply) {
+    Submit(std::move(count), [this](const ReplyResult& reply) {
       const ReadResult& counted = std::get<ReadResult>(reply);
       FillHeader(node(), counted.revision, head_.mutable_header());
       head_.set_count(static_cast<std::int64_t>(counted.range.count));
@@ -75,10 +75,10 @@ class LargeRange final : public KeyWalk {
   }
 
   void OnKeys(const ReadResult& read) override {
-    is_sending_ ? Send(read.range.found) : Measure(read.range.found);
+    is_sending_ ? SendPage(read.range.found) : MeasurePage(read.range.found);
   }
 
-  void Measure(const std::vector<kv::KeyValue>& page) {
+  void MeasurePage(const std::vector<kv::KeyValue>& page) {
     for (const kv::KeyValue& key_value : page) {
       if (keys_ == range().limit && keys_ != 0) {
         head_.set_more(true);
@@ -115,7 +115,7 @@ class LargeRange final : public KeyWalk {
     Proceed();
   }
 
-  void Send(std::vector<kv::KeyValue> page) {
+  void SendPage(std::vector<kv::KeyValue> page) {
     page.resize(std::min<std::uint64_t>(page.size(), keys_));
     keys_ -= page.size();
     auto part = std::make_unique<FieldsTail>(node().thresholds.encoded_piece_bytes);
@@ -130,21 +130,21 @@ class LargeRange final : public KeyWalk {
   }
 
   void Proceed() {
-    waits_for_room_ = keys_ != 0 && !IsWritable();
+    is_paused_ = keys_ != 0 && !IsWritable();
     if (keys_ == 0) {
       Succeed();
-    } else if (!waits_for_room_) {
+    } else if (!is_paused_) {
       Next();
     }
   }
 
   void OnClientWritable() override {
-    if (waits_for_room_) {
+    if (is_paused_) {
       Proceed();
     }
   }
 
-  // A client that has named no revision expects no compaction error. Clients repeat a read that is unavailable.
+  // A client that named no revision expects no compaction error, but retries on UNAVAILABLE.
   rpc::Status StatusOf(const absl::Status& error) const override {
     return ToStatus(has_revision_ || error != Compacted()
                         ? error
@@ -165,7 +165,7 @@ class LargeRange final : public KeyWalk {
   std::uint64_t keys_ = 0;
   std::uint64_t bytes_ = 0;
   bool is_sending_ = false;
-  bool waits_for_room_ = false;
+  bool is_paused_ = false;
 };
 
 }  // namespace

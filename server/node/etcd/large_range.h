@@ -1,5 +1,5 @@
-// A unary Range whose response is larger than the replica hands out at once. Its keys are read page by page at one
-// revision, twice: first for the length that precedes a gRPC message, then to be sent as the client takes them.
+// A unary Range whose response exceeds the replica's limit for one read. The keys are scanned twice at one revision:
+// first to compute the length prefix of the gRPC message, then to send them as the client reads.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_LARGE_RANGE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_LARGE_RANGE_H_
@@ -10,8 +10,8 @@
 
 namespace lockstep::server::etcd {
 
-// Null unless the read is of several keys in ascending order. `calls` must outlive the result.
-// REQUIRES: `read.range` is set.
+// Returns the continuation that streams `read`, or null unless it reads a key range in ascending key order.
+// REQUIRES: `read.range` is set; `calls` outlives the result.
 rpc::Continuation LargeRangeOf(const Read& read, MultiStepCalls* calls);
 
 }  // namespace lockstep::server::etcd

@@ -13,7 +13,7 @@ absl::Status DiskStalled() { return Error(absl::StatusCode::kUnavailable, kDiskS
 
 }  // namespace
 
-// Stands before the exchange that serves the call, until the leader is gone.
+// Wraps a stream's exchange, so that the guard can close it.
 class LeaderGuard::Guarded final : public rpc::Exchange {
  public:
   struct Needs {
@@ -21,39 +21,39 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
     bool entries = false;
   };
 
-  Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving,
+  Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> inner,
           Needs needs)
       : needs_(needs),
         guard_(*guard),
         client_(*client),
-        serving_(std::move(serving)),
-        number_(++guard->last_opened_) {
-    guard_.open_.emplace(number_, this);
+        inner_(std::move(inner)),
+        id_(++guard->last_opened_) {
+    guard_.open_.emplace(id_, this);
   }
-  ~Guarded() override { guard_.open_.erase(number_); }
+  ~Guarded() override { guard_.open_.erase(id_); }
 
   void OnMessage(std::string message) override {
-    if (serving_ != nullptr) {
-      serving_->OnMessage(std::move(message));
+    if (inner_ != nullptr) {
+      inner_->OnMessage(std::move(message));
     }
   }
   void OnHalfClosed() override {
-    if (serving_ != nullptr) {
-      serving_->OnHalfClosed();
+    if (inner_ != nullptr) {
+      inner_->OnHalfClosed();
     }
   }
   void OnWritable() override {
-    if (serving_ != nullptr) {
-      serving_->OnWritable();
+    if (inner_ != nullptr) {
+      inner_->OnWritable();
     }
   }
-  bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
+  bool takes_more() const override { return inner_ == nullptr || inner_->takes_more(); }
 
   const Needs& needs() const { return needs_; }
 
   void End(const absl::Status& error) {
-    if (serving_ != nullptr) {
-      serving_.reset();  // and says no more
+    if (inner_ != nullptr) {
+      inner_.reset();  // so that it sends nothing more
       client_.Finish(ToStatus(error));
     }
   }
@@ -62,8 +62,8 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
   const Needs needs_;
   LeaderGuard& guard_;
   rpc::Client& client_;
-  std::unique_ptr<rpc::Exchange> serving_;
-  const std::uint64_t number_;
+  std::unique_ptr<rpc::Exchange> inner_;
+  const std::uint64_t id_;
 };
 
 void LeaderGuard::Guard(rpc::Methods* methods) {
@@ -78,8 +78,8 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
       };
       continue;
     }
-    // Not the calls that only write: one that is in flight may still take effect, and must not look refused.
-    // A renewal that does so is harmless, and its lease would expire before it times out.
+    // Calls that only write are exempt: a write in flight may still take effect, and must not appear refused. A late
+    // renewal is harmless, and its lease would expire before the renewal times out.
     const bool needs_entries = path.ends_with("/Watch") || path.ends_with("/Lock") ||
                                path.ends_with("/Campaign") || path.ends_with("/Observe") ||
                                path.ends_with("/LeaseKeepAlive");
@@ -95,17 +95,17 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
         client->Finish(ToStatus(DiskStalled()));
         return nullptr;
       }
-      std::unique_ptr<rpc::Exchange> serving = open(client);
-      if (serving == nullptr || !(needs.leader || needs.entries)) {
-        return serving;
+      std::unique_ptr<rpc::Exchange> inner = open(client);
+      if (inner == nullptr || !(needs.leader || needs.entries)) {
+        return inner;
       }
-      return std::make_unique<Guarded>(this, client, std::move(serving), needs);
+      return std::make_unique<Guarded>(this, client, std::move(inner), needs);
     };
   }
 }
 
 void LeaderGuard::EndStreams() {
-  for (const auto& [number, each] : std::map(open_)) {  // which changes if one ends at once
+  for (const auto& [id, each] : std::map(open_)) {  // a copy: End() may erase from open_
     if (each->needs().leader) {
       each->End(NoLeader());
     }
@@ -114,7 +114,7 @@ void LeaderGuard::EndStreams() {
 
 void LeaderGuard::SetStalled(bool is_stalled) {
   is_stalled_ = is_stalled;
-  for (const auto& [number, each] : std::map(open_)) {
+  for (const auto& [id, each] : std::map(open_)) {
     if (is_stalled && each->needs().entries) {
       each->End(DiskStalled());
     }

@@ -1,6 +1,5 @@
-// Ends calls whose clients want a member that is in touch with a leader: those with the header
-// "hasleader: true", which Go's WithRequireLeader() sends. They look for another member then. So do all clients
-// that stream from a member whose disk is stalled.
+// Fails calls that require a leader while this member has none, so that their clients try another member. Such calls
+// have the header "hasleader: true", from Go's WithRequireLeader(). Also closes streams while the disk is stalled.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
@@ -13,26 +12,25 @@
 
 namespace lockstep::server::etcd {
 
-// Belongs to the thread of the port that has the methods.
+// Used only on the port's thread.
 class LeaderGuard {
  public:
   // `dispatcher` must outlive the guard.
   explicit LeaderGuard(const Dispatcher* dispatcher) : dispatcher_(*dispatcher) {}
 
-  // From now on these methods refuse a call with the header while the member knows no leader. The guard must
-  // outlive them.
+  // Wraps `methods` to refuse calls with the header while no leader is known. The guard must outlive them.
   void Guard(rpc::Methods* methods);
 
-  // Ends the streams that have the header: the member has been without a leader for long.
+  // Closes the streams that have the header. Called after a long time without a leader.
   void EndStreams();
-  // While it is set, streams that need new entries are ended and refused, with or without the header.
+  // While stalled, streams that need new entries are closed and refused, with or without the header.
   void SetStalled(bool is_stalled);
 
  private:
   class Guarded;
 
   const Dispatcher& dispatcher_;
-  std::map<std::uint64_t, Guarded*> open_;  // in the order of their opening
+  std::map<std::uint64_t, Guarded*> open_;  // oldest first
   std::uint64_t last_opened_ = 0;
   bool is_stalled_ = false;
 };

@@ -17,23 +17,23 @@ namespace {
 constexpr std::int64_t kSecond = Seconds(1).ns;
 constexpr std::int64_t kTimeToLiveMax = 9'000'000'000;  // seconds
 
-LeaseId IdOf(std::int64_t id) { return {static_cast<std::uint64_t>(id)}; }
+LeaseId LeaseIdOf(std::int64_t id) { return {static_cast<std::uint64_t>(id)}; }
 std::int64_t ToInt(LeaseId id) { return static_cast<std::int64_t>(id.value); }
 std::int64_t SecondsOf(Duration duration) { return duration.ns / kSecond; }
 
-// Half as long again as an election may take, in whole seconds: a leader must be there to renew it.
+// Returns 1.5 election timeouts, rounded up to seconds. A lease must survive an election, since renewals need a leader.
 std::int64_t TimeToLiveMin(const ServiceContext& node) {
   const std::int64_t ns = node.settings->replica().raft.election_timeout.ns * 3 / 2;
   return (ns + kSecond - 1) / kSecond;
 }
 
-absl::StatusOr<Batcher::Asked<pb::LeaseGrantResponse>> AskGrant(
+absl::StatusOr<Batcher::Prepared<pb::LeaseGrantResponse>> PrepareGrant(
     const pb::LeaseGrantRequest& request, std::int64_t min) {
   if (request.ttl() > kTimeToLiveMax) {
     return Error(absl::StatusCode::kOutOfRange, "too large lease TTL");
   }
-  return Batcher::Asked<pb::LeaseGrantResponse>{
-      kv::GrantLease{IdOf(request.id()), Seconds(std::max(request.ttl(), min))},
+  return Batcher::Prepared<pb::LeaseGrantResponse>{
+      kv::GrantLease{LeaseIdOf(request.id()), Seconds(std::max(request.ttl(), min))},
       [](ReplyResult& reply, pb::LeaseGrantResponse* response) {
         const auto& granted = std::get<kv::LeaseGranted>(std::get<kv::CommandResult>(reply));
         response->set_id(ToInt(granted.lease));
@@ -41,10 +41,10 @@ absl::StatusOr<Batcher::Asked<pb::LeaseGrantResponse>> AskGrant(
       }};
 }
 
-absl::StatusOr<Batcher::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
+absl::StatusOr<Batcher::Prepared<pb::LeaseTimeToLiveResponse>> PrepareTimeToLive(
     const pb::LeaseTimeToLiveRequest& request) {
-  return Batcher::Asked<pb::LeaseTimeToLiveResponse>{
-      Read{.keys = {}, .lease = IdOf(request.id()), .without_keys = !request.keys()},
+  return Batcher::Prepared<pb::LeaseTimeToLiveResponse>{
+      Read{.keys = {}, .lease = LeaseIdOf(request.id()), .without_keys = !request.keys()},
       [id = request.id()](ReplyResult& reply, pb::LeaseTimeToLiveResponse* response) {
         const auto& read = std::get<ReadResult>(reply);
         response->set_id(id);
@@ -62,14 +62,14 @@ absl::StatusOr<Batcher::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
 
 }  // namespace
 
-// Renews leases as a client asks for it. The answers come in the order of the requests.
+// A LeaseKeepAlive stream. Responses are sent in request order.
 class LeaseService::KeepAlive final : public rpc::Exchange {
  public:
   KeepAlive(LeaseService* service, rpc::Client* client)
-      : service_(*service), client_(*client), number_(++service->last_stream_) {
-    service_.streams_.Add(number_, this);
+      : service_(*service), client_(*client), id_(++service->last_stream_) {
+    service_.streams_.Add(id_, this);
   }
-  ~KeepAlive() override { service_.streams_.Remove(number_); }
+  ~KeepAlive() override { service_.streams_.Remove(id_); }
 
   void OnMessage(std::string message) override {
     pb::LeaseKeepAliveRequest request;
@@ -89,7 +89,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void OnHalfClosed() override {
     is_half_closed_ = true;
-    TellWhatIsReady();
+    SendReadyResponses();
   }
 
  private:
@@ -105,59 +105,59 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   void RenewWaiting() {
     const ServiceContext& node = service_.batcher_.context();
     while (!has_ended_ && !waiting_.empty() &&
-           under_way_.size() < node.thresholds.renewals_in_flight) {
-      under_way_.push_back(
+           in_flight_.size() < node.thresholds.renewals_in_flight) {
+      in_flight_.push_back(
           {waiting_.front(), node.Now() + node.thresholds.request_timeout, std::nullopt});
       waiting_.pop_front();
-      Renew(first_ + under_way_.size() - 1);
+      Renew(first_ + in_flight_.size() - 1);
     }
   }
 
-  void Renew(std::uint64_t turn) {
-    const Renewal& renewal = under_way_.at(turn - first_);
-    const auto learn = [service = &service_, stream = number_, turn](ReplyResult reply,
-                                                                     const ResponseBudget::Hold&) {
-      service->run_([service, stream, turn, reply = std::move(reply)] {
+  void Renew(std::uint64_t sequence) {
+    const Renewal& renewal = in_flight_.at(sequence - first_);
+    const auto on_reply = [service = &service_, stream = id_, sequence](
+                              ReplyResult reply, const ResponseBudget::Hold&) {
+      service->run_([service, stream, sequence, reply = std::move(reply)] {
         if (KeepAlive* const open = service->streams_.Find(stream)) {
-          open->Learn(turn, reply);
+          open->OnReply(sequence, reply);
         }
       });
     };
-    service_.batcher_.Submit({.body = kv::RenewLease{IdOf(renewal.id)},
+    service_.batcher_.Submit({.body = kv::RenewLease{LeaseIdOf(renewal.id)},
                               .deadline = renewal.deadline,
-                              .done = learn,
+                              .done = on_reply,
                               .waits_for_leader = true,
                               .credentials = client_.credentials(),
                               .client = ClientOf(client_.peer()),
                               .is_paced = true});
   }
 
-  void Learn(std::uint64_t turn, const ReplyResult& reply) {
-    Renewal& renewal = under_way_.at(turn - first_);
-    // Its entry was lost with a leader, or is hidden in a snapshot.
+  void OnReply(std::uint64_t sequence, const ReplyResult& reply) {
+    Renewal& renewal = in_flight_.at(sequence - first_);
+    // Retry if the entry was lost in a leader change, or a snapshot hid its outcome.
     if (const auto* refusal = std::get_if<Refusal>(&reply);
         refusal != nullptr &&
         (refusal->kind == RefusalKind::kDropped || refusal->kind == RefusalKind::kUnknown) &&
         !has_ended_ && service_.batcher_.context().Now() < renewal.deadline) {
-      Renew(turn);
+      Renew(sequence);
       return;
     }
     renewal.reply = reply;
-    TellWhatIsReady();
+    SendReadyResponses();
   }
 
-  void TellWhatIsReady() {
-    for (; !has_ended_ && !under_way_.empty() && under_way_.front().reply; ++first_) {
-      Tell(under_way_.front());
-      under_way_.pop_front();
+  void SendReadyResponses() {
+    for (; !has_ended_ && !in_flight_.empty() && in_flight_.front().reply; ++first_) {
+      SendResponse(in_flight_.front());
+      in_flight_.pop_front();
     }
     RenewWaiting();
-    if (is_half_closed_ && under_way_.empty()) {
+    if (is_half_closed_ && in_flight_.empty()) {
       End(absl::OkStatus());
     }
   }
 
-  void Tell(const Renewal& renewal) {
+  void SendResponse(const Renewal& renewal) {
     const std::optional<absl::Status> error = ErrorOf(*renewal.reply);
     if (error && !HasError(*renewal.reply, kv::CommandError::kLeaseNotFound)) {
       End(*error);
@@ -165,7 +165,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     }
     pb::LeaseKeepAliveResponse response;
     response.set_id(renewal.id);
-    // A lease that is not there is no error: it has no time to live.
+    // A missing lease is reported as TTL 0, not as an error.
     if (!error) {
       const auto& renewed = std::get<kv::LeaseRenewed>(std::get<kv::CommandResult>(*renewal.reply));
       response.set_ttl(SecondsOf(renewed.time_to_live));
@@ -175,18 +175,18 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     client_.Send(response);
   }
 
-  void End(const absl::Status& why) {
+  void End(const absl::Status& status) {
     if (!std::exchange(has_ended_, true)) {
-      client_.Finish(ToStatus(why));
+      client_.Finish(ToStatus(status));
     }
   }
 
   LeaseService& service_;
   rpc::Client& client_;
-  const std::uint64_t number_;
-  std::deque<std::int64_t> waiting_;  // leases, after those in flight
-  std::deque<Renewal> under_way_;
-  std::uint64_t first_ = 0;  // the number of under_way_'s first
+  const std::uint64_t id_;
+  std::deque<std::int64_t> waiting_;  // lease IDs not yet submitted
+  std::deque<Renewal> in_flight_;
+  std::uint64_t first_ = 0;  // the sequence number of in_flight_.front()
   bool is_half_closed_ = false;
   bool has_ended_ = false;
 };
@@ -197,17 +197,17 @@ void LeaseService::AddTo(rpc::Methods* methods) {
   all["/etcdserverpb.Lease/LeaseGrant"] =
       batcher_.Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse>(
           Method::kLeaseGrant,
-          [min](const pb::LeaseGrantRequest& request) { return AskGrant(request, min); });
+          [min](const pb::LeaseGrantRequest& request) { return PrepareGrant(request, min); });
   all["/etcdserverpb.Lease/LeaseRevoke"] =
       batcher_.Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse>(
           Method::kLeaseRevoke,
           [](pb::LeaseRevokeRequest request) -> absl::StatusOr<RequestBody> {
-            return RequestBody(kv::RevokeLease{IdOf(request.id())});
+            return RequestBody(kv::RevokeLease{LeaseIdOf(request.id())});
           },
           [](ReplyResult&, pb::LeaseRevokeResponse*) {});
   all["/etcdserverpb.Lease/LeaseTimeToLive"] =
       batcher_.Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse>(
-          Method::kLeaseTimeToLive, AskTimeToLive);
+          Method::kLeaseTimeToLive, PrepareTimeToLive);
   all["/etcdserverpb.Lease/LeaseLeases"] =
       batcher_.Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse>(
           Method::kLeases,

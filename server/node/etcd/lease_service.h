@@ -10,10 +10,10 @@
 
 namespace lockstep::server::etcd {
 
-// Belongs to the thread of the port that has its methods.
+// Used only on the port's thread.
 class LeaseService {
  public:
-  // `batcher` must outlive the service; `run` is called from when its methods are.
+  // `batcher` must outlive the service. `run` is not used before the first call.
   LeaseService(Batcher* batcher, RunOnPort run) : batcher_(*batcher), run_(std::move(run)) {}
 
   void AddTo(rpc::Methods* methods);

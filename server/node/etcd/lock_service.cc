@@ -24,20 +24,20 @@ class LockCall final : public QueueCall {
     }
   }
 
-  void OnTurn(Revision now) override {
+  void OnAcquired(Revision now) override {
     v3lockpb::LockResponse response;
     FillHeader(node(), now, response.mutable_header());
     response.set_key(key());
     Succeed(response);
   }
 
-  absl::Status PlaceLost() const override {
+  absl::Status KeyLostError() const override {
     return {absl::StatusCode::kUnknown, "mutex: session is expired"};
   }
 };
 
 struct Unlock {
-  static absl::StatusOr<RequestBody> Ask(const v3lockpb::UnlockRequest& request) {
+  static absl::StatusOr<RequestBody> Prepare(const v3lockpb::UnlockRequest& request) {
     if (request.key().empty()) {
       return Invalid("key is not provided");
     }
@@ -46,7 +46,7 @@ struct Unlock {
         kv::DeleteRange{.keys = {request.key()}, .without_previous = true});
     return RequestBody(std::move(unlock));
   }
-  static absl::Status Answer(const ReplyResult&, v3lockpb::UnlockResponse*) {
+  static absl::Status FillResponse(const ReplyResult&, v3lockpb::UnlockResponse*) {
     return absl::OkStatus();
   }
 };

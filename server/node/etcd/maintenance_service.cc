@@ -23,7 +23,7 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Those that operators have raised, and those that follow this member's state and clear with their cause.
+// Returns the alarms raised by operators, and those derived from this member's state, which clear automatically.
 std::set<kv::Alarm> AlarmsOf(const lockstep::Status& status) {
   std::set<kv::Alarm> alarms(status.alarms.begin(), status.alarms.end());
   if (status.short_of_space) {
@@ -35,8 +35,8 @@ std::set<kv::Alarm> AlarmsOf(const lockstep::Status& status) {
   return alarms;
 }
 
-absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
-                    const pb::StatusRequest&, pb::StatusResponse* response) {
+absl::Status FillResponse(const ServiceContext& node, const lockstep::Status& status,
+                          const pb::StatusRequest&, pb::StatusResponse* response) {
   const v1::DatabaseSize size = DescribeDatabase(node, status);
   response->set_version(kEtcdVersion);
   response->set_dbsize(static_cast<std::int64_t>(size.total_bytes()));
@@ -70,8 +70,8 @@ void AddAlarm(const kv::Alarm& alarm, pb::AlarmResponse* response) {
   added.set_alarm(static_cast<pb::AlarmType>(alarm.type));
 }
 
-absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
-                    const pb::AlarmRequest& request, pb::AlarmResponse* response) {
+absl::Status FillResponse(const ServiceContext&, const lockstep::Status& status,
+                          const pb::AlarmRequest& request, pb::AlarmResponse* response) {
   for (const kv::Alarm& alarm : AlarmsOf(status)) {
     const auto type = static_cast<pb::AlarmType>(alarm.type);
     if (request.alarm() == pb::NONE || request.alarm() == type) {
@@ -82,16 +82,17 @@ absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
 }
 
 // As in etcd, an unknown action or type needs root too, and does nothing.
-absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::AlarmRequest& request) {
+absl::StatusOr<Batcher::Prepared<pb::AlarmResponse>> PrepareAlarmChange(
+    const pb::AlarmRequest& request) {
   if (!pb::AlarmRequest::AlarmAction_IsValid(request.action()) ||
       (request.alarm() != pb::NOSPACE && request.alarm() != pb::CORRUPT)) {
-    return Batcher::Asked<pb::AlarmResponse>{
+    return Batcher::Prepared<pb::AlarmResponse>{
         Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
         [](ReplyResult&, pb::AlarmResponse*) {}};
   }
   const kv::SetAlarm set{{{request.memberid()}, static_cast<kv::Alarm::Type>(request.alarm())},
                          request.action() == pb::AlarmRequest::ACTIVATE};
-  return Batcher::Asked<pb::AlarmResponse>{
+  return Batcher::Prepared<pb::AlarmResponse>{
       set, [set](ReplyResult& reply, pb::AlarmResponse* response) {
         if (set.is_active ||
             std::get<kv::AlarmSet>(std::get<kv::CommandResult>(reply)).was_active) {
@@ -100,10 +101,10 @@ absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::Alarm
       }};
 }
 
-// There is nothing to do: what is free in the file is used again.
-absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::DefragmentRequest&,
-                    pb::DefragmentResponse* response) {
-  response->clear_header();  // as etcd has it
+// Defragment does nothing, because free pages are reused.
+absl::Status FillResponse(const ServiceContext&, const lockstep::Status&,
+                          const pb::DefragmentRequest&, pb::DefragmentResponse* response) {
+  response->clear_header();  // as in etcd
   return absl::OkStatus();
 }
 
@@ -113,7 +114,7 @@ struct Version {
   friend bool operator==(const Version&, const Version&) = default;
 };
 
-// "3.5" or "3.5.0"; nullopt for anything else. What comes after the second dot says nothing here.
+// Parses "3.5" or "3.5.0", ignoring the patch number. Returns nullopt for any other format.
 std::optional<Version> ParseVersion(const std::string& text) {
   const std::vector<std::string> parts = absl::StrSplit(text, '.');
   std::array<unsigned, 3> numbers{};
@@ -129,10 +130,9 @@ std::optional<Version> ParseVersion(const std::string& text) {
   return Version{numbers[0], numbers[1]};
 }
 
-// The data here is not etcd's, and no release of etcd can take it over: what could be asked for is
-// judged, and nothing else is done.
-absl::Status Answer(const ServiceContext&, const lockstep::Status&,
-                    const pb::DowngradeRequest& request, pb::DowngradeResponse* response) {
+// Downgrade only validates the request, because no etcd release can read Lockstep's files.
+absl::Status FillResponse(const ServiceContext&, const lockstep::Status&,
+                          const pb::DowngradeRequest& request, pb::DowngradeResponse* response) {
   const Version now = *ParseVersion(kEtcdClusterVersion);
   if (request.action() != pb::DowngradeRequest::CANCEL) {
     const std::optional<Version> target = ParseVersion(request.version());
@@ -155,7 +155,7 @@ absl::Status BadTransferee() {
   return Error(absl::StatusCode::kFailedPrecondition, "bad leader transferee");
 }
 
-std::optional<absl::Status> WhyNotMoved(const ReplyResult& reply) {
+std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
   const auto* const refusal = std::get_if<Refusal>(&reply);
   if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader) {
     return Error(absl::StatusCode::kFailedPrecondition, "not leader");
@@ -169,64 +169,64 @@ std::optional<absl::Status> WhyNotMoved(const ReplyResult& reply) {
   return ErrorOf(reply);
 }
 
-// A call that is answered with what the replica says of itself.
+// A call whose response is built from the replica's status.
 template <class Request, class Response>
-class LookingCall final : public EtcdCall {
+class MaintenanceCall final : public EtcdCall {
  public:
-  bool takes_long() const override { return true; }  // it may ask the file system
+  bool takes_long() const override { return true; }  // may access the file system
 
   void Complete() override {
     if (status.code != absl::StatusCode::kOk) {
-      return;  // it has failed before
+      return;  // the request was malformed
     }
-    if (!found) {
+    if (!replica_status) {
       Fail(Error(absl::StatusCode::kUnavailable, "server stopped"));
       return;
     }
     Response response;
-    FillHeader(*node, found->summary.revision, response.mutable_header());
-    const absl::Status answered = Answer(*node, *found, asked, &response);
-    if (answered.ok()) {
+    FillHeader(*node, replica_status->summary.revision, response.mutable_header());
+    const absl::Status filled = FillResponse(*node, *replica_status, parsed, &response);
+    if (filled.ok()) {
       Succeed(response);
     } else {
-      Fail(answered);
+      Fail(filled);
     }
   }
 
-  Request asked;
+  Request parsed;
 
-  std::optional<lockstep::Status> found;
+  std::optional<lockstep::Status> replica_status;
 };
 
 template <class Request, class Response>
-rpc::Method Look(const ServiceContext* node, Method method) {
-  using Kind = LookingCall<Request, Response>;
+rpc::Method MaintenanceMethod(const ServiceContext* node, Method method) {
+  using Kind = MaintenanceCall<Request, Response>;
   return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
     call->node = node;
     call->method = method;
-    if (!call->asked.ParseFromString(call->request)) {
+    if (!call->parsed.ParseFromString(call->request)) {
       call->Fail(MalformedRequest());
       rpc::Call::Return(std::move(call));
       return;
     }
-    // Who has made room finds it, and need not wait for the next look.
+    // An operator who has freed disk space sees the effect without waiting for the next poll.
     node->dispatcher->PollDiskSpace();
     node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
-      std::unique_ptr<Kind> answered(waiting);
+      std::unique_ptr<Kind> served(waiting);
       if (status != nullptr) {
-        answered->found = *status;
+        served->replica_status = *status;
       }
-      rpc::Call::Return(std::move(answered));
+      rpc::Call::Return(std::move(served));
     });
   });
 }
 
-// A change is a command. The list needs no leader.
+// Changing an alarm goes through the log. Listing alarms needs no leader.
 rpc::Method AlarmMethod(Batcher* batcher) {
   const rpc::Method list =
-      Look<pb::AlarmRequest, pb::AlarmResponse>(&batcher->context(), Method::kStatus);
+      MaintenanceMethod<pb::AlarmRequest, pb::AlarmResponse>(&batcher->context(), Method::kStatus);
   const rpc::Method change =
-      batcher->Unary<pb::AlarmRequest, pb::AlarmResponse>(Method::kAlarm, AskAlarmChange);
+      batcher->Unary<pb::AlarmRequest, pb::AlarmResponse>(Method::kAlarm, PrepareAlarmChange);
   return rpc::Unary<rpc::Call>([list, change](std::unique_ptr<rpc::Call> call) {
     pb::AlarmRequest request;
     const rpc::Method& chosen =
@@ -244,24 +244,24 @@ void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
   const ServiceContext* const node = &batcher->context();
   rpc::Methods& all = *methods;
   all["/etcdserverpb.Maintenance/Status"] =
-      Look<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
+      MaintenanceMethod<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/Alarm"] = AlarmMethod(batcher);
   all["/etcdserverpb.Maintenance/Defragment"] =
-      Look<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
+      MaintenanceMethod<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/Downgrade"] =
-      Look<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
+      MaintenanceMethod<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/MoveLeader"] =
       batcher->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
           Method::kTransferLeadership,
           [](const pb::MoveLeaderRequest& request)
-              -> absl::StatusOr<Batcher::Asked<pb::MoveLeaderResponse>> {
+              -> absl::StatusOr<Batcher::Prepared<pb::MoveLeaderResponse>> {
             if (request.targetid() == 0) {
               return BadTransferee();  // the replica would choose one
             }
-            return Batcher::Asked<pb::MoveLeaderResponse>{
+            return Batcher::Prepared<pb::MoveLeaderResponse>{
                 TransferLeadership{{request.targetid()}},
                 [](ReplyResult&, pb::MoveLeaderResponse* response) { response->clear_header(); },
-                &WhyNotMoved};
+                &MoveLeaderError};
           });
 }
 

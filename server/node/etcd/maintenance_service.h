@@ -1,4 +1,4 @@
-// What etcd's Maintenance service says of a member, and has it do.
+// etcd's Maintenance service: Status, Alarm, Defragment, Downgrade and MoveLeader.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_

@@ -13,10 +13,10 @@ namespace {
 using absl::StatusCode;
 using Outcome = MemberChange::Outcome;
 
-// More than people ask for at a time.
-constexpr std::size_t kWaitingMax = 100;
-constexpr Duration kTryEvery = Milliseconds(50);
-constexpr Duration kStatusWithin = Seconds(1);
+// Far more than operators submit concurrently.
+constexpr std::size_t kQueuedChangesMax = 100;
+constexpr Duration kRetryInterval = Milliseconds(50);
+constexpr Duration kStatusTimeout = Seconds(1);
 
 absl::Status Stopped() { return Error(StatusCode::kUnavailable, "server stopped"); }
 absl::Status NotLeader() { return Error(StatusCode::kFailedPrecondition, "not leader"); }
@@ -27,12 +27,12 @@ void MemberChanges::Submit(MemberChange change) {
   absl::Status refusal = Stopped();
   {
     const net::MonitorLock lock(*monitor_);
-    if (!stop_ && waiting_.size() < kWaitingMax) {
+    if (!stop_ && waiting_.size() < kQueuedChangesMax) {
       waiting_.push_back(std::move(change));
       if (task_ == nullptr) {
         task_ = node_.environment->Spawn("member-changes", [this] {
           while (const std::optional<MemberChange> next = Next()) {
-            next->done(Make(*next));
+            next->done(Execute(*next));
           }
         });
       }
@@ -66,48 +66,48 @@ std::optional<MemberChange> MemberChanges::Next() {
   return change;
 }
 
-Outcome MemberChanges::Make(const MemberChange& change) {
-  absl::Status why = Error(StatusCode::kUnavailable, "request timed out");
+Outcome MemberChanges::Execute(const MemberChange& change) {
+  absl::Status last_error = Error(StatusCode::kUnavailable, "request timed out");
   while (true) {
-    if (std::optional<Outcome> outcome = Try(change, &why)) {
+    if (std::optional<Outcome> outcome = Try(change, &last_error)) {
       return *std::move(outcome);
     }
     const net::MonitorLock lock(*monitor_);
-    if (monitor_->Await(node_.Now() + kTryEvery, [this] { return stop_; })) {
+    if (monitor_->Await(node_.Now() + kRetryInterval, [this] { return stop_; })) {
       return Stopped();
     }
     if (node_.Now() >= change.deadline) {
-      return why;
+      return last_error;
     }
   }
 }
 
-std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Status* why) {
-  const std::optional<lockstep::Status> status = node_.dispatcher->GetStatusNow(kStatusWithin);
+std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Status* last_error) {
+  const std::optional<lockstep::Status> status = node_.dispatcher->GetStatusNow(kStatusTimeout);
   if (!status) {
     return std::nullopt;
   }
   if (status->leader == status->id && status->membership.index > status->commit_index) {
     // The response may depend on the members, and an uncommitted change can still be lost.
-    *why = Error(StatusCode::kUnavailable, "unhealthy cluster");
+    *last_error = Error(StatusCode::kUnavailable, "unhealthy cluster");
     return std::nullopt;
   }
   if (status->leader == status->id) {
-    return TryAsLeader(change, status->membership.membership, why);
+    return TryAsLeader(change, status->membership.membership, last_error);
   }
-  if (change.is_passed_on) {
+  if (change.is_forwarded) {
     return NotLeader();
   }
   if (status->leader == NodeId()) {
-    *why = NoLeader();
+    *last_error = NoLeader();
     return std::nullopt;
   }
-  return PassOn(change, status->leader, why);
+  return Forward(change, status->leader, last_error);
 }
 
 std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
                                                   const raft::Membership& members,
-                                                  absl::Status* why) {
+                                                  absl::Status* last_error) {
   absl::StatusOr<std::optional<raft::MembershipChange>> plan = change.plan(members);
   if (!plan.ok()) {
     return plan.status();
@@ -126,14 +126,14 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   }
   switch (refusal->kind) {
     case RefusalKind::kNotLeader:
-      *why = NoLeader();
+      *last_error = NoLeader();
       return std::nullopt;
     case RefusalKind::kNotReady:
-      if (!change.waits) {
+      if (!change.waits_until_ready) {
         return Error(StatusCode::kFailedPrecondition,
                      "can only promote a learner member which is in sync with leader");
       }
-      *why = Error(StatusCode::kUnavailable, "unhealthy cluster");
+      *last_error = Error(StatusCode::kUnavailable, "unhealthy cluster");
       return std::nullopt;
     case RefusalKind::kInvalid:
       return Error(StatusCode::kUnknown,
@@ -143,11 +143,11 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   }
 }
 
-std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId leader,
-                                             absl::Status* why) {
+std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId leader,
+                                              absl::Status* last_error) {
   const std::string address = node_.directory->PeerAddressOf(leader);
   if (address.empty()) {
-    *why = NoLeader();
+    *last_error = NoLeader();
     return std::nullopt;
   }
   const auto stopped = [this] {
@@ -158,9 +158,9 @@ std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId 
     return Stopped();
   }
   if (node_.Now() >= change.deadline) {
-    return *why;
+    return *last_error;
   }
-  // The leader takes it for this member's own request.
+  // Check the client's permission here, because the leader sees only this member's credentials.
   const ReplyResult checked = node_.dispatcher->Execute(
       Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
       change.credentials, change.deadline);
@@ -169,16 +169,16 @@ std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId 
   }
   net::CallParameters call{.deadline = change.deadline, .cancelled = stopped};
   if (!std::holds_alternative<ReadResult>(checked) || !AddMemberToken(node_, &call)) {
-    *why = NoLeader();
+    *last_error = NoLeader();
     return std::nullopt;
   }
   net::CallResult result = node_.peer_transport->Call(address, change.method, change.request, call);
   if (result.status.ok()) {
-    return LeadersAnswer{std::move(result.response)};
+    return LeaderReply{std::move(result.response)};
   }
   const absl::Status error(result.status.code, result.status.text);
   if (!result.status.was_sent || error == NotLeader()) {
-    *why = NoLeader();
+    *last_error = NoLeader();
     return std::nullopt;  // the leader is gone, or is another member: nothing was changed
   }
   // Without a response the change may have been made, and a retry could make it twice.

@@ -1,5 +1,5 @@
-// Changes of members that etcd's clients ask for. Any member takes them: one that does not lead passes them
-// on. They are rare and wait for one another, so that they have a task of their own.
+// Executes the membership changes of etcd's API. Any member accepts them, and a follower forwards them to the leader.
+// They are rare, and run one at a time in a background task.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MEMBER_CHANGES_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MEMBER_CHANGES_H_
@@ -21,25 +21,25 @@
 
 namespace lockstep::server::etcd {
 
-// The message with which the leader has answered the same request.
-struct LeadersAnswer {
+// The leader's serialized response to a forwarded request.
+struct LeaderReply {
   std::string message;
 };
 
 struct MemberChange {
-  // What is to be changed in `members`, nullopt if all is so already, or why it cannot be.
+  // Returns the change to make to the given membership, nullopt if none is needed, or an error.
   std::function<absl::StatusOr<std::optional<raft::MembershipChange>>(const raft::Membership&)>
       plan;
   Instant deadline;
-  bool waits = true;  // until the change can be made, and not only for others that are under way
+  bool waits_until_ready = true;  // retry while the replica is not ready for the change
   kv::Credentials credentials;
-  // The request, for the leader.
+  // The method's path and the serialized request, for forwarding.
   std::string method;
   std::string request;
-  bool is_passed_on = false;  // by another member: it is passed on once
+  bool is_forwarded = false;  // by another member; it is not forwarded again
 
-  using Outcome = std::variant<absl::Status, raft::Membership, LeadersAnswer>;
-  // Called exactly once: why nothing was changed, or the members as they are then.
+  using Outcome = std::variant<absl::Status, raft::Membership, LeaderReply>;
+  // Called exactly once, with an error, the resulting membership, or the leader's response.
   std::function<void(Outcome)> done;
 };
 
@@ -48,7 +48,6 @@ class MemberChanges {
   // `node` must outlive this.
   explicit MemberChanges(const ServiceContext* node)
       : node_(*node), monitor_(node->environment->NewMonitor()) {}
-  // As Stop().
   ~MemberChanges() { Stop(); }
 
   MemberChanges(const MemberChanges&) = delete;
@@ -56,29 +55,29 @@ class MemberChanges {
 
   const ServiceContext& node() const { return node_; }
 
-  // Any thread.
+  // Queues a change, or fails it if the queue is full. Thread-safe.
   void Submit(MemberChange change);
 
-  // Refuses what is under way and whatever comes. REQUIRES: the driver has stopped, or will answer soon.
+  // Fails all pending and future changes. REQUIRES: the core thread has stopped, or will reply soon.
   void Stop();
 
  private:
-  // Nullopt once the task is to stop.
+  // Waits for the next change. Returns nullopt after Stop(), once the queue is empty.
   std::optional<MemberChange> Next();
-  MemberChange::Outcome Make(const MemberChange& change);
-  // Nullopt, with `why`: it is to be tried again.
-  std::optional<MemberChange::Outcome> Try(const MemberChange& change, absl::Status* why);
+  MemberChange::Outcome Execute(const MemberChange& change);
+  // These make one attempt. Nullopt means retry; `last_error` is the error to report if the deadline passes.
+  std::optional<MemberChange::Outcome> Try(const MemberChange& change, absl::Status* last_error);
   std::optional<MemberChange::Outcome> TryAsLeader(const MemberChange& change,
                                                    const raft::Membership& members,
-                                                   absl::Status* why);
-  std::optional<MemberChange::Outcome> PassOn(const MemberChange& change, NodeId leader,
-                                              absl::Status* why);
+                                                   absl::Status* last_error);
+  std::optional<MemberChange::Outcome> Forward(const MemberChange& change, NodeId leader,
+                                               absl::Status* last_error);
 
   const ServiceContext& node_;
   const std::unique_ptr<net::Monitor> monitor_;
   std::deque<MemberChange> waiting_;  // guarded by monitor_, as all below
   bool stop_ = false;
-  std::unique_ptr<net::Task> task_;  // from the first change on
+  std::unique_ptr<net::Task> task_;  // started by the first change
 };
 
 }  // namespace lockstep::server::etcd

@@ -30,7 +30,7 @@ std::string UrlOf(const std::string& address, bool is_encrypted) {
   return SchemeOf(is_encrypted) + address;
 }
 
-// One that was added and that nobody has started yet has no name, which is how tools know it.
+// A member that was added but never started has no name. etcd's tools recognize it by that.
 void EncodeContact(const ServiceContext& node, NodeId id, const raft::Member& member,
                    pb::Member* out) {
   if (const std::optional<Contact> contact = ParseContact(member.client_address)) {
@@ -46,26 +46,26 @@ void EncodeContact(const ServiceContext& node, NodeId id, const raft::Member& me
   }
 }
 
-void Encode(const ServiceContext& node, const Membership& membership,
-            RepeatedPtrField<pb::Member>* out) {
+void EncodeMembers(const ServiceContext& node, const Membership& membership,
+                   RepeatedPtrField<pb::Member>* out) {
   for (const auto& [id, member] : membership.members) {
     pb::Member& added = *out->Add();
     added.set_id(id.value);
     added.add_peerurls(
         UrlOf(node.directory->PeerAddressOf(id, member), node.settings->peers_use_tls()));
     EncodeContact(node, id, member, &added);
-    // Who is to be a voter is none of those that somebody has to promote.
+    // A learner that will be promoted automatically is reported as a voter.
     added.set_islearner(member.learner && !member.promote);
   }
 }
 
-// A call that is answered with the members.
+// A call whose response lists the members.
 class MembersCall : public EtcdCall {
  public:
-  bool takes_long() const override { return true; }  // it is rare, and never holds up the data's
+  bool takes_long() const override { return true; }  // rare, and must not delay key-value calls
 
   absl::StatusOr<Membership> members = absl::UnknownError("");
-  std::optional<LeadersAnswer> leaders;  // counts instead, if it is there
+  std::optional<LeaderReply> leader_reply;  // if set, replaces `members`
 };
 
 template <class Response>
@@ -73,12 +73,12 @@ class MembersCallOf final : public MembersCall {
  public:
   void Complete() override {
     Response response;
-    if (leaders && !response.ParseFromString(leaders->message)) {
+    if (leader_reply && !response.ParseFromString(leader_reply->message)) {
       members = Error(StatusCode::kInternal, "malformed response from the leader");
-    } else if (!leaders && members.ok()) {
-      Encode(*node, *members, response.mutable_members());
+    } else if (!leader_reply && members.ok()) {
+      EncodeMembers(*node, *members, response.mutable_members());
       if constexpr (std::is_same_v<Response, pb::MemberAddResponse>) {
-        // Numbers only grow.
+        // IDs only grow, so the new member is the last.
         *response.mutable_member() = *response.members().rbegin();
       }
     }
@@ -91,12 +91,12 @@ class MembersCallOf final : public MembersCall {
   }
 };
 
-void Answer(std::unique_ptr<MembersCall> call, absl::StatusOr<Membership> members) {
+void ReturnMembers(std::unique_ptr<MembersCall> call, absl::StatusOr<Membership> members) {
   call->members = std::move(members);
   rpc::Call::Return(std::move(call));
 }
 
-// Hands `use` the members that this node knows of. It is called on the core thread, and must not block.
+// Calls `use` with this node's view of the membership, on the core thread. `use` must not block.
 template <class Use>
 void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
   Dispatcher* const dispatcher = call->node->dispatcher;
@@ -104,16 +104,16 @@ void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
       [waiting = call.release(), use = std::move(use)](const lockstep::Status* status) {
         std::unique_ptr<MembersCall> found(waiting);
         if (status == nullptr) {
-          Answer(std::move(found), Error(StatusCode::kUnavailable, "server stopped"));
+          ReturnMembers(std::move(found), Error(StatusCode::kUnavailable, "server stopped"));
         } else {
           use(std::move(found), status->membership.membership);
         }
       });
 }
 
-// Calls `next` with the call and the replica's answer, on the core thread.
+// Submits `body`, and calls `next` with the call and the reply, on the core thread.
 template <class Next>
-void Submit(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
+void SubmitForCall(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
   Dispatcher* const dispatcher = call->node->dispatcher;
   const Instant deadline = call->ReplyDeadline();
   kv::Credentials credentials = call->credentials;
@@ -124,40 +124,41 @@ void Submit(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
                      });
 }
 
-void List(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& request) {
-  const auto answer = [](std::unique_ptr<MembersCall> asked, const Membership& members) {
-    Answer(std::move(asked), members);
+void ListMembers(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& request) {
+  const auto respond = [](std::unique_ptr<MembersCall> pending, const Membership& members) {
+    ReturnMembers(std::move(pending), members);
   };
   if (!request.linearizable()) {
-    WithMembers(std::move(call), answer);
+    WithMembers(std::move(call), respond);
     return;
   }
-  // Once this node can answer a read, it has all that was committed before.
-  Submit(std::move(call),
-         Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
-         [answer](std::unique_ptr<MembersCall> asked, const ReplyResult& reply) {
-           if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-             Answer(std::move(asked), *error);
-           } else {
-             WithMembers(std::move(asked), answer);
-           }
-         });
+  // After a linearizable read, this node has every change that was committed before.
+  SubmitForCall(std::move(call),
+                Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
+                [respond](std::unique_ptr<MembersCall> pending, const ReplyResult& reply) {
+                  if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+                    ReturnMembers(std::move(pending), *error);
+                  } else {
+                    WithMembers(std::move(pending), respond);
+                  }
+                });
 }
 
 // ---- Changes
 
 absl::Status Refused(std::string_view text) { return Error(StatusCode::kFailedPrecondition, text); }
-absl::Status NoMember() { return Error(StatusCode::kNotFound, "member not found"); }
-absl::Status WrongUrls() { return Invalid("given member URLs are invalid"); }
+absl::Status MemberNotFound() { return Error(StatusCode::kNotFound, "member not found"); }
+absl::Status InvalidUrls() { return Invalid("given member URLs are invalid"); }
 
-// The peer address for a member that is not there yet (0), or that is to have no other from now on.
-absl::StatusOr<std::string> AddressIn(const ServiceContext& node, const Membership& members,
-                                      NodeId of, const RepeatedPtrField<std::string>& urls) {
+// Validates `urls` and chooses the peer address for member `target`, which is 0 for a new member.
+absl::StatusOr<std::string> ChoosePeerAddress(const ServiceContext& node, const Membership& members,
+                                              NodeId target,
+                                              const RepeatedPtrField<std::string>& urls) {
   std::vector<Url> valid;
   for (const std::string& url : urls) {
     const absl::StatusOr<Url> parsed = ParseUrl(url);
     if (!parsed.ok() || parsed->address.ToString().size() > raft::kAddressBytesMax) {
-      return WrongUrls();
+      return InvalidUrls();
     }
     // The scheme is not stored: all peers are dialed with TLS, or none.
     if (parsed->is_encrypted && !node.settings->peers_use_tls()) {
@@ -167,30 +168,30 @@ absl::StatusOr<std::string> AddressIn(const ServiceContext& node, const Membersh
   }
   for (const auto& [id, member] : members.members) {
     const std::string taken = node.directory->PeerAddressOf(id, member);
-    if (id != of && std::any_of(valid.begin(), valid.end(), [&taken](const Url& url) {
+    if (id != target && std::any_of(valid.begin(), valid.end(), [&taken](const Url& url) {
           return url.address.ToString() == taken;
         })) {
       return Refused("Peer URLs already exists");
     }
   }
   if (valid.empty()) {
-    return WrongUrls();
+    return InvalidUrls();
   }
   return ChoosePeerUrl(valid).address.ToString();
 }
 
-// What a request changes; nullopt if it is so already.
+// The change that a request needs, or nullopt if it needs none.
 using Plan = absl::StatusOr<std::optional<raft::MembershipChange>>;
 
 Plan OneStanding(NodeId id, raft::Standing standing) {
   return raft::MembershipChange{.add = {}, .standings = {{id, standing}}, .updates = {}};
 }
 
-// The new one has no vote until it runs and has caught up, so that it can take no majority away. If it was
-// not added as a learner, it becomes a voter then.
+// A new member does not vote until it has caught up, so that adding it cannot break the quorum. It is then promoted
+// automatically, unless it was added as a learner.
 Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberAddRequest& request) {
-  const auto address = AddressIn(node, members, {}, request.peerurls());
+  const auto address = ChoosePeerAddress(node, members, {}, request.peerurls());
   if (!address.ok()) {
     return address.status();
   }
@@ -212,7 +213,7 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
 Plan PlanOf(const ServiceContext&, const Membership& members,
             const pb::MemberRemoveRequest& request) {
   return members.Find({request.id()}) == nullptr
-             ? NoMember()
+             ? MemberNotFound()
              : OneStanding({request.id()}, raft::Standing::kNone);
 }
 
@@ -220,9 +221,9 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberUpdateRequest& request) {
   const NodeId id{request.id()};
   if (members.Find(id) == nullptr) {
-    return NoMember();
+    return MemberNotFound();
   }
-  const auto address = AddressIn(node, members, id, request.peerurls());
+  const auto address = ChoosePeerAddress(node, members, id, request.peerurls());
   if (!address.ok()) {
     return address.status();
   }
@@ -237,7 +238,7 @@ Plan PlanOf(const ServiceContext&, const Membership& members,
             const pb::MemberPromoteRequest& request) {
   const raft::Member* const member = members.Find({request.id()});
   if (member == nullptr) {
-    return NoMember();
+    return MemberNotFound();
   }
   return member->learner ? OneStanding({request.id()}, raft::Standing::kVoter)
                          : Refused("can only promote a learner member");
@@ -253,15 +254,15 @@ rpc::Method MembersMethod(const ServiceContext* node, Method method, Serve serve
     if (request.ParseFromString(call->request)) {
       serve(std::move(call), request);
     } else {
-      Answer(std::move(call), MalformedRequest());
+      ReturnMembers(std::move(call), MalformedRequest());
     }
   });
 }
 
-// Makes the methods that change members.
-struct Changing {
+// Registers the methods that change the membership.
+struct ChangeRegistrar {
   MemberChanges* changes;
-  bool for_members;
+  bool for_peers;
   rpc::Methods* methods;
 
   template <class Request, class Response>
@@ -270,18 +271,18 @@ struct Changing {
     const std::string path = absl::StrCat("/etcdserverpb.Cluster/", name);
     (*methods)[path] = MembersMethod<Request, Response>(
         node, method,
-        [path, changes = changes, is_passed_on = for_members](std::unique_ptr<MembersCall> call,
-                                                              const Request& request) {
+        [path, changes = changes, is_forwarded = for_peers](std::unique_ptr<MembersCall> call,
+                                                            const Request& request) {
           MemberChange change;
           change.plan = [context = call->node, request](const Membership& members) {
             return PlanOf(*context, members, request);
           };
           change.deadline = call->ReplyDeadline();
-          change.waits = !std::is_same_v<Request, pb::MemberPromoteRequest>;
+          change.waits_until_ready = !std::is_same_v<Request, pb::MemberPromoteRequest>;
           change.credentials = call->credentials;
           change.method = path;
           change.request = call->request;
-          change.is_passed_on = is_passed_on;
+          change.is_forwarded = is_forwarded;
           change.done = [waiting = std::make_shared<std::unique_ptr<MembersCall>>(std::move(call))](
                             MemberChange::Outcome outcome) {
             std::unique_ptr<MembersCall> served = std::move(*waiting);
@@ -291,7 +292,7 @@ struct Changing {
               served->members = std::move(*members);
             } else {
               served->members = Membership();
-              served->leaders = std::get<LeadersAnswer>(std::move(outcome));
+              served->leader_reply = std::get<LeaderReply>(std::move(outcome));
             }
             rpc::Call::Return(std::move(served));
           };
@@ -302,22 +303,22 @@ struct Changing {
 
 }  // namespace
 
-void AddMemberChanges(MemberChanges* changes, bool for_members, rpc::Methods* methods) {
-  const Changing changing{changes, for_members, methods};
-  changing.Add<pb::MemberAddRequest, pb::MemberAddResponse>("MemberAdd", Method::kJoinCluster);
-  changing.Add<pb::MemberRemoveRequest, pb::MemberRemoveResponse>("MemberRemove",
-                                                                  Method::kLeaveCluster);
-  changing.Add<pb::MemberUpdateRequest, pb::MemberUpdateResponse>("MemberUpdate",
-                                                                  Method::kUpdateMember);
-  changing.Add<pb::MemberPromoteRequest, pb::MemberPromoteResponse>("MemberPromote",
-                                                                    Method::kPromote);
+void AddMemberChanges(MemberChanges* changes, bool for_peers, rpc::Methods* methods) {
+  const ChangeRegistrar registrar{changes, for_peers, methods};
+  registrar.Add<pb::MemberAddRequest, pb::MemberAddResponse>("MemberAdd", Method::kJoinCluster);
+  registrar.Add<pb::MemberRemoveRequest, pb::MemberRemoveResponse>("MemberRemove",
+                                                                   Method::kLeaveCluster);
+  registrar.Add<pb::MemberUpdateRequest, pb::MemberUpdateResponse>("MemberUpdate",
+                                                                   Method::kUpdateMember);
+  registrar.Add<pb::MemberPromoteRequest, pb::MemberPromoteResponse>("MemberPromote",
+                                                                     Method::kPromote);
 }
 
 void AddMember(MemberChanges* changes, rpc::Methods* methods) {
   (*methods)["/etcdserverpb.Cluster/MemberList"] =
       MembersMethod<pb::MemberListRequest, pb::MemberListResponse>(&changes->node(),
-                                                                   Method::kMembers, &List);
-  AddMemberChanges(changes, /*for_members=*/false, methods);
+                                                                   Method::kMembers, &ListMembers);
+  AddMemberChanges(changes, /*for_peers=*/false, methods);
 }
 
 }  // namespace lockstep::server::etcd

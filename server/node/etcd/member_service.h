@@ -1,5 +1,4 @@
-// etcd's Cluster service: who belongs to the cluster, and changes of that. They are those that there are
-// (core/raft/membership_change.h).
+// etcd's Cluster service: lists members, and maps etcd's membership changes to core/raft/membership_change.h.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MEMBER_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MEMBER_SERVICE_H_
@@ -12,9 +11,9 @@ namespace lockstep::server::etcd {
 // Adds the service's methods. `changes` must outlive them.
 void AddMember(MemberChanges* changes, rpc::Methods* methods);
 
-// Adds those that change members. `for_members`: they are for other members, which have passed a request
-// on, and pass nothing on themselves.
-void AddMemberChanges(MemberChanges* changes, bool for_members, rpc::Methods* methods);
+// Adds only the methods that change the membership. With `for_peers`, they serve requests that other members have
+// forwarded, and do not forward them again.
+void AddMemberChanges(MemberChanges* changes, bool for_peers, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

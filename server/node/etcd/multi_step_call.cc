@@ -9,23 +9,23 @@
 
 namespace lockstep::server::etcd {
 
-void MultiStepCalls::Take(std::vector<WatchResponse> answers) {
-  run_([this, answers = std::move(answers)] {
-    for (const WatchResponse& answer : answers) {
-      if (MultiStepCall* const call = open_.Find(answer.stream.value)) {
-        call->Hear(answer);
+void MultiStepCalls::Deliver(std::vector<WatchResponse> responses) {
+  run_([this, responses = std::move(responses)] {
+    for (const WatchResponse& response : responses) {
+      if (MultiStepCall* const call = open_.Find(response.stream.value)) {
+        call->OnWatchResponse(response);
       }
     }
   });
 }
 
-void MultiStepCalls::Order(RequestBody body) {
+void MultiStepCalls::SubmitDetached(RequestBody body) {
   Submit(std::move(body), kv::Credentials::Member(), /*client=*/1,
          [](const ReplyResult&, const ResponseBudget::Hold&) {});
 }
 
-void MultiStepCalls::OrderAs(kv::Credentials credentials, RequestBody body,
-                             std::function<void(const ReplyResult&)> next) {
+void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
+                                      std::function<void(const ReplyResult&)> next) {
   Submit(std::move(body), std::move(credentials), /*client=*/1,
          [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
            run_([next, reply = std::move(reply)] { next(reply); });
@@ -45,13 +45,13 @@ void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::
                                .stuck_timeout = context_.thresholds.request_timeout});
 }
 
-MultiStepCall::MultiStepCall(MultiStepCalls* all, rpc::Client* client)
-    : all_(*all), client_(*client), id_(all->context_.dispatcher->NewWatchStream()) {
-  all_.open_.Add(id_.value, this);
+MultiStepCall::MultiStepCall(MultiStepCalls* calls, rpc::Client* client)
+    : calls_(*calls), client_(*client), id_(calls->context_.dispatcher->NewWatchStream()) {
+  calls_.open_.Add(id_.value, this);
 }
 
 MultiStepCall::~MultiStepCall() {
-  all_.open_.Remove(id_.value);
+  calls_.open_.Remove(id_.value);
   if (has_watched_) {
     node().dispatcher->EndWatch(id_);
   }
@@ -76,7 +76,7 @@ void MultiStepCall::OnHalfClosed() {
 }
 
 void MultiStepCall::OnWritable() {
-  if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
+  if (const std::uint64_t taken = std::exchange(unacknowledged_bytes_, 0); taken > 0) {
     node().dispatcher->WatchTaken(id_, taken);
   }
   if (!has_ended_) {
@@ -84,8 +84,8 @@ void MultiStepCall::OnWritable() {
   }
 }
 
-void MultiStepCall::Ask(RequestBody body, Next next, Next if_left) {
-  Try(
+void MultiStepCall::Submit(RequestBody body, Next next, Next if_ended) {
+  TrySubmit(
       std::move(body),
       [this, next = std::move(next)](const ReplyResult& reply) {
         if (const std::optional<absl::Status> error = ErrorOf(reply)) {
@@ -94,46 +94,46 @@ void MultiStepCall::Ask(RequestBody body, Next next, Next if_left) {
           next(reply);
         }
       },
-      std::move(if_left));
+      std::move(if_ended));
 }
 
-void MultiStepCall::AskToRead(Read read, Next next) {
-  // A replica lets each of them wait for a leader, so that there are few. With a stalled disk, it does not.
-  constexpr int kRepeatsMax = 100;
+void MultiStepCall::SubmitRead(Read read, Next next) {
+  // Retries are rare, because each attempt waits for a leader. With a stalled disk it would not wait.
+  constexpr int kRetriesMax = 100;
   RequestBody body = read;
-  Try(std::move(body),
-      [this, read = std::move(read), next = std::move(next)](const ReplyResult& reply) {
-        const auto* const refusal = std::get_if<Refusal>(&reply);
-        if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader &&
-            !refusal->is_disk_stalled && repeats_ < kRepeatsMax) {
-          ++repeats_;
-          AskToRead(read, next);
-        } else if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-          Fail(*error);
-        } else {
-          next(reply);
-        }
-      });
+  TrySubmit(std::move(body),
+            [this, read = std::move(read), next = std::move(next)](const ReplyResult& reply) {
+              const auto* const refusal = std::get_if<Refusal>(&reply);
+              if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader &&
+                  !refusal->is_disk_stalled && read_retries_ < kRetriesMax) {
+                ++read_retries_;
+                SubmitRead(read, next);
+              } else if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+                Fail(*error);
+              } else {
+                next(reply);
+              }
+            });
 }
 
-void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
-  const auto learn = [all = &all_, id = id_, next = std::move(next),
-                      if_left = std::move(if_left)](const ReplyResult& reply) {
-    const MultiStepCall* const call = all->open_.Find(id.value);
+void MultiStepCall::TrySubmit(RequestBody body, Next next, Next if_ended) {
+  const auto on_reply = [calls = &calls_, id = id_, next = std::move(next),
+                         if_ended = std::move(if_ended)](const ReplyResult& reply) {
+    const MultiStepCall* const call = calls->open_.Find(id.value);
     if (call != nullptr && !call->has_ended_) {
       next(reply);
-    } else if (if_left != nullptr) {
-      if_left(reply);
+    } else if (if_ended != nullptr) {
+      if_ended(reply);
     }
   };
-  all_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
-              [all = &all_, learn](ReplyResult reply, ResponseBudget::Hold hold) {
-                // A std::function can be copied, and so must be what it has.
-                all->run_([learn, reply = std::move(reply),
-                           held = std::make_shared<ResponseBudget::Hold>(std::move(hold))] {
-                  learn(reply);
+  calls_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
+                [calls = &calls_, on_reply](ReplyResult reply, ResponseBudget::Hold hold) {
+                  // std::function requires copyable captures.
+                  calls->run_([on_reply, reply = std::move(reply),
+                               held = std::make_shared<ResponseBudget::Hold>(std::move(hold))] {
+                    on_reply(reply);
+                  });
                 });
-              });
 }
 
 const kv::Credentials& MultiStepCall::RefreshCredentials() {
@@ -150,43 +150,43 @@ void MultiStepCall::OutliveToken(std::function<void()> next) {
     next();
     return;
   }
-  AskToRead({.keys = {},
-             .consistency = Consistency::kSerializable,
-             .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
-            [this, next = std::move(next)](const ReplyResult& reply) {
-              // Without authentication a token proves nothing.
-              if (const kv::AuthInfo& auth = std::get<ReadResult>(reply).auth; auth.is_enabled) {
-                credentials_ = {Proof::kCertificate, auth.names.front()};
-              }
-              next();
-            });
+  SubmitRead({.keys = {},
+              .consistency = Consistency::kSerializable,
+              .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
+             [this, next = std::move(next)](const ReplyResult& reply) {
+               // Without authentication a token proves nothing.
+               if (const kv::AuthInfo& auth = std::get<ReadResult>(reply).auth; auth.is_enabled) {
+                 credentials_ = {Proof::kCertificate, auth.names.front()};
+               }
+               next();
+             });
 }
 
-void MultiStepCall::Watch(CreateWatch create, News news) {
+void MultiStepCall::Watch(CreateWatch create, EventCallback on_events) {
   has_watched_ = true;
-  news_ = std::move(news);
+  on_events_ = std::move(on_events);
   create.id = ++watch_;
   create.credentials = RefreshCredentials();
-  node().dispatcher->Watch(id_, std::move(create), &all_);
+  node().dispatcher->Watch(id_, std::move(create), &calls_);
 }
 
 void MultiStepCall::StopWatching() {
-  if (std::exchange(news_, nullptr) != nullptr) {
-    node().dispatcher->Watch(id_, CancelWatch{watch_}, &all_);
+  if (std::exchange(on_events_, nullptr) != nullptr) {
+    node().dispatcher->Watch(id_, CancelWatch{watch_}, &calls_);
   }
 }
 
-void MultiStepCall::Hear(const WatchResponse& answer) {
-  untaken_ += answer.bytes;
-  // What is said of an earlier watch does not matter any more. `news` may end this one.
-  if (const News news = has_ended_ ? nullptr : news_) {
-    const auto* const events = std::get_if<WatchEvents>(&answer.said);
-    const auto* const canceled = std::get_if<WatchCanceled>(&answer.said);
+void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
+  unacknowledged_bytes_ += response.bytes;
+  // Responses for earlier watches are ignored. The callback is copied, because it may call StopWatching().
+  if (const EventCallback on_events = has_ended_ ? nullptr : on_events_) {
+    const auto* const events = std::get_if<WatchEvents>(&response.said);
+    const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
     if (events != nullptr && events->id == watch_) {
-      news(events);
+      on_events(events);
     } else if (canceled != nullptr && canceled->id == watch_) {
-      news(nullptr);
-    } else if (const auto* const refused = std::get_if<WatchRefused>(&answer.said)) {
+      on_events(nullptr);
+    } else if (const auto* const refused = std::get_if<WatchRefused>(&response.said)) {
       Fail(refused->reason == WatchRefused::Reason::kDenied
                ? ErrorOf(refused->denial)
                : absl::UnknownError("the keys cannot be watched"));
@@ -197,9 +197,9 @@ void MultiStepCall::Hear(const WatchResponse& answer) {
   }
 }
 
-void MultiStepCall::Succeed(const google::protobuf::MessageLite& answer) {
+void MultiStepCall::Succeed(const google::protobuf::MessageLite& response) {
   if (!std::exchange(has_ended_, true)) {
-    client_.Send(answer);
+    client_.Send(response);
     client_.Finish({});
   }
 }

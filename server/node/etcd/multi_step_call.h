@@ -1,5 +1,5 @@
-// Calls that take more than one request to the replica: they ask for something, watch keys, and ask again.
-// A call that waits costs memory alone.
+// Calls that need several requests to the replica, and may watch keys in between: locks, elections and scans. Steps are
+// chained by callbacks, so a waiting call holds no thread.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MULTI_STEP_CALL_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MULTI_STEP_CALL_H_
@@ -25,21 +25,20 @@ namespace lockstep::server::etcd {
 
 class MultiStepCall;
 
-// What all calls share. Belongs to the thread of the port that has their methods.
+// Routes replies and watch responses to the open multi-step calls. Used on the port's thread.
 class MultiStepCalls final : public WatchSink {
  public:
-  // `context` must outlive this; `run` is called from when the methods are.
+  // `context` must outlive this. `run` is not used before the first call.
   MultiStepCalls(const ServiceContext* context, RunOnPort run)
       : context_(*context), run_(std::move(run)) {}
 
-  // Asks for something that is to be done whatever becomes of the call that wants it, and of its
-  // user's permissions.
-  void Order(RequestBody body);
-  // The same with a user's permissions. Then calls `next`, also after an error.
-  void OrderAs(kv::Credentials credentials, RequestBody body,
-               std::function<void(const ReplyResult&)> next);
+  // Submits a request with the member's own permissions, independently of any call, and ignores the reply.
+  void SubmitDetached(RequestBody body);
+  // Submits a request with `credentials`, independently of any call. Calls `next` with the reply, even an error.
+  void SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
+                        std::function<void(const ReplyResult&)> next);
 
-  void Take(std::vector<WatchResponse> answers) override;
+  void Deliver(std::vector<WatchResponse> responses) override;
 
  private:
   friend class MultiStepCall;
@@ -52,12 +51,11 @@ class MultiStepCalls final : public WatchSink {
   OpenStreams<MultiStepCall> open_;
 };
 
-// One call. It takes one message, and is destroyed when the call is over, whoever ended it: what was to be
-// done next is not done then.
+// A call with one request message. It is destroyed when either side ends it, and its remaining steps do not run.
 class MultiStepCall : public rpc::Exchange {
  public:
-  // `all` and `client` must outlive the call.
-  MultiStepCall(MultiStepCalls* all, rpc::Client* client);
+  // `calls` and `client` must outlive the call.
+  MultiStepCall(MultiStepCalls* calls, rpc::Client* client);
   ~MultiStepCall() override;
 
   void OnMessage(std::string message) final;
@@ -66,69 +64,69 @@ class MultiStepCall : public rpc::Exchange {
 
  protected:
   using Next = std::function<void(const ReplyResult&)>;
-  // Null: what has changed is not known any more.
-  using News = std::function<void(const WatchEvents*)>;
+  // Receives events, or null if the watch was canceled and events may have been missed.
+  using EventCallback = std::function<void(const WatchEvents*)>;
 
   virtual void Start(const std::string& request) = 0;
-  // As the client is told.
+  // Converts an error to the status that the client receives.
   virtual rpc::Status StatusOf(const absl::Status& error) const;
 
   // Called once, before a failed call ends.
   virtual void BeforeFailure() {}
 
   rpc::Client& client() const { return client_; }
-  MultiStepCalls& all() const { return all_; }
-  const ServiceContext& node() const { return all_.context_; }
+  MultiStepCalls& calls() const { return calls_; }
+  const ServiceContext& node() const { return calls_.context_; }
 
-  // Goes on with `next` once the replica has done it. If it does not, the call ends with the reason.
-  // If the call is over by then, `if_left` gets the result or the error, and must not use the call.
-  void Ask(RequestBody body, Next next, Next if_left = nullptr);
-  // The same for a read, which is asked for again when the leader changes meanwhile.
-  void AskToRead(Read read, Next next);
-  // Goes on with `next` whatever the replica says.
-  void Try(RequestBody body, Next next, Next if_left = nullptr);
+  // Submits `body`, and calls `next` on success. An error fails the call. If the call has ended before the reply,
+  // `if_ended` gets the result or the error instead, and must not use the call.
+  void Submit(RequestBody body, Next next, Next if_ended = nullptr);
+  // Like Submit(), but retries the read after a leader change.
+  void SubmitRead(Read read, Next next);
+  // Like Submit(), but also passes errors to `next`.
+  void TrySubmit(RequestBody body, Next next, Next if_ended = nullptr);
 
   const kv::Credentials& RefreshCredentials();
-  // Lets the call outlive its token, as a watch does: the later steps have the permissions of the token's user.
-  // Then goes on with `next`. REQUIRES: the last step has succeeded, so the token was valid.
+  // Lets the call outlive its token, as a watch does: later steps have the permissions of the token's user. Then calls
+  // `next`. REQUIRES: the last step has succeeded, so the token was valid.
   void OutliveToken(std::function<void()> next);
 
-  // Calls `news` with what changes from the revision `create.start` on, until StopWatching().
-  // REQUIRES: nothing is watched; the range is not empty; `create.start` is not 0.
-  void Watch(CreateWatch create, News news);
+  // Calls `on_events` for the changes from revision `create.start` on, until StopWatching().
+  // REQUIRES: no watch is active; the range is not empty; `create.start` is not 0.
+  void Watch(CreateWatch create, EventCallback on_events);
   void StopWatching();
 
-  // One message of the answer.
-  void Tell(const google::protobuf::MessageLite& message) { client_.Send(message); }
-  // Whether the client has taken so much that more can be told. OnClientWritable() follows if not.
+  // Sends one message of a streaming response.
+  void Send(const google::protobuf::MessageLite& message) { client_.Send(message); }
+  // Whether the send buffer has capacity. If not, OnClientWritable() is called once it has.
   bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
   virtual void OnClientWritable() {}
-  // The end of it. Nothing is done if there was one.
-  void Succeed(const google::protobuf::MessageLite& answer);
+  // These end the call, unless it has already ended.
+  void Succeed(const google::protobuf::MessageLite& response);
   void Succeed();  // the response was sent through client()
   void Fail(const absl::Status& error);
 
  private:
   friend class MultiStepCalls;
 
-  void Hear(const WatchResponse& answer);
+  void OnWatchResponse(const WatchResponse& response);
 
-  MultiStepCalls& all_;
+  MultiStepCalls& calls_;
   rpc::Client& client_;
-  const WatchStreamId id_;       // also if nothing is watched
-  kv::Credentials credentials_;  // of the last step
+  const WatchStreamId id_;       // identifies the call, even without a watch
+  kv::Credentials credentials_;  // used by the last step
   bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
   bool has_ended_ = false;
   bool has_watched_ = false;
-  WatchId watch_ = 0;  // the last one
-  News news_;          // null: nothing is watched
-  std::uint64_t untaken_ = 0;
-  int repeats_ = 0;  // of reads
+  WatchId watch_ = 0;        // the latest watch
+  EventCallback on_events_;  // null if no watch is active
+  std::uint64_t unacknowledged_bytes_ = 0;
+  int read_retries_ = 0;
 };
 
-// A call to a service that is a client of the others in etcd. So errors have their usual words there, and
-// the code UNKNOWN.
+// A call of the Lock or Election service. In etcd these are clients of the other services, so their errors have the
+// usual text but the code UNKNOWN.
 class ConcurrencyCall : public MultiStepCall {
  public:
   using MultiStepCall::MultiStepCall;
@@ -137,17 +135,17 @@ class ConcurrencyCall : public MultiStepCall {
   rpc::Status StatusOf(const absl::Status& error) const override;
 };
 
-// A method whose calls are calls of type `Kind`, which is made of `all` and of the client.
+// Returns a method that constructs a `Kind`, a subclass of MultiStepCall, for each call.
 template <class Kind>
-rpc::Method MethodOf(MultiStepCalls* all) {
-  return {.open = [all](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-    return std::make_unique<Kind>(all, client);
+rpc::Method MethodOf(MultiStepCalls* calls) {
+  return {.open = [calls](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+    return std::make_unique<Kind>(calls, client);
   }};
 }
 
-// A call that asks the replica once. `Kind` has two functions:
-//   static absl::StatusOr<RequestBody> Ask(const Request&);
-//   static absl::Status Answer(const ReplyResult&, Response*);  // all but the header
+// A call with a single request to the replica. `Kind` has two functions:
+//   static absl::StatusOr<RequestBody> Prepare(const Request&);
+//   static absl::Status FillResponse(const ReplyResult&, Response*);  // all but the header
 template <class Request, class Response, class Kind>
 class SingleStepCall final : public ConcurrencyCall {
  public:
@@ -160,18 +158,18 @@ class SingleStepCall final : public ConcurrencyCall {
       Fail(MalformedRequest());
       return;
     }
-    absl::StatusOr<RequestBody> body = Kind::Ask(request);
+    absl::StatusOr<RequestBody> body = Kind::Prepare(request);
     if (!body.ok()) {
       Fail(body.status());
       return;
     }
-    MultiStepCall::Ask(*std::move(body), [this](const ReplyResult& reply) {
+    MultiStepCall::Submit(*std::move(body), [this](const ReplyResult& reply) {
       Response response;
       FillHeader(node(), RevisionOf(reply), response.mutable_header());
-      if (const absl::Status answered = Kind::Answer(reply, &response); answered.ok()) {
+      if (const absl::Status filled = Kind::FillResponse(reply, &response); filled.ok()) {
         Succeed(response);
       } else {
-        Fail(answered);
+        Fail(filled);
       }
     });
   }

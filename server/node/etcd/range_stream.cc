@@ -29,9 +29,9 @@ absl::Status CheckStreamable(const kv::Range& range) {
   return absl::OkStatus();
 }
 
-class RangeStream final : public KeyWalk {
+class RangeStream final : public KeyScan {
  public:
-  using KeyWalk::KeyWalk;
+  using KeyScan::KeyScan;
 
  private:
   void Start(const std::string& bytes) override {
@@ -47,80 +47,80 @@ class RangeStream final : public KeyWalk {
       Fail(status);
       return;
     }
-    // The first read also counts.
+    // The first read also returns the total count.
     const std::uint64_t first_keys = node().thresholds.scan_first_keys;
     kv::Range first = *range;
     first.limit = range->limit == 0 ? first_keys : std::min(range->limit, first_keys);
-    Ask(Read{.keys = {},
-             .consistency =
-                 request.serializable() ? Consistency::kSerializable : Consistency::kLinearizable,
-             .range = std::move(first)},
-        [this, range = *std::move(range)](const ReplyResult& reply) {
-          Begin(range, std::get<ReadResult>(reply));
-        });
+    Submit(Read{.keys = {},
+                .consistency = request.serializable() ? Consistency::kSerializable
+                                                      : Consistency::kLinearizable,
+                .range = std::move(first)},
+           [this, range = *std::move(range)](const ReplyResult& reply) {
+             Begin(range, std::get<ReadResult>(reply));
+           });
   }
 
-  // All that follows is read at the revision of the first keys.
+  // All later pages are read at the revision of the first.
   void Begin(kv::Range range, const ReadResult& first) {
     revision_ = first.revision;
     count_ = first.range.count;
-    missing_ = range.count_only ? 0 : range.limit == 0 ? count_ : std::min(range.limit, count_);
-    is_cut_off_ = !range.count_only && missing_ < count_;
-    if (missing_ > first.range.found.size()) {
+    remaining_ = range.count_only ? 0 : range.limit == 0 ? count_ : std::min(range.limit, count_);
+    is_truncated_ = !range.count_only && remaining_ < count_;
+    if (remaining_ > first.range.found.size()) {
       range.keys.key = After(first.range.found.back().key);
       range.revision = range.revision == Revision() ? revision_ : range.revision;
-      KeyWalk::Begin(std::move(range));
+      KeyScan::Begin(std::move(range));
     }
     OnKeys(first);
   }
 
   void OnKeys(const ReadResult& read) override {
     pb::RangeStreamResponse response;
-    pb::RangeResponse& part = *response.mutable_range_response();
+    pb::RangeResponse& chunk = *response.mutable_range_response();
     std::uint64_t bytes = 0;
     for (const kv::KeyValue& each : read.range.found) {
-      if (missing_ == 0) {
+      if (remaining_ == 0) {
         break;
       }
       if (bytes >= node().thresholds.scan_bytes) {
-        Tell(response);
-        part.Clear();
+        Send(response);
+        chunk.Clear();
         bytes = 0;
       }
-      --missing_;
-      Encode(each, part.add_kvs());
+      --remaining_;
+      Encode(each, chunk.add_kvs());
       bytes += kv::PayloadOf(each);
     }
-    if (missing_ == 0) {
-      FillHeader(node(), revision_, part.mutable_header());
-      part.set_more(is_cut_off_);
-      part.set_count(static_cast<std::int64_t>(count_));
+    if (remaining_ == 0) {
+      FillHeader(node(), revision_, chunk.mutable_header());
+      chunk.set_more(is_truncated_);
+      chunk.set_count(static_cast<std::int64_t>(count_));
       Succeed(response);
       return;
     }
-    Tell(response);
-    waits_for_room_ = !IsWritable();
-    if (!waits_for_room_) {
+    Send(response);
+    is_paused_ = !IsWritable();
+    if (!is_paused_) {
       Next();
     }
   }
 
   void OnClientWritable() override {
-    if (std::exchange(waits_for_room_, false)) {
+    if (std::exchange(is_paused_, false)) {
       Next();
     }
   }
 
-  // The last key that was counted ends the call before this.
+  // OnKeys() normally ends the call at the last counted key.
   void OnEnd(Revision) override {
     Fail({absl::StatusCode::kInternal, "the range has fewer keys than were counted"});
   }
 
-  Revision revision_;  // of the store when the call began
+  Revision revision_;  // the store revision when the call began
   std::uint64_t count_ = 0;
-  std::uint64_t missing_ = 0;  // keys that are still to be told
-  bool is_cut_off_ = false;    // by the limit
-  bool waits_for_room_ = false;
+  std::uint64_t remaining_ = 0;  // keys not yet sent
+  bool is_truncated_ = false;    // by the limit
+  bool is_paused_ = false;
 };
 
 }  // namespace

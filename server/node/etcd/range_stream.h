@@ -1,5 +1,5 @@
-// etcd's RangeStream: the answer of Range in parts, so that neither side holds all keys at once. A client
-// that does not read on is not sent more.
+// etcd's RangeStream: sends the result of a Range in chunks, so that neither side holds all keys in memory. The scan
+// pauses while the client does not read.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_RANGE_STREAM_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_RANGE_STREAM_H_

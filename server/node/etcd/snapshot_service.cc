@@ -19,13 +19,13 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Each has a thread, and pins the write-ahead log of state.db.
-constexpr std::size_t kAtOnceMax = 2;
+// Each snapshot has a thread, and pins the write-ahead log of state.db.
+constexpr std::size_t kConcurrentSnapshotsMax = 2;
 
-constexpr std::size_t kMessagesAtOnce = 8;
+constexpr std::size_t kMessagesPerChunk = 8;
 
-// What others have written before the call is in the file, too, if a majority confirms it so soon.
-constexpr Duration kConfirmWithin = Seconds(1);
+// The snapshot has all writes committed before the call if a quorum confirms a read within this time.
+constexpr Duration kConfirmTimeout = Seconds(1);
 // How many election timeouts a restarted member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
 // The call fails if its stream does not become writable for this long.
@@ -45,7 +45,7 @@ class SnapshotService::SnapshotTask {
         monitor_(node_.environment->NewMonitor()),
         task_(node_.environment->Spawn("snapshot", [this] {
           const absl::Status status = Run();
-          Tell({}, status);
+          PostToStream({}, status);
           has_ended_ = true;
         })) {}
 
@@ -54,14 +54,14 @@ class SnapshotService::SnapshotTask {
 
   bool has_ended() const { return has_ended_; }
 
-  // Nobody waits for it any more. Any thread.
+  // Thread-safe.
   void Cancel() {
     const net::MonitorLock lock(*monitor_);
     is_canceled_ = true;
     monitor_->NotifyAll();
   }
-  // The client has taken enough of the last piece. Any thread.
-  void TellRoom() {
+  // Lets the task send the next chunk. Thread-safe.
+  void NotifyWritable() {
     const net::MonitorLock lock(*monitor_);
     is_writable_ = true;
     monitor_->NotifyAll();
@@ -76,12 +76,12 @@ class SnapshotService::SnapshotTask {
                : sent;
   }
 
-  // Whether the client is root, by a read of this consistency.
+  // Checks that the client is root, with a read of the given consistency.
   ReplyResult RequireRoot(Consistency consistency) const {
     return node_.dispatcher->Execute(Read{.keys = {},
                                           .consistency = consistency,
                                           .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
-                                     credentials_, node_.Now() + kConfirmWithin);
+                                     credentials_, node_.Now() + kConfirmTimeout);
   }
 
   // A member without a majority saves its own state, but only one that it would serve to a reader.
@@ -101,14 +101,14 @@ class SnapshotService::SnapshotTask {
         // Not Unavailable: etcdctl would retry that for minutes.
         return absl::FailedPreconditionError(ErrorOf(reply).value_or(absl::OkStatus()).message());
       }
-      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
+      LOCKSTEP_RETURN_IF_ERROR(CheckCanceled());
       node_.environment->Sleep(kPollInterval);
     }
   }
 
   absl::Status Send() {
     LOCKSTEP_ASSIGN_OR_RETURN(NodeSnapshot snapshot,
-                              NodeSnapshot::Open(node_, [this] { return WhyNotGoOn(); }));
+                              NodeSnapshot::Open(node_, [this] { return CheckCanceled(); }));
     const std::size_t message_bytes = node_.thresholds.snapshot_message_bytes;
     std::string unsent;
     std::vector<std::string> messages;
@@ -118,8 +118,8 @@ class SnapshotService::SnapshotTask {
         const std::string blob(rest.substr(0, message_bytes));
         rest.remove_prefix(blob.size());
         messages.push_back(Message(blob, rest.size() + remaining));
-        if (messages.size() == kMessagesAtOnce) {
-          LOCKSTEP_RETURN_IF_ERROR(SendPiece(std::exchange(messages, {}), snapshot));
+        if (messages.size() == kMessagesPerChunk) {
+          LOCKSTEP_RETURN_IF_ERROR(SendChunk(std::exchange(messages, {}), snapshot));
         }
       }
       unsent.erase(0, unsent.size() - rest.size());
@@ -127,7 +127,7 @@ class SnapshotService::SnapshotTask {
     };
     LOCKSTEP_ASSIGN_OR_RETURN(const Exported exported, snapshot.Write(sink));
     messages.push_back(Message(exported.hash, 0));
-    return SendPiece(std::move(messages), snapshot);
+    return SendChunk(std::move(messages), snapshot);
   }
 
   static std::string Message(const std::string& bytes, std::uint64_t left) {
@@ -138,9 +138,9 @@ class SnapshotService::SnapshotTask {
     return message.SerializeAsString();
   }
 
-  // Returns once the stream can accept the next piece.
-  absl::Status SendPiece(std::vector<std::string> messages, const NodeSnapshot& snapshot) {
-    Tell(std::move(messages), std::nullopt);
+  // Returns once the stream can accept the next chunk.
+  absl::Status SendChunk(std::vector<std::string> messages, const NodeSnapshot& snapshot) {
+    PostToStream(std::move(messages), std::nullopt);
     for (const Instant end = node_.Now() + kSendTimeout; !AwaitWritable();) {
       LOCKSTEP_RETURN_IF_ERROR(snapshot.Check());
       if (node_.Now() >= end) {
@@ -148,7 +148,7 @@ class SnapshotService::SnapshotTask {
                      "the client has stopped reading the snapshot");
       }
     }
-    return WhyNotGoOn();
+    return CheckCanceled();
   }
 
   // False if the stream is not writable within the poll interval.
@@ -158,14 +158,14 @@ class SnapshotService::SnapshotTask {
     return std::exchange(is_writable_, false);
   }
 
-  absl::Status WhyNotGoOn() const {
+  absl::Status CheckCanceled() const {
     const net::MonitorLock lock(*monitor_);
     return is_canceled_ ? Canceled() : absl::OkStatus();
   }
   static absl::Status Canceled() { return Error(absl::StatusCode::kCancelled, "request canceled"); }
 
-  // Has the stream send these, or end.
-  void Tell(std::vector<std::string> messages, std::optional<absl::Status> end);
+  // On the port's thread, closes the stream if `end` is set, and otherwise sends `messages`.
+  void PostToStream(std::vector<std::string> messages, std::optional<absl::Status> end);
 
   SnapshotService& service_;
   const ServiceContext& node_;
@@ -175,18 +175,18 @@ class SnapshotService::SnapshotTask {
   bool is_canceled_ = false;  // guarded by monitor_, as the next
   bool is_writable_ = false;
   std::atomic<bool> has_ended_ = false;
-  std::unique_ptr<net::Task> task_;  // last: it uses all others
+  std::unique_ptr<net::Task> task_;  // declared last, because it uses the other members
 };
 
 // The port's side of a call.
 class SnapshotService::Stream final : public rpc::Exchange {
  public:
   Stream(SnapshotService* service, rpc::Client* client)
-      : service_(*service), client_(*client), number_(++service->last_stream_) {
-    service_.streams_.Add(number_, this);
+      : service_(*service), client_(*client), id_(++service->last_stream_) {
+    service_.streams_.Add(id_, this);
   }
   ~Stream() override {
-    service_.streams_.Remove(number_);
+    service_.streams_.Remove(id_);
     if (snapshot_ != nullptr) {
       snapshot_->Cancel();
     }
@@ -201,7 +201,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
       End(MalformedRequest());
       return;
     }
-    snapshot_ = service_.Begin(number_, client_.credentials());
+    snapshot_ = service_.Begin(id_, client_.credentials());
     if (snapshot_ == nullptr) {
       End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
     }
@@ -214,7 +214,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
   }
   void OnWritable() override {
     if (snapshot_ != nullptr) {
-      snapshot_->TellRoom();
+      snapshot_->NotifyWritable();
     }
   }
 
@@ -231,25 +231,25 @@ class SnapshotService::Stream final : public rpc::Exchange {
  private:
   SnapshotService& service_;
   rpc::Client& client_;
-  const std::uint64_t number_;
+  const std::uint64_t id_;
   bool has_begun_ = false;
   std::shared_ptr<SnapshotTask> snapshot_;
 };
 
-void SnapshotService::SnapshotTask::Tell(std::vector<std::string> messages,
-                                         std::optional<absl::Status> end) {
-  service_.run_([&service = service_, number = stream_, messages = std::move(messages),
-                 end = std::move(end)] {
-    Stream* const stream = service.streams_.Find(number);
-    if (stream == nullptr) {
-      return;
-    }
-    if (end) {
-      stream->End(*end);
-    } else {
-      stream->Send(messages);
-    }
-  });
+void SnapshotService::SnapshotTask::PostToStream(std::vector<std::string> messages,
+                                                 std::optional<absl::Status> end) {
+  service_.run_(
+      [&service = service_, id = stream_, messages = std::move(messages), end = std::move(end)] {
+        Stream* const stream = service.streams_.Find(id);
+        if (stream == nullptr) {
+          return;
+        }
+        if (end) {
+          stream->End(*end);
+        } else {
+          stream->Send(messages);
+        }
+      });
 }
 
 SnapshotService::SnapshotService(const ServiceContext* context, RunOnPort run)
@@ -279,7 +279,7 @@ std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint6
   tasks_.erase(std::remove_if(tasks_.begin(), tasks_.end(),
                               [](const auto& task) { return task->has_ended(); }),
                tasks_.end());
-  if (tasks_.size() >= kAtOnceMax) {
+  if (tasks_.size() >= kConcurrentSnapshotsMax) {
     return nullptr;
   }
   return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream, std::move(credentials)));

@@ -1,8 +1,8 @@
-// etcd's Maintenance.Snapshot: all data as a file that etcd's tools, and lockstepctl, take
+// etcd's Maintenance.Snapshot: streams all data as a file that etcd's tools and lockstepctl can read
 // (server/node/etcd_files/export.h).
 //
-// Each call has a thread. It has the data stored as it is when the call comes, and streams it as fast as
-// the client reads (server/node/backup/node_snapshot.h).
+// Each call has a task, which checkpoints the applied state and streams it as fast as the client reads
+// (server/node/backup/node_snapshot.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
@@ -18,31 +18,30 @@
 
 namespace lockstep::server::etcd {
 
-// Belongs to the thread of the port that has its methods.
+// Used only on the port's thread.
 class SnapshotService {
  public:
-  // `context` must outlive the service; `run` is called from when its methods are until Stop() returns.
+  // `context` must outlive the service. `run` is used from the first call until Stop() returns.
   SnapshotService(const ServiceContext* context, RunOnPort run);
   ~SnapshotService();
 
   void AddTo(rpc::Methods* methods);
 
-  // Ends the threads of all calls, within a moment. REQUIRES: the port's thread has ended.
+  // Cancels all tasks and waits for them, which is brief. REQUIRES: the port's thread has exited.
   void Stop();
 
  private:
   class SnapshotTask;
   class Stream;
 
-  // Null if there are as many as there may be.
+  // Starts a task. Returns null if too many snapshots are in progress.
   std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream, kv::Credentials credentials);
 
   const ServiceContext& context_;
   const RunOnPort run_;
   OpenStreams<Stream> streams_;
   std::uint64_t last_stream_ = 0;
-  std::vector<std::shared_ptr<SnapshotTask>>
-      tasks_;  // their threads may have more to do than their calls
+  std::vector<std::shared_ptr<SnapshotTask>> tasks_;  // a task may outlive its call
 };
 
 }  // namespace lockstep::server::etcd

@@ -1,5 +1,5 @@
-// The calls of etcd's API that stay open: watches, and leases that are kept alive. What the replica says
-// comes on its thread, and is told to the client on the port's, if the call is still there.
+// Helpers for streaming calls. Replies arrive on the core thread and are sent on the port's network thread. A stream
+// may close in between, so callbacks look it up by ID.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_STREAMS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_STREAMS_H_
@@ -13,24 +13,24 @@
 
 namespace lockstep::server::etcd {
 
-// Calls a task on the port's thread, in turn.
+// Queues a function for the port's thread. Functions run in order.
 using RunOnPort = std::function<void(std::function<void()>)>;
 
-// The open calls of one kind. Belongs to the port's thread.
+// The open streams of one type, by ID. Used only on the port's thread.
 template <class Stream>
 class OpenStreams {
  public:
-  void Add(std::uint64_t number, Stream* stream) { open_.emplace(number, stream); }
-  void Remove(std::uint64_t number) { open_.erase(number); }
-  // Null if the call has ended.
-  Stream* Find(std::uint64_t number) const {
-    const auto found = open_.find(number);
+  void Add(std::uint64_t id, Stream* stream) { open_.emplace(id, stream); }
+  void Remove(std::uint64_t id) { open_.erase(id); }
+  // Returns null if the stream has closed.
+  Stream* Find(std::uint64_t id) const {
+    const auto found = open_.find(id);
     return found == open_.end() ? nullptr : found->second;
   }
-  // `visit` may end the call that it is given.
+  // `visit` may close the stream that it is given.
   template <class Visit>
   void ForEach(Visit visit) const {
-    for (const auto& [number, stream] : std::map(open_)) {
+    for (const auto& [id, stream] : std::map(open_)) {
       visit(*stream);
     }
   }

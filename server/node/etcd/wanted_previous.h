@@ -10,10 +10,11 @@
 
 namespace lockstep::server::etcd {
 
-// The puts of a transaction that have asked for it. That version has no nested ones.
-class WantedPrevious {
+// Removes the previous values that a transaction's puts did not request. At cluster version 1, which has no nested
+// transactions, every put returns one.
+class PrevKvFilter {
  public:
-  explicit WantedPrevious(const pb::TxnRequest& request) {
+  explicit PrevKvFilter(const pb::TxnRequest& request) {
     for (const bool succeeds : {true, false}) {
       const auto& branch = succeeds ? request.success() : request.failure();
       for (int i = 0; i < branch.size(); ++i) {
@@ -24,7 +25,7 @@ class WantedPrevious {
     }
   }
 
-  void DropOthers(pb::TxnResponse* response) const {
+  void Apply(pb::TxnResponse* response) const {
     for (int i = 0; i < response->responses_size(); ++i) {
       if (response->responses(i).response_put().has_prev_kv() &&
           !puts_.contains({response->succeeded(), i})) {
@@ -34,7 +35,7 @@ class WantedPrevious {
   }
 
  private:
-  std::set<std::pair<bool, int>> puts_;  // by branch and position
+  std::set<std::pair<bool, int>> puts_;  // the puts with prev_kv, by branch and position
 };
 
 }  // namespace lockstep::server::etcd

@@ -23,13 +23,13 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Requests of one client that wait for an answer.
-constexpr std::size_t kUnansweredMax = 100'000;
+// The maximum of create requests in flight per stream.
+constexpr std::size_t kPendingCreatesMax = 100'000;
 
-// For a large response, which holds memory that other streams may wait for.
+// A large response holds memory that other streams may be waiting for.
 constexpr Duration kLargeResponseReadTimeout = Seconds(10);
 
-// As Go prints a status, which clients compare with.
+// Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(kv::CommandError denial) {
   const absl::Status error = ErrorOf(denial);
   const char* const code = absl::IsPermissionDenied(error)  ? "PermissionDenied"
@@ -54,16 +54,16 @@ std::string ReasonOf(const WatchRefused& refused) {
   return "";
 }
 
-CreateWatch Decode(pb::WatchCreateRequest* request) {
+CreateWatch DecodeCreate(pb::WatchCreateRequest* request) {
   CreateWatch create{
       .id = request->watch_id(),
       .keys = {std::move(*request->mutable_key()), std::move(*request->mutable_range_end())},
-      // One below 0 becomes one that can never come.
+      // A negative revision wraps to one that is never reached.
       .start = {static_cast<std::uint64_t>(request->start_revision())},
       .with_previous = request->prev_kv(),
       .tells_progress = request->progress_notify()};
   if (create.keys.key.empty()) {
-    create.keys.key = kv::kNoEnd;  // which is also the first key that there can be
+    create.keys.key = kv::kNoEnd;  // also the smallest possible key
   }
   for (const int filter : request->filters()) {
     create.without_puts |= filter == pb::WatchCreateRequest::NOPUT;
@@ -80,7 +80,7 @@ std::size_t EncodedBytes(const WatchEvent& event) {
          (event.previous ? KeyValueFieldBytes(*event.previous) : 0);
 }
 
-// Adds it to the events of a WatchResponse.
+// Appends `event` to a serialized WatchResponse.
 void AppendEvent(const WatchEvent& event, std::string* to) {
   AppendMessageHead(pb::WatchResponse::kEventsFieldNumber, EncodedBytes(event), to);
   kv::CanonicalWriter(to).Number(mvccpb::Event::kTypeFieldNumber,
@@ -91,8 +91,8 @@ void AppendEvent(const WatchEvent& event, std::string* to) {
   }
 }
 
-// The events of small responses as bytes, each encoded once for all who watch it.
-class EventBytes {
+// Caches the encoded events of small responses, so that each is encoded once for all watchers.
+class EventCache {
  public:
   const std::string& Of(const std::shared_ptr<const WatchEvent>& event) {
     const auto [found, is_new] = bytes_.emplace(event.get(), std::string());
@@ -127,7 +127,7 @@ class EventsTail final : public rpc::MessageTail {
   }
 
  private:
-  const std::size_t piece_bytes_;  // until one more event is added
+  const std::size_t piece_bytes_;  // a piece may exceed this by one event
   std::string head_;
   std::vector<std::shared_ptr<const WatchEvent>> events_;
   std::size_t next_ = 0;
@@ -151,7 +151,7 @@ class WatchService::Stream final : public rpc::Exchange {
   }
 
   void OnMessage(std::string message) override {
-    // Its keys stay in memory. As in etcd, only gRPC's limit applies.
+    // A watch's keys stay in memory, so their size is limited. As in etcd, only gRPC's limit applies.
     if (const absl::Status size = CheckSize(message.size(), service_.context_);
         absl::IsResourceExhausted(size)) {
       client_.Finish(ToStatus(size));
@@ -164,12 +164,12 @@ class WatchService::Stream final : public rpc::Exchange {
     }
     Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
-      if (creating_.size() >= kUnansweredMax) {
+      if (pending_creates_.size() >= kPendingCreatesMax) {
         client_.Finish(ToStatus(Error(absl::StatusCode::kResourceExhausted, "too many requests")));
         return;
       }
-      creating_.push_back(request.create_request().fragment());
-      CreateWatch create = Decode(request.mutable_create_request());
+      pending_creates_.push_back(request.create_request().fragment());
+      CreateWatch create = DecodeCreate(request.mutable_create_request());
       create.credentials = client_.credentials();
       dispatcher.Watch(id_, std::move(create), &service_);
     } else if (request.has_cancel_request()) {
@@ -178,20 +178,20 @@ class WatchService::Stream final : public rpc::Exchange {
       dispatcher.Watch(id_, RequestWatchProgress{}, &service_);
     }
   }
-  void OnHalfClosed() override {}  // and hears on
+  void OnHalfClosed() override {}  // the watches continue
   void OnWritable() override {
     client_.SetReadTimeout({});
-    if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
+    if (const std::uint64_t taken = std::exchange(unacknowledged_bytes_, 0); taken > 0) {
       service_.context_.dispatcher->WatchTaken(id_, taken);
     }
   }
 
-  void Tell(const WatchResponse& answer, EventBytes* bytes) {
-    std::visit([&](const auto& said) { Say(said, bytes); }, answer.said);
-    untaken_ += answer.bytes;
+  void OnResponse(const WatchResponse& response, EventCache* cache) {
+    std::visit([&](const auto& body) { Send(body, cache); }, response.said);
+    unacknowledged_bytes_ += response.bytes;
     if (client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes) {
       OnWritable();
-    } else if (answer.bytes > service_.context_.settings->core.watch_limits.large_bytes) {
+    } else if (response.bytes > service_.context_.settings->core.watch_limits.large_bytes) {
       client_.SetReadTimeout(kLargeResponseReadTimeout);
     }
   }
@@ -209,25 +209,25 @@ class WatchService::Stream final : public rpc::Exchange {
     service_.context_.metrics->AddWatches(number);
   }
 
-  void Say(const WatchCreated& created, EventBytes*) {
+  void Send(const WatchCreated& created, EventCache*) {
     CountWatches(1);
-    if (creating_.front()) {
-      in_parts_.insert(created.id);
+    if (pending_creates_.front()) {
+      fragmented_.insert(created.id);
     }
-    creating_.pop_front();
+    pending_creates_.pop_front();
     pb::WatchResponse response = Response(created.id, created.revision);
     response.set_created(true);
     client_.Send(response);
   }
-  void Say(const WatchRefused& refused, EventBytes*) {
-    creating_.pop_front();
+  void Send(const WatchRefused& refused, EventCache*) {
+    pending_creates_.pop_front();
     pb::WatchResponse response = Response(-1, refused.revision);
     response.set_created(true);
     response.set_canceled(true);
     response.set_cancel_reason(ReasonOf(refused));
     client_.Send(response);
   }
-  void Say(const WatchCanceled& canceled, EventBytes*) {
+  void Send(const WatchCanceled& canceled, EventCache*) {
     const bool is_compacted = canceled.compacted != Revision();
     pb::WatchResponse response =
         Response(canceled.id, is_compacted ? Revision() : canceled.revision);
@@ -238,60 +238,60 @@ class WatchService::Stream final : public rpc::Exchange {
     }
     if (!is_compacted) {
       CountWatches(-1);
-      in_parts_.erase(canceled.id);
+      fragmented_.erase(canceled.id);
     }
     client_.Send(response);
   }
-  void Say(const WatchProgress& progress, EventBytes*) {
+  void Send(const WatchProgress& progress, EventCache*) {
     client_.Send(Response(progress.id.value_or(-1), progress.revision));
   }
   // Many revisions are split over several responses, since clients limit the size of one.
-  void Say(const WatchEvents& news, EventBytes* bytes) {
+  void Send(const WatchEvents& batch, EventCache* cache) {
     const std::size_t bytes_max = service_.context_.thresholds.watch_response_bytes;
-    const auto revision_of = [&news](std::size_t i) {
-      return news.events[i]->key_value.mod_revision;
+    const auto revision_of = [&batch](std::size_t i) {
+      return batch.events[i]->key_value.mod_revision;
     };
     std::size_t begin = 0;
     std::size_t size = 0;  // of the events from `begin` on
-    for (std::size_t next = 0; next < news.events.size();) {
+    for (std::size_t next = 0; next < batch.events.size();) {
       const std::size_t first = next;
       std::size_t added = 0;
-      for (; next < news.events.size() && revision_of(next) == revision_of(first); ++next) {
-        added += EncodedBytes(*news.events[next]);
+      for (; next < batch.events.size() && revision_of(next) == revision_of(first); ++next) {
+        added += EncodedBytes(*batch.events[next]);
       }
       if (first > begin && size + added > bytes_max) {
-        Send(news.id, revision_of(first - 1), std::span(news.events).subspan(begin, first - begin),
-             bytes);
+        SendEvents(batch.id, revision_of(first - 1),
+                   std::span(batch.events).subspan(begin, first - begin), cache);
         begin = first;
         size = 0;
       }
       size += added;
     }
-    Send(news.id, news.revision, std::span(news.events).subspan(begin), bytes);
+    SendEvents(batch.id, batch.revision, std::span(batch.events).subspan(begin), cache);
   }
 
-  void Send(WatchId id, Revision revision, Events all, EventBytes* bytes) {
+  void SendEvents(WatchId id, Revision revision, Events all, EventCache* cache) {
     pb::WatchResponse head = Response(id, revision);
-    const bool in_parts = in_parts_.count(id) != 0;
+    const bool is_fragmented = fragmented_.count(id) != 0;
     std::size_t begin = 0;
     std::size_t size = 0;  // of the events from `begin` on
     for (std::size_t i = 0; i < all.size(); ++i) {
       const std::size_t next = EncodedBytes(*all[i]);
-      if (in_parts && size != 0 &&
+      if (is_fragmented && size != 0 &&
           size + next > service_.context_.thresholds.watch_fragment_bytes) {
         head.set_fragment(true);
-        SendMessage(head, all.subspan(begin, i - begin), std::exchange(size, 0), bytes);
+        SendMessage(head, all.subspan(begin, i - begin), std::exchange(size, 0), cache);
         begin = i;
       }
       size += MessageFieldBytes(next);
     }
     head.clear_fragment();
-    SendMessage(head, all.subspan(begin), size, bytes);
+    SendMessage(head, all.subspan(begin), size, cache);
   }
 
-  // `size` is that of the events' fields.
+  // `size` is the encoded size of the event fields.
   void SendMessage(const pb::WatchResponse& head, Events events, std::size_t size,
-                   EventBytes* bytes) {
+                   EventCache* cache) {
     std::string message = head.SerializeAsString();
     const std::size_t piece_bytes = service_.context_.thresholds.encoded_piece_bytes;
     if (size > piece_bytes) {
@@ -301,7 +301,7 @@ class WatchService::Stream final : public rpc::Exchange {
     }
     message.reserve(message.size() + size);
     for (const std::shared_ptr<const WatchEvent>& event : events) {
-      message += bytes->Of(event);
+      message += cache->Of(event);
     }
     client_.SendBytes(message);
   }
@@ -309,10 +309,10 @@ class WatchService::Stream final : public rpc::Exchange {
   WatchService& service_;
   rpc::Client& client_;
   const WatchStreamId id_;
-  std::deque<bool> creating_;  // whether each watch that is being made wants its events in parts
-  std::set<WatchId> in_parts_;
+  std::deque<bool> pending_creates_;  // the `fragment` flag of each create request in flight
+  std::set<WatchId> fragmented_;
   std::int64_t watches_ = 0;
-  std::uint64_t untaken_ = 0;
+  std::uint64_t unacknowledged_bytes_ = 0;
 };
 
 void WatchService::AddTo(rpc::Methods* methods) {
@@ -322,15 +322,15 @@ void WatchService::AddTo(rpc::Methods* methods) {
       }};
 }
 
-void WatchService::Take(std::vector<WatchResponse> answers) {
-  run_([this, answers = std::move(answers)] { Tell(answers); });
+void WatchService::Deliver(std::vector<WatchResponse> responses) {
+  run_([this, responses = std::move(responses)] { Dispatch(responses); });
 }
 
-void WatchService::Tell(const std::vector<WatchResponse>& answers) {
-  EventBytes bytes;
-  for (const WatchResponse& answer : answers) {
-    if (Stream* const stream = streams_.Find(answer.stream.value)) {
-      stream->Tell(answer, &bytes);
+void WatchService::Dispatch(const std::vector<WatchResponse>& responses) {
+  EventCache cache;
+  for (const WatchResponse& response : responses) {
+    if (Stream* const stream = streams_.Find(response.stream.value)) {
+      stream->OnResponse(response, &cache);
     }
   }
 }

@@ -14,21 +14,21 @@
 
 namespace lockstep::server::etcd {
 
-// Belongs to the thread of the port that has its methods.
+// Used on the port's thread, except for Deliver().
 class WatchService final : public WatchSink {
  public:
-  // `context` must outlive the service; `run` is called from when its methods are.
+  // `context` must outlive the service. `run` is not used before the first call.
   WatchService(const ServiceContext* context, RunOnPort run)
       : context_(*context), run_(std::move(run)) {}
 
   void AddTo(rpc::Methods* methods);
 
-  void Take(std::vector<WatchResponse> answers) override;
+  void Deliver(std::vector<WatchResponse> responses) override;
 
  private:
   class Stream;
 
-  void Tell(const std::vector<WatchResponse>& answers);
+  void Dispatch(const std::vector<WatchResponse>& responses);
 
   const ServiceContext& context_;
   RunOnPort run_;

@@ -33,7 +33,7 @@ std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult&
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
     net::Error error = net::FromRefusal(*refusal, node.directory->ClientAddressOf(refusal->leader));
     if (error.kind == net::ErrorKind::kNotLeader && !error.leader_address.empty()) {
-      // For clients that see the text alone.
+      // Some clients see only the text.
       absl::StrAppend(&error.text, ": node ", error.leader.value, " is the leader, at ",
                       error.leader_address);
     }
@@ -61,14 +61,14 @@ net::Error SequenceReusedError() {
       "session.sequence was already used for another request; use the next one");
 }
 
-void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
-  SetMessage(answer);
+void NodeCall::Succeed(const google::protobuf::MessageLite& response) {
+  SetMessage(response);
   Count();
 }
 
 void NodeCall::Fail(const net::Error& error) {
   status = StatusOf(error);
-  // Client and node look at the deadline at the same moment. Whoever is first, it is the reason.
+  // The client and the node time out at the same moment. The code must not depend on which is first.
   if (node->Now() >= deadline) {
     status.code = absl::StatusCode::kDeadlineExceeded;
   }

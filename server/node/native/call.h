@@ -1,4 +1,4 @@
-// What the calls of a node's services have in common.
+// Deadlines, errors and the base class for calls of the native API (lockstep.v1).
 
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_CALL_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_CALL_H_
@@ -17,22 +17,22 @@
 
 namespace lockstep::server {
 
-// A deadline that a client sets is the request's; a request without one waits for this.
+// The timeout of a call whose client has set no deadline.
 inline constexpr Duration kDefaultTimeout = Seconds(60);
 
-// When the reply must be there.
+// Returns the client's deadline, or else the default.
 Instant DeadlineOf(const rpc::Call& call);
 
-// Why a request was not served; nullopt if it was.
+// Returns the error in `reply`, or nullopt on success.
 std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult& reply);
 
-// As the client is told.
+// Converts an error to the status that the client receives.
 rpc::Status StatusOf(const net::Error& error);
 
-// For a write that was answered with the saved result of another method.
+// Returns the error for a write whose sequence number has the saved result of another method.
 net::Error SequenceReusedError();
 
-// A callback that owns `call` until it returns it with its `reply` and `hold`. It must be called exactly once.
+// Returns a callback that owns `call`, sets its `reply` and `hold`, and returns it to its port. Call it exactly once.
 template <class Kind>
 ReplyCallback ReturnWithReply(std::unique_ptr<Kind> call) {
   return [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold hold) {
@@ -43,13 +43,13 @@ ReplyCallback ReturnWithReply(std::unique_ptr<Kind> call) {
   };
 }
 
-// Ends with one of Succeed() and Fail(), which count it.
+// A unary call of the native API. It ends with Succeed() or Fail(), which record its metrics.
 class NodeCall : public rpc::Call {
  public:
-  void Succeed(const google::protobuf::MessageLite& answer);
+  void Succeed(const google::protobuf::MessageLite& response);
   void Fail(const net::Error& error);
 
-  // Set by whoever serves it, first of all.
+  // The method's handler sets these first.
   const ServiceContext* node = nullptr;
   Method method = Method::kPut;
 

@@ -15,27 +15,28 @@
 namespace lockstep::server {
 namespace {
 
-void Encode(const ServiceContext& node, const MembershipChanged& changed,
-            v1::MembersResponse* response) {
+void EncodeClusterResponse(const ServiceContext& node, const MembershipChanged& changed,
+                           v1::MembersResponse* response) {
   response->set_cluster_id(node.settings->cluster_id().value);
   response->set_membership_index(changed.membership.index.value);
   response->set_leader_id(node.settings->node_id.value);
   AddMembers(node, changed.membership.membership, response->mutable_members());
 }
 
-void Encode(const ServiceContext& node, const MembershipChanged& changed,
-            v1::JoinClusterResponse* response) {
+void EncodeClusterResponse(const ServiceContext& node, const MembershipChanged& changed,
+                           v1::JoinClusterResponse* response) {
   response->set_cluster_id(node.settings->cluster_id().value);
   response->set_node_id(changed.added.value);
   response->set_origin(changed.membership.membership.origin.value);
 }
 
-void Encode(const ServiceContext&, const LeadershipTransferred& moved,
-            v1::TransferLeadershipResponse* response) {
+void EncodeClusterResponse(const ServiceContext&, const LeadershipTransferred& moved,
+                           v1::TransferLeadershipResponse* response) {
   response->set_node_id(moved.target.value);
 }
 
-void Encode(const ServiceContext& node, const BackupStatus& status, v1::BackupStatus* response) {
+void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& status,
+                           v1::BackupStatus* response) {
   response->set_directory(node.settings->backup_dir);
   response->set_interval_ns(status.interval.ns);
   response->set_error(status.error);
@@ -46,19 +47,19 @@ void Encode(const ServiceContext& node, const BackupStatus& status, v1::BackupSt
   }
 }
 
-// Operators' calls are rare, and ask the file system: they never hold up the data's.
+// Operator calls are rare and may access the file system, so they must not delay key-value calls.
 class OperatorCall : public NodeCall {
  public:
   bool takes_long() const override { return true; }
 };
 
-// A call whose answer, if the replica serves it, is a `Result`.
+// A call for which the replica returns a `Result` on success.
 template <class Result, class Response>
-class AskingCall final : public OperatorCall {
+class AdminCall final : public OperatorCall {
  public:
   void Complete() override {
     if (!reply) {
-      return;  // it has failed before the replica had it
+      return;  // the call failed before it was submitted
     }
     if (const auto error = ErrorOf(*node, *reply)) {
       Fail(*error);
@@ -67,60 +68,63 @@ class AskingCall final : public OperatorCall {
     const auto* result = std::get_if<Result>(&*reply);
     CORE_ASSERT(result != nullptr);
     Response response;
-    Encode(*node, *result, &response);
+    EncodeClusterResponse(*node, *result, &response);
     Succeed(response);
   }
 
   std::optional<ReplyResult> reply;
 };
 
-// A call that is answered with what the replica says of itself.
+// A call whose response is built from the replica's status.
 template <class Response>
-class LookingCall final : public OperatorCall {
+class StatusCall final : public OperatorCall {
  public:
   void Complete() override {
-    if (!found) {
+    if (!replica_status) {
       Fail(net::ShuttingDownError());
       return;
     }
     Response response;
     if constexpr (std::is_same_v<Response, v1::StatusResponse>) {
-      response = DescribeNode(*node, *found);
+      response = DescribeNode(*node, *replica_status);
       if (const std::optional<BackupStatus> backup = backups->status()) {
-        Encode(*node, *backup, response.mutable_backup());
+        EncodeClusterResponse(*node, *backup, response.mutable_backup());
       }
     } else {
-      Encode(*node, MembershipChanged{.membership = found->membership, .added = {}}, &response);
-      response.set_leader_id(found->leader.value);
+      EncodeClusterResponse(
+          *node, MembershipChanged{.membership = replica_status->membership, .added = {}},
+          &response);
+      response.set_leader_id(replica_status->leader.value);
     }
     Succeed(response);
   }
 
   const BackupScheduler* backups = nullptr;
-  std::optional<lockstep::Status> found;
+  std::optional<lockstep::Status> replica_status;
 };
 
 template <class Response>
-rpc::Method Look(const ServiceContext* node, const BackupScheduler* backups, Method method) {
-  using Kind = LookingCall<Response>;
+rpc::Method StatusMethod(const ServiceContext* node, const BackupScheduler* backups,
+                         Method method) {
+  using Kind = StatusCall<Response>;
   return rpc::Unary<Kind>([node, backups, method](std::unique_ptr<Kind> call) {
     call->node = node;
     call->backups = backups;
     call->method = method;
     node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
-      std::unique_ptr<Kind> answered(waiting);
+      std::unique_ptr<Kind> served(waiting);
       if (status != nullptr) {
-        answered->found = *status;
+        served->replica_status = *status;
       }
-      rpc::Call::Return(std::move(answered));
+      rpc::Call::Return(std::move(served));
     });
   });
 }
 
-// A method that hands what `decode` makes of its request to the replica.
+// Returns a method that converts its request with `decode`, and submits it to the replica.
 template <class Result, class Request, class Response, class Decode>
-rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
-  using Kind = AskingCall<Result, Response>;
+rpc::Method AdminMethod(const ServiceContext* node, Method method, Decode decode) {
+  using Kind = AdminCall<Result, Response>;
   return rpc::Unary<Kind>([node, method, decode](std::unique_ptr<Kind> call) {
     call->node = node;
     call->method = method;
@@ -140,23 +144,23 @@ rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
     kv::Credentials credentials = std::move(call->credentials);
     node->dispatcher->Submit(*std::move(body), std::move(credentials), deadline,
                              [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold) {
-                               std::unique_ptr<Kind> answered(waiting);
-                               answered->reply = std::move(reply);
-                               rpc::Call::Return(std::move(answered));
+                               std::unique_ptr<Kind> served(waiting);
+                               served->reply = std::move(reply);
+                               rpc::Call::Return(std::move(served));
                              });
   });
 }
 
 template <class Request, class Response = v1::MembersResponse>
 rpc::Method ChangeMembers(const ServiceContext* node, Method method) {
-  return Ask<MembershipChanged, Request, Response>(
+  return AdminMethod<MembershipChanged, Request, Response>(
       node, method, [](const Request& request) { return net::DecodeChange(request); });
 }
 
 }  // namespace
 
 rpc::Methods ClusterMethods(const ServiceContext* node, const BackupScheduler* backups) {
-  const auto take_in =
+  const auto decode_join =
       [node](const v1::JoinClusterRequest& request) -> absl::StatusOr<raft::MembershipChange> {
     const ClusterId cluster = node->settings->cluster_id();
     if (ClusterId{request.cluster_id()} != cluster) {
@@ -167,18 +171,19 @@ rpc::Methods ClusterMethods(const ServiceContext* node, const BackupScheduler* b
     return net::DecodeChange(request);
   };
   const std::pair<const char*, rpc::Method> methods[] = {
-      {"Status", Look<v1::StatusResponse>(node, backups, Method::kStatus)},
-      {"Members", Look<v1::MembersResponse>(node, backups, Method::kMembers)},
-      {"JoinCluster", Ask<MembershipChanged, v1::JoinClusterRequest, v1::JoinClusterResponse>(
-                          node, Method::kJoinCluster, take_in)},
+      {"Status", StatusMethod<v1::StatusResponse>(node, backups, Method::kStatus)},
+      {"Members", StatusMethod<v1::MembersResponse>(node, backups, Method::kMembers)},
+      {"JoinCluster",
+       AdminMethod<MembershipChanged, v1::JoinClusterRequest, v1::JoinClusterResponse>(
+           node, Method::kJoinCluster, decode_join)},
       {"LeaveCluster", ChangeMembers<v1::LeaveClusterRequest>(node, Method::kLeaveCluster)},
       {"Promote", ChangeMembers<v1::PromoteRequest>(node, Method::kPromote)},
       {"Demote", ChangeMembers<v1::DemoteRequest>(node, Method::kDemote)},
       {"Replace", ChangeMembers<v1::ReplaceRequest>(node, Method::kReplace)},
       {"UpdateMember", ChangeMembers<v1::UpdateMemberRequest>(node, Method::kUpdateMember)},
-      {"TransferLeadership",
-       Ask<LeadershipTransferred, v1::TransferLeadershipRequest, v1::TransferLeadershipResponse>(
-           node, Method::kTransferLeadership, &net::DecodeTransfer)},
+      {"TransferLeadership", AdminMethod<LeadershipTransferred, v1::TransferLeadershipRequest,
+                                         v1::TransferLeadershipResponse>(
+                                 node, Method::kTransferLeadership, &net::DecodeTransfer)},
   };
   rpc::Methods served;
   for (const auto& [name, method] : methods) {

@@ -1,4 +1,4 @@
-// The Cluster service: what a node says of itself, and what operators ask of it.
+// The native Cluster service: node status, membership changes and leadership transfer.
 
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
@@ -9,7 +9,7 @@
 
 namespace lockstep::server {
 
-// The service's methods, for any thread. The arguments must outlive them.
+// Returns the service's methods, which any thread may call. The arguments must outlive them.
 rpc::Methods ClusterMethods(const ServiceContext* context, const BackupScheduler* backups);
 
 }  // namespace lockstep::server

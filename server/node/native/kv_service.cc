@@ -20,7 +20,7 @@
 namespace lockstep::server {
 namespace {
 
-// What people see of a session's owner: the name that it gives itself and, if the limit leaves room, its address.
+// Returns the displayed owner of a session: the client's name and, if it fits, its address.
 std::string OwnerOf(const std::string& name, const std::string& peer) {
   const std::string both = name.empty() ? peer : name + " " + peer;
   return both.size() <= kSessionOwnerBytesMax ? both : name;
@@ -31,12 +31,13 @@ bool IsOnly(const kv::TransactionResult& result) {
   return result.results.size() == 1 && std::holds_alternative<Result>(result.results.front());
 }
 
-// False for the saved result of another method, which a client gets that reuses a sequence number.
+// Returns false for the saved result of another method, which a client gets if it reuses a sequence number.
 template <class Response>
-bool Fits(const kv::TransactionResult& result) {
+bool MatchesMethod(const kv::TransactionResult& result) {
   constexpr bool kIsApply = std::is_same_v<Response, v1::ApplyResponse>;
-  if (const bool is_of_machine = kv::OutputOf(result) != nullptr; is_of_machine || kIsApply) {
-    return is_of_machine && kIsApply;
+  if (const bool is_machine_output = kv::OutputOf(result) != nullptr;
+      is_machine_output || kIsApply) {
+    return is_machine_output && kIsApply;
   }
   if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
     return std::all_of(result.results.begin(), result.results.end(),
@@ -54,7 +55,7 @@ bool Fits(const kv::TransactionResult& result) {
   }
 }
 
-// For a command or a query at which the state machine has thrown an exception.
+// Returns an error if a user's state machine threw an exception for this command or query.
 std::optional<net::Error> FailureOf(const kv::TransactionResult& result) {
   const Bytes* const reason = result.succeeded ? nullptr : kv::OutputOf(result);
   if (reason == nullptr) {
@@ -69,7 +70,7 @@ std::optional<net::Error> FailureOf(const ReadResult& result) {
 }
 
 template <class Request>
-bool AsksForForwarding(const Request& request) {
+bool WantsForwarding(const Request& request) {
   if constexpr (requires { request.forward(); }) {
     return request.forward();
   } else if constexpr (requires { request.session(); }) {
@@ -79,7 +80,7 @@ bool AsksForForwarding(const Request& request) {
   }
 }
 
-// A call whose answer, if the replica serves it, is a `Result`.
+// A call for which the replica returns a `Result` on success.
 template <class Result, class Response>
 class KvCall final : public NodeCall {
  public:
@@ -88,7 +89,7 @@ class KvCall final : public NodeCall {
 
   void Complete() override {
     if (!reply) {
-      return;  // it has failed before the replica had it
+      return;  // the call failed before it was submitted
     }
     node->metrics->CountOperations(*reply);
     if (const std::optional<net::Error> error = ErrorOf(*node, *reply)) {
@@ -105,16 +106,16 @@ class KvCall final : public NodeCall {
       CORE_ASSERT(result != nullptr);
       Encode(*result);
     }
-    reply.reset();  // its values may be large, and are encoded
+    reply.reset();  // frees the values, which may be large
   }
 
   std::optional<ReplyResult> reply;
-  ResponseBudget::Hold hold;  // for as long as the client does not have all of the answer
+  ResponseBudget::Hold hold;  // until the client has read the response
 
  private:
   void Encode(const Result& result) {
     if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
-      if (!Fits<Response>(result)) {
+      if (!MatchesMethod<Response>(result)) {
         Fail(SequenceReusedError());
         return;
       }
@@ -150,7 +151,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
           rpc::Call::Return(std::move(call));
           return;
         }
-        const bool forwards = AsksForForwarding(request);
+        const bool forwards = WantsForwarding(request);
         auto body = net::DecodeRequest(std::move(request));
         if (!body.ok()) {
           call->Fail(net::InvalidError(std::string(body.status().message())));
@@ -162,15 +163,15 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         } else if constexpr (std::is_same_v<Result, ReadResult>) {
           body->is_buffered = true;
         }
-        gathered_.push_back({.body = *std::move(body),
-                             .deadline = DeadlineOf(*call),
-                             .done = nullptr,
-                             .forwards = forwards,
-                             .credentials = std::move(call->credentials),
-                             .client = ClientOf(call->peer),
-                             .is_paced = call->has_flow_control,
-                             .cancellation = call->cancellation});
-        gathered_.back().done = ReturnWithReply(std::move(call));
+        batch_.push_back({.body = *std::move(body),
+                          .deadline = DeadlineOf(*call),
+                          .done = nullptr,
+                          .forwards = forwards,
+                          .credentials = std::move(call->credentials),
+                          .client = ClientOf(call->peer),
+                          .is_paced = call->has_flow_control,
+                          .cancellation = call->cancellation});
+        batch_.back().done = ReturnWithReply(std::move(call));
       });
 }
 
@@ -197,8 +198,8 @@ void KvService::AddTo(rpc::Methods* methods) {
 }
 
 void KvService::Flush() {
-  if (!gathered_.empty()) {
-    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Execution::kMayRunInline);
+  if (!batch_.empty()) {
+    context_.dispatcher->Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
   }
 }
 

@@ -1,4 +1,4 @@
-// The Kv service: decodes and checks requests, hands them to the driver, and encodes the replies.
+// The native Kv service: decodes and validates requests, submits them to the dispatcher, and encodes the replies.
 
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_KV_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_KV_SERVICE_H_
@@ -11,17 +11,16 @@
 
 namespace lockstep::server {
 
-// Belongs to the thread of the port that has its methods.
+// Used only on the port's thread.
 class KvService {
  public:
   // `context` must outlive the service.
   explicit KvService(const ServiceContext* context) : context_(*context) {}
 
-  // The service's methods; they may be called for as long as this lives.
+  // Adds the service's methods. This object must outlive them.
   void AddTo(rpc::Methods* methods);
 
-  // Hands the requests that have come since the last time to the driver, in one step. Until then
-  // they wait.
+  // Submits the requests received since the last Flush() as one batch.
   void Flush();
 
  private:
@@ -29,7 +28,7 @@ class KvService {
   void Add(const char* name, Method method, rpc::Methods* methods);
 
   const ServiceContext& context_;
-  std::vector<Dispatcher::ClientRequest> gathered_;
+  std::vector<Dispatcher::ClientRequest> batch_;
 };
 
 }  // namespace lockstep::server

@@ -20,7 +20,7 @@
 namespace lockstep::server {
 namespace {
 
-// Those whose difference changes what clients see, or makes elections unstable. Any user may read them.
+// Adds the settings whose mismatch between members affects clients or elections. Any user may read them.
 void AddSharedSettings(const Settings& settings, v1::StatusResponse* response) {
   const ReplicaConfig& core = settings.core;
   const auto ms = [](Duration time) { return std::to_string(time.ns / Milliseconds(1).ns); };
@@ -38,7 +38,7 @@ void AddSharedSettings(const Settings& settings, v1::StatusResponse* response) {
       {"history-bytes-max", std::to_string(core.history_bytes)},
       {"data-bytes-max", std::to_string(core.data_bytes_max)},
       {"client-cert-auth", on(settings.certificates_name_users())},
-      // Its options name key files.
+      // The options are omitted, because they name key files.
       {"auth-token", settings.auth_token.starts_with("jwt") ? "jwt" : "simple"},
       {"auth-token-ttl-ms", ms(settings.auth_token_ttl)},
   };
@@ -95,10 +95,10 @@ bool AcceptsClientsAsPeers(const ServiceContext& node) {
       !settings.peer_certificates.hosts.empty()) {
     return false;
   }
-  const std::set<std::string> of_clients = CertificatesIn(*node.files, settings.trusted_ca_file);
-  const std::set<std::string> of_peers = CertificatesIn(*node.files, settings.peer_trusted_ca_file);
-  return std::any_of(of_peers.begin(), of_peers.end(),
-                     [&of_clients](const std::string& each) { return of_clients.contains(each); });
+  const std::set<std::string> client_cas = CertificatesIn(*node.files, settings.trusted_ca_file);
+  const std::set<std::string> peer_cas = CertificatesIn(*node.files, settings.peer_trusted_ca_file);
+  return std::any_of(peer_cas.begin(), peer_cas.end(),
+                     [&client_cas](const std::string& each) { return client_cas.contains(each); });
 }
 
 bool IsLoopback(const Address& address) {
@@ -182,9 +182,9 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_inconsistent(!status.inconsistency.empty());
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
-  for (const Diagnostic& trouble : DiagnoseNode(settings, status, node.links(), claim)) {
-    if (trouble.event != kDiskStalledEvent) {  // it has a field of its own
-      response.add_troubles(trouble.text);
+  for (const Diagnostic& diagnostic : DiagnoseNode(settings, status, node.links(), claim)) {
+    if (diagnostic.event != kDiskStalledEvent) {  // it has a field of its own
+      response.add_troubles(diagnostic.text);
     }
   }
 

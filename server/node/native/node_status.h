@@ -11,17 +11,17 @@
 
 namespace lockstep::server {
 
-// All fields but `backup`. Reads file sizes, so not for the core thread.
+// Fills all fields but `backup`. It reads file sizes, so do not call it on the core thread.
 v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
 
 // With a quota, the size is what the quota counts. Without one it is that of state.db, and the limit is
 // where writes would be refused. Reads file sizes.
 v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status);
 
-// Nullopt if authentication is disabled, or if only members can use the peer port. Reads the CA files.
+// Returns nullopt if authentication is disabled, or if only members can use the peer port. Reads the CA files.
 std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);
 
-// With the addresses that this node knows.
+// Appends the members of `membership`, with the addresses that this node knows.
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,
                 google::protobuf::RepeatedPtrField<v1::Member>* members);
 

@@ -6,10 +6,10 @@
 
 namespace lockstep::server::rpc {
 
-void Call::SetMessage(const google::protobuf::MessageLite& answer,
+void Call::SetMessage(const google::protobuf::MessageLite& response,
                       std::unique_ptr<MessageTail> rest) {
   message.clear();
-  AppendMessage(answer, &message);
+  AppendMessage(response, &message);
   if (rest != nullptr && rest->bytes() > 0) {
     const std::size_t length = message.size() - Prefix::kBytes + rest->bytes();
     Prefix{.compressed = false, .length = static_cast<std::uint32_t>(length)}.Write(message.data());
@@ -67,7 +67,7 @@ absl::Status MessageTooLarge(std::size_t bytes, std::size_t max) {
       absl::StrCat("grpc: received message larger than max (", bytes, " vs. ", max, ")"));
 }
 
-// With a plain call in its place, since the method's own kind expects to have been served.
+// A plain Call replaces the original, whose Complete() assumes that it was served.
 void Refuse(std::unique_ptr<Call> call, const Status& status) {
   auto refused = std::make_unique<Call>();
   refused->TakeRequestOf(*call);

@@ -1,7 +1,8 @@
-// What a service is told of a call, and how it answers. Services know nothing of HTTP/2.
+// The interface between gRPC services and a port: the listener and thread that carry their calls. Services know nothing
+// of HTTP/2.
 //
-// A unary call is an object that goes round: the port (server/shell/rpc/port.h) fills it with the request
-// and gives it to its method, which gives it back with the answer, now or later, from any thread.
+// For a unary call, the port fills a Call with the request and passes it to the Method, which returns it with the
+// response, now or later, from any thread. A streaming call is a Client and an Exchange.
 
 #ifndef LOCKSTEP_SERVER_NODE_RPC_CALL_H_
 #define LOCKSTEP_SERVER_NODE_RPC_CALL_H_
@@ -28,30 +29,29 @@
 
 namespace lockstep::server::rpc {
 
-// How a call ends, as the client is told.
+// The gRPC status of a finished call.
 struct Status {
-  absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers
+  absl::StatusCode code = absl::StatusCode::kOk;  // numbered as in gRPC
   std::string text = {};
-  // A header whose name ends with "-bin" and that goes with the status; none if the name is empty.
-  // The name must live as long as the program.
+  // An optional binary trailer. Its name ends with "-bin", and must have static storage duration.
   std::string_view detail_name = {};
   std::string detail = {};
-  // It names the member to ask instead, so it is no failure of the server.
+  // The status redirects the client to another member, and does not count as a server failure.
   bool is_redirect = false;
 
   bool ok() const { return code == absl::StatusCode::kOk; }
 };
 
-// Calls of one method, ever. Thread-safe.
+// Cumulative call counters of one method. Thread-safe.
 struct CallCounts {
   static constexpr std::size_t kRedirected = 17;  // follows gRPC's codes
   static constexpr std::size_t kCodes = kRedirected + 1;
 
   std::atomic<std::uint64_t> begun = 0;
-  std::array<std::atomic<std::uint64_t>, kCodes> ended = {};  // by the numbers of their codes
+  std::array<std::atomic<std::uint64_t>, kCodes> ended = {};  // by status code
 };
 
-// Counts a call from its construction, and how it ended with its destruction.
+// Counts a call as begun on construction, and as ended on destruction.
 class CountedCall {
  public:
   explicit CountedCall(std::shared_ptr<CallCounts> counts) : counts_(std::move(counts)) {
@@ -72,13 +72,13 @@ class CountedCall {
 
  private:
   std::shared_ptr<CallCounts> counts_;
-  // Without End(), the client has left.
+  // If End() is never called, the client has canceled.
   std::size_t code_ = static_cast<std::size_t>(absl::StatusCode::kCancelled);
 };
 
-// The metadata of a call that services look at.
+// The request metadata that services use.
 struct CallMetadata {
-  // Takes one header, by its name in lower case. Ignores unknown ones.
+  // Records a header, or ignores it if it is unknown. `name` is in lower case.
   void Take(std::string_view name, std::string_view value) {
     requires_leader = requires_leader || (name == "hasleader" && value == "true");
     retries_elsewhere = retries_elsewhere || (name == net::kNoWaitHeader && value == "true");
@@ -96,7 +96,7 @@ struct CallMetadata {
   bool requires_leader = false;  // Go's WithRequireLeader()
   bool retries_elsewhere = false;
   std::string token = {};
-  // Of the client's certificate, if the port has verified one. The JSON gateway sets none, as etcd's.
+  // The CN of the client's verified certificate, or null. As in etcd, the JSON gateway sets none.
   std::shared_ptr<const std::string> common_name = nullptr;
 };
 
@@ -107,28 +107,28 @@ class Exchange;
 // Opens an exchange that sends the response of a unary call.
 using Continuation = std::function<std::unique_ptr<Exchange>(Client* client)>;
 
-// Who takes calls back that were served. Thread-safe.
+// Receives calls that have been served. Thread-safe.
 class CallReturn {
  public:
   virtual ~CallReturn() = default;
   virtual void Return(std::unique_ptr<Call> call) = 0;
 };
 
-// Where a call belongs, for whoever takes it back. Means nothing to others.
+// Routes a served call back to its stream. Only `to` interprets the IDs.
 struct CallOrigin {
   CallReturn* to = nullptr;
   std::uint64_t connection = 0;
   std::int32_t stream = 0;
 };
 
-// The last fields of an answer. They are encoded piece by piece as the client takes them, so that a
-// large answer is never in memory whole.
+// The last fields of a response. They are encoded piece by piece as the client reads, so that a large response is never
+// fully in memory.
 class MessageTail {
  public:
   virtual ~MessageTail() = default;
-  // How many bytes are still to come.
+  // Returns the number of remaining bytes.
   virtual std::size_t bytes() const = 0;
-  // Adds at least one of them to `message`. REQUIRES: bytes() > 0.
+  // Appends at least one byte to `message`. REQUIRES: bytes() > 0.
   virtual void AppendPiece(std::string* message) = 0;
 };
 
@@ -140,64 +140,63 @@ class Call {
     }
   }
 
-  // What the client has sent: a protobuf message.
+  // The serialized request message.
   std::string request;
-  // Where the client is: "ipv4:10.0.0.1:40000" or "ipv6:%5B::1%5D:40000".
+  // The client's address: "ipv4:10.0.0.1:40000" or "ipv6:%5B::1%5D:40000".
   std::shared_ptr<const std::string> peer;
   CallMetadata metadata;
-  kv::Credentials credentials;  // what the metadata proves
+  kv::Credentials credentials;  // resolved from the metadata
   Instant began;
   Instant deadline = Instant::Never();
   CancelToken cancellation;
-  // From when it is served.
+  // Set when the call is passed to its method.
   std::optional<CountedCall> counted;
-  // The transport holds its client back while calls wait, and accepts a `continuation`.
+  // The transport applies backpressure while calls wait, and supports `continuation`.
   bool has_flow_control = false;
 
-  // What the client gets: a message if the status is OK, and the status alone otherwise.
+  // The response. The message is sent only if the status is OK.
   Status status;
-  std::string message;                // with its prefix, as SetMessage() makes it
-  std::unique_ptr<MessageTail> tail;  // of the message; null if that is whole
-  Continuation continuation;          // in place of all three, if it is set
+  std::string message;                // length-prefixed; see SetMessage()
+  std::unique_ptr<MessageTail> tail;  // the rest of the message, or null
+  Continuation continuation;          // if set, replaces the three fields above
 
-  // Takes the place of a call of another kind.
+  // Moves the request, origin and counter from `other`, so that this call can replace it.
   void TakeRequestOf(Call& other);
 
-  void SetMessage(const google::protobuf::MessageLite& answer,
+  void SetMessage(const google::protobuf::MessageLite& response,
                   std::unique_ptr<MessageTail> rest = nullptr);
-  // Adds the next piece of the tail to `to`, and drops the tail after its last. REQUIRES: there is one.
+  // Appends the next piece of the tail to `to`, and resets `tail` after the last. REQUIRES: tail != nullptr.
   void ContinueMessage(std::string* to);
 
-  // Makes `status` and `message` of what the method has left in the object. Called once after the
-  // call was returned, and not on the thread that returned it.
+  // Encodes the method's result into `status` and `message`. Called once after Return(), and not on the thread that
+  // returned the call.
   virtual void Complete() {}
-  // Whether Complete() takes so long that other answers must not wait for it.
+  // Whether Complete() is so slow that other responses must not wait for it.
   virtual bool takes_long() const { return false; }
-  // Whether other clients wait for the memory of its response.
+  // Whether other clients are waiting for the memory that this response holds.
   virtual bool blocks_others() const { return false; }
 
-  // Gives the call back to where it came from.
+  // Returns a served call to its port.
   static void Return(std::unique_ptr<Call> call) {
     CallReturn* const to = call->origin.to;
     to->Return(std::move(call));
   }
 
   CallOrigin origin;
-  std::size_t request_bytes = 0;  // for whoever takes it back
+  std::size_t request_bytes = 0;  // for the port's accounting
 };
 
-// The client's side of a call in which both sides send any number of messages. Everything here
-// happens on the port's thread.
+// A service's handle to the client of a streaming call. Used only on the port's thread.
 class Client {
  public:
   virtual ~Client() = default;
-  // Where it is, as Call::peer says it.
+  // Returns the client's address, in the format of Call::peer.
   virtual const std::string& peer() const = 0;
-  // A request header; its data() is null if there is none. REQUIRES: the exchange is being opened.
+  // Returns a request header; data() is null if it is absent. REQUIRES: called within Method::open.
   virtual std::string_view Header(std::string_view name) const = 0;
-  // As CallMetadata::common_name.
+  // See CallMetadata::common_name.
   virtual std::shared_ptr<const std::string> common_name() const { return nullptr; }
-  // REQUIRES: the exchange is being opened.
+  // REQUIRES: called within Method::open.
   CallMetadata Metadata() const {
     CallMetadata metadata{.common_name = common_name()};
     for (const char* const name : {"hasleader", net::kNoWaitHeader, "authorization", "token"}) {
@@ -207,25 +206,25 @@ class Client {
     }
     return metadata;
   }
-  // Goes out before the first message. REQUIRES: the exchange is being opened.
+  // Sets a response header. REQUIRES: called within Method::open.
   virtual void SetHeader(std::string_view name, std::string_view value) = 0;
   virtual void Send(const google::protobuf::MessageLite& message) = 0;
-  // The same for the bytes of one.
+  // Sends a serialized message.
   virtual void SendBytes(std::string_view message) = 0;
-  // A message that is too large to be in memory: its length, and then parts with that many bytes in all, before
-  // any other message. A transport without flow control collects the parts.
+  // These send a message that is too large to buffer: first its length, then parts that add up to that length, with no
+  // other message in between. By default, for transports without flow control, the parts are buffered.
   virtual void BeginMessage(std::size_t bytes);
   virtual void SendPart(std::unique_ptr<MessageTail> part);
-  // Ends the call. Nothing is sent after that; of several ends the first counts.
+  // Ends the call. Later messages and later calls of Finish() are ignored.
   virtual void Finish(Status status) = 0;
-  // What the client has not taken yet: whoever can wait with more should, once it is more than
-  // kWritableBelowBytes. Exchange::OnWritable() follows.
+  // Returns the bytes that the client has not read. Above kWritableBelowBytes, the sender should pause until
+  // Exchange::OnWritable().
   virtual std::size_t waiting_bytes() const = 0;
   static constexpr std::size_t kWritableBelowBytes = 256 << 10;
-  // From now on, the call is reset if its client reads nothing for this long. 0: never. gRPC's transport implements it.
+  // Resets the call if the client reads nothing for `timeout`; 0 disables that. The gRPC transport implements it.
   virtual void SetReadTimeout(Duration /*timeout*/) {}
 
-  // What its metadata proves now. A service asks for each request, which keeps a token alive.
+  // Returns the current credentials. Services call it for each request, which keeps the token alive.
   std::function<kv::Credentials()> credentials = [] { return kv::Credentials(); };
 
  private:
@@ -233,48 +232,47 @@ class Client {
   std::size_t announced_bytes_ = 0;
 };
 
-// The server's side of it. Destroyed when the call is over, whoever ended it.
+// The server's handler of a streaming call. It is destroyed when either side ends the call.
 class Exchange {
  public:
   virtual ~Exchange() = default;
   virtual void OnMessage(std::string message) = 0;
-  // The client sends no more.
+  // Called when the client has sent its last message.
   virtual void OnHalfClosed() = 0;
-  // More than Client::kWritableBelowBytes waited for the client, and it has taken enough of them.
+  // Called when the client has caught up after waiting_bytes() exceeded Client::kWritableBelowBytes.
   virtual void OnWritable() {}
-  // False: a transport with flow control passes no message on until the exchange has sent one, and this is true.
+  // If false, a transport with flow control pauses OnMessage(). It checks again when the exchange sends a message.
   virtual bool takes_more() const { return true; }
 };
 
 struct Method {
-  // A unary method has these two...
+  // A unary method sets `make` and `serve`. `serve` runs on the port's thread and must not block.
   std::function<std::unique_ptr<Call>()> make = nullptr;
-  std::function<void(std::unique_ptr<Call>)> serve =
-      nullptr;  // on the port's thread; must not block
-  // ... and one with streams of messages this one. `client` lives longer than the exchange. Null: the
-  // call was refused, with Client::Finish().
+  std::function<void(std::unique_ptr<Call>)> serve = nullptr;
+  // A streaming method sets `open`, which returns null if it has refused the call with Client::Finish(). `client`
+  // outlives the exchange.
   std::function<std::unique_ptr<Exchange>(Client* client)> open = nullptr;
 
-  // A longer request is refused from its length prefix, in the words of gRPC for Go. 0: the port's limit applies.
+  // A longer request is refused at its length prefix, with grpc-go's error text. If 0, the port's limit applies.
   std::size_t message_bytes_max = 0;
 
-  // Whoever calls the method counts that here, and so do those who call a copy of it.
+  // Callers of the method update these counters. Copies of the method share them.
   std::shared_ptr<CallCounts> counts = std::make_shared<CallCounts>();
 };
 
-// Opens the continuation of `call`, with the call's credentials. REQUIRES: it has one.
+// Opens the continuation of `call`, with the call's credentials. REQUIRES: `call.continuation` is set.
 std::unique_ptr<Exchange> Continue(Call& call, Client* client);
 
-// For a request beyond Method::message_bytes_max.
+// Returns the error for a request that exceeds Method::message_bytes_max.
 absl::Status MessageTooLarge(std::size_t bytes, std::size_t max);
 
-// Ends a call that its method has not seen.
+// Fails a call that has not been passed to its method.
 void Refuse(std::unique_ptr<Call> call, const Status& status);
 
 // Methods by their paths, such as "/lockstep.v1.Kv/Put".
 using Methods = std::map<std::string, Method, std::less<>>;
 
-// A unary method whose calls are of type `Kind`, which `serve` takes as a std::unique_ptr<Kind>.
+// Returns a unary method that passes each call to `serve` as a std::unique_ptr<Kind>. `Kind` derives from Call.
 template <class Kind, class Serve>
 Method Unary(Serve serve) {
   return {.make = [] { return std::make_unique<Kind>(); },

@@ -26,11 +26,11 @@ class Health::Watcher final : public Exchange {
       return;
     }
     service_ = request.service();
-    Tell(*service_);
+    Notify(*service_);
   }
-  void OnHalfClosed() override {}  // and waits for news
+  void OnHalfClosed() override {}  // updates continue
 
-  void Tell(const std::string& service) {
+  void Notify(const std::string& service) {
     if (service_ != service) {
       return;
     }
@@ -58,7 +58,7 @@ void Health::Set(const std::string& service, bool serving) {
     return;
   }
   for (Watcher* const watcher : watchers_) {
-    watcher->Tell(service);
+    watcher->Notify(service);
   }
 }
 

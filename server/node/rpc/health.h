@@ -11,24 +11,24 @@
 
 namespace lockstep::server::rpc {
 
-// Belongs to the thread of the port that has its methods.
+// Used only on the port's thread.
 class Health {
  public:
-  // `services`: whether each of them serves to begin with. The empty name is the whole server.
+  // `services` maps each service to whether it initially serves. The empty name means the whole server.
   explicit Health(std::map<std::string, bool> services);
 
-  // REQUIRES: the service was named at the beginning. Tells those who watch it.
+  // Sets a service's status and notifies its watchers. REQUIRES: `service` was passed to the constructor.
   void Set(const std::string& service, bool serving);
   void SetAll(bool serving);
 
-  // The service's methods; they may be called for as long as this lives.
+  // Adds the service's methods. This object must outlive them.
   void AddTo(Methods* methods);
 
  private:
   class Watcher;
 
   std::map<std::string, bool> services_;
-  std::list<Watcher*> watchers_;  // in the order of their calls
+  std::list<Watcher*> watchers_;  // oldest first
 };
 
 }  // namespace lockstep::server::rpc

@@ -18,19 +18,19 @@ void Prefix::Write(char* bytes) const {
 }
 
 void AppendMessage(const google::protobuf::MessageLite& message, std::string* bytes) {
-  const std::size_t had = bytes->size();
+  const std::size_t offset = bytes->size();
   const std::size_t size = message.ByteSizeLong();
-  bytes->resize(had + Prefix::kBytes + size);
-  char* const begin = bytes->data() + had;
+  bytes->resize(offset + Prefix::kBytes + size);
+  char* const begin = bytes->data() + offset;
   Prefix{.compressed = false, .length = static_cast<std::uint32_t>(size)}.Write(begin);
   message.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(begin + Prefix::kBytes));
 }
 
 void AppendMessage(std::string_view message, std::string* bytes) {
-  const std::size_t had = bytes->size();
-  bytes->resize(had + Prefix::kBytes);
+  const std::size_t offset = bytes->size();
+  bytes->resize(offset + Prefix::kBytes);
   Prefix{.compressed = false, .length = static_cast<std::uint32_t>(message.size())}.Write(
-      bytes->data() + had);
+      bytes->data() + offset);
   bytes->append(message);
 }
 

@@ -1,4 +1,4 @@
-// How gRPC marks the borders of messages. Pure functions, for any thread.
+// gRPC's message framing. All functions are thread-safe.
 //
 // The protocol: https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
 
@@ -15,7 +15,7 @@
 
 namespace lockstep::server::rpc {
 
-// What stands before each message: whether it is compressed, and its length in bytes.
+// The prefix of each message: a compression flag, and the length in bytes.
 struct Prefix {
   static constexpr std::size_t kBytes = 5;
 
@@ -23,13 +23,12 @@ struct Prefix {
   std::uint32_t length = 0;
 
   static Prefix Read(const std::array<char, kBytes>& bytes);
-  // `bytes` has room for kBytes.
+  // Writes kBytes bytes.
   void Write(char* bytes) const;
 };
 
-// Adds `message` to `bytes` as calls carry it: its prefix, then itself, not compressed.
+// These append a prefix and the uncompressed `message` to `bytes`.
 void AppendMessage(const google::protobuf::MessageLite& message, std::string* bytes);
-// The same for the bytes of one.
 void AppendMessage(std::string_view message, std::string* bytes);
 
 }  // namespace lockstep::server::rpc

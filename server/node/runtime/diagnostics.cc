@@ -13,9 +13,8 @@ namespace {
 
 constexpr char kJoinCommand[] = "lockstepd --join ";
 
-// The nodes that this one was started with, itself included: by its settings, or, of one that has
-// joined, by its log.
-std::set<NodeId> Companions(const Settings& settings, const Status& status) {
+// Returns the members in the settings, including this node. For a node that joined, returns those in its log.
+std::set<NodeId> ConfiguredNodes(const Settings& settings, const Status& status) {
   std::set<NodeId> nodes;
   for (const auto& [id, member] : settings.members) {
     nodes.insert(id);
@@ -32,10 +31,10 @@ bool IsOfThisCluster(const Status& status, NodeId node) {
   return status.membership.membership.Find(node) != nullptr && status.strangers.count(node) == 0;
 }
 
-// Companions that are not of the cluster that this node's data is of.
-std::vector<NodeId> Outsiders(const Settings& settings, const Status& status) {
+// Returns the configured nodes that are not in the cluster of this node's data.
+std::vector<NodeId> NodesOutsideCluster(const Settings& settings, const Status& status) {
   std::vector<NodeId> outsiders;
-  for (const NodeId id : Companions(settings, status)) {
+  for (const NodeId id : ConfiguredNodes(settings, status)) {
     if (!IsOfThisCluster(status, id)) {
       outsiders.push_back(id);
     }
@@ -43,13 +42,13 @@ std::vector<NodeId> Outsiders(const Settings& settings, const Status& status) {
   return outsiders;
 }
 
-std::string Nodes(const std::vector<NodeId>& nodes) {
+std::string FormatNodes(const std::vector<NodeId>& nodes) {
   const auto number = [](std::string* text, NodeId id) { absl::StrAppend(text, id.value); };
   return absl::StrCat(nodes.size() == 1 ? "node " : "nodes ", absl::StrJoin(nodes, ", ", number));
 }
 
-// Where clients reach `node` by the settings, for a command that is to be typed.
-std::string ClientOf(const Settings& settings, NodeId node) {
+// Returns the configured client address of `node`, or a placeholder, for a suggested command.
+std::string ConfiguredClientAddress(const Settings& settings, NodeId node) {
   if (node == settings.node_id) {
     return settings.advertised_client_address().ToString();
   }
@@ -61,11 +60,11 @@ std::string ClientOf(const Settings& settings, NodeId node) {
 
 std::string JoinCommand(const Settings& settings, NodeId through) {
   return absl::StrCat(
-      kJoinCommand, ClientOf(settings, through),
+      kJoinCommand, ConfiguredClientAddress(settings, through),
       " --listen-peer HOST:PORT --listen-client HOST:PORT --data-dir EMPTY_DIRECTORY");
 }
 
-Diagnostic NoMember(const Settings& settings, const Status& status) {
+Diagnostic DiagnoseNoMember(const Settings& settings, const Status& status) {
   const NodeId member = status.strangers.empty() ? NodeId() : status.strangers.begin()->first;
   return {"no-member",
           absl::StrCat("this node is not a member of any cluster: ", status.waits,
@@ -74,16 +73,17 @@ Diagnostic NoMember(const Settings& settings, const Status& status) {
                        JoinCommand(settings, member))};
 }
 
-// A stranger whose cluster is bootstrapped, or 0.
-NodeId StrangerWithData(const Status& status) {
+// Returns a node of another cluster that is bootstrapped, or 0.
+NodeId ForeignNodeWithData(const Status& status) {
   const auto found = std::find_if(status.strangers.begin(), status.strangers.end(),
                                   [](const auto& each) { return each.second.origin != Origin(); });
   return found == status.strangers.end() ? NodeId() : found->first;
 }
 
-Diagnostic OtherCluster(const Settings& settings, const Status& status, ClusterMatch belonging) {
-  const std::string others = Nodes(Outsiders(settings, status));
-  if (belonging == ClusterMatch::kOtherCluster) {
+Diagnostic DiagnoseOtherCluster(const Settings& settings, const Status& status,
+                                ClusterMatch match) {
+  const std::string others = FormatNodes(NodesOutsideCluster(settings, status));
+  if (match == ClusterMatch::kOtherCluster) {
     std::string text = absl::StrCat(
         "this node's data belongs to another cluster than that of ", others,
         ", which its settings list as peers. Clusters never merge. First check data-dir (",
@@ -91,8 +91,8 @@ Diagnostic OtherCluster(const Settings& settings, const Status& status, ClusterM
         "). If the nodes were restored from different snapshots or with different options, "
         "restore all from the same one. Otherwise choose one cluster, and delete no data directory "
         "until you have verified the result. To keep the peers' data, start this machine with: ",
-        JoinCommand(settings, StrangerWithData(status)), " --join-replaces ", status.id.value);
-    if (status.leader != NodeId()) {  // nobody can join a cluster without one
+        JoinCommand(settings, ForeignNodeWithData(status)), " --join-replaces ", status.id.value);
+    if (status.leader != NodeId()) {  // joining requires a leader
       absl::StrAppend(&text, ". To keep this node's data instead, start the peers with: ",
                       JoinCommand(settings, status.id));
     }
@@ -106,19 +106,19 @@ Diagnostic OtherCluster(const Settings& settings, const Status& status, ClusterM
                        ". If this node's data is not needed, empty its data directory instead")};
 }
 
-std::string DescribeStranger(const Settings& settings, const Status& status,
-                             const std::vector<PeerLinkStats>& links, NodeId id) {
+std::string DescribeForeignNode(const Settings& settings, const Status& status,
+                                const std::vector<PeerLinkStats>& links, NodeId id) {
   const raft::Membership& membership = status.membership.membership;
   const raft::Member* const member = membership.Find(id);
-  const auto& stranger = status.strangers.at(id);
+  const auto& foreign = status.strangers.at(id);
   if (membership.IsRemoved(id)) {
     return absl::StrCat("a node of another cluster has used the ID of the removed node ", id.value,
                         ". If it was stopped or replaced, this warning clears within a minute; "
                         "otherwise check its data-dir and peer settings");
   }
-  // A link can tell the member from the stranger only by its incarnation.
+  // A link can distinguish the member from the foreign node only by its incarnation.
   if (member != nullptr && member->incarnation != Incarnation() &&
-      member->incarnation != stranger.incarnation &&
+      member->incarnation != foreign.incarnation &&
       std::any_of(links.begin(), links.end(),
                   [id](const auto& link) { return link.peer == id && link.connected; })) {
     return absl::StrCat("node ", id.value,
@@ -128,14 +128,14 @@ std::string DescribeStranger(const Settings& settings, const Status& status,
                         ") is the intended one; if it is, check that cluster's nodes. This warning "
                         "clears a minute after their last message");
   }
-  return absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
+  return absl::StrCat("node ", id.value, " belongs to another cluster: ", foreign.why,
                       ". Check the data-dir of both nodes, and which cluster has the data to keep. "
                       "To move that machine into this one, start it with: ",
                       JoinCommand(settings, status.id),
                       member != nullptr ? absl::StrCat(" --join-replaces ", id.value) : "");
 }
 
-Diagnostic NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
+Diagnostic DiagnoseNoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
     return {kNoMajority, absl::StrCat(kNoLeaderPrefix,
@@ -175,41 +175,41 @@ ClusterMatch MatchCluster(const Settings& settings, const Status& status) {
   const auto own = static_cast<std::size_t>(
       std::count_if(members.begin(), members.end(),
                     [&status](const auto& each) { return IsOfThisCluster(status, each.first); }));
-  // A list may be outdated, and name many that were replaced. Nobody is met of them.
+  // Outdated settings may list many replaced nodes. That is no mismatch unless a foreign node has been seen.
   if (status.strangers.empty() || !status.waits.empty() ||
-      own > Outsiders(settings, status).size()) {
+      own > NodesOutsideCluster(settings, status).size()) {
     return ClusterMatch::kSameCluster;
   }
-  return StrangerWithData(status) != NodeId() ? ClusterMatch::kOtherCluster
-                                              : ClusterMatch::kUndetermined;
+  return ForeignNodeWithData(status) != NodeId() ? ClusterMatch::kOtherCluster
+                                                 : ClusterMatch::kUndetermined;
 }
 
 std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& status,
                                      const std::vector<PeerLinkStats>& links,
                                      const std::string& claim) {
-  std::vector<Diagnostic> troubles;
+  std::vector<Diagnostic> diagnostics;
   if (!status.inconsistency.empty()) {
-    troubles.push_back(
+    diagnostics.push_back(
         {"data-inconsistent",
          absl::StrCat(status.inconsistency,
                       ". Were the members restored from different snapshots? Stop all members, run "
                       "'lockstepctl recover' on the one whose data is to be kept, and join the "
                       "others with empty data directories")});
   }
-  const ClusterMatch belonging = MatchCluster(settings, status);
+  const ClusterMatch match = MatchCluster(settings, status);
   if (!claim.empty()) {
-    troubles.push_back({"data-of-other-cluster", claim});
+    diagnostics.push_back({"data-of-other-cluster", claim});
   } else if (!status.waits.empty()) {
-    troubles.push_back(NoMember(settings, status));
-  } else if (belonging != ClusterMatch::kSameCluster) {
-    troubles.push_back(OtherCluster(settings, status, belonging));
+    diagnostics.push_back(DiagnoseNoMember(settings, status));
+  } else if (match != ClusterMatch::kSameCluster) {
+    diagnostics.push_back(DiagnoseOtherCluster(settings, status, match));
   } else if (!status.strangers.empty()) {
-    for (const auto& [id, stranger] : status.strangers) {
-      troubles.push_back({"", DescribeStranger(settings, status, links, id)});
+    for (const auto& [id, foreign] : status.strangers) {
+      diagnostics.push_back({"", DescribeForeignNode(settings, status, links, id)});
     }
   }
   if (status.is_disk_stalled || status.is_checkpoint_stalled) {
-    troubles.push_back(
+    diagnostics.push_back(
         {kDiskStalledEvent,
          absl::StrCat(
              status.is_checkpoint_stalled ? "a checkpoint of state.db" : "a write to the log",
@@ -223,19 +223,19 @@ std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& sta
     }
   }
   if (!outdated.empty()) {
-    troubles.push_back(
+    diagnostics.push_back(
         {"member-outdated",
-         absl::StrCat("upgrade ", Nodes(outdated),
+         absl::StrCat("upgrade ", FormatNodes(outdated),
                       ": a member that is too old for the cluster version receives no entries, and "
                       "does not count towards the quorum")});
   }
   if (status.leader == NodeId() && status.waits.empty()) {
-    troubles.push_back(NoMajority(status, links));
+    diagnostics.push_back(DiagnoseNoMajority(status, links));
     if (status.is_replaying && status.last_index != Index()) {
-      absl::StrAppend(&troubles.back().text, "; ", kStateUnconfirmed);
+      absl::StrAppend(&diagnostics.back().text, "; ", kStateUnconfirmed);
     }
   }
-  return troubles;
+  return diagnostics;
 }
 
 }  // namespace lockstep::server

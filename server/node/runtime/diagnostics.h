@@ -1,5 +1,5 @@
-// What keeps a node from its work, or its cluster, in words for who runs it: what is the matter,
-// and what to do. Logs, `lockstepctl status`, the health service and the metrics all go by this.
+// Diagnoses problems of a node or its cluster for operators: what is wrong, and what to do. The log, `lockstepctl
+// status`, the health service and the metrics all use these results.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DIAGNOSTICS_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_DIAGNOSTICS_H_
@@ -18,24 +18,24 @@ inline constexpr char kNoMajority[] = "no-majority";
 inline constexpr char kDiskStalledEvent[] = "disk-stalled";
 
 struct Diagnostic {
-  std::string event;  // its name in the log; empty: an event of the replica's tells it there
+  std::string event;  // the log event; empty if the replica logs the problem itself
   std::string text;
 };
 
-// `links` are those to the other members. `claim` is PeerDirectory::claim().
+// Returns the node's current problems. `links` are its peer connections; `claim` is PeerDirectory::claim().
 std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& status,
                                      const std::vector<PeerLinkStats>& links,
                                      const std::string& claim = "");
 
-// Where the data of a node belongs, as far as the nodes that it was started with go.
+// Whether a node's data belongs to the same cluster as that of its configured peers.
 enum class ClusterMatch : std::uint8_t {
-  kSameCluster = 1,  // to most of them, or nobody says otherwise
-  kUndetermined,     // the others have none yet, or do not say of which cluster theirs is
-  kOtherCluster      // some of the others have data of another cluster
+  kSameCluster = 1,  // most peers match, or none is known to differ
+  kUndetermined,     // the other peers have no data yet, or do not report their cluster
+  kOtherCluster      // some peers have another cluster's data
 };
 ClusterMatch MatchCluster(const Settings& settings, const Status& status);
 
-// "node 2 at 10.0.0.2:7101 (Connection refused)", for a peer that is not connected.
+// Describes a disconnected peer: "node 2 at 10.0.0.2:7101 (Connection refused)".
 std::string DescribeMissing(const PeerLinkStats& link);
 
 }  // namespace lockstep::server

@@ -33,11 +33,11 @@ std::size_t PayloadBytes(const RequestBody& request) {
   return bytes;
 }
 
-std::size_t PayloadBytes(const ReplyResult& answer) {
+std::size_t PayloadBytes(const ReplyResult& response) {
   std::size_t bytes = 0;
-  if (const auto* read = std::get_if<ReadResult>(&answer)) {
+  if (const auto* read = std::get_if<ReadResult>(&response)) {
     bytes = PayloadOf(*read);
-  } else if (const auto* command = std::get_if<kv::CommandResult>(&answer)) {
+  } else if (const auto* command = std::get_if<kv::CommandResult>(&response)) {
     if (const auto* transaction = std::get_if<kv::TransactionResult>(command)) {
       bytes = kv::PayloadOf(*transaction);
     }
@@ -45,8 +45,8 @@ std::size_t PayloadBytes(const ReplyResult& answer) {
   return bytes;
 }
 
-// How long a write in flight takes to be neither in the leader's log nor on its way there; nullopt if that is not
-// known. A follower forgets a silent leader within two election timeouts.
+// Returns the time after which a write in flight is neither in the leader's log nor on its way there, or nullopt if
+// that is unknown. A follower gives up on a silent leader within two election timeouts.
 std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
   const raft::Node& node = replica.node();
   if (node.leader() == NodeId()) {
@@ -68,7 +68,7 @@ Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environm
 
 Dispatcher::~Dispatcher() = default;
 
-void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution caller) {
+void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution execution) {
   std::size_t admitted = 0;
   for (ClientRequest& request : requests) {
     if (Admit(request)) {
@@ -80,7 +80,7 @@ void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution caller) {
   }
   requests.resize(admitted);
   if (admitted > 0) {
-    Enqueue(std::move(requests), caller);
+    Enqueue(std::move(requests), execution);
   }
 }
 
@@ -119,7 +119,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
     request.done(Unserved::kStopping, {});
     return false;
   }
-  Queued& queued = QueuedLike(request);
+  Queued& queued = QueueOf(request);
   if (queued.requests.fetch_add(1) >=
           (request.is_paced ? limits_.paced_requests_max : limits_.queued_requests_max) ||
       Buggify(BuggifyPoint::kRefuseRequest)) {
@@ -147,8 +147,8 @@ bool Dispatcher::Admit(ClientRequest& request) {
 }
 
 void Dispatcher::Dequeued(const ClientRequest& request) {
-  QueuedLike(request).requests.fetch_sub(1);
-  QueuedLike(request).bytes.fetch_sub(request.bytes);
+  QueueOf(request).requests.fetch_sub(1);
+  QueueOf(request).bytes.fetch_sub(request.bytes);
 }
 
 void Dispatcher::Reject(ClientRequest& request) {
@@ -159,8 +159,8 @@ void Dispatcher::Reject(ClientRequest& request) {
 void Dispatcher::Reject(Control& control) {
   if (const auto* query = std::get_if<StatusQuery>(&control)) {
     query->done(nullptr);
-  } else if (const auto* store = std::get_if<StoreQuery>(&control)) {
-    store->done(false);
+  } else if (const auto* checkpoint = std::get_if<CheckpointQuery>(&control)) {
+    checkpoint->done(false);
   }
 }
 
@@ -199,14 +199,14 @@ bool Dispatcher::CanRead(Duration timeout) {
 }
 
 void Dispatcher::StoreApplied(std::function<void(bool stored)> done) {
-  Enqueue(StoreQuery{std::move(done)});
+  Enqueue(CheckpointQuery{std::move(done)});
 }
 
 AdmissionCounts Dispatcher::admission() const {
   return {.requests = paced_.requests + unpaced_.requests,
           .request_bytes = paced_.bytes + unpaced_.bytes + background_.bytes,
           .response_bytes = large_reads_.counted() + other_responses_.counted(),
-          .responses_refused = answers_refused_,
+          .responses_refused = responses_refused_,
           .refused = refused_};
 }
 
@@ -286,19 +286,19 @@ void Dispatcher::Publish(const Replica& replica) {
   large_reads_.SetContended(replica.has_starved_read());
 }
 
-void Dispatcher::Accept(StoreQuery query, const Replica& replica) {
+void Dispatcher::Accept(CheckpointQuery query, const Replica& replica) {
   query.applied = replica.machine().applied_index();
-  store_queries_.push_back(std::move(query));
+  checkpoint_queries_.push_back(std::move(query));
 }
 
-void Dispatcher::CompleteStores(const Replica& replica, Instant now) {
-  if (store_queries_.empty()) {
+void Dispatcher::CompleteCheckpointQueries(const Replica& replica, Instant now) {
+  if (checkpoint_queries_.empty()) {
     return;
   }
   const Index stored = replica.GetStatus(now).checkpoint_index;
-  while (!store_queries_.empty() && store_queries_.front().applied <= stored) {
-    store_queries_.front().done(true);
-    store_queries_.pop_front();
+  while (!checkpoint_queries_.empty() && checkpoint_queries_.front().applied <= stored) {
+    checkpoint_queries_.front().done(true);
+    checkpoint_queries_.pop_front();
   }
 }
 
@@ -312,9 +312,9 @@ void Dispatcher::Respond(Reply reply) {
     counted_.emplace_back(reply.id, hold->Observe());
   }
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
-    answers_refused_.fetch_add(1);
+    responses_refused_.fetch_add(1);
     const bool is_read = std::holds_alternative<ReadResult>(result);
-    // A command has been executed, and only its session can tell how: a retry gets the response.
+    // A command has already been executed. A retry in its session gets the saved response.
     done(Refusal{.kind = is_read ? RefusalKind::kOverloaded : RefusalKind::kUnknown,
                  .leader = {},
                  .text = "too many bytes of responses are in flight (answers-bytes-max)"},
@@ -324,7 +324,7 @@ void Dispatcher::Respond(Reply reply) {
   done(std::move(result), *std::move(hold));
 }
 
-std::vector<RequestId> Dispatcher::TakeTakenResponses() {
+std::vector<RequestId> Dispatcher::TakeConsumedReads() {
   std::vector<RequestId> taken;
   std::erase_if(counted_, [&taken](const auto& each) {
     const bool is_taken = each.second.expired();
@@ -336,30 +336,30 @@ std::vector<RequestId> Dispatcher::TakeTakenResponses() {
   return taken;
 }
 
-// Each sink gets its answers in one step, and in their order.
-void Dispatcher::Notify(std::vector<WatchResponse> answers) {
-  while (!answers.empty()) {
-    const auto first = watch_sinks_.find(answers.front().stream);
+// Each sink gets its responses in order, in one batch.
+void Dispatcher::Notify(std::vector<WatchResponse> responses) {
+  while (!responses.empty()) {
+    const auto first = watch_sinks_.find(responses.front().stream);
     WatchSink* const sink = first == watch_sinks_.end() ? nullptr : first->second;
-    const auto is_others = [&](const WatchResponse& answer) {
-      const auto found = watch_sinks_.find(answer.stream);
+    const auto is_for_other_sink = [&](const WatchResponse& response) {
+      const auto found = watch_sinks_.find(response.stream);
       return (found == watch_sinks_.end() ? nullptr : found->second) != sink;
     };
     const auto rest =
-        std::stable_partition(answers.begin(), answers.end(),
-                              [&](const WatchResponse& each) { return !is_others(each); });
+        std::stable_partition(responses.begin(), responses.end(),
+                              [&](const WatchResponse& each) { return !is_for_other_sink(each); });
     std::vector<WatchResponse> others(std::make_move_iterator(rest),
-                                      std::make_move_iterator(answers.end()));
-    answers.erase(rest, answers.end());
+                                      std::make_move_iterator(responses.end()));
+    responses.erase(rest, responses.end());
     if (sink != nullptr) {
-      sink->Take(std::move(answers));
+      sink->Deliver(std::move(responses));
     }
-    answers = std::move(others);
+    responses = std::move(others);
   }
 }
 
 void Dispatcher::AbandonInFlight() {
-  for (const StoreQuery& query : std::exchange(store_queries_, {})) {
+  for (const CheckpointQuery& query : std::exchange(checkpoint_queries_, {})) {
     query.done(false);
   }
   for (ClientRequest& request : scheduler_->TakeExpired(Instant::Never())) {

@@ -30,53 +30,52 @@ namespace lockstep::server {
 
 using RequestBody = decltype(Request::body);
 
-// Why a request got no reply of the replica's.
+// The reason why a request got no reply from the replica.
 enum class Unserved : std::uint8_t {
   kQueueFull = 1,   // certainly not done: the queue is full, or the deadline passed in it
-  kStopping,        // certainly not done: the node takes no new requests
-  kOutcomeUnknown,  // the node stopped while the request was under way
+  kStopping,        // certainly not done: the node accepts no new requests
+  kOutcomeUnknown,  // the node stopped while the request was in flight
 };
 using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, MembershipChanged,
                                  LeadershipTransferred, Unserved>;
-// Takes an answer on the core thread, or on the caller's if the request is refused at the door. It
-// must only hand the answer on: whatever takes time, such as encoding, has its place elsewhere. The
-// answer's bytes count for as long as somebody has the hold.
+// Receives a reply on the core thread, or on the caller's if the request is not admitted. It must leave slow work, such
+// as encoding, to another thread. The reply counts against the response budget until the Hold is destroyed.
 using ReplyCallback = std::function<void(ReplyResult, ResponseBudget::Hold)>;
-// Null: the driver has stopped.
+// Receives the replica's status, or null if the core thread has stopped.
 using StatusCallback = std::function<void(const Status*)>;
 
-// Takes what clients are told of what they watch.
+// Receives watch responses.
 class WatchSink {
  public:
   virtual ~WatchSink() = default;
   // Called on the core thread. Must not block.
-  virtual void Take(std::vector<WatchResponse> answers) = 0;
+  virtual void Deliver(std::vector<WatchResponse> responses) = 0;
 };
 
 struct AdmissionLimits {
   // Requests that are queued for the core thread, or wait there for capacity. More are refused, unless they are paced.
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t queued_peer_bytes_max = 256 << 20;
-  // In the keys and values of responses that clients do not have yet. Half of it is for large reads, which wait in
-  // the replica (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
+  // Key and value bytes in responses that clients have not read. Half is for large reads, which wait in the replica
+  // (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
   std::uint64_t response_bytes_max = 256 << 20;
-  // In the keys and values of queued requests. One is always admitted.
+  // Key and value bytes in queued requests. An empty queue admits a request of any size.
   std::uint64_t queued_request_bytes_max = 64 << 20;
   std::uint64_t large_response_bytes = ResponseBudget::kLarge;
-  // The replica's limits. Requests wait, so that it need not refuse them.
+  // The replica's limits. Requests wait here, so that the replica need not refuse them.
   std::uint64_t pending_requests_max = Limits().pending_requests_max;
   std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
-  // For paced requests. Only very many connections reach these, or closed ones whose requests still wait.
+  // Limits for paced requests. Only very many connections reach them, or closed ones whose requests still wait.
   std::uint64_t paced_requests_max = 200'000;
   std::uint64_t paced_request_bytes_max = 512 << 20;
 };
 
 struct AdmissionCounts {
-  std::size_t requests = 0;             // that are queued
-  std::uint64_t request_bytes = 0;      // in them
-  std::uint64_t response_bytes = 0;     // in responses that clients do not have yet
-  std::uint64_t responses_refused = 0;  // ever, because too many bytes of others were in flight
-  std::uint64_t refused = 0;  // requests, ever, with Unserved::kQueueFull or for their bytes
+  std::size_t requests = 0;             // currently queued
+  std::uint64_t request_bytes = 0;      // in queued requests
+  std::uint64_t response_bytes = 0;     // in responses that clients have not read
+  std::uint64_t responses_refused = 0;  // total dropped because the response budget was exhausted
+  std::uint64_t refused = 0;            // total requests that overflowed the queue or expired in it
 };
 
 class RequestScheduler;
@@ -88,18 +87,18 @@ class Dispatcher {
     RequestBody body;
     Instant deadline;
     ReplyCallback done;
-    bool forwards = false;          // Request::forwards
-    bool waits_for_leader = false;  // Request::waits_for_leader
+    bool forwards = false;          // a follower forwards the command to the leader
+    bool waits_for_leader = false;  // waits out an election instead of failing
     kv::Credentials credentials = {};
-    // No client waits for it. Such requests have a queue limit of their own, so that they displace no other.
+    // No client waits for the request. Background requests have their own queue limit, so they displace no others.
     bool is_background = false;
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
-    // Its sender has flow control, which holds back further requests while this one waits.
+    // The sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
-    // Once its client has left, a queued request is dropped, a read is stopped, and a lost write is no longer awaited.
+    // On cancellation, a queued request is dropped, a read is stopped, and a lost write is no longer awaited.
     CancelToken cancellation = {};
-    // Unless this is 0, the request fails before its deadline if it is stuck for this long, so that its client tries
-    // another member: in the queue of a member without a leader, or as Replica::MayBeStuck() says.
+    // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
+    // stuck while it is queued on a member without a leader, or while Replica::MayBeStuck() is true.
     Duration stuck_timeout = {};
     std::size_t bytes = 0;  // set on admission
     Instant since = {};     // when it was queued
@@ -113,25 +112,25 @@ class Dispatcher {
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
 
-  // Submits requests, all in one step.
-  void Submit(std::vector<ClientRequest> requests, Execution caller = Execution::kEnqueueOnly);
+  // Queues the requests as one batch. A request that is not admitted fails before this returns.
+  void Submit(std::vector<ClientRequest> requests, Execution execution = Execution::kEnqueueOnly);
   void Submit(ClientRequest request);
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline, ReplyCallback done);
-  // Block until the reply is there, in place of calling `done`. Not on the core thread.
+  // These block and return the reply, instead of calling `done`. REQUIRES: not on the core thread.
   ReplyResult Execute(ClientRequest request);
   ReplyResult Execute(RequestBody body, kv::Credentials credentials, Instant deadline);
 
-  // Watch streams (core/watch.h). A stream's responses go to the `sink` of its requests, which must live
-  // until EndWatch() was called and the core thread has stopped.
+  // Watch streams (core/watch.h). Responses go to `sink`, which must live until EndWatch() was called and the core
+  // thread has stopped. WatchTaken() reports the bytes that the client has read, for flow control.
   WatchStreamId NewWatchStream() { return {last_watch_stream_.fetch_add(1) + 1}; }
   void Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink);
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes);
   void EndWatch(WatchStreamId stream);
 
-  // Calls `done` exactly once: with the replica's status on the core thread, in turn with other
-  // inputs, or with null if that has stopped. `done` must not block.
+  // Calls `done` exactly once: with the replica's status on the core thread, in order with other inputs, or with null
+  // if that thread has stopped. `done` must not block.
   void GetStatus(StatusCallback done);
-  // Nullopt if the core thread has stopped, or has not responded within `timeout`. Not on that thread.
+  // Blocks for the status. Returns nullopt on timeout or after a stop. REQUIRES: not on the core thread.
   std::optional<Status> GetStatusNow(Duration timeout);
 
   // Whether a linearizable read succeeds within `timeout`, or fails only for overload. Not on the core thread.
@@ -152,21 +151,21 @@ class Dispatcher {
   Term term() const { return {term_.load()}; }
   // Whether the replica knows a leader.
   bool has_leader() const { return has_leader_; }
-  // Of the data that the replica has applied.
+  // The revision that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
-  // Replica::may_require_auth(). It is set before the replies to its changes leave.
+  // Replica::may_require_auth(). It is updated before the reply to the change is sent.
   bool auth_is_enabled() const { return auth_is_enabled_; }
-  // The owner of the log's disk records them.
+  // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
 
-  // ---- What services queue for the core thread, besides requests
+  // ---- Control inputs that services queue for the core thread
 
   struct StatusQuery {
     StatusCallback done;
   };
-  struct StoreQuery {
+  struct CheckpointQuery {
     std::function<void(bool stored)> done;
-    Index applied = {};  // what is to be stored
+    Index applied = {};  // the checkpoint must reach this index
   };
   struct WatchInput {
     WatchStreamId stream;
@@ -183,15 +182,15 @@ class Dispatcher {
   struct Corruption {
     absl::Status error;
   };
-  using Control =
-      std::variant<StatusQuery, StoreQuery, WatchInput, ConsumedResponses, EndedWatch, Corruption>;
+  using Control = std::variant<StatusQuery, CheckpointQuery, WatchInput, ConsumedResponses,
+                               EndedWatch, Corruption>;
 
  protected:
   // `environment` must outlive this.
   Dispatcher(const AdmissionLimits& limits, net::Environment* environment);
 
-  // Queue their argument for the core thread, or pass it to Reject() if that has stopped.
-  virtual void Enqueue(std::vector<ClientRequest> requests, Execution caller) = 0;
+  // These queue their argument for the core thread, or pass it to Reject() if that thread has stopped.
+  virtual void Enqueue(std::vector<ClientRequest> requests, Execution execution) = 0;
   virtual void Enqueue(Control control) = 0;
   void Reject(ClientRequest& request);
   static void Reject(Control& control);
@@ -199,49 +198,49 @@ class Dispatcher {
 
   // ---- On the core thread
 
-  // What to submit to the replica. Nullopt: the request waits for capacity.
+  // Returns the request to submit to the replica, or nullopt if it must wait for capacity.
   std::optional<Request> Accept(ClientRequest request, const Replica& replica);
-  // Up to `max` waiting requests that are to be submitted now. Refuses those that have expired. To be called after
-  // responses, and polled while requests wait: nobody is woken when a client takes a response.
+  // Returns up to `max` waiting requests to submit now, and fails the expired ones. Call it after responses, and poll
+  // it while requests wait: a client that reads a response does not wake the core thread.
   std::vector<Request> TakeWaiting(Instant now, std::size_t max);
   bool has_waiting_requests() const;
-  // The requests to pass to Replica::Cancel(). To be called at next_cancellation(); earlier calls return none.
+  // Returns the requests to pass to Replica::Cancel(). Returns none before next_cancellation().
   std::vector<RequestId> TakeCanceled(const Replica& replica, Instant now);
   Instant next_cancellation() const {
     return has_requests_in_flight() ? next_cancellation_ : Instant::Never();
   }
-  // To be called before the replica gets the same input.
+  // Call these before the replica gets the same input.
   void Accept(const WatchInput& watch) { watch_sinks_[watch.stream] = watch.sink; }
   void Accept(const EndedWatch& ended) { watch_sinks_.erase(ended.stream); }
-  // To be followed by Replica::RequestCheckpoint() and CompleteStores().
-  void Accept(StoreQuery query, const Replica& replica);
-  // To be called whenever the replica's checkpoint may have advanced.
-  void CompleteStores(const Replica& replica, Instant now);
+  // Call Replica::RequestCheckpoint() and CompleteCheckpointQueries() afterwards.
+  void Accept(CheckpointQuery query, const Replica& replica);
+  // Call this whenever the replica's checkpoint may have advanced.
+  void CompleteCheckpointQueries(const Replica& replica, Instant now);
 
   void Respond(Reply reply);
-  // For Replica::ResponseTaken(). Nobody is woken for these: poll while the replica awaits them.
-  std::vector<RequestId> TakeTakenResponses();
+  // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
+  std::vector<RequestId> TakeConsumedReads();
   std::size_t counted_responses() const { return counted_.size(); }
-  void Notify(std::vector<WatchResponse> answers);
+  void Notify(std::vector<WatchResponse> responses);
   // Updates term(), revision() and the other values that any thread may read.
   void Publish(const Replica& replica);
 
-  // Including those that wait.
+  // Includes requests that wait for capacity.
   bool has_requests_in_flight() const;
-  // The replica will not reply any more.
+  // Fails all pending requests and checkpoint queries, once the replica has stopped.
   void AbandonInFlight();
 
  private:
-  // Refuses the request if it returns false.
+  // Counts the request as queued, or fails it and returns false.
   bool Admit(ClientRequest& request);
   void Dequeued(const ClientRequest& request);
-  // For a request that has waited for capacity in vain.
+  // Fails a request that was waiting for capacity.
   void Drop(const ClientRequest& request, ReplyResult reply);
   struct Queued {
     std::atomic<std::size_t> requests = 0;
     std::atomic<std::size_t> bytes = 0;
   };
-  Queued& QueuedLike(const ClientRequest& request) {
+  Queued& QueueOf(const ClientRequest& request) {
     return request.is_background ? background_ : request.is_paced ? paced_ : unpaced_;
   }
 
@@ -254,24 +253,24 @@ class Dispatcher {
   Instant next_cancellation_;
   std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
-  std::deque<StoreQuery> store_queries_;  // in the order of what they wait for
+  std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<bool> has_leader_ = false;
-  std::atomic<bool> auth_is_enabled_ = true;  // until the replica has told
+  std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()
   std::atomic<bool> admitting_ = true;
   Queued paced_;
   Queued unpaced_;
   Queued background_;
   std::atomic<std::uint64_t> refused_ = 0;
-  std::atomic<std::uint64_t> answers_refused_ = 0;
+  std::atomic<std::uint64_t> responses_refused_ = 0;
   ResponseBudget large_reads_;
   ResponseBudget other_responses_;
 };
 
-// Identifies the connection from this address. Always odd.
+// Returns an ID for the connection from `peer`. It is always odd.
 std::uint64_t ClientOf(const std::string& peer);
 std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer);
 

@@ -1,4 +1,4 @@
-// When a node that admits no more requests writes its last checkpoint, and when it stops.
+// Times a graceful shutdown: when a node that admits no more requests writes its last checkpoint, and when it stops.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_
@@ -9,14 +9,14 @@
 
 namespace lockstep::server {
 
-// Requests in flight get half of the timeout. A checkpoint that is not stored by its end is left to the
-// next start.
+// Requests in flight get half of the timeout. A checkpoint that is not durable at the timeout is left to the next
+// start.
 class Drain {
  public:
   Drain(Instant now, Duration timeout)
       : respond_until_(now + timeout / 2), stop_at_(now + timeout) {}
 
-  // True at most once: the caller must request a checkpoint, before it calls IsOver().
+  // Returns true at most once. The caller must then request a checkpoint before it calls IsOver().
   bool TakeCheckpointRequest(Instant now, bool has_requests) {
     if (checkpoint_requested_ || (has_requests && now < respond_until_) || now >= stop_at_) {
       return false;
@@ -26,16 +26,16 @@ class Drain {
     return true;
   }
 
-  // Whether to stop now. `writes_state`: a write to state.db has not been reported yet.
+  // Whether to stop now. `writes_state` means that a write to state.db is in flight.
   bool IsOver(Instant now, bool has_requests, bool writes_state) {
     const bool finished = checkpoint_requested_ && !writes_state;
     is_complete_ = finished && !has_requests;
     return finished || now >= stop_at_;
   }
 
-  // All was done in time.
+  // Whether all requests and the checkpoint finished in time.
   bool is_complete() const { return is_complete_; }
-  // When to ask again if nothing happens before.
+  // Returns the time by which the caller must poll again.
   Instant deadline() const { return std::min(respond_until_, stop_at_); }
 
  private:

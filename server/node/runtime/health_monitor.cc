@@ -11,14 +11,13 @@
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kDropsLoggedEvery = Seconds(1);
+constexpr Duration kDropLogInterval = Seconds(1);
 
-// Members that are started together need not all be there at once, and elections take a while.
-// In election timeouts.
+// In election timeouts. They allow for members that start at different times, and for elections.
 constexpr int kUnreachableAfter = 5;
 constexpr int kNoLeaderAfter = 10;
-constexpr int kEndsWatchesAfter = 3;  // as etcd's
-constexpr Duration kTroublesEvery = Seconds(60);
+constexpr int kCloseStreamsAfter = 3;  // as in etcd
+constexpr Duration kDiagnosticLogInterval = Seconds(60);
 
 }  // namespace
 
@@ -27,7 +26,7 @@ bool RefusesWrites(const Status& status) {
 }
 
 bool IsReady(const Settings& settings, const Status& status) {
-  // Two clusters behind one load balancer would show clients now the one's data and now the other's.
+  // With two clusters behind one load balancer, clients would alternate between two data sets.
   return status.leader != NodeId() && !status.is_replaying && status.inconsistency.empty() &&
          MatchCluster(settings, status) != ClusterMatch::kOtherCluster;
 }
@@ -40,45 +39,45 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
       task_(*node->environment, "health", node->thresholds.health_interval,
             PeriodicTask::First::kAtOnce, [this] {
               node_.dispatcher->PollDiskSpace();
-              LookAtLinks();
-              LookAtLeader();
+              CheckLinks();
+              CheckStatus();
             }) {}
 
-void HealthMonitor::LookAtLinks() {
+void HealthMonitor::CheckLinks() {
   const auto now = node_.Now();
   for (const PeerLinkStats& link : node_.links()) {
     const Field peer("peer", link.peer);
     Link& known = links_.try_emplace(link.peer, Link{.since = now}).first->second;
     if (link.connected != known.connected) {
       known.connected = link.connected;
-      known.told = true;
+      known.logged = true;
       log_.Write(link.connected ? LogLevel::kInfo : LogLevel::kWarning,
                  link.connected ? "peer-connected" : "peer-lost",
                  {peer, Field("address", link.address)});
     }
-    if (!known.told && now >= known.since + election_timeout_ * kUnreachableAfter) {
-      known.told = true;
+    if (!known.logged && now >= known.since + election_timeout_ * kUnreachableAfter) {
+      known.logged = true;
       log_.Write(
           LogLevel::kWarning, "peer-unreachable",
           {peer, Field("tried", absl::StrJoin(link.addresses, " ")), Field("error", link.error)});
     }
     if (link.dropped_messages > known.dropped && known.connected) {
       log_.WriteLimited(LogLevel::kWarning, "dropped " + std::to_string(link.peer.value),
-                        kDropsLoggedEvery, "messages-dropped",
+                        kDropLogInterval, "messages-dropped",
                         {peer, Field("messages", link.dropped_messages - known.dropped)});
     }
     known.dropped = link.dropped_messages;
   }
 }
 
-void HealthMonitor::LookAtLeader() {
+void HealthMonitor::CheckStatus() {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
   if (status) {
     log_.SetContext(status->term, status->role);
-    LookAtSessions(*status);
-    LookForTroubles(*status);
+    CheckSessions(*status);
+    LogDiagnostics(*status);
   }
-  // With only a stalled checkpoint, its watches are still current.
+  // If only a checkpoint is stalled, the node's watches are still current.
   const bool stalled = status && status->role != Role::kLeader && status->is_disk_stalled;
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
@@ -93,44 +92,45 @@ void HealthMonitor::LookAtLeader() {
   }
 }
 
-// Each is told when it comes up, and then once a minute for as long as it lasts.
-void HealthMonitor::LookForTroubles(const Status& status) {
+// Logs each diagnostic when it appears, and then once a minute while it lasts.
+void HealthMonitor::LogDiagnostics(const Status& status) {
   const auto now = node_.Now();
   if (status.leader != NodeId()) {
     leaderless_since_.reset();
   } else if (!leaderless_since_) {
     leaderless_since_ = now;
   }
-  if (leaderless_since_ && now >= *leaderless_since_ + election_timeout_ * kEndsWatchesAfter) {
+  if (leaderless_since_ && now >= *leaderless_since_ + election_timeout_ * kCloseStreamsAfter) {
     callbacks_.lost_leader();
   }
-  const std::vector<Diagnostic> troubles =
+  const std::vector<Diagnostic> diagnostics =
       DiagnoseNode(*node_.settings, status, node_.links(), node_.directory->claim());
-  std::erase_if(troubles_, [&troubles](const auto& told) {
-    return std::none_of(troubles.begin(), troubles.end(),
-                        [&told](const Diagnostic& trouble) { return trouble.event == told.first; });
+  std::erase_if(logged_at_, [&diagnostics](const auto& logged) {
+    return std::none_of(
+        diagnostics.begin(), diagnostics.end(),
+        [&logged](const Diagnostic& diagnostic) { return diagnostic.event == logged.first; });
   });
-  for (const Diagnostic& trouble : troubles) {
-    if (trouble.event.empty()) {
+  for (const Diagnostic& diagnostic : diagnostics) {
+    if (diagnostic.event.empty()) {
       continue;
     }
-    std::vector<Field> fields = {Field("reason", trouble.text)};
-    if (trouble.event == kNoMajority) {
+    std::vector<Field> fields = {Field("reason", diagnostic.text)};
+    if (diagnostic.event == kNoMajority) {
       if (now < *leaderless_since_ + election_timeout_ * kNoLeaderAfter) {
         continue;
       }
       fields.emplace_back("for_s", (now - *leaderless_since_).ns / Seconds(1).ns);
     }
-    const auto [told, is_new] = troubles_.try_emplace(trouble.event, now);
-    if (is_new || now >= told->second + kTroublesEvery) {
-      told->second = now;
-      log_.Write(LogLevel::kWarning, trouble.event, fields);
+    const auto [logged, is_new] = logged_at_.try_emplace(diagnostic.event, now);
+    if (is_new || now >= logged->second + kDiagnosticLogInterval) {
+      logged->second = now;
+      log_.Write(LogLevel::kWarning, diagnostic.event, fields);
     }
   }
 }
 
-// A leader warns before none are left, and again once there were clearly fewer.
-void HealthMonitor::LookAtSessions(const Status& status) {
+// The leader warns when sessions near their limit. It warns again only after they fell to half of that level.
+void HealthMonitor::CheckSessions(const Status& status) {
   if (status.role != Role::kLeader) {
     return;
   }

@@ -1,5 +1,4 @@
-// Watches a running node for what no event reports: connections to peers that come and go, whether there is
-// a leader, and whether the node is ready to serve.
+// Polls a running node for conditions that no event reports: peer connections, the loss of the leader, and readiness.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
@@ -28,7 +27,7 @@ class HealthMonitor {
   // Called by the monitor's task when the value changes.
   struct Callbacks {
     std::function<void(bool)> set_serving;  // IsReady(); false at first
-    // Called at each look after three election timeouts without a leader.
+    // Called at each poll after three election timeouts without a leader.
     std::function<void()> lost_leader;
     // Whether the node does not lead, and a log sync has been in flight for the disk stall timeout.
     std::function<void(bool)> set_stalled;
@@ -38,18 +37,18 @@ class HealthMonitor {
   HealthMonitor(const ServiceContext* node, EventLog* log, Callbacks callbacks);
 
  private:
-  // What is known of the connection to a peer.
+  // The last observed state of a peer connection.
   struct Link {
-    Instant since;  // it has been a peer
+    Instant since;  // when the peer was first seen
     bool connected = false;
-    bool told = false;  // logged as connected, or as unreachable
+    bool logged = false;  // as connected or unreachable
     std::uint64_t dropped = 0;
   };
 
-  void LookAtLinks();
-  void LookAtLeader();
-  void LookAtSessions(const Status& status);
-  void LookForTroubles(const Status& status);
+  void CheckLinks();
+  void CheckStatus();
+  void CheckSessions(const Status& status);
+  void LogDiagnostics(const Status& status);
 
   const ServiceContext& node_;
   const Duration election_timeout_;
@@ -58,7 +57,7 @@ class HealthMonitor {
 
   // Owned by the task.
   std::map<NodeId, Link> links_;
-  std::map<std::string, Instant> troubles_;  // when each was logged, by event
+  std::map<std::string, Instant> logged_at_;  // when each was logged, by event
   std::optional<Instant> leaderless_since_;
   bool serving_ = false;
   bool stalled_ = false;

@@ -11,44 +11,44 @@ namespace lockstep::server {
 void PeerDirectory::Serve(PeerLinks* transport) {
   const net::MonitorLock lock(*monitor_);
   transport_ = transport;
-  TellTransport();
+  UpdateTransport();
 }
 
 void PeerDirectory::SetMembership(const raft::Membership& membership) {
   const net::MonitorLock lock(*monitor_);
   membership_ = membership;
-  TellTransport();
+  UpdateTransport();
 }
 
 void PeerDirectory::SetFound(NodeId node, const std::string& address) {
   const net::MonitorLock lock(*monitor_);
-  if (membership_.Find(node) != nullptr && std::exchange(found_[node], address) != address) {
-    TellTransport();
+  if (membership_.Find(node) != nullptr && std::exchange(discovered_[node], address) != address) {
+    UpdateTransport();
   }
 }
 
-void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
+void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool is_open) {
   const net::MonitorLock lock(*monitor_);
-  if (here && present_.size() < kPresentMax) {
-    present_.push_back(peer);
-    if (callers_.size() < kPresentMax) {
+  if (is_open && inbound_.size() < kInboundMax) {
+    inbound_.push_back(peer);
+    if (callers_.size() < kInboundMax) {
       callers_.insert(peer.address);
     }
     if (membership_.Find(peer.id) != nullptr) {
-      said_[peer.id] = peer.address;
+      announced_[peer.id] = peer.address;
     }
-  } else if (!here) {
-    const auto found = std::find(present_.begin(), present_.end(), peer);
-    if (found != present_.end()) {
-      present_.erase(found);
+  } else if (!is_open) {
+    const auto found = std::find(inbound_.begin(), inbound_.end(), peer);
+    if (found != inbound_.end()) {
+      inbound_.erase(found);
     }
   }
-  TellTransport();
+  UpdateTransport();
 }
 
 std::set<std::string> PeerDirectory::TakeCallers() {
   const net::MonitorLock lock(*monitor_);
-  for (const net::PeerAddress& peer : present_) {
+  for (const net::PeerAddress& peer : inbound_) {
     callers_.insert(peer.address);
   }
   return std::exchange(callers_, {});
@@ -67,7 +67,7 @@ std::string PeerDirectory::claim() const {
 
 std::vector<PeerTarget> PeerDirectory::Peers() const {
   const net::MonitorLock lock(*monitor_);
-  return PeersNow();
+  return PeersLocked();
 }
 
 std::string PeerDirectory::ClientAddressOf(NodeId node) const {
@@ -95,17 +95,17 @@ std::string PeerDirectory::ReachedAt(NodeId node) const {
       }
     }
   }
-  const auto said = said_.find(node);
-  return said == said_.end() ? "" : said->second;
+  const auto announced = announced_.find(node);
+  return announced == announced_.end() ? "" : announced->second;
 }
 
 std::string PeerDirectory::PeerAddressOf(NodeId node) const {
   const net::MonitorLock lock(*monitor_);
-  const std::vector<std::string> addresses = AddressesNow(node);
+  const std::vector<std::string> addresses = AddressesLocked(node);
   return addresses.empty() ? "" : addresses.front();
 }
 
-std::vector<std::string> PeerDirectory::AddressesNow(NodeId node) const {
+std::vector<std::string> PeerDirectory::AddressesLocked(NodeId node) const {
   std::vector<std::string> addresses;
   const auto add = [&addresses](const std::string& address) {
     if (!address.empty() &&
@@ -118,34 +118,34 @@ std::vector<std::string> PeerDirectory::AddressesNow(NodeId node) const {
     if (const auto configured = configured_.find(node); configured != configured_.end()) {
       add(configured->second.peer.ToString());
     }
-    if (const auto found = found_.find(node); found != found_.end()) {
+    if (const auto found = discovered_.find(node); found != discovered_.end()) {
       add(found->second);
     }
-    if (const auto said = said_.find(node); said != said_.end()) {
-      add(said->second);
+    if (const auto announced = announced_.find(node); announced != announced_.end()) {
+      add(announced->second);
     }
   }
-  // It may have said several, if it has moved: the last one counts.
-  const auto said = std::find_if(present_.rbegin(), present_.rend(),
-                                 [node](const auto& peer) { return peer.id == node; });
-  if (said != present_.rend()) {
-    add(said->address);
+  // A node that has moved may have announced several addresses. Use the latest.
+  const auto announced = std::find_if(inbound_.rbegin(), inbound_.rend(),
+                                      [node](const auto& peer) { return peer.id == node; });
+  if (announced != inbound_.rend()) {
+    add(announced->address);
   }
   return addresses;
 }
 
-std::vector<PeerTarget> PeerDirectory::PeersNow() const {
+std::vector<PeerTarget> PeerDirectory::PeersLocked() const {
   std::set<NodeId> ids;
   for (const auto& [id, member] : membership_.members) {
     ids.insert(id);
   }
-  for (const net::PeerAddress& peer : present_) {
+  for (const net::PeerAddress& peer : inbound_) {
     ids.insert(peer.id);
   }
   ids.erase(self_);
   std::vector<PeerTarget> peers;
   for (const NodeId id : ids) {
-    if (std::vector<std::string> addresses = AddressesNow(id); !addresses.empty()) {
+    if (std::vector<std::string> addresses = AddressesLocked(id); !addresses.empty()) {
       const raft::Member* member = membership_.Find(id);
       peers.push_back(
           {id, std::move(addresses), member == nullptr ? Incarnation() : member->incarnation});
@@ -154,9 +154,9 @@ std::vector<PeerTarget> PeerDirectory::PeersNow() const {
   return peers;
 }
 
-void PeerDirectory::TellTransport() {
+void PeerDirectory::UpdateTransport() {
   if (transport_ != nullptr) {
-    transport_->SetPeers(PeersNow());
+    transport_->SetPeers(PeersLocked());
   }
 }
 

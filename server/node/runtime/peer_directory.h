@@ -1,12 +1,10 @@
-// Where this node reaches the other members, and where clients do: by the membership; by this
-// node's own settings; by what it has found out (server/node/membership/address_keeper.h); and by what peers say of
-// themselves when they connect. The transport tries them in this order, until a member answers:
-// machines that all have new addresses could elect no leader if only the membership counted, which
-// only a leader changes.
+// Tracks the peer and client addresses of other nodes. The transport tries peer addresses in this order: from the
+// membership, from this node's settings, discovered (server/node/membership/address_keeper.h), and announced by the
+// peer when it connects. The membership alone is not enough: only a leader can change it, so a cluster whose addresses
+// have all changed could never elect one.
 //
-// What peers say of themselves also matters for whoever is not in the membership that this node
-// knows. A node that joins, or was away while all others were replaced, must answer a leader that
-// it has never heard of; and a member that was removed must be told so when it knocks.
+// Announced addresses also cover nodes outside the known membership. A node that joins, or was down while all others
+// were replaced, must respond to an unknown leader; and a removed member must learn of its removal.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
@@ -30,64 +28,64 @@ namespace lockstep::server {
 // Thread-safe. Does not block.
 class PeerDirectory {
  public:
-  // `configured`: members as this node's flags name them, perhaps none.
+  // `configured` holds the members in this node's settings, and may be empty.
   PeerDirectory(NodeId self, const std::map<NodeId, Member>& configured,
                 net::Environment& environment)
       : self_(self), configured_(configured), monitor_(environment.NewMonitor()) {}
 
-  // Tells `transport` the peers, now and at each change, until told of another or of null.
+  // Calls `transport->SetPeers()` now and after each change. Null detaches the transport.
   void Serve(PeerLinks* transport);
 
   void SetMembership(const raft::Membership& membership);
 
-  // `node` has answered at `address`, or says that it is reached there.
+  // Records that member `node` has responded at `address`, or has reported that address.
   void SetFound(NodeId node, const std::string& address);
 
-  // For PeerService: a peer has connected, or one of its streams has ended.
-  void SetPresent(const net::PeerAddress& peer, bool here);
+  // Records that an inbound stream from `peer` has opened or closed.
+  void SetPresent(const net::PeerAddress& peer, bool is_open);
 
-  // The announced addresses of the nodes that are connected to this one, or were since the last call.
+  // Returns the announced addresses of the nodes that are connected to this one, or were since the last call.
   std::set<std::string> TakeCallers();
 
-  // Why this node must not serve clients: another cluster claims its address
-  // (server/node/membership/identity.h). Empty if none does.
+  // The claim is the reason why this node must not serve clients: another cluster expects a member at its address
+  // (server/node/membership/identity.h). It is empty if no cluster does.
   void SetClaim(std::string claim);
   std::string claim() const;
   bool is_claimed() const { return is_claimed_; }
 
-  // Whom to be connected to, in the order of ids.
+  // Returns the peers to connect to, ordered by ID.
   std::vector<PeerTarget> Peers() const;
 
-  // Where clients reach `node`; empty if that is not known. That is so of a member that has moved,
-  // until the membership says where to: another cluster may be at its old address by now.
+  // Returns the client address of `node`, or "" if it is unknown. That includes a member that has moved, until the
+  // membership is updated: another cluster may be at its old address by now.
   std::string ClientAddressOf(NodeId node) const;
-  // Where other members are to reach it; empty if that is not known.
+  // Returns the preferred peer address of `node`, or "" if it is unknown.
   std::string PeerAddressOf(NodeId node) const;
-  // Its address in a given configuration, which need not be the latest. If that has none, as above.
+  // As above, but prefers the address in `member`, which may be from an older configuration.
   std::string PeerAddressOf(NodeId node, const raft::Member& member) const {
     return member.peer_address.empty() ? PeerAddressOf(node) : member.peer_address;
   }
 
  private:
-  // More than any cluster has: nobody can make this node dial without end.
-  static constexpr std::size_t kPresentMax = 2 * raft::kMembersMax;
+  // Exceeds any cluster's size, and limits how many addresses other hosts can make this node dial.
+  static constexpr std::size_t kInboundMax = 2 * raft::kMembersMax;
 
-  // With the lock held:
-  std::vector<PeerTarget> PeersNow() const;
-  std::vector<std::string> AddressesNow(NodeId node) const;
-  // Where other members reach it now; empty if that is not known.
+  // These require monitor_ to be held.
+  std::vector<PeerTarget> PeersLocked() const;
+  std::vector<std::string> AddressesLocked(NodeId node) const;
+  // Returns the connected or else the last announced address of `node`, or "".
   std::string ReachedAt(NodeId node) const;
-  void TellTransport();
+  void UpdateTransport();
 
   const NodeId self_;
   const std::map<NodeId, Member> configured_;
   const std::unique_ptr<net::Monitor> monitor_;
   PeerLinks* transport_ = nullptr;
   raft::Membership membership_;
-  std::map<NodeId, std::string> found_;  // of members
-  // What members said last, also when they are gone: this node may be connected to them there.
-  std::map<NodeId, std::string> said_;
-  std::vector<net::PeerAddress> present_;  // one for each stream, in the order of their opening
+  std::map<NodeId, std::string> discovered_;  // members only
+  // Each member's last announced address. It outlives the inbound stream, since an outbound one may use it.
+  std::map<NodeId, std::string> announced_;
+  std::vector<net::PeerAddress> inbound_;  // one per stream, oldest first
   std::set<std::string> callers_;
   std::string claim_;
   std::atomic<bool> is_claimed_ = false;

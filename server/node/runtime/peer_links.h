@@ -1,4 +1,4 @@
-// A node's connections to its peers, as far as its logic sees them.
+// The interface through which a node configures and observes its peer connections.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_PEER_LINKS_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_LINKS_H_
@@ -11,28 +11,28 @@
 
 namespace lockstep::server {
 
-// A peer, and where it may be.
+// A peer and its candidate addresses.
 struct PeerTarget {
   NodeId id;
   std::vector<std::string> addresses;  // at least one; the first one is tried first
-  Incarnation incarnation;             // of its files; 0: not known
+  Incarnation incarnation;             // identifies its data directory; 0 if unknown
 
   friend bool operator==(const PeerTarget&, const PeerTarget&) = default;
 };
 
 struct PeerLinkStats {
   NodeId peer;
-  std::string address;                 // where it is connected, or tried last
-  std::vector<std::string> addresses;  // where it may be
+  std::string address;                 // connected, or tried last
+  std::vector<std::string> addresses;  // all candidates
   bool connected = false;              // the peer has accepted the message stream
-  std::string error;                   // why it was not connected, last; empty if that was never so
-  // Of both streams together.
+  std::string error;                   // the last connection error, if any
+  // Sums over both streams to the peer.
   std::uint64_t queued_messages = 0;
   std::uint64_t queued_bytes = 0;
   std::uint64_t sent_messages = 0;  // handed to the stream, which may break before they arrive
   std::uint64_t sent_batches = 0;
   std::uint64_t dropped_messages = 0;
-  std::uint64_t streams_opened = 0;  // that the peer accepted
+  std::uint64_t streams_opened = 0;  // accepted by the peer
   std::uint64_t streams_failed = 0;  // including attempts to connect
   std::uint64_t sent_bytes = 0;
 };
@@ -42,11 +42,11 @@ class PeerLinks {
  public:
   virtual ~PeerLinks() = default;
 
-  // From now on exactly these are the peers. Connects to those that are new, or are no longer at the
-  // address in use; closes the streams to the others, and drops what is queued for them.
+  // Replaces the set of peers. Connects to those that are new, or no longer at the address in use. Closes the streams
+  // to removed peers, and drops their queued messages.
   // REQUIRES: no two peers have the same id.
   virtual void SetPeers(const std::vector<PeerTarget>& peers) = 0;
-  // In the order of the last SetPeers().
+  // Returns one entry per peer, in the order of the last SetPeers().
   virtual std::vector<PeerLinkStats> Stats() const = 0;
 };
 

@@ -15,7 +15,7 @@ class PeriodicTask {
  public:
   enum class First { kAtOnce, kAfterPause };
 
-  // `pause` lies between the end of one call and the next. `name` is the task's.
+  // Starts a task called `name`, which waits for `pause` between the end of one call of `act` and the next.
   PeriodicTask(net::Environment& environment, const char* name, Duration pause, First first,
                std::function<void()> act);
   // Waits for the call in progress.
@@ -25,7 +25,7 @@ class PeriodicTask {
   PeriodicTask& operator=(const PeriodicTask&) = delete;
 
  private:
-  // False: the task is to stop.
+  // Sleeps for the pause. Returns false if the task must stop.
   bool Pause();
 
   net::Environment& environment_;

@@ -25,7 +25,7 @@ class Promise {
     state_->monitor->NotifyAll();
   }
 
-  // Moves the value out. Nullopt if it is not set by `deadline`.
+  // Waits for the value and moves it out. Returns nullopt if it is not set by `deadline`.
   std::optional<Value> Take(Instant deadline) const {
     const net::MonitorLock lock(*state_->monitor);
     state_->monitor->Await(deadline, [this] { return state_->value.has_value(); });

@@ -21,7 +21,7 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
       replica_(std::move(replica)) {}
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
-  if (std::vector<RequestId> taken = TakeTakenResponses(); !taken.empty()) {
+  if (std::vector<RequestId> taken = TakeConsumedReads(); !taken.empty()) {
     Step(TakenResponses{std::move(taken)});
   }
   for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
@@ -101,7 +101,7 @@ void ReplicaLoop::Handle(Control& control) {
                           const Status status = replica_.GetStatus(LocalTime());
                           query.done(&status);
                         },
-                        [this](StoreQuery& query) {
+                        [this](CheckpointQuery& query) {
                           Accept(std::move(query), replica_);
                           Step(CheckpointRequest());
                         },
@@ -129,9 +129,9 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const RefusedConnection& refused) { replica_.ConnectionRefused(refused.peer, now); },
           [&](const Persisted& persisted) { replica_.Persisted(persisted.id, now); },
           [&](storage::StateResult& result) {
-            const bool is_of_write = !std::holds_alternative<storage::PartRead>(result) &&
-                                     !std::holds_alternative<storage::Maintained>(result);
-            state_writes_in_flight_ -= is_of_write ? 1 : 0;
+            const bool is_write_result = !std::holds_alternative<storage::PartRead>(result) &&
+                                         !std::holds_alternative<storage::Maintained>(result);
+            state_writes_in_flight_ -= is_write_result ? 1 : 0;
             storage::Report(std::move(result), replica_, now);
           },
           [&](const ValuesLoaded& loaded) { replica_.ValuesRead(loaded, now); },
@@ -162,7 +162,7 @@ void ReplicaLoop::Flush() {
 
 void ReplicaLoop::CarryOut(Effects& effects) {
   Publish(replica_);
-  CompleteStores(replica_, LocalTime());
+  CompleteCheckpointQueries(replica_, LocalTime());
   if (effects.write) {
     SaveLog(*std::move(effects.write));
   }

@@ -18,7 +18,7 @@
 
 namespace lockstep::server {
 
-// Except for what it inherits, for the core thread only.
+// Used only on the core thread, except for the public methods of Dispatcher.
 class ReplicaLoop : public Dispatcher {
  public:
   struct Tick {};
@@ -38,24 +38,24 @@ class ReplicaLoop : public Dispatcher {
     std::vector<RequestId> ids;
   };
   struct CheckpointRequest {};
-  // One call of the replica.
+  // Each alternative maps to one method of Replica.
   using ReplicaInput =
       std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
                    storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,
                    TakenResponses, WatchInput, ConsumedResponses, EndedWatch, CheckpointRequest>;
-  // What the inbox holds.
+  // An item in the core thread's inbox.
   using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
 
   const Replica& replica() const { return replica_; }
-  // When the replica wants a Tick, as of its last effects.
+  // Returns when the replica needs a Tick, as of its last effects.
   Instant replica_deadline() const { return replica_deadline_; }
 
  protected:
-  // Nobody is woken when a client takes a response, so the loop polls at `poll_interval` while requests wait for that.
+  // A client that reads a response does not wake the loop, so it polls at `poll_interval` while requests wait.
   ReplicaLoop(Replica replica, const AdmissionLimits& limits, net::Environment* environment,
               Duration poll_interval);
 
-  // Handles `inputs` and all that is due, and carries out the effects. To be called again by deadline().
+  // Handles `inputs` and expired timers, and carries out the effects. Call it again by deadline().
   void HandleAll(std::vector<Input> inputs);
   Instant deadline() const;
 
@@ -78,7 +78,7 @@ class ReplicaLoop : public Dispatcher {
 
   // The replica's clock.
   virtual Instant LocalTime() const = 0;
-  // Each of these three is answered with an input. A job that is a CloseView may be left without one.
+  // Each of these three reports its completion as an input. A CloseView job need not.
   virtual void SaveLog(raft::Write write) = 0;
   virtual void QueueStateJob(storage::StateJob job) = 0;
   virtual void LoadValues(std::vector<ValuesWanted> wanted) = 0;
@@ -87,7 +87,7 @@ class ReplicaLoop : public Dispatcher {
   virtual void Send(std::vector<raft::Message> messages) = 0;
   // An override may wrap this, to wake each receiving thread only once.
   virtual void RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events);
-  // The node must stop, as after an error of its disk.
+  // Stops the node, as after a disk error.
   virtual void Fail(const absl::Status& status) = 0;
 
  private:

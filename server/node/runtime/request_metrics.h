@@ -1,4 +1,4 @@
-// What the services count.
+// The interface through which services record request metrics.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_METRICS_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_METRICS_H_
@@ -38,7 +38,7 @@ enum class Method : std::uint8_t {
   kLeaseTimeToLive,
   kLeases,
   kAuthenticate,
-  kAuth,  // the other methods of that service
+  kAuth,  // all other methods of the Auth service
   kAlarm,
   kApply,
   kQuery,
@@ -51,7 +51,7 @@ class RequestMetrics {
 
   virtual void CountRequest(Method method, absl::StatusCode code, Duration took) = 0;
   virtual void CountRead(ReadPath path) = 0;
-  // Those of a transaction that was executed; other replies have none.
+  // Counts the operations of an executed transaction. Ignores other replies.
   virtual void CountOperations(const ReplyResult& reply) = 0;
   // `number` may be negative.
   virtual void AddWatches(std::int64_t number) = 0;

@@ -9,7 +9,7 @@
 namespace lockstep::server {
 namespace {
 
-// What a transaction's response may hold.
+// An upper bound on the contents of a transaction's response.
 enum class Returns : std::uint8_t { kNothing, kFewValues, kRange };
 
 Returns ReturnsOf(const kv::Transaction& transaction);
@@ -43,7 +43,7 @@ Returns ReturnsOf(const kv::Transaction& transaction) {
   return most;
 }
 
-// These are rare, and may be what ends an overload.
+// Administrative requests are rare, and may be needed to end an overload.
 bool IsAdministrative(const RequestBody& body) {
   return std::holds_alternative<raft::MembershipChange>(body) ||
          std::holds_alternative<TransferLeadership>(body);
@@ -237,7 +237,7 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   total_.log_bytes -= request.cost.log_bytes;
   Finished finished{.done = std::move(request.done), .hold = ResponseBudget::Hold()};
   if (request.cost.response_bytes != 0) {
-    // It falls slowly, and never to 0.
+    // The estimate decays slowly, and never reaches 0.
     lane.expected_bytes = std::max(bytes, lane.expected_bytes - lane.expected_bytes / 4);
   }
   if (bytes == 0) {

@@ -23,7 +23,7 @@
 
 namespace lockstep::server {
 
-// Belongs to the core thread.
+// Used only on the core thread.
 class RequestScheduler {
  public:
   using ClientRequest = Dispatcher::ClientRequest;
@@ -32,33 +32,33 @@ class RequestScheduler {
   RequestScheduler(const AdmissionLimits& limits, const ResponseBudget* responses)
       : limits_(limits), responses_(*responses) {}
 
-  // Each member may fill an equal part of the leader's uncommitted bytes.
+  // Sets the cluster size. Each member may fill an equal share of the leader's uncommitted bytes.
   void SetMembers(std::size_t members);
 
   // Whether the request may start without waiting for its turn.
   bool CanStart(const ClientRequest& request);
-  // What to submit to the replica. The request is in flight until Finish().
+  // Returns the request to submit to the replica. It is in flight until Finish().
   Request Start(ClientRequest& request, Instant now);
   void Wait(ClientRequest request);
-  // The waiting request whose turn it is, if it fits. It must be started next.
+  // Removes and returns the next waiting request that fits. The caller must Start() it next.
   std::optional<ClientRequest> TakeNext();
-  // The waiting requests whose deadline is not after `now`.
+  // Removes and returns the waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
   std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
-  // The requests in flight that have been stuck for their stuck_timeout in total, and those whose clients have left: a
-  // write only `lost_after` its start, if that is set. The time since the previous call counts for each request that
-  // `may_be_stuck` now.
+  // Returns the requests in flight that have been stuck for their stuck_timeout in total, or were canceled. A canceled
+  // write is returned only `lost_after` its start, and never if that is nullopt. The time since the previous call
+  // counts as stuck for each request that `may_be_stuck` now.
   std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
                                       absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
   struct Finished {
     ReplyCallback done;
-    // Nullopt: the reservations were far too small, and there is no memory for this client's response.
+    // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
     std::optional<ResponseBudget::Hold> hold;
   };
   // `bytes` is the response's size, or 0 if the replica has budgeted it.
   Finished Finish(RequestId id, std::uint64_t bytes);
-  // The callbacks of all requests in flight. Nothing may start afterwards.
+  // Returns the callbacks of all requests in flight. No request may start afterwards.
   std::vector<ReplyCallback> Abandon();
 
   bool has_waiting() const { return !turns_.empty(); }
@@ -72,9 +72,8 @@ class RequestScheduler {
     std::list<ClientRequest> waiting;
     std::uint64_t in_flight = 0;
     std::uint64_t reserved_bytes = 0;
-    std::uint64_t expected_bytes =
-        1 << 20;               // of a response; before the first, about the largest value
-    ResponseBudget responses;  // that the client has not taken
+    std::uint64_t expected_bytes = 1 << 20;  // per response; initially about the largest value
+    ResponseBudget responses;                // not yet read by the client
   };
   struct Cost {
     std::uint64_t log_bytes = 0;
@@ -103,11 +102,11 @@ class RequestScheduler {
   std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
 
   std::map<std::uint64_t, Lane> lanes_;
-  std::size_t lanes_kept_ = 0;                 // when idle ones were last removed
+  std::size_t lanes_kept_ = 0;                 // lanes_.size() after the last cleanup
   std::deque<Lane*> turns_;                    // the lanes with waiting requests
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
   std::map<RequestId, InFlight> in_flight_;
-  Cost total_;  // of in_flight_
+  Cost total_;  // sum over in_flight_
 };
 
 }  // namespace lockstep::server

@@ -1,7 +1,6 @@
-// What a node spends on answers to clients at one moment, in bytes.
+// Accounts for the memory of responses in flight, in bytes.
 //
-// An answer counts from the moment when the replica has it until whoever sends it has let go of its
-// Hold.
+// A response counts from when the replica produces it until its sender destroys the Hold.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_RESPONSE_BUDGET_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_RESPONSE_BUDGET_H_
@@ -13,70 +12,70 @@
 
 namespace lockstep::server {
 
-// Thread-safe. What it handed out may outlive it.
+// Thread-safe. A Hold may outlive its budget.
 class ResponseBudget {
   struct Counter {
-    explicit Counter(std::shared_ptr<Counter> of) : whole(std::move(of)) {}
-    const std::shared_ptr<Counter> whole;
+    explicit Counter(std::shared_ptr<Counter> parent_counter) : parent(std::move(parent_counter)) {}
+    const std::shared_ptr<Counter> parent;
     std::atomic<std::uint64_t> bytes = 0;
     std::atomic<bool> is_contended = false;
   };
 
  public:
-  // Answers of this size and more take long to encode. No small one should wait for them.
+  // Responses of at least this size are slow to encode. Smaller ones should not wait for them.
   static constexpr std::uint64_t kLarge = 64 << 10;
 
-  // So many bytes count while this lives. As constructed: none.
+  // Charges bytes to a budget until it is destroyed. A default-constructed Hold charges none.
   class Hold {
    public:
     Hold() = default;
     Hold(Hold&& other) noexcept { *this = std::move(other); }
     Hold& operator=(Hold&& other) noexcept {
-      std::swap(counted_, other.counted_);
+      std::swap(counter_, other.counter_);
       std::swap(bytes_, other.bytes_);
-      std::swap(life_, other.life_);
+      std::swap(liveness_, other.liveness_);
       return *this;
     }
     ~Hold() {
-      for (Counter* counter = counted_.get(); counter != nullptr; counter = counter->whole.get()) {
+      for (Counter* counter = counter_.get(); counter != nullptr; counter = counter->parent.get()) {
         counter->bytes.fetch_sub(bytes_);
       }
     }
 
     std::uint64_t bytes() const { return bytes_; }
-    // Whether other clients wait for such bytes.
-    bool is_contended() const { return counted_ != nullptr && counted_->is_contended; }
-    // Expires with the hold.
-    std::weak_ptr<void> Observe() { return life_ = std::make_shared<bool>(); }
+    // Whether other clients are waiting for this budget.
+    bool is_contended() const { return counter_ != nullptr && counter_->is_contended; }
+    // Returns a pointer that expires with the hold.
+    std::weak_ptr<void> Observe() { return liveness_ = std::make_shared<bool>(); }
 
    private:
     friend class ResponseBudget;
     Hold(std::shared_ptr<Counter> counted, std::uint64_t bytes)
-        : counted_(std::move(counted)), bytes_(bytes) {}
+        : counter_(std::move(counted)), bytes_(bytes) {}
 
-    std::shared_ptr<Counter> counted_;
+    std::shared_ptr<Counter> counter_;
     std::uint64_t bytes_ = 0;
-    std::shared_ptr<void> life_;
+    std::shared_ptr<void> liveness_;
   };
 
-  // What counts here also counts in `whole`, unless that is null.
-  explicit ResponseBudget(const ResponseBudget* whole = nullptr)
-      : counted_(std::make_shared<Counter>(whole == nullptr ? nullptr : whole->counted_)) {}
+  // Bytes charged to this budget are also charged to `parent`, unless it is null.
+  explicit ResponseBudget(const ResponseBudget* parent = nullptr)
+      : counter_(std::make_shared<Counter>(parent == nullptr ? nullptr : parent->counter_)) {}
 
   Hold Take(std::uint64_t bytes) {
-    for (Counter* counter = counted_.get(); counter != nullptr; counter = counter->whole.get()) {
+    for (Counter* counter = counter_.get(); counter != nullptr; counter = counter->parent.get()) {
       counter->bytes.fetch_add(bytes);
     }
-    return {counted_, bytes};
+    return {counter_, bytes};
   }
 
-  void SetContended(bool is_contended) { counted_->is_contended = is_contended; }
+  void SetContended(bool is_contended) { counter_->is_contended = is_contended; }
 
-  // What counts now.
-  std::uint64_t counted() const { return counted_->bytes; }
+  // Returns the bytes that are currently held.
+  std::uint64_t counted() const { return counter_->bytes; }
 
  private:
-  const std::shared_ptr<Counter> counted_;
+  const std::shared_ptr<Counter> counter_;
 };
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-// What the gRPC services of a node share.
+// The dependencies and thresholds that a node's gRPC services share.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
@@ -26,44 +26,44 @@
 
 namespace lockstep::server {
 
-// What etcd allows for gRPC beyond the size of a request.
+// etcd's allowance for gRPC overhead, on top of the request size limit.
 inline constexpr std::size_t kRequestOverheadBytes = 512 << 10;
 
-// Sizes and times that no setting of their own changes. The simulator draws tiny ones.
+// Sizes and durations without a setting of their own. The simulator generates tiny values.
 struct ServiceThresholds {
   // An etcd request that is stuck fails after this long: see Dispatcher::ClientRequest::stuck_timeout.
   Duration request_timeout = Seconds(7);
   // The TTL of a lock or campaign that names no lease.
   Duration default_lock_ttl = Seconds(60);
-  // Of a large response, encoded at a time, until one more key or event is added.
+  // A large response is encoded in pieces of this size, plus at most one key or event.
   std::size_t encoded_piece_bytes = 64 << 10;
-  // Of a watch response, for a client that accepts fragments.
+  // The size of a watch fragment, for clients that accept fragments.
   std::size_t watch_fragment_bytes = 2 << 20;
-  // Of one with several revisions. gRPC clients accept 4 MiB by default.
+  // A larger watch response is split between revisions. gRPC clients accept 4 MiB by default.
   std::size_t watch_response_bytes = 2 << 20;
   // Keys and bytes that a scan reads in one step. More would delay other requests, and many clients
   // accept no message of more than 4 MiB.
   std::uint64_t scan_first_keys = 10;
   std::uint64_t scan_keys = 1024;
   std::uint64_t scan_bytes = 1 << 20;
-  // A range that would take more memory is streamed. 0: only one that exceeds the limit of a response.
+  // A range that needs more memory is streamed. If 0, only a range that exceeds the response limit is.
   std::uint64_t streamed_range_bytes = 0;
-  // Renewals of one keep-alive stream that are in flight. Later ones wait.
+  // The maximum of renewals in flight per keep-alive stream. Later ones wait.
   std::size_t renewals_in_flight = 500;
-  // Of a snapshot in one message, as etcd sends it.
+  // Snapshot bytes per message, as in etcd.
   std::size_t snapshot_message_bytes = 32 << 10;
   // How often readiness and free disk space are checked.
   Duration health_interval = Milliseconds(100);
   // How often history is compacted to Settings::history_revisions_max.
   Duration compaction_interval = Seconds(60);
-  // Passwords that are hashed at a time, and that may wait for it.
+  // The number of concurrent password hashes, and the capacity of their queue.
   std::size_t password_tasks = 1;
   std::size_t queued_passwords_max = 10'000;
-  // Tokens that a port remembers, so that it need not verify them for each request.
+  // Each port caches this many tokens, so that it need not verify them for each request.
   std::size_t cached_tokens_max = 50'000;
 };
 
-// All of it outlives the services.
+// All objects that this points to outlive the services.
 struct ServiceContext {
   const Settings* settings = nullptr;
   ServiceThresholds thresholds;
@@ -76,9 +76,9 @@ struct ServiceContext {
   // For Status requests to client ports, which may have other TLS settings.
   net::Transport* client_transport = nullptr;
   AuthCrypto* crypto = nullptr;
-  bool verifies_peers = false;  // whoever reaches the peer port has shown a member's certificate
-  Incarnation incarnation;      // of the node's files
-  std::optional<std::string> log_link_target = std::nullopt;  // the log's entries, with wal-dir
+  bool verifies_peers = false;  // the peer port requires a member's certificate
+  Incarnation incarnation;      // identifies the node's data directory
+  std::optional<std::string> log_link_target = std::nullopt;  // the log file in wal-dir, if set
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;

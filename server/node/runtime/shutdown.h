@@ -9,8 +9,8 @@
 
 namespace lockstep::server {
 
-// Transfers leadership if this node leads: otherwise the others would have no leader until they notice.
-// Blocks for up to `timeout`.
+// Transfers leadership if this node leads, so that the others need not detect its absence first. Blocks for up to
+// `timeout`.
 void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration timeout);
 
 }  // namespace lockstep::server

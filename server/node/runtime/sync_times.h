@@ -1,4 +1,4 @@
-// How long a node's log syncs have taken recently.
+// Tracks the durations of a node's recent log syncs.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SYNC_TIMES_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_SYNC_TIMES_H_
@@ -21,7 +21,7 @@ class SyncTimes {
   void Begin(Instant now);
   void End(Instant now);
 
-  // Of the last nine syncs. One that ended more than five minutes ago, or never ran, counts as 0.
+  // Returns the median of the last nine syncs. A sync that is over five minutes old, or missing, counts as 0.
   Duration Median(Instant now) const;
   // The age of the sync in flight; 0 if there is none.
   Duration InFlight(Instant now) const;
