@@ -11,7 +11,6 @@
 #include "net/kv_codec.h"
 #include "net/status.h"
 #include "server/node/etcd/kv_codec.h"
-#include "server/node/etcd/wanted_previous.h"
 #include "server/node/native/call.h"
 
 namespace lockstep::server::etcd {

@@ -7,7 +7,7 @@
 #include <variant>
 
 #include "server/node/etcd/errors.h"
-#include "server/node/etcd/key_walk.h"
+#include "server/node/etcd/key_scan.h"
 #include "storage/file/checksum.h"
 
 namespace lockstep::server::etcd {

@@ -5,6 +5,8 @@
 
 #include <functional>
 #include <memory>
+#include <set>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "core/kv/types.h"
@@ -38,6 +40,34 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(
     kv::TransactionResult result, std::size_t piece_bytes,
     const std::function<void(pb::TxnResponse*)>& adjust, pb::TxnResponse* out);
+
+// Removes the previous values that a transaction's puts did not request. At cluster version 1, which has no nested
+// transactions, every put returns one.
+class PrevKvFilter {
+ public:
+  explicit PrevKvFilter(const pb::TxnRequest& request) {
+    for (const bool succeeds : {true, false}) {
+      const auto& branch = succeeds ? request.success() : request.failure();
+      for (int i = 0; i < branch.size(); ++i) {
+        if (branch[i].request_put().prev_kv()) {
+          puts_.emplace(succeeds, i);
+        }
+      }
+    }
+  }
+
+  void Apply(pb::TxnResponse* response) const {
+    for (int i = 0; i < response->responses_size(); ++i) {
+      if (response->responses(i).response_put().has_prev_kv() &&
+          !puts_.contains({response->succeeded(), i})) {
+        response->mutable_responses(i)->mutable_response_put()->clear_prev_kv();
+      }
+    }
+  }
+
+ private:
+  std::set<std::pair<bool, int>> puts_;  // the puts with prev_kv, by branch and position
+};
 
 }  // namespace lockstep::server::etcd
 

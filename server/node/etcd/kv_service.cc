@@ -9,7 +9,6 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/etcd/large_range.h"
-#include "server/node/etcd/wanted_previous.h"
 
 namespace lockstep::server::etcd {
 namespace {

@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
-#include "server/node/etcd/key_walk.h"
+#include "server/node/etcd/key_scan.h"
 
 namespace lockstep::server::etcd {
 namespace {

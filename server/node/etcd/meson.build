@@ -8,7 +8,7 @@ node_etcd_src = files(
   'fields.cc',
   'key_hash.cc',
   'key_queue.cc',
-  'key_walk.cc',
+  'key_scan.cc',
   'kv_codec.cc',
   'kv_service.cc',
   'large_range.cc',

@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "core/kv/command/payload.h"
-#include "server/node/etcd/key_walk.h"
+#include "server/node/etcd/key_scan.h"
 #include "server/node/etcd/kv_codec.h"
 
 namespace lockstep::server::etcd {

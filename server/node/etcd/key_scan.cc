@@ -1,4 +1,4 @@
-#include "server/node/etcd/key_walk.h"
+#include "server/node/etcd/key_scan.h"
 
 #include <algorithm>
 #include <optional>

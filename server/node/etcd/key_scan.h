@@ -1,8 +1,8 @@
 // A base class for calls that scan a range at one revision. It reads in pages, so that the replica can do other work in
 // between, and the range is never fully in memory.
 
-#ifndef LOCKSTEP_SERVER_NODE_ETCD_KEY_WALK_H_
-#define LOCKSTEP_SERVER_NODE_ETCD_KEY_WALK_H_
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_KEY_SCAN_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_KEY_SCAN_H_
 
 #include <cstdint>
 #include <string>
@@ -48,4 +48,4 @@ class KeyScan : public MultiStepCall {
 
 }  // namespace lockstep::server::etcd
 
-#endif  // LOCKSTEP_SERVER_NODE_ETCD_KEY_WALK_H_
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_KEY_SCAN_H_
