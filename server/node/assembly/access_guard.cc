@@ -82,7 +82,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
     } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
       messages_.push_back(std::move(message));
     } else {
-      Refuse(etcd::ErrorOf(Unserved::kQueueFull).value_or(absl::OkStatus()));
+      Refuse(etcd::TooManyRequests());
     }
   }
   void OnHalfClosed() override {

@@ -80,12 +80,12 @@ rpc::Method WithPassword(const ServiceContext* node, PasswordQueue* passwords, M
                        PasswordQueue::Admission admission) {
                      PasswordCall<Response>& served = **waiting;
                      if (admission != PasswordQueue::Admission::kAdmitted) {
-                       served.response = *ErrorOf(admission == PasswordQueue::Admission::kQueueFull
-                                                      ? Unserved::kQueueFull
-                                                      : Unserved::kStopping);
+                       served.response = admission == PasswordQueue::Admission::kQueueFull
+                                             ? TooManyRequests()
+                                             : ServerStopped();
                      } else if (served.cancellation.is_canceled() ||
                                 served.node->Now() >= QueueDeadline(served)) {
-                       served.response = *ErrorOf(Unserved::kQueueFull);
+                       served.response = TooManyRequests();
                      } else {
                        served.response = serve(served, request);
                      }

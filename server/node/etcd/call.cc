@@ -54,8 +54,6 @@ Revision RevisionOf(const ReplyResult& reply) {
       *command);
 }
 
-std::optional<absl::Status> WhyFailed(const ReplyResult& reply) { return ErrorOf(reply); }
-
 bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request) {
   if (request->ParseFromString(bytes)) {
     return true;

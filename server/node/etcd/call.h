@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/etcd/errors.h"
 #include "server/node/native/call.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/dispatcher.h"
@@ -53,9 +54,6 @@ void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeade
 // Returns the store revision in `reply`, or 0 if it has none.
 Revision RevisionOf(const ReplyResult& reply);
 
-// Returns the error in `reply`, or nullopt on success.
-std::optional<absl::Status> WhyFailed(const ReplyResult& reply);
-
 template <class Response>
 using EncodeWithTail = std::function<std::unique_ptr<rpc::MessageTail>(
     ReplyResult&, std::size_t piece_bytes, Response*)>;
@@ -76,7 +74,7 @@ class Batcher {
   struct Prepared {
     RequestBody body;
     std::function<void(ReplyResult&, Response*)> encode;
-    std::optional<absl::Status> (*error_of)(const ReplyResult&) = &WhyFailed;
+    std::optional<absl::Status> (*error_of)(const ReplyResult&) = &ErrorOf;
     // If set, replaces `encode`. It moves large fields from the reply into the tail that it returns.
     EncodeWithTail<Response> encode_with_tail = nullptr;
     // Sends a response that the replica refuses as too large.
@@ -135,7 +133,7 @@ class ReplicaCall final : public EtcdCall {
   }
 
   std::function<void(ReplyResult&, Response*)> encode;
-  std::optional<absl::Status> (*error_of)(const ReplyResult&) = &WhyFailed;
+  std::optional<absl::Status> (*error_of)(const ReplyResult&) = &ErrorOf;
   EncodeWithTail<Response> encode_with_tail;
   rpc::Continuation if_too_large;
   std::optional<ReplyResult> reply;

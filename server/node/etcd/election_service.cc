@@ -9,6 +9,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/key_queue.h"
 #include "server/node/etcd/kv_codec.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -53,7 +54,7 @@ absl::Status CheckLeaderKey(bool has_leader, const LeaderKey& leader) {
   if (!has_leader) {
     return ElectionError("\"leader\" field must be provided");
   }
-  return leader.key().empty() ? Invalid("key is not provided") : absl::OkStatus();
+  return leader.key().empty() ? NoKey() : absl::OkStatus();
 }
 
 Revision CreatedAt(const LeaderKey& leader) { return {static_cast<std::uint64_t>(leader.rev())}; }
@@ -61,9 +62,7 @@ Revision CreatedAt(const LeaderKey& leader) { return {static_cast<std::uint64_t>
 struct Proclaim {
   static absl::StatusOr<RequestBody> Prepare(const v3electionpb::ProclaimRequest& request) {
     const LeaderKey& leader = request.leader();
-    if (absl::Status checked = CheckLeaderKey(request.has_leader(), leader); !checked.ok()) {
-      return checked;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckLeaderKey(request.has_leader(), leader));
     // A leader's key always has a lease.
     kv::Transact proclaim;
     proclaim.transaction.conditions.push_back({.key = leader.key(),
@@ -85,10 +84,7 @@ struct Proclaim {
 
 struct Resign {
   static absl::StatusOr<RequestBody> Prepare(const v3electionpb::ResignRequest& request) {
-    if (absl::Status checked = CheckLeaderKey(request.has_leader(), request.leader());
-        !checked.ok()) {
-      return checked;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckLeaderKey(request.has_leader(), request.leader()));
     return RequestBody(LeaveQueue(request.leader().key(), CreatedAt(request.leader())));
   }
   static absl::Status FillResponse(const ReplyResult&, v3electionpb::ResignResponse*) {

@@ -51,22 +51,17 @@ absl::Status ErrorOfRefusal(const Refusal& refusal) {
     case RefusalKind::kDropped:
       return Error(StatusCode::kUnavailable, "leader changed");
     case RefusalKind::kOverloaded:
-      return Error(StatusCode::kResourceExhausted, "too many requests");
+      return TooManyRequests();
     case RefusalKind::kInvalid:
       return refusal.is_response_too_large ? ResponseTooLarge(refusal.text) : Invalid(refusal.text);
     case RefusalKind::kUnknown:
-      return Error(StatusCode::kUnavailable, "request timed out");
+      return RequestTimedOut();
     case RefusalKind::kNotReady:
       return Error(StatusCode::kFailedPrecondition, "not capable");
     case RefusalKind::kNoSpace:
       return Error(StatusCode::kResourceExhausted, "mvcc: database space exceeded");
   }
   CORE_ASSERT(false);
-}
-
-absl::Status ErrorOfUnserved(Unserved why) {
-  return why == Unserved::kQueueFull ? Error(StatusCode::kResourceExhausted, "too many requests")
-                                     : Error(StatusCode::kUnavailable, "server stopped");
 }
 
 }  // namespace
@@ -88,8 +83,13 @@ absl::Status ResponseTooLarge(std::string_view limit) {
 }
 
 absl::Status NoLeader() { return Error(StatusCode::kUnavailable, "no leader"); }
-
-absl::Status LeaseNotFound() { return Error(StatusCode::kNotFound, "requested lease not found"); }
+absl::Status NoKey() { return Invalid("key is not provided"); }
+absl::Status TooManyRequests() {
+  return Error(StatusCode::kResourceExhausted, "too many requests");
+}
+absl::Status ServerStopped() { return Error(StatusCode::kUnavailable, "server stopped"); }
+absl::Status RequestTimedOut() { return Error(StatusCode::kUnavailable, "request timed out"); }
+absl::Status NotLeader() { return Error(StatusCode::kFailedPrecondition, "not leader"); }
 
 bool IsServerError(const absl::Status& status) {
   return absl::StartsWith(status.message(), kErrorPrefix);
@@ -106,7 +106,7 @@ absl::Status ErrorOf(kv::CommandError error) {
     case kv::CommandError::kFutureRevision:
       return Error(StatusCode::kOutOfRange, "mvcc: required revision is a future revision");
     case kv::CommandError::kLeaseNotFound:
-      return LeaseNotFound();
+      return Error(StatusCode::kNotFound, "requested lease not found");
     case kv::CommandError::kLeaseExists:
       return Error(StatusCode::kFailedPrecondition, "lease already exists");
     case kv::CommandError::kKeyNotFound:
@@ -130,7 +130,7 @@ absl::Status ErrorOf(kv::CommandError error) {
 
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
   if (const auto* unserved = std::get_if<Unserved>(&reply)) {
-    return ErrorOfUnserved(*unserved);
+    return *unserved == Unserved::kQueueFull ? TooManyRequests() : ServerStopped();
   }
   if (const auto* refusal = std::get_if<Refusal>(&reply)) {
     return ErrorOfRefusal(*refusal);

@@ -19,7 +19,11 @@ absl::Status Compacted();
 // `limit` says which limit the response exceeds.
 absl::Status ResponseTooLarge(std::string_view limit);
 absl::Status NoLeader();
-absl::Status LeaseNotFound();
+absl::Status NoKey();
+absl::Status TooManyRequests();
+absl::Status ServerStopped();
+absl::Status RequestTimedOut();
+absl::Status NotLeader();
 
 // Whether a status that came over the wire was made by Error(), and not by a transport.
 bool IsServerError(const absl::Status& status);

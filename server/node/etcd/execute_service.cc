@@ -12,6 +12,7 @@
 #include "net/status.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/native/call.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -72,26 +73,21 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
   if (!request.ParseFromString(bytes)) {
     return absl::InvalidArgumentError(MalformedRequest().message());
   }
-  if (absl::Status status = net::CheckSession(request.session()); !status.ok()) {
-    return status;
-  }
-  if (absl::Status status = CheckSize(request.txn().size(), node); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(net::CheckSession(request.session()));
+  LOCKSTEP_RETURN_IF_ERROR(CheckSize(request.txn().size(), node));
   pb::TxnRequest txn;
   if (!ParseRequest(request.txn(), &txn)) {
     return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
   }
   prev_kv_filter->emplace(txn);
-  absl::StatusOr<kv::Transaction> transaction = Decode(
-      std::move(txn), static_cast<int>(node.settings->core.limits.transaction_operations_max));
-  if (!transaction.ok()) {
-    return transaction.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      kv::Transaction transaction,
+      Decode(std::move(txn),
+             static_cast<int>(node.settings->core.limits.transaction_operations_max)));
   return kv::Transact{.session = {request.session().id()},
                       .sequence = request.session().sequence(),
                       .acknowledged = request.session().acknowledged(),
-                      .transaction = *std::move(transaction)};
+                      .transaction = std::move(transaction)};
 }
 
 }  // namespace

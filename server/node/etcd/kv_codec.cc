@@ -15,11 +15,10 @@
 #include "core/kv/command/payload.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
-
-absl::Status NoKey() { return Invalid("key is not provided"); }
 
 // Clamps a negative number to 0, which means no limit.
 std::uint64_t Positive(std::int64_t number) {
@@ -119,12 +118,9 @@ absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int oper
     case pb::RequestOp::kRequestDeleteRange:
       return AsOperation(Decode(operation->request_delete_range()));
     case pb::RequestOp::kRequestTxn: {
-      absl::StatusOr<kv::Transaction> nested =
-          DecodeTxn(operation->mutable_request_txn(), operations_max);
-      if (!nested.ok()) {
-        return nested.status();
-      }
-      return kv::Operation(kv::Nested{{*std::move(nested)}});
+      LOCKSTEP_ASSIGN_OR_RETURN(kv::Transaction nested,
+                                DecodeTxn(operation->mutable_request_txn(), operations_max));
+      return kv::Operation(kv::Nested{{std::move(nested)}});
     }
     case pb::RequestOp::REQUEST_NOT_SET:
       break;
@@ -140,20 +136,15 @@ absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operation
   }
   kv::Transaction transaction;
   for (pb::Compare& compare : *request->mutable_compare()) {
-    absl::StatusOr<kv::Condition> condition = DecodeCompare(&compare);
-    if (!condition.ok()) {
-      return condition.status();
-    }
-    transaction.conditions.push_back(*std::move(condition));
+    LOCKSTEP_ASSIGN_OR_RETURN(kv::Condition condition, DecodeCompare(&compare));
+    transaction.conditions.push_back(std::move(condition));
   }
   for (auto [from, to] : {std::pair(request->mutable_success(), &transaction.then),
                           std::pair(request->mutable_failure(), &transaction.otherwise)}) {
     for (pb::RequestOp& each : *from) {
-      absl::StatusOr<kv::Operation> operation = DecodeOperation(&each, operations_max - longest);
-      if (!operation.ok()) {
-        return operation.status();
-      }
-      to->push_back(*std::move(operation));
+      LOCKSTEP_ASSIGN_OR_RETURN(kv::Operation operation,
+                                DecodeOperation(&each, operations_max - longest));
+      to->push_back(std::move(operation));
     }
   }
   return transaction;

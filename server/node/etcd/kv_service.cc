@@ -9,6 +9,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/etcd/large_range.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -44,12 +45,9 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
 
 absl::StatusOr<Batcher::Prepared<pb::RangeResponse>> PrepareRange(const pb::RangeRequest& request,
                                                                   MultiStepCalls* calls) {
-  absl::StatusOr<kv::Range> range = Decode(request);
-  if (!range.ok()) {
-    return range.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(kv::Range range, Decode(request));
   Read read{
-      .keys = {}, .consistency = ConsistencyOf(request.serializable()), .range = *std::move(range)};
+      .keys = {}, .consistency = ConsistencyOf(request.serializable()), .range = std::move(range)};
   rpc::Continuation if_too_large = LargeRangeOf(read, calls);
   return Batcher::Prepared<pb::RangeResponse>{
       .body = std::move(read),
@@ -63,12 +61,9 @@ absl::StatusOr<Batcher::Prepared<pb::RangeResponse>> PrepareRange(const pb::Rang
 
 absl::StatusOr<Batcher::Prepared<pb::DeleteRangeResponse>> PrepareDeleteRange(
     const pb::DeleteRangeRequest& request) {
-  absl::StatusOr<RequestBody> body = AsTransaction(Decode(request));
-  if (!body.ok()) {
-    return body.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body, AsTransaction(Decode(request)));
   return Batcher::Prepared<pb::DeleteRangeResponse>{
-      .body = *std::move(body),
+      .body = std::move(body),
       .encode = nullptr,
       .encode_with_tail = [](ReplyResult& reply, std::size_t piece_bytes,
                              pb::DeleteRangeResponse* response) {
@@ -80,12 +75,9 @@ absl::StatusOr<Batcher::Prepared<pb::DeleteRangeResponse>> PrepareDeleteRange(
 // At cluster version 1 every put returns the previous value. A client gets it only on request.
 absl::StatusOr<Batcher::Prepared<pb::PutResponse>> PreparePut(pb::PutRequest request) {
   const bool wants_previous = request.prev_kv();
-  absl::StatusOr<RequestBody> body = AsTransaction(Decode(std::move(request)));
-  if (!body.ok()) {
-    return body.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body, AsTransaction(Decode(std::move(request))));
   return Batcher::Prepared<pb::PutResponse>{
-      .body = *std::move(body),
+      .body = std::move(body),
       .encode = [wants_previous](ReplyResult& reply, pb::PutResponse* response) {
         if (wants_previous) {
           Encode(OnlyResult<kv::PutResult>(reply), response);
@@ -113,19 +105,17 @@ absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest request, const Limits& lim
   const bool is_serializable = request.success_size() + request.failure_size() > 0 &&
                                IsSerializable(request.success()) &&
                                IsSerializable(request.failure());
-  absl::StatusOr<kv::Transaction> transaction =
-      Decode(std::move(request), static_cast<int>(limits.transaction_operations_max));
-  if (!transaction.ok()) {
-    return transaction.status();
-  }
-  if (kv::CanWrite(*transaction) || HasNested(*transaction)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      kv::Transaction transaction,
+      Decode(std::move(request), static_cast<int>(limits.transaction_operations_max)));
+  if (kv::CanWrite(transaction) || HasNested(transaction)) {
     kv::Transact transact;
-    transact.transaction = *std::move(transaction);
+    transact.transaction = std::move(transaction);
     return RequestBody(std::move(transact));
   }
   return RequestBody(Read{.keys = {},
                           .consistency = ConsistencyOf(is_serializable),
-                          .transaction = *std::move(transaction)});
+                          .transaction = std::move(transaction)});
 }
 
 absl::StatusOr<RequestBody> PrepareCompact(pb::CompactionRequest request) {
@@ -151,13 +141,11 @@ void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods) {
       Method::kTxn,
       [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Prepared<pb::TxnResponse>> {
         PrevKvFilter filter(request);
-        absl::StatusOr<RequestBody> body =
-            PrepareTxn(std::move(request), batcher->context().settings->core.limits);
-        if (!body.ok()) {
-          return body.status();
-        }
+        LOCKSTEP_ASSIGN_OR_RETURN(
+            RequestBody body,
+            PrepareTxn(std::move(request), batcher->context().settings->core.limits));
         return Batcher::Prepared<pb::TxnResponse>{
-            .body = *std::move(body),
+            .body = std::move(body),
             .encode = nullptr,
             .encode_with_tail = [filter = std::move(filter)](ReplyResult& reply,
                                                              std::size_t piece_bytes,

@@ -78,7 +78,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       return;
     }
     if (waiting_.size() >= kWaitingMax) {
-      End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
+      End(TooManyRequests());
       return;
     }
     waiting_.push_back(request.id());

@@ -39,7 +39,7 @@ class LockCall final : public QueueCall {
 struct Unlock {
   static absl::StatusOr<RequestBody> Prepare(const v3lockpb::UnlockRequest& request) {
     if (request.key().empty()) {
-      return Invalid("key is not provided");
+      return NoKey();
     }
     kv::Transact unlock;
     unlock.transaction.then.emplace_back(

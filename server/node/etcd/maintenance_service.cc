@@ -158,13 +158,13 @@ absl::Status BadTransferee() {
 std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
   const auto* const refusal = std::get_if<Refusal>(&reply);
   if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader) {
-    return Error(absl::StatusCode::kFailedPrecondition, "not leader");
+    return NotLeader();
   }
   if (refusal != nullptr && refusal->kind == RefusalKind::kInvalid) {
     return BadTransferee();
   }
   if (refusal != nullptr && refusal->kind == RefusalKind::kNotReady) {
-    return Error(absl::StatusCode::kUnavailable, "request timed out");  // it may work later
+    return RequestTimedOut();  // it may work later
   }
   return ErrorOf(reply);
 }
@@ -180,7 +180,7 @@ class MaintenanceCall final : public EtcdCall {
       return;  // the request was malformed
     }
     if (!replica_status) {
-      Fail(Error(absl::StatusCode::kUnavailable, "server stopped"));
+      Fail(ServerStopped());
       return;
     }
     Response response;

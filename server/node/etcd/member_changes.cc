@@ -18,13 +18,10 @@ constexpr std::size_t kQueuedChangesMax = 100;
 constexpr Duration kRetryInterval = Milliseconds(50);
 constexpr Duration kStatusTimeout = Seconds(1);
 
-absl::Status Stopped() { return Error(StatusCode::kUnavailable, "server stopped"); }
-absl::Status NotLeader() { return Error(StatusCode::kFailedPrecondition, "not leader"); }
-
 }  // namespace
 
 void MemberChanges::Submit(MemberChange change) {
-  absl::Status refusal = Stopped();
+  absl::Status refusal = ServerStopped();
   {
     const net::MonitorLock lock(*monitor_);
     if (!stop_ && waiting_.size() < kQueuedChangesMax) {
@@ -40,7 +37,7 @@ void MemberChanges::Submit(MemberChange change) {
       return;
     }
     if (!stop_) {
-      refusal = Error(StatusCode::kResourceExhausted, "too many requests");
+      refusal = TooManyRequests();
     }
   }
   change.done(refusal);
@@ -67,14 +64,14 @@ std::optional<MemberChange> MemberChanges::Next() {
 }
 
 Outcome MemberChanges::Execute(const MemberChange& change) {
-  absl::Status last_error = Error(StatusCode::kUnavailable, "request timed out");
+  absl::Status last_error = RequestTimedOut();
   while (true) {
     if (std::optional<Outcome> outcome = Try(change, &last_error)) {
       return *std::move(outcome);
     }
     const net::MonitorLock lock(*monitor_);
     if (monitor_->Await(node_.Now() + kRetryInterval, [this] { return stop_; })) {
-      return Stopped();
+      return ServerStopped();
     }
     if (node_.Now() >= change.deadline) {
       return last_error;
@@ -155,7 +152,7 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
     return stop_;
   };
   if (stopped()) {
-    return Stopped();
+    return ServerStopped();
   }
   if (node_.Now() >= change.deadline) {
     return *last_error;

@@ -104,7 +104,7 @@ void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
       [waiting = call.release(), use = std::move(use)](const lockstep::Status* status) {
         std::unique_ptr<MembersCall> found(waiting);
         if (status == nullptr) {
-          ReturnMembers(std::move(found), Error(StatusCode::kUnavailable, "server stopped"));
+          ReturnMembers(std::move(found), ServerStopped());
         } else {
           use(std::move(found), status->membership.membership);
         }

@@ -203,7 +203,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
     }
     snapshot_ = service_.Begin(id_, client_.credentials());
     if (snapshot_ == nullptr) {
-      End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
+      End(TooManyRequests());
     }
   }
   void OnHalfClosed() override {

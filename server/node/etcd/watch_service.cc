@@ -165,7 +165,7 @@ class WatchService::Stream final : public rpc::Exchange {
     Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
       if (pending_creates_.size() >= kPendingCreatesMax) {
-        client_.Finish(ToStatus(Error(absl::StatusCode::kResourceExhausted, "too many requests")));
+        client_.Finish(ToStatus(TooManyRequests()));
         return;
       }
       pending_creates_.push_back(request.create_request().fragment());
