@@ -1,9 +1,9 @@
-// Decides when each request goes to the replica. A request for which there is no capacity waits, and clients take turns.
+// Decides when each request goes to the replica. Requests wait for capacity, and clients take turns.
 //
 // A client has two lanes, for reads and for commands, each served in order. A lane gets at most a quarter of the
 // requests in flight, and a quarter of the memory for responses. A response's size is unknown until the request is
-// executed, so a request reserves what its lane's recent responses took. A lane that uses no memory may always start one
-// request: clients that do not take their responses cannot stop others.
+// executed, so a request reserves what its lane's recent responses took. A lane that uses no memory may always start
+// one request: clients that do not take their responses cannot stop others.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
