@@ -9,8 +9,6 @@
 namespace lockstep::server {
 namespace {
 
-using Proof = kv::Credentials::Proof;
-
 std::string CacheKeyOf(const std::string& token) {
   Sha256 hash;
   hash.Add(token);
@@ -20,6 +18,7 @@ std::string CacheKeyOf(const std::string& token) {
 }  // namespace
 
 kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
+  using Proof = kv::Credentials::Proof;
   if (metadata.token.empty()) {
     const bool has_name =
         metadata.common_name != nullptr && node_.settings->certificates_name_users();
