@@ -22,7 +22,7 @@ class Monitor {
 
   virtual void Lock() = 0;
   virtual void Unlock() = 0;
-  // Releases the lock until NotifyAll() or `deadline`, and may return earlier. False: the deadline has
+  // Releases the lock until NotifyAll() or `deadline`, and may wake spuriously. Returns false if the deadline has
   // passed. REQUIRES: the caller holds the lock.
   virtual bool Wait(Instant deadline) = 0;
   virtual void NotifyAll() = 0;

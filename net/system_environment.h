@@ -7,7 +7,7 @@
 
 namespace lockstep::net {
 
-// Its monotonic clock is std::chrono::steady_clock. Never destroyed.
+// Returns a singleton that is never destroyed. Its monotonic clock is std::chrono::steady_clock.
 Environment& SystemEnvironment();
 
 }  // namespace lockstep::net

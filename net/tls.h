@@ -1,4 +1,4 @@
-// The files by which a connection to a node is encrypted and both ends are known to each other.
+// The TLS settings of a client.
 
 #ifndef LOCKSTEP_NET_TLS_H_
 #define LOCKSTEP_NET_TLS_H_
@@ -14,26 +14,24 @@ class ChannelCredentials;
 
 namespace lockstep::net {
 
-// Paths of PEM files. They may be renewed at any time: new connections use what is there then.
+// Paths of PEM files. The files may be replaced at any time; new connections use the new contents.
 struct TlsFiles {
-  // Without it, a connection is in the clear and all else means nothing.
+  // If false, connections are plaintext and the other fields are ignored.
   bool enabled = false;
-  // Who signs the nodes' certificates; empty: whom the system trusts.
+  // The CA that signs the nodes' certificates. If empty, the system's trust store is used.
   std::string ca_file;
-  // What this end shows the node, if it asks; both or neither.
+  // The client certificate and its key. Set both or neither.
   std::string cert_file;
   std::string key_file;
-  // The node's certificate is not checked: what is sent is hidden from who only listens, and who answers may be
-  // anybody.
+  // Skips verification of the node's certificate: traffic is encrypted, but the server is not authenticated.
   bool takes_any_certificate = false;
 };
 
-// InvalidArgument names a file that is missing or cannot be read, or the one of a pair that is not
-// given.
+// Returns InvalidArgument if a file is missing or unreadable, or if the certificate and the key do not form a pair.
 absl::Status Check(const TlsFiles& files);
 
-// For new channels. With TLS, it tells OpenSSL not to free its state at exit(), when gRPC's threads may
-// still use it. A program that uses OpenSSL earlier must pass OPENSSL_INIT_NO_ATEXIT by itself.
+// Returns credentials for new channels. With TLS, it keeps OpenSSL from freeing its state at exit(), when gRPC's
+// threads may still use it. A program that uses OpenSSL earlier must pass OPENSSL_INIT_NO_ATEXIT itself.
 // REQUIRES: Check(files) was OK.
 std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(const TlsFiles& files);
 

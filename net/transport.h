@@ -27,15 +27,15 @@ struct CallStatus {
   absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers
   std::string text = {};
   std::string detail = {};  // the trailing metadata kErrorMetadataKey (net/status.h); may be empty
-  // False: there was no connection, so that no server has seen the request.
+  // False if there was no connection, so that no server has seen the request.
   bool was_sent = true;
 
   bool ok() const { return code == absl::StatusCode::kOk; }
 };
 
 struct CallParameters {
-  Instant deadline = Instant::Never();          // of the call; the server is told
-  Instant connect_deadline = Instant::Never();  // `deadline` if that is earlier
+  Instant deadline = Instant::Never();          // also sent to the server
+  Instant connect_deadline = Instant::Never();  // capped at `deadline`
   std::vector<std::pair<std::string, std::string>> headers = {};
   // If set, polled at least every 50 ms while the caller waits. True ends the call with kCancelled.
   std::function<bool()> cancelled = nullptr;
@@ -55,7 +55,7 @@ class CallStream {
   // Has no effect once the call has ended.
   virtual void Write(std::string_view request) = 0;
   virtual void CloseWrites() = 0;
-  // The next response. Nullopt if `until` has passed first, or if the call has ended: see status().
+  // Returns the next response, or nullopt if `until` passes first or the call has ended (see status()).
   virtual std::optional<std::string> Read(Instant until) = 0;
   // Set once the call has ended and all its responses were read.
   virtual const std::optional<CallStatus>& status() const = 0;
@@ -67,11 +67,11 @@ class Transport {
  public:
   virtual ~Transport() = default;
 
-  // One request and one response.
+  // Makes a unary call.
   virtual CallResult Call(const std::string& address, std::string_view method,
                           std::string_view request, const CallParameters& parameters) = 0;
 
-  // As LookUpService() in net/srv.h, with the name server that the transport was given.
+  // Resolves SRV records like LookUpService() in net/srv.h, with the transport's name server.
   virtual absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
                                                           const std::string& domain,
                                                           Duration timeout) = 0;
@@ -79,7 +79,7 @@ class Transport {
 
 class StreamingTransport : public Transport {
  public:
-  // Never null. Without a connection, the stream has ended already.
+  // Never returns null. If there is no connection, the stream's status() is already set.
   virtual std::unique_ptr<CallStream> Open(const std::string& address, std::string_view method,
                                            const CallParameters& parameters) = 0;
 };

@@ -22,7 +22,7 @@ namespace {
 
 using OperationKind = kv::OperationView::Kind;
 
-// It has the value's size, on which the limits of replies depend.
+// The placeholder has the value's size, on which the limits of replies depend.
 std::string Placeholder(std::size_t bytes) { return std::string(bytes, '\xfe'); }
 
 // Visits the operations of both branches, also those of nested transactions.
@@ -35,7 +35,7 @@ void ForEachOperation(const kv::TransactionView& transaction, const Visit& visit
   }
 }
 
-// Whether what it writes can depend on the keys or revisions before it.
+// Whether the transaction's writes can depend on existing keys or revisions.
 bool DependsOnKeys(const kv::TransactionView& transaction) {
   bool depends =
       !transaction.conditions.empty() || !transaction.nested.empty() || !transaction.ranges.empty();
@@ -125,7 +125,7 @@ absl::Status Salvage::Apply(const raft::Entry& entry) {
   return absl::OkStatus();
 }
 
-// As a replica applies it, but waits for the values.
+// Applies the entry as a replica does, but loads values synchronously.
 absl::Status Salvage::Execute(const raft::Entry& entry) {
   kv::Work work(machine_.store().history());
   auto task = machine_.Apply(entry, /*is_awaited=*/false, /*audit=*/nullptr, work);

@@ -1,4 +1,4 @@
-// Replays a log on a state.db that may have corrupt values, and works out what they cost (storage/recovery.h).
+// Replays a log on a state.db that may have corrupt values, and determines which keys are lost (storage/recovery.h).
 //
 // The index must be intact. It has every key with its revisions and its value's digest, and all leases, users and
 // roles, so none of these is ever guessed or dropped. The state machine gets a placeholder for a corrupt value, and
@@ -24,11 +24,11 @@
 
 namespace lockstep::storage {
 
-// Every other key is as it would be without the corruption.
+// The keys that corruption affects. All other keys are intact.
 struct Losses {
-  // Their current values are corrupt, so they are deleted.
+  // Keys that are deleted because their current values are corrupt.
   std::set<std::string> lost;
-  // They are kept, but a transaction whose outcome may depend on a corrupt value can have written or deleted them.
+  // Keys that are kept, but that a transaction which depends on a corrupt value may have written or deleted.
   std::set<std::string> uncertain;
 
   bool empty() const { return lost.empty() && uncertain.empty(); }
@@ -40,7 +40,7 @@ class Salvage {
  public:
   struct Result {
     Losses losses;
-    std::vector<std::uint64_t> dropped_rows;  // of the machine, to be left out
+    std::vector<std::uint64_t> dropped_rows;  // IDs of the machine's rows to omit
     std::uint64_t dropped_digest = 0;         // their share of its digest
   };
 

@@ -10,7 +10,7 @@
 namespace lockstep::storage {
 
 void StoreDisk::MeasureStateFile() {
-  // An error is met again by the first checkpoint, and tells then.
+  // An error will recur at the first checkpoint, which reports it.
   static_cast<void>(MeasureStateFile(absl::OkStatus()));
 }
 

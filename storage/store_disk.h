@@ -1,5 +1,5 @@
-// A node's two SQLite files as a driver uses them. What room there is around them is the driver's
-// to know: the simulator's disks are not the system's.
+// Implements Disk on a NodeStore: the Raft log in log.db-entries, and the data in state.db. A derived class measures
+// the free space, because the disk may be real or simulated.
 
 #ifndef LOCKSTEP_STORAGE_STORE_DISK_H_
 #define LOCKSTEP_STORAGE_STORE_DISK_H_
@@ -29,20 +29,20 @@ class StoreDisk : public Disk {
   absl::Status Maintain(const Maintenance& maintenance) final;
 
  protected:
-  // Completes a measurement of the file system with what state.db can reuse and has yet to take. Any thread.
+  // Adjusts the file system's free space for the reusable pages and the pending growth of state.db. Thread-safe.
   DiskSpace WithState(DiskSpace space) const;
 
-  // Measures state.db, as every change of it does; for the constructor of the derived class.
+  // Measures state.db, as every write does. The constructor of the derived class must call this.
   void MeasureStateFile();
 
  private:
-  // The same if `status` is success; returns it, or why it is not known what is free.
+  // Returns `status` if it is an error, and otherwise measures state.db.
   absl::Status MeasureStateFile(absl::Status status);
-  // The store, which knows the file system's free space.
+  // Returns the state store, after passing it the current free space.
   StateStore& StateToWrite();
 
   NodeStore& store_;
-  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // StateSpace
+  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these two cache StateSpace
   std::atomic<std::uint64_t> pending_bytes_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// The functions of Client for users and roles.
+// Implements the methods of Client that manage users and roles.
 
 #include <optional>
 #include <string>
@@ -12,12 +12,12 @@ namespace {
 namespace pb = etcdserverpb;
 
 template <class Response>
-Outcome<Response> CallAuth(Caller& caller, const std::string& name, Repeated repeated,
+Outcome<Response> CallAuth(Caller& caller, const std::string& name, Repeated idempotency,
                            const google::protobuf::MessageLite& request,
                            const CallOptions& options) {
   const std::string path = "/etcdserverpb.Auth/" + name;
   Caller::Call call(caller, options, Caller::Route::kAnyMember);
-  return caller.Invoke<Response>(call, {path, repeated}, request);
+  return caller.Invoke<Response>(call, {path, idempotency}, request);
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ constexpr Duration kTimeoutMax =
 constexpr Duration kPollInterval = Milliseconds(50);
 constexpr Duration kLookUpInterval = Seconds(1);
 
-// gRPC would refuse it on the other side, and say nothing of certainty.
+// The server would reject an oversized request too, but its error would leave the outcome unknown.
 std::optional<Error> CheckSize(const MessageLite& request) {
   const std::size_t bytes = request.ByteSizeLong();
   if (bytes <= kRequestBytesMax) {
@@ -33,7 +33,7 @@ std::optional<Error> CheckSize(const MessageLite& request) {
                       ErrorCause::kRequestTooLarge);
 }
 
-// The right member, at the wrong time.
+// Whether the same member may accept the request later.
 bool IsTemporary(ErrorKind kind) {
   return kind == ErrorKind::kOverloaded || kind == ErrorKind::kDropped ||
          kind == ErrorKind::kNotReady || kind == ErrorKind::kTooManyUnacknowledged ||
@@ -64,7 +64,7 @@ Caller::Call::Call(Caller& caller, const CallOptions& options, Route route)
   const Duration timeout =
       std::clamp(options.timeout.value_or(caller.options_.call_timeout), Duration(), kTimeoutMax);
   deadline_ = caller.environment_.Now() + timeout;
-  // A member that is cut off holds a forwarded request instead of refusing it: leave time for another.
+  // A partitioned member holds a forwarded request instead of rejecting it, so leave time to try another member.
   attempt_timeout_ = std::min(caller.options_.attempt_timeout, forwards_ ? timeout / 2 : timeout);
   const MonitorLock lock(*caller_.monitor_);
   ++caller_.calls_;
@@ -72,7 +72,7 @@ Caller::Call::Call(Caller& caller, const CallOptions& options, Route route)
 
 Caller::Call::~Call() {
   const MonitorLock lock(*caller_.monitor_);
-  caller_.turns_ -= has_turn_ ? 1 : 0;
+  caller_.calls_in_flight_ -= has_slot_ ? 1 : 0;
   --caller_.calls_;
   caller_.monitor_->NotifyAll();
 }
@@ -95,8 +95,8 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
   };
   std::optional<Error> error;
   while (true) {
-    if (const std::optional<Error> over = Admit(call)) {
-      return end(*over);
+    if (const std::optional<Error> interrupted = Admit(call)) {
+      return end(*interrupted);
     }
     if (const std::optional<Error> failed =
             prepare ? prepare(std::exchange(error, std::nullopt)) : std::nullopt) {
@@ -110,10 +110,10 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     if (!error) {
       return std::nullopt;
     }
-    maybe_done = maybe_done || (method.repeated != Repeated::kHasNoEffect && !error->certain);
+    maybe_done = maybe_done || (method.idempotency != Repeated::kHasNoEffect && !error->certain);
     const MonitorLock lock(*monitor_);
     if (closed_ || (call.cancelled_ && call.cancelled_())) {
-      return end(Over(call).value_or(*error));
+      return end(CheckInterrupted(call).value_or(*error));
     }
     call.last_error_ =
         absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
@@ -123,18 +123,18 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
                call.leaderless_.empty()) {
       absl::StrAppend(&call.last_error_, "; check the endpoints and the TLS settings");
     }
-    const Next next = AfterError(method.repeated, *error, maybe_done);
+    const Next next = AfterError(method.idempotency, *error, maybe_done);
     if (next == Next::kEnd ||
         (!maybe_done && method.is_final != nullptr && method.is_final(*error))) {
       if (!error->certain) {
-        endpoints_.Leave(*address);
+        endpoints_.MarkFailed(*address);
       }
       return end(*error);
     }
     if (next == Next::kAgain) {
-      Pause(call);
+      BackOff(call);
     } else {
-      TryElsewhere(call, *address, *error);
+      FailOver(call, *address, *error);
     }
   }
 }
@@ -156,19 +156,19 @@ std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, st
                                       const MessageLite& request, MessageLite* response) {
   std::optional<Error> error = Admit(call);
   if (!error) {
-    // No other member can stand in, so the connection may take as long as an attempt.
+    // There is no other member to try, so connecting may take as long as an attempt.
     const Duration connect_timeout = std::max(options_.connect_timeout, call.attempt_timeout_);
     const Instant deadline =
         environment_.Now() + std::min(connect_timeout, kTimeoutMax / 2) + call.attempt_timeout_;
     const CallParameters parameters =
         ParametersOf(call, std::min(deadline, call.deadline_), connect_timeout);
-    // Twice if the token has expired.
+    // Retry once if the token has expired.
     for (int i = 0; i < 2 && (i == 0 || (error && error->kind == ErrorKind::kNotReady &&
                                          error->cause == ErrorCause::kUnauthenticated));
          ++i) {
       error = Authenticate(call, address, parameters);
       if (!error && (error = Send(address, path, request, response, parameters))) {
-        NoteAuthError(&*error);
+        HandleAuthError(&*error);
       }
     }
   }
@@ -182,12 +182,12 @@ std::optional<Error> Caller::Send(const std::string& address, std::string_view p
                                   const MessageLite& request, MessageLite* response,
                                   CallParameters parameters) {
   AddToken(&parameters);
-  return SendAsIs(address, path, request, response, std::move(parameters));
+  return SendWithoutToken(address, path, request, response, std::move(parameters));
 }
 
-std::optional<Error> Caller::SendAsIs(const std::string& address, std::string_view path,
-                                      const MessageLite& request, MessageLite* response,
-                                      CallParameters parameters) {
+std::optional<Error> Caller::SendWithoutToken(const std::string& address, std::string_view path,
+                                              const MessageLite& request, MessageLite* response,
+                                              CallParameters parameters) {
   const bool is_native = path.starts_with("/lockstep.");
   if (!is_native) {
     parameters.headers.emplace_back(kNoWaitHeader, "true");
@@ -211,9 +211,9 @@ std::unique_ptr<CallStream> Caller::Open(const std::string& address, std::string
 }
 
 void Caller::Abandon(const std::string& address, Error* error) {
-  NoteAuthError(error);
+  HandleAuthError(error);
   const MonitorLock lock(*monitor_);
-  endpoints_.Leave(address);
+  endpoints_.MarkFailed(address);
 }
 
 std::optional<std::string> Caller::CurrentAddress() {
@@ -223,8 +223,8 @@ std::optional<std::string> Caller::CurrentAddress() {
 
 std::optional<Error> Caller::Await(const Call& call, const std::function<bool()>& condition) {
   while (!AwaitUntil(call, call.deadline_, condition)) {
-    if (std::optional<Error> over = Over(call)) {
-      return over;
+    if (std::optional<Error> interrupted = CheckInterrupted(call)) {
+      return interrupted;
     }
   }
   return std::nullopt;
@@ -243,7 +243,7 @@ void Caller::AwaitCalls() {
 
 bool Caller::AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition) {
   until = std::min(until, call.deadline_);
-  while (!Over(call)) {
+  while (!CheckInterrupted(call)) {
     if (condition()) {
       return true;
     }
@@ -256,8 +256,8 @@ bool Caller::AwaitUntil(const Call& call, Instant until, const std::function<boo
   return false;
 }
 
-std::optional<Error> Caller::Over(const Call& call) {
-  const auto over = [&call](ErrorKind kind, const char* why) {
+std::optional<Error> Caller::CheckInterrupted(const Call& call) {
+  const auto interrupted = [&call](ErrorKind kind, const char* why) {
     return Error{.kind = kind,
                  .certain = true,
                  .text = call.last_error_.empty()
@@ -265,13 +265,13 @@ std::optional<Error> Caller::Over(const Call& call) {
                              : absl::StrCat(why, " (last: ", call.last_error_, ")")};
   };
   if (closed_) {
-    return over(ErrorKind::kClosed, "the client was closed");
+    return interrupted(ErrorKind::kClosed, "the client was closed");
   }
   if (call.cancelled_ && call.cancelled_()) {
-    return over(ErrorKind::kClosed, "the call was cancelled");
+    return interrupted(ErrorKind::kClosed, "the call was cancelled");
   }
   if (environment_.Now() >= call.deadline_) {
-    Error error = over(ErrorKind::kDeadline, "timed out");
+    Error error = interrupted(ErrorKind::kDeadline, "timed out");
     if (!call.leaderless_.empty()) {
       absl::StrAppend(&error.text, "; ", call.leaderless_,
                       " had no leader: check the quorum with 'lockstepctl doctor'");
@@ -281,44 +281,45 @@ std::optional<Error> Caller::Over(const Call& call) {
   return std::nullopt;
 }
 
-void Caller::Pause(Call& call) {
+void Caller::BackOff(Call& call) {
   call.redirected_ = false;
   const Duration pause = call.backoff_ - Duration{random_.Between(0, call.backoff_.ns / 2)};
   call.backoff_ = std::min(call.backoff_ * 2, options_.backoff_max);
   AwaitUntil(call, environment_.Now() + pause, [] { return false; });
 }
 
-void Caller::TryElsewhere(Call& call, const std::string& address, const Error& error) {
+void Caller::FailOver(Call& call, const std::string& address, const Error& error) {
   const Instant now = environment_.Now();
   const bool names_leader = error.kind == ErrorKind::kNotLeader &&
                             error.leader_address != address && !KnowsNoLeader(error);
   if (names_leader && endpoints_.Follow(error.leader_address, now)) {
     if (!std::exchange(call.redirected_, true)) {
-      return;  // at once, but not in circles
+      return;  // follow one redirect immediately; a second one may be a loop
     }
   } else if (names_leader) {
     absl::StrAppend(&call.last_error_, ", which is unreachable");
     if (!std::exchange(call.forwards_, true)) {
       return;  // the same member may forward it
     }
-    endpoints_.Leave(address);
+    endpoints_.MarkFailed(address);
   } else if (error.kind == ErrorKind::kUnreachable) {
-    endpoints_.Miss(address, now);
+    endpoints_.MarkUnreachable(address, now);
   } else if (call.forwards_ || !IsTemporary(error.kind)) {
-    endpoints_.Leave(address);
+    endpoints_.MarkFailed(address);
   }
-  Pause(call);
+  BackOff(call);
 }
 
 std::optional<Error> Caller::Admit(Call& call) {
   const MonitorLock lock(*monitor_);
-  if (std::optional<Error> over =
-          Await(call, [&] { return !call.needs_turn_ || turns_ < options_.calls_in_flight_max; })) {
-    return over;
+  if (std::optional<Error> interrupted = Await(call, [&] {
+        return !call.needs_slot_ || calls_in_flight_ < options_.calls_in_flight_max;
+      })) {
+    return interrupted;
   }
-  if (std::exchange(call.needs_turn_, false)) {
-    call.has_turn_ = true;
-    ++turns_;
+  if (std::exchange(call.needs_slot_, false)) {
+    call.has_slot_ = true;
+    ++calls_in_flight_;
   }
   call.forwards_ = call.forwards_ || endpoints_.NeedsForwarding(environment_.Now());
   return std::nullopt;
@@ -331,12 +332,12 @@ std::optional<std::string> Caller::NextAddress(Call& call) {
   const MonitorLock lock(*monitor_);
   std::optional<std::string> address = endpoints_.Current();
   if (!address) {
-    Pause(call);
+    BackOff(call);
   }
   return address;
 }
 
-// Asks DNS if no member is known yet, or if all have failed. They stay known if DNS fails too.
+// Queries DNS if no member is known yet, or if all have failed. Keeps the known members if the query fails.
 void Caller::LookUpMembers(Call& call) {
   const Instant now = environment_.Now();
   {
@@ -367,13 +368,14 @@ std::optional<Error> Caller::Try(Call& call, const Method& method, const std::st
   const Instant now = environment_.Now();
   const Duration left = call.deadline_ - now;
   Duration& timeout = call.attempt_timeout_;
-  // What must not be retried may take all of the time.
-  const Duration granted = method.repeated == Repeated::kActsAgain ? left : std::min(timeout, left);
+  // A request that must not be retried gets all the remaining time.
+  const Duration granted =
+      method.idempotency == Repeated::kActsAgain ? left : std::min(timeout, left);
   CallParameters parameters =
       ParametersOf(call, now + granted, std::min(options_.connect_timeout, left / 2));
   std::optional<Error> error = Authenticate(call, address, parameters);
   if (!error && (error = attempt(address, std::move(parameters)))) {
-    NoteAuthError(&*error);
+    HandleAuthError(&*error);
   }
   // The server's clock, or the transport's, may end the attempt a little early.
   if (environment_.Now() - now >= timeout - timeout / 8) {
@@ -412,7 +414,7 @@ std::optional<Error> Caller::Authenticate(const Call& call, const std::string& a
   request.set_password(options_.password);
   etcdserverpb::AuthenticateResponse response;
   std::optional<Error> error =
-      SendAsIs(address, "/etcdserverpb.Auth/Authenticate", request, &response, parameters);
+      SendWithoutToken(address, "/etcdserverpb.Auth/Authenticate", request, &response, parameters);
   const MonitorLock lock(*monitor_);
   is_logging_in_ = false;
   monitor_->NotifyAll();
@@ -434,7 +436,7 @@ void Caller::AddToken(CallParameters* parameters) {
   }
 }
 
-void Caller::NoteAuthError(Error* error) {
+void Caller::HandleAuthError(Error* error) {
   if (error->cause == ErrorCause::kUnauthenticated && !options_.user.empty()) {
     error->kind = ErrorKind::kNotReady;
     const MonitorLock lock(*monitor_);

@@ -1,5 +1,5 @@
-// The client's one retry loop: it sends a request to one member after another until there is a
-// response, or nothing more may be tried.
+// The client's retry loop. It sends a request to one member after another until a member responds or no further attempt
+// is allowed.
 //
 // Thread-safe.
 
@@ -28,24 +28,24 @@ namespace lockstep::net {
 
 struct Method {
   std::string_view path;
-  Repeated repeated;
-  // Further errors that end the call, unless an attempt may have been executed.
+  Repeated idempotency;
+  // Selects additional errors that are not retried, unless an attempt may have been executed.
   bool (*is_final)(const Error&) = nullptr;
 };
 
-// As ParseFromString(), but for transactions as deep as a server accepts.
+// Like ParseFromString(), but allows transactions to be nested as deeply as a server does.
 bool ParseResponse(const std::string& bytes, google::protobuf::MessageLite* response);
 Error MalformedResponseError();
 
-// An optional error is nullopt on success.
+// Methods that return an optional error return nullopt on success.
 class Caller {
  public:
   enum class Route : std::uint8_t {
-    kLeader,     // follows redirects, and asks for forwarding only if they lead nowhere
+    kLeader,     // follows redirects, and requests forwarding only if the leader is unreachable
     kAnyMember,  // stays with the known endpoints, which forward
   };
 
-  // One call of the user, with all its requests and their attempts. ~Client() waits for its end.
+  // One API call, with all its requests and retries. ~Client() waits until every Call is destroyed.
   class Call {
    public:
     Call(Caller& caller, const CallOptions& options, Route route);
@@ -53,10 +53,10 @@ class Caller {
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
 
-    // Whether the next attempt should ask a follower to forward it.
+    // Whether the next attempt should ask a follower to forward the request.
     bool forwards() const { return forwards_; }
-    // It does not count towards calls_in_flight_max.
-    void SkipQueue() { needs_turn_ = false; }
+    // Exempts the call from calls_in_flight_max.
+    void SkipQueue() { needs_slot_ = false; }
 
    private:
     friend class Caller;
@@ -68,15 +68,14 @@ class Caller {
     Duration backoff_;
     bool forwards_;
     bool redirected_ = false;  // since the last pause
-    bool needs_turn_ = true;
-    bool has_turn_ = false;
-    // For the error's text.
+    bool needs_slot_ = true;
+    bool has_slot_ = false;
+    // These two are used in the error message.
     std::string last_error_;
     std::string leaderless_;  // the member that refused last, if it knew no leader
   };
 
-  // Makes a request ready for the next attempt, given the error of the last one, if any. An error ends
-  // the call.
+  // Updates the request before each attempt, given the previous error, if any. A returned error fails the call.
   using Prepare = std::function<std::optional<Error>(const std::optional<Error>& last)>;
   using Attempt =
       std::function<std::optional<Error>(const std::string& address, CallParameters parameters)>;
@@ -107,26 +106,26 @@ class Caller {
     }
     return response;
   }
-  // One attempt of a read at a given member.
+  // Sends a read to the member at `address`, without trying other members.
   std::optional<Error> InvokeAt(Call& call, const std::string& address, std::string_view path,
                                 const google::protobuf::MessageLite& request,
                                 google::protobuf::MessageLite* response);
-  // One attempt, which also works after Close().
+  // Makes a single attempt. Also works after Close().
   std::optional<Error> Send(const std::string& address, std::string_view path,
                             const google::protobuf::MessageLite& request,
                             google::protobuf::MessageLite* response, CallParameters parameters);
 
-  // A stream of etcd's API. With `needs_leader`, a member without a leader ends it.
+  // Opens a stream of etcd's API. With `needs_leader`, the member closes the stream when it has no leader.
   std::unique_ptr<CallStream> Open(const std::string& address, std::string_view path,
                                    CallParameters parameters, bool needs_leader);
-  // A stream that outlived its call has failed: the next call goes to another member. The error becomes a
-  // temporary one if a new login may help.
+  // Reports that a stream failed after its Call had finished, so that the next call goes to another member. Makes
+  // `error` temporary if a new login may help.
   void Abandon(const std::string& address, Error* error);
   std::optional<std::string> CurrentAddress();
 
-  // For state that calls wait for. Close() notifies it.
+  // Guards any state that calls wait for. Close() wakes all waiters.
   Monitor& monitor() { return *monitor_; }
-  // Waits for `condition`, or fails once the call is over. REQUIRES: the caller holds monitor().
+  // Waits for `condition`. Fails if the call times out or is cancelled. REQUIRES: the caller holds monitor().
   std::optional<Error> Await(const Call& call, const std::function<bool()>& condition);
 
   void Close();
@@ -134,16 +133,16 @@ class Caller {
 
  private:
   // These four require monitor_.
-  // False if the call is over, or `until` has passed, before `condition` holds.
+  // Returns false if the call is interrupted, or `until` passes, before `condition` holds.
   bool AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition);
-  std::optional<Error> Over(const Call& call);
-  void Pause(Call& call);
-  // Chooses the member for the next attempt, and pauses unless there is reason to hurry.
-  void TryElsewhere(Call& call, const std::string& address, const Error& error);
+  std::optional<Error> CheckInterrupted(const Call& call);
+  void BackOff(Call& call);
+  // Chooses the member for the next attempt. Backs off, except on a first redirect or a switch to forwarding.
+  void FailOver(Call& call, const std::string& address, const Error& error);
 
-  // Takes one of calls_in_flight_max, and fails if the call is over.
+  // Waits for one of the calls_in_flight_max slots. Fails if the call times out or is cancelled.
   std::optional<Error> Admit(Call& call);
-  // Nullopt, after a pause, if DNS has not named any member yet.
+  // Returns nullopt, after a backoff, if DNS has not returned any member yet.
   std::optional<std::string> NextAddress(Call& call);
   void LookUpMembers(Call& call);
   std::optional<Error> Try(Call& call, const Method& method, const std::string& address,
@@ -152,12 +151,13 @@ class Caller {
   // Logs in, unless the client has a token. Concurrent calls share one login.
   std::optional<Error> Authenticate(const Call& call, const std::string& address,
                                     const CallParameters& parameters);
-  std::optional<Error> SendAsIs(const std::string& address, std::string_view path,
-                                const google::protobuf::MessageLite& request,
-                                google::protobuf::MessageLite* response, CallParameters parameters);
+  std::optional<Error> SendWithoutToken(const std::string& address, std::string_view path,
+                                        const google::protobuf::MessageLite& request,
+                                        google::protobuf::MessageLite* response,
+                                        CallParameters parameters);
   void AddToken(CallParameters* parameters);
   // If a new login may help with the error, drops the token and makes the error a temporary one.
-  void NoteAuthError(Error* error);
+  void HandleAuthError(Error* error);
 
   const ClientOptions options_;
   Environment& environment_;
@@ -167,9 +167,9 @@ class Caller {
   Endpoints endpoints_;
   Random random_;
   bool closed_ = false;
-  std::uint64_t calls_ = 0;  // in flight, or waiting for their turn
-  std::uint64_t turns_ = 0;  // in flight
-  // Of options_.user. Nullopt: to be requested. Empty: authentication is not enabled.
+  std::uint64_t calls_ = 0;  // in flight, or waiting for a slot
+  std::uint64_t calls_in_flight_ = 0;
+  // The auth token of options_.user. Nullopt if a login is needed; empty if authentication is disabled.
   std::optional<std::string> token_;
   bool is_logging_in_ = false;
   bool is_looking_up_ = false;

@@ -18,7 +18,7 @@ absl::Status CheckPositive(Duration duration, const char* name) {
   return absl::OkStatus();
 }
 
-absl::Status Check(const ClientOptions& options) {
+absl::Status CheckClientOptions(const ClientOptions& options) {
   if (options.endpoints.empty() && options.discovery_srv.empty()) {
     return absl::InvalidArgumentError("endpoints is empty, and no discovery_srv is given");
   }
@@ -64,7 +64,7 @@ std::optional<kv::KeyValue> DecodeOptional(bool present, const v1::KeyValue& key
   return present ? std::make_optional(DecodeKeyValue(key_value)) : std::nullopt;
 }
 
-// The same outcome, with `map` applied to its value.
+// Applies `map` to the value of a successful outcome, and passes errors through.
 template <class To, class From, class Map>
 Outcome<To> Mapped(const Outcome<From>& from, Map map) {
   if (from.not_done() != nullptr) {
@@ -77,16 +77,17 @@ Outcome<To> Mapped(const Outcome<From>& from, Map map) {
 }
 
 template <class Response>
-Outcome<Response> Ask(Caller& caller, const Method& method,
-                      const google::protobuf::MessageLite& request, const CallOptions& options) {
+Outcome<Response> InvokeAtLeader(Caller& caller, const Method& method,
+                                 const google::protobuf::MessageLite& request,
+                                 const CallOptions& options) {
   Caller::Call call(caller, options, Caller::Route::kLeader);
   return caller.Invoke<Response>(call, method, request);
 }
 
-// For requests without a session that a follower can forward.
+// Sends a request that needs no session and that a follower can forward.
 template <class Response, class Request>
-Outcome<Response> AskAnyMember(Caller& caller, const Method& method, Request request,
-                               const CallOptions& options) {
+Outcome<Response> InvokeForwardable(Caller& caller, const Method& method, Request request,
+                                    const CallOptions& options) {
   Caller::Call call(caller, options, Caller::Route::kLeader);
   return caller.Invoke<Response>(call, method, request,
                                  [&](const std::optional<Error>&) -> std::optional<Error> {
@@ -118,7 +119,7 @@ MachineReply DecodeMachineReply(const Response& response) {
   return {{response.header().revision()}, response.response()};
 }
 
-// It would be sent as none.
+// An age below 1 ms would be encoded as no age.
 bool HasTinyAge(const ReadOptions& read) {
   return read.max_age != Duration() && read.max_age < Milliseconds(1);
 }
@@ -128,7 +129,7 @@ bool HasTinyAge(const ReadOptions& read) {
 absl::StatusOr<std::unique_ptr<Client>> Client::Create(
     ClientOptions options, Environment* environment,
     std::shared_ptr<StreamingTransport> transport) {
-  if (absl::Status status = Check(options); !status.ok()) {
+  if (absl::Status status = CheckClientOptions(options); !status.ok()) {
     return status;
   }
   return std::unique_ptr<Client>(
@@ -163,7 +164,7 @@ Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions 
   }
   const v1::GetRequest request =
       EncodeRead({.keys = keys, .consistency = read.consistency, .max_age = read.max_age});
-  const auto outcome = Ask<v1::GetResponse>(
+  const auto outcome = InvokeAtLeader<v1::GetResponse>(
       *caller_, {"/lockstep.v1.Kv/Get", Repeated::kHasNoEffect}, request, options);
   if (outcome.done() && outcome.value().results_size() != request.keys_size()) {
     return NotDone{ErrorKind::kUnknown, "the response is malformed"};
@@ -267,7 +268,7 @@ Outcome<MachineReply> Client::Query(const std::string& machine, const std::strin
   request.set_query(query);
   request.set_consistency(get.consistency());
   request.set_max_age_ms(get.max_age_ms());
-  const auto outcome = Ask<v1::QueryResponse>(
+  const auto outcome = InvokeAtLeader<v1::QueryResponse>(
       *caller_, {"/lockstep.v1.Kv/Query", Repeated::kHasNoEffect}, request, options);
   return Mapped<MachineReply>(outcome, DecodeMachineReply<v1::QueryResponse>);
 }
@@ -275,7 +276,7 @@ Outcome<MachineReply> Client::Query(const std::string& machine, const std::strin
 Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options) {
   v1::AdvanceRevisionRequest request;
   request.set_revision(at_least.value);
-  const auto outcome = AskAnyMember<v1::AdvanceRevisionResponse>(
+  const auto outcome = InvokeForwardable<v1::AdvanceRevisionResponse>(
       *caller_, {"/lockstep.v1.Kv/AdvanceRevision", Repeated::kChangesNothing, IsUnsupported},
       request, options);
   return Mapped<Revision>(outcome, [](const v1::AdvanceRevisionResponse& response) {
@@ -284,70 +285,71 @@ Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options
 }
 
 Outcome<v1::SessionsResponse> Client::Sessions(CallOptions options) {
-  return Ask<v1::SessionsResponse>(*caller_, {"/lockstep.v1.Kv/Sessions", Repeated::kHasNoEffect},
-                                   v1::SessionsRequest(), options);
+  return InvokeAtLeader<v1::SessionsResponse>(*caller_,
+                                              {"/lockstep.v1.Kv/Sessions", Repeated::kHasNoEffect},
+                                              v1::SessionsRequest(), options);
 }
 
 Outcome<bool> Client::CloseSession(SessionId session, CallOptions options) {
   v1::CloseSessionRequest request;
   request.set_session_id(session.value);
-  const auto outcome = AskAnyMember<v1::CloseSessionResponse>(
+  const auto outcome = InvokeForwardable<v1::CloseSessionResponse>(
       *caller_, {"/lockstep.v1.Kv/CloseSession", Repeated::kChangesNothing}, request, options);
   return Mapped<bool>(outcome,
                       [](const v1::CloseSessionResponse& response) { return response.existed(); });
 }
 
 Outcome<v1::MembersResponse> Client::Members(CallOptions options) {
-  return Ask<v1::MembersResponse>(*caller_,
-                                  {"/lockstep.v1.Cluster/Members", Repeated::kHasNoEffect},
-                                  v1::MembersRequest(), options);
+  return InvokeAtLeader<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/Members", Repeated::kHasNoEffect}, v1::MembersRequest(),
+      options);
 }
 
 Outcome<v1::JoinClusterResponse> Client::JoinCluster(const v1::JoinClusterRequest& request,
                                                      CallOptions options) {
-  return Ask<v1::JoinClusterResponse>(
+  return InvokeAtLeader<v1::JoinClusterResponse>(
       *caller_, {"/lockstep.v1.Cluster/JoinCluster", Repeated::kChangesNothing}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::LeaveCluster(NodeId node, CallOptions options) {
   v1::LeaveClusterRequest request;
   request.set_node_id(node.value);
-  return Ask<v1::MembersResponse>(
+  return InvokeAtLeader<v1::MembersResponse>(
       *caller_, {"/lockstep.v1.Cluster/LeaveCluster", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Promote(NodeId learner, CallOptions options) {
   v1::PromoteRequest request;
   request.set_node_id(learner.value);
-  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Promote", Repeated::kActsAgain},
-                                  request, options);
+  return InvokeAtLeader<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/Promote", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Demote(NodeId voter, CallOptions options) {
   v1::DemoteRequest request;
   request.set_node_id(voter.value);
-  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Demote", Repeated::kActsAgain},
-                                  request, options);
+  return InvokeAtLeader<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/Demote", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Replace(NodeId leaving, NodeId learner, CallOptions options) {
   v1::ReplaceRequest request;
   request.set_leaving_id(leaving.value);
   request.set_node_id(learner.value);
-  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Replace", Repeated::kActsAgain},
-                                  request, options);
+  return InvokeAtLeader<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/Replace", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::UpdateMember(const v1::UpdateMemberRequest& request,
                                                   CallOptions options) {
-  return Ask<v1::MembersResponse>(
+  return InvokeAtLeader<v1::MembersResponse>(
       *caller_, {"/lockstep.v1.Cluster/UpdateMember", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<NodeId> Client::TransferLeadership(NodeId target, CallOptions options) {
   v1::TransferLeadershipRequest request;
   request.set_node_id(target.value);
-  const auto outcome = Ask<v1::TransferLeadershipResponse>(
+  const auto outcome = InvokeAtLeader<v1::TransferLeadershipResponse>(
       *caller_, {"/lockstep.v1.Cluster/TransferLeadership", Repeated::kActsAgain}, request,
       options);
   return Mapped<NodeId>(outcome, [](const v1::TransferLeadershipResponse& response) {

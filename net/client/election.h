@@ -17,18 +17,18 @@ namespace lockstep::net {
 // Thread-safe.
 class Election {
  public:
-  // `client` must outlive it.
+  // `client` must outlive the election.
   Election(Client* client, std::string name) : client_(*client), name_(std::move(name)) {}
 
   // Waits until this candidate leads. To resign, release the lock.
   Outcome<std::unique_ptr<Lock>> Campaign(std::string value, LockOptions options = {});
-  // Publishes another value. False: `leadership` was lost, and nothing has changed.
+  // Publishes a new value. Returns false, and changes nothing, if `leadership` was lost.
   Outcome<bool> Proclaim(const Lock& leadership, const std::string& value,
                          CallOptions options = {});
 
-  // The leader's key and value; nullopt if there is no candidate.
+  // Returns the leader's key and value, or nullopt if there is no candidate.
   Outcome<std::optional<mvccpb::KeyValue>> Leader(CallOptions options = {});
-  // As Leader(), once the leader or its value is not `known` any more, or after `limit`.
+  // Like Leader(), but first waits up to `limit` until the leader or its value differs from `known`.
   Outcome<std::optional<mvccpb::KeyValue>> Observe(const std::optional<mvccpb::KeyValue>& known,
                                                    Duration limit);
 

@@ -8,21 +8,22 @@ std::optional<std::string> Endpoints::Current() const {
   return known_.empty() ? std::nullopt : std::optional(known_[current_]);
 }
 
-void Endpoints::Leave(const std::string& address) {
+void Endpoints::MarkFailed(const std::string& address) {
   if (!known_.empty() && known_[current_] == address) {
     current_ = (current_ + 1) % known_.size();
     rounds_ += current_ == 0 ? 1 : 0;
   }
 }
 
-void Endpoints::Miss(const std::string& address, Instant now) {
-  missed_[address] = now;
-  Leave(address);
+void Endpoints::MarkUnreachable(const std::string& address, Instant now) {
+  unreachable_at_[address] = now;
+  MarkFailed(address);
 }
 
 bool Endpoints::Follow(const std::string& address, Instant now) {
-  std::erase_if(missed_, [now](const auto& one) { return now >= one.second + kMissedFor; });
-  if (address.empty() || missed_.contains(address)) {
+  std::erase_if(unreachable_at_,
+                [now](const auto& one) { return now >= one.second + kUnreachableFor; });
+  if (address.empty() || unreachable_at_.contains(address)) {
     forward_until_ = now + kForwardFor;
     return false;
   }

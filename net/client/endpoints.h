@@ -1,4 +1,4 @@
-// The members that a client knows, and which of them it asks next.
+// Tracks the member addresses that a client knows, and chooses the one to try next.
 //
 // Not thread-safe.
 
@@ -21,18 +21,18 @@ class Endpoints {
  public:
   explicit Endpoints(std::vector<std::string> addresses) : known_(std::move(addresses)) {}
 
-  // The address to ask next; nullopt if none is known.
+  // Returns the address to try next, or nullopt if none is known.
   std::optional<std::string> Current() const;
 
-  // `address` did not help: if it is still the current one, the next becomes current.
-  void Leave(const std::string& address);
-  // As Leave(), and there was no connection: redirects to it are ignored for a while.
-  void Miss(const std::string& address, Instant now);
+  // Moves on to the next address, if `address` is still the current one.
+  void MarkFailed(const std::string& address);
+  // Like MarkFailed(), and also ignores redirects to `address` for a while.
+  void MarkUnreachable(const std::string& address, Instant now);
   // How often all known members have failed in turn.
   std::uint64_t rounds() const { return rounds_; }
 
-  // The leader is said to be at `address`, which becomes known and current. False if it is empty or was
-  // unreachable lately: members may know each other by addresses that this client cannot reach.
+  // Follows a redirect: adds `address` and makes it current. Returns false if it is empty or was recently unreachable,
+  // since members may know each other by addresses that this client cannot reach.
   bool Follow(const std::string& address, Instant now);
   // Whether Follow() has failed lately, so that followers should forward writes.
   bool NeedsForwarding(Instant now) const { return forward_until_ && now < *forward_until_; }
@@ -42,13 +42,13 @@ class Endpoints {
 
  private:
   static constexpr std::size_t kKnownMax = 64;
-  static constexpr Duration kMissedFor = Seconds(5);
+  static constexpr Duration kUnreachableFor = Seconds(5);
   // Each new try of the leader's address may cost a connect timeout.
   static constexpr Duration kForwardFor = Seconds(30);
 
   std::vector<std::string> known_;
   std::size_t current_ = 0;
-  std::map<std::string, Instant> missed_;
+  std::map<std::string, Instant> unreachable_at_;
   std::optional<Instant> forward_until_;
   std::uint64_t rounds_ = 0;
 };

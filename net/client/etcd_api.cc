@@ -1,4 +1,4 @@
-// The functions of Client that use etcd's API.
+// Implements the methods of Client that use etcd's API.
 
 #include <algorithm>
 #include <cstddef>
@@ -17,7 +17,7 @@ namespace pb = etcdserverpb;
 constexpr Caller::Route kAnyMember = Caller::Route::kAnyMember;
 constexpr char kTxn[] = "/etcdserverpb.KV/Txn";
 constexpr Method kTimeToLive = {"/etcdserverpb.Lease/LeaseTimeToLive", Repeated::kHasNoEffect};
-// Renewals in flight on one stream.
+// The maximum number of renewals in flight on one stream.
 constexpr std::size_t kRenewalsMax = 1000;
 
 template <class Response>
@@ -36,10 +36,10 @@ bool CanWrite(const pb::TxnRequest& request) {
          std::any_of(request.failure().begin(), request.failure().end(), writes);
 }
 
-// The response to a transaction of one operation, with the transaction's header.
+// Extracts the response of a transaction's only operation, and gives it the transaction's header.
 template <class Response>
 Outcome<Response> OnlyResponse(Outcome<pb::TxnResponse> outcome,
-                               Response* (pb::ResponseOp::*part)()) {
+                               Response* (pb::ResponseOp::*field)()) {
   if (const std::optional<Error> error = outcome.error()) {
     return *error;
   }
@@ -47,18 +47,18 @@ Outcome<Response> OnlyResponse(Outcome<pb::TxnResponse> outcome,
   if (whole.responses_size() != 1) {
     return MalformedResponseError();
   }
-  Response response = std::move(*(whole.mutable_responses(0)->*part)());
+  Response response = std::move(*(whole.mutable_responses(0)->*field)());
   *response.mutable_header() = whole.header();
   return response;
 }
 
-// Whether a retry has found done what an earlier attempt asked for.
+// Whether a retry failed with `cause`, which indicates that an earlier attempt succeeded.
 template <class T>
-bool RetryFound(const Outcome<T>& outcome, ErrorCause cause) {
+bool RetryFailedWith(const Outcome<T>& outcome, ErrorCause cause) {
   return outcome.unknown() != nullptr && outcome.unknown()->cause == cause;
 }
 
-// Why a stream has no further response.
+// Returns the reason why a stream has no further response.
 Error ErrorOfStream(const CallStream& stream) {
   const std::optional<CallStatus>& status = stream.status();
   return status && !status->ok() ? ErrorOfEtcd(*status)
@@ -110,15 +110,15 @@ Outcome<pb::CompactionResponse> Client::Compact(const pb::CompactionRequest& req
                                                 CallOptions options) {
   auto outcome = Invoke<pb::CompactionResponse>(
       *caller_, {"/etcdserverpb.KV/Compact", Repeated::kChangesNothing}, request, options);
-  return RetryFound(outcome, ErrorCause::kCompacted) ? pb::CompactionResponse() : outcome;
+  return RetryFailedWith(outcome, ErrorCause::kCompacted) ? pb::CompactionResponse() : outcome;
 }
 
 Outcome<pb::LeaseGrantResponse> Client::LeaseGrant(pb::LeaseGrantRequest request,
                                                    CallOptions options) {
   Caller::Call call(*caller_, options, kAnyMember);
-  const bool is_drawn = request.id() == 0;
-  if (is_drawn) {
-    // Positive, and always of 16 hexadecimal digits.
+  const bool is_generated = request.id() == 0;
+  if (is_generated) {
+    // The ID is positive, and always has 16 hexadecimal digits.
     request.set_id(
         static_cast<std::int64_t>(environment().RandomNumber() >> 2 | std::uint64_t{1} << 62));
   }
@@ -128,7 +128,7 @@ Outcome<pb::LeaseGrantResponse> Client::LeaseGrant(pb::LeaseGrantRequest request
   if (!error) {
     return outcome;
   }
-  if (RetryFound(outcome, ErrorCause::kLeaseExists)) {
+  if (RetryFailedWith(outcome, ErrorCause::kLeaseExists)) {
     // The server may have granted a longer TTL than was requested.
     pb::LeaseTimeToLiveRequest read;
     read.set_id(request.id());
@@ -143,7 +143,7 @@ Outcome<pb::LeaseGrantResponse> Client::LeaseGrant(pb::LeaseGrantRequest request
     error = found.error().value_or(*error);
     error->certain = false;
   }
-  error->certain = error->certain || is_drawn;
+  error->certain = error->certain || is_generated;
   return *error;
 }
 
@@ -152,7 +152,7 @@ Outcome<pb::LeaseRevokeResponse> Client::LeaseRevoke(std::int64_t lease, CallOpt
   request.set_id(lease);
   auto outcome = Invoke<pb::LeaseRevokeResponse>(
       *caller_, {"/etcdserverpb.Lease/LeaseRevoke", Repeated::kChangesNothing}, request, options);
-  return RetryFound(outcome, ErrorCause::kLeaseNotFound) ? pb::LeaseRevokeResponse() : outcome;
+  return RetryFailedWith(outcome, ErrorCause::kLeaseNotFound) ? pb::LeaseRevokeResponse() : outcome;
 }
 
 Outcome<pb::LeaseTimeToLiveResponse> Client::LeaseTimeToLive(
@@ -173,7 +173,7 @@ Outcome<std::vector<std::int64_t>> Client::LeaseKeepAlive(const std::vector<std:
   if (leases.empty()) {
     return ttls;
   }
-  // A later attempt goes on with the leases that are left.
+  // A retry continues with the remaining leases.
   const auto renew = [&](const std::string& address,
                          const CallParameters& parameters) -> std::optional<Error> {
     const std::unique_ptr<CallStream> stream =

@@ -28,16 +28,16 @@ class LeaseKeeper {
   std::int64_t id() const { return id_; }
   Duration time_to_live() const { return time_to_live_; }
 
-  // The lease has expired or was revoked, or it may have expired because no renewal succeeded in time.
+  // Whether the lease has expired or was revoked, or it may have expired because no renewal succeeded in time.
   // Once true, it stays true.
   bool lost() const;
-  // The earliest time at which it expires without another renewal.
+  // Returns the earliest time at which the lease can expire without another renewal.
   Instant expiry() const;
 
   // From now on the lease also counts as lost once `key` is no longer attached to it.
   void RequireKey(const std::string& key);
 
-  // Stops renewing, and revokes the lease. False: it was gone already. It tries until expiry() at most.
+  // Stops renewing, and revokes the lease, retrying until expiry() at most. Returns false if it no longer existed.
   Outcome<bool> Revoke(CallOptions options = {});
 
  private:
@@ -46,7 +46,7 @@ class LeaseKeeper {
   void Stop();
   bool IsStopped() const;
   void Keep();
-  // Returns when the lease must be renewed again.
+  // Returns the time of the next renewal.
   Instant Renew();
 
   Client& client_;

@@ -12,7 +12,7 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-constexpr Duration kPollInterval = Milliseconds(50);
+constexpr Duration kLockPollInterval = Milliseconds(50);
 
 pb::Compare CreatedAt(const std::string& key, std::int64_t revision) {
   pb::Compare compare;
@@ -51,10 +51,10 @@ Outcome<std::unique_ptr<Lock>> Lock::Acquire(Client* client, const std::string& 
     }
     queued_at = queued_at.value_or(environment.Now());
     std::unique_ptr<Lock> lock(new Lock(client, name, std::move(lease.value())));
-    const Patience patience{[&] { return is_cancelled() || lock->lease().lost(); }, is_late};
-    std::optional<Error> error = lock->Enqueue(options.value, patience);
+    const Patience stop{[&] { return is_cancelled() || lock->lease().lost(); }, is_late};
+    std::optional<Error> error = lock->Enqueue(options.value, stop);
     if (!error) {
-      error = lock->AwaitTurn(patience);
+      error = lock->AwaitTurn(stop);
     }
     if (!error) {
       return lock;
@@ -98,7 +98,7 @@ pb::Compare Lock::IsHeld() const { return CreatedAt(key_, create_revision_); }
 
 Outcome<bool> Lock::Release(CallOptions options) { return lease_->Revoke(std::move(options)); }
 
-std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& patience) {
+std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& stop) {
   pb::TxnRequest request;
   *request.add_compare() = CreatedAt(key_, 0);
   pb::PutRequest& put = *request.add_success()->mutable_request_put();
@@ -106,7 +106,7 @@ std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& pat
   put.set_value(value);
   put.set_lease(lease_->id());
   request.add_failure()->mutable_request_range()->set_key(key_);
-  const Outcome<pb::TxnResponse> outcome = Persist(request, patience);
+  const Outcome<pb::TxnResponse> outcome = Persist(request, stop);
   if (!outcome.done()) {
     return outcome.error();
   }
@@ -123,7 +123,7 @@ std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& pat
   return std::nullopt;
 }
 
-std::optional<Error> Lock::AwaitTurn(const Patience& patience) {
+std::optional<Error> Lock::AwaitTurn(const Patience& stop) {
   pb::TxnRequest request;
   *request.add_compare() = IsHeld();
   pb::RangeRequest& predecessor = *request.add_success()->mutable_request_range();
@@ -132,11 +132,10 @@ std::optional<Error> Lock::AwaitTurn(const Patience& patience) {
   predecessor.set_max_create_revision(create_revision_ - 1);
   predecessor.set_keys_only(true);
   // Only the first read may outlast the wait, so that a free lock is acquired however short that is.
-  const Patience waiting{[&] { return patience.is_cancelled() || patience.is_late(); },
-                         patience.is_late};
+  const Patience waiting{[&] { return stop.is_cancelled() || stop.is_late(); }, stop.is_late};
   Environment& environment = client_.environment();
   for (bool is_first = true;; is_first = false) {
-    const Outcome<pb::TxnResponse> outcome = Persist(request, is_first ? patience : waiting);
+    const Outcome<pb::TxnResponse> outcome = Persist(request, is_first ? stop : waiting);
     if (!outcome.done()) {
       return outcome.error();
     }
@@ -153,29 +152,29 @@ std::optional<Error> Lock::AwaitTurn(const Patience& patience) {
       fencing_token_ = revision;
       return std::nullopt;
     } else {
-      environment.Sleep(kPollInterval);  // too little time is left to work: wait for a renewal
+      environment.Sleep(kLockPollInterval);  // too little time is left to work: wait for a renewal
     }
   }
 }
 
-void Lock::AwaitDeletion(const std::string& key, std::int64_t after, const Patience& patience) {
+void Lock::AwaitDeletion(const std::string& key, std::int64_t after, const Patience& stop) {
   Watcher watcher(&client_, {.keys = {{key}}, .start = after + 1});
   Environment& environment = client_.environment();
-  // Not for ever: a member can have a leader and yet be stalled.
+  // The wait is limited because a member can have a leader and yet be stalled.
   const Instant end = environment.Now() + lease_->time_to_live();
   Watcher::Next next = Watcher::Next::kNothing;
-  while (next == Watcher::Next::kNothing && !patience.is_cancelled() && environment.Now() < end) {
-    next = watcher.Wait(kPollInterval);
+  while (next == Watcher::Next::kNothing && !stop.is_cancelled() && environment.Now() < end) {
+    next = watcher.Wait(kLockPollInterval);
   }
   if (next == Watcher::Next::kEnded) {
-    environment.Sleep(kPollInterval);
+    environment.Sleep(kLockPollInterval);
   }
 }
 
-Outcome<pb::TxnResponse> Lock::Persist(const pb::TxnRequest& request, const Patience& patience) {
+Outcome<pb::TxnResponse> Lock::Persist(const pb::TxnRequest& request, const Patience& stop) {
   while (true) {
     Outcome<pb::TxnResponse> outcome =
-        client_.Txn(request, {.cancelled = patience.is_cancelled}, {.idempotent = true});
+        client_.Txn(request, {.cancelled = stop.is_cancelled}, {.idempotent = true});
     if (outcome.done()) {
       const pb::TxnResponse& response = outcome.value();
       if (response.responses_size() !=
@@ -185,7 +184,7 @@ Outcome<pb::TxnResponse> Lock::Persist(const pb::TxnRequest& request, const Pati
     }
     const std::optional<Error> error = outcome.error();
     if (!error || error->kind == ErrorKind::kInvalid || error->kind == ErrorKind::kNoSpace ||
-        error->kind == ErrorKind::kClosed || patience.is_late()) {
+        error->kind == ErrorKind::kClosed || stop.is_late()) {
       return outcome;
     }
   }

@@ -1,5 +1,5 @@
-// Distributed locks, as etcd's clients and its lock service make them: each contender creates the key
-// NAME/LEASE, and the one with the oldest key holds the lock. A waiter keeps its place when members fail.
+// Distributed locks, compatible with etcd's clients and lock service. Each contender creates the key NAME/LEASE, and
+// the one with the oldest key holds the lock. A waiter keeps its place when members fail.
 
 #ifndef LOCKSTEP_NET_CLIENT_LOCK_H_
 #define LOCKSTEP_NET_CLIENT_LOCK_H_
@@ -20,12 +20,12 @@ namespace lockstep::net {
 struct LockOptions {
   // How long the lock stays held after its holder has vanished.
   std::int64_t ttl_seconds = 10;
-  // How long to wait in the queue, from when the cluster has granted the lease; then kDeadline.
+  // The maximum wait in the queue, counted from the grant of the lease. Acquire() then fails with kDeadline.
   std::optional<Duration> wait = {};
-  std::string value = {};  // of the key
+  std::string value = {};  // stored in the lock's key
   // As in CallOptions.
   std::function<bool()> cancelled = nullptr;
-  // Called when the lease or the key was lost during the wait, before it queues again.
+  // Called if the lease or the key is lost during the wait, before Acquire() queues again.
   std::function<void(const Error& why)> on_requeue = nullptr;
 };
 
@@ -49,28 +49,28 @@ class Lock {
   std::int64_t fencing_token() const { return fencing_token_; }
   // A comparison that holds for as long as the lock is held: it fences writes to the cluster itself.
   etcdserverpb::Compare IsHeld() const;
-  // Work under the lock must end before lease().expiry(), and once lease().lost().
+  // Work under the lock must finish before lease().expiry(), and must stop once lease().lost().
   const LeaseKeeper& lease() const { return *lease_; }
 
-  // As LeaseKeeper::Revoke().
+  // Revokes the lease. Returns false if the lease no longer existed.
   Outcome<bool> Release(CallOptions options = {});
 
  private:
-  // When to stop waiting.
+  // The conditions under which Acquire() stops waiting.
   struct Patience {
-    std::function<bool()> is_cancelled;  // at once
-    std::function<bool()> is_late;       // unless the lock is free
+    std::function<bool()> is_cancelled;  // stops immediately
+    std::function<bool()> is_late;       // stops unless the lock is free
   };
 
   Lock(Client* client, std::string name, std::unique_ptr<LeaseKeeper> lease);
 
   // Each returns nullopt on success.
-  std::optional<Error> Enqueue(const std::string& value, const Patience& patience);
-  std::optional<Error> AwaitTurn(const Patience& patience);
-  void AwaitDeletion(const std::string& key, std::int64_t after, const Patience& patience);
-  // Retries through all errors but permanent ones.
+  std::optional<Error> Enqueue(const std::string& value, const Patience& stop);
+  std::optional<Error> AwaitTurn(const Patience& stop);
+  void AwaitDeletion(const std::string& key, std::int64_t after, const Patience& stop);
+  // Executes the transaction, and retries after all but permanent errors.
   Outcome<etcdserverpb::TxnResponse> Persist(const etcdserverpb::TxnRequest& request,
-                                             const Patience& patience);
+                                             const Patience& stop);
 
   Client& client_;
   const std::string name_;
@@ -80,7 +80,7 @@ class Lock {
   std::int64_t fencing_token_ = 0;
 };
 
-// Reads the holder of a lock: the oldest key of its queue, if there is any.
+// Returns the request that reads a lock's holder: the oldest key of its queue, if any.
 etcdserverpb::RangeRequest HolderRequest(const std::string& name);
 
 }  // namespace lockstep::net

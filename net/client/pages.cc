@@ -1,4 +1,4 @@
-// Client::RangePages().
+// Implements Client::RangePages().
 
 #include <algorithm>
 #include <string>
@@ -13,7 +13,7 @@ namespace pb = etcdserverpb;
 
 constexpr std::int64_t kPageKeysMax = 10'000;
 
-bool IsInPages(const pb::RangeRequest& request) {
+bool CanPaginate(const pb::RangeRequest& request) {
   return !request.range_end().empty() && !request.count_only() &&
          (request.sort_target() == pb::RangeRequest::KEY);
 }
@@ -26,7 +26,7 @@ void ContinueAfter(const std::string& last, pb::RangeRequest* request) {
   }
 }
 
-// Keys of the next page, by how large this one was.
+// Returns the key limit of the next page, based on the size of this one.
 std::int64_t NextSize(std::int64_t size, const pb::RangeResponse& page, std::uint64_t page_bytes) {
   const std::size_t bytes = page.ByteSizeLong();
   if (bytes > page_bytes) {
@@ -42,17 +42,17 @@ Outcome<PagesRead> Client::RangePages(pb::RangeRequest request,
                                       const std::function<bool(const pb::RangeResponse&)>& take,
                                       CallOptions options, PageOptions pages) {
   const Caller::Call whole(*caller_, options, Caller::Route::kAnyMember);  // ~Client() waits for it
-  const bool in_pages = IsInPages(request);
+  const bool paginates = CanPaginate(request);
   const std::int64_t limit = std::max<std::int64_t>(request.limit(), 0);
   std::int64_t size = std::clamp<std::int64_t>(pages.first_page_keys, 1, kPageKeysMax);
   PagesRead read;
   while (true) {
     const std::int64_t left = limit - read.keys;
-    if (in_pages) {
+    if (paginates) {
       request.set_limit(limit == 0 ? size : std::min(size, left));
     }
     const Outcome<pb::RangeResponse> outcome = Range(request, options);
-    if (in_pages && size > 1 && outcome.Is(ErrorCause::kResponseTooLarge)) {
+    if (paginates && size > 1 && outcome.Is(ErrorCause::kResponseTooLarge)) {
       size = std::max<std::int64_t>(size / 4, 1);
       continue;
     }
@@ -75,10 +75,10 @@ Outcome<PagesRead> Client::RangePages(pb::RangeRequest request,
     if (!take(page)) {
       return NotDone{ErrorKind::kClosed, "interrupted"};
     }
-    if (in_pages && page.more() && page.kvs().empty()) {
+    if (paginates && page.more() && page.kvs().empty()) {
       return NotDone{ErrorKind::kInvalid, "the member reports more keys but returns none"};
     }
-    if (!page.more() || !in_pages || (limit != 0 && read.keys >= limit)) {
+    if (!page.more() || !paginates || (limit != 0 && read.keys >= limit)) {
       return read;
     }
     ContinueAfter(page.kvs(page.kvs_size() - 1).key(), &request);

@@ -3,12 +3,12 @@
 namespace lockstep::net {
 namespace {
 
-Next AfterErrorOfWrite(const Error& error, bool maybe_done) {
+Next RetryActionForWrite(const Error& error, bool maybe_done) {
   switch (error.kind) {
     case ErrorKind::kAcknowledged:
       return Next::kEnd;
     case ErrorKind::kUnknownSession:
-      // Without its session nobody can tell any more whether an earlier attempt was executed.
+      // Without the session, the cluster no longer knows whether an earlier attempt was executed.
       return maybe_done ? Next::kEnd : Next::kAgain;
     default:
       return Next::kElsewhere;
@@ -17,14 +17,14 @@ Next AfterErrorOfWrite(const Error& error, bool maybe_done) {
 
 }  // namespace
 
-Next AfterError(Repeated repeated, const Error& error, bool maybe_done) {
+Next AfterError(Repeated idempotency, const Error& error, bool maybe_done) {
   if (error.kind == ErrorKind::kInvalid || error.kind == ErrorKind::kNoSpace) {
     return Next::kEnd;
   }
-  if (repeated == Repeated::kIsNoticed) {
-    return AfterErrorOfWrite(error, maybe_done);
+  if (idempotency == Repeated::kIsNoticed) {
+    return RetryActionForWrite(error, maybe_done);
   }
-  return repeated == Repeated::kActsAgain && maybe_done ? Next::kEnd : Next::kElsewhere;
+  return idempotency == Repeated::kActsAgain && maybe_done ? Next::kEnd : Next::kElsewhere;
 }
 
 }  // namespace lockstep::net

@@ -1,5 +1,4 @@
-// What a client does with a request after an error: the one place that says which requests may be
-// sent again, and after which errors that is of use.
+// The client's retry policy: which requests may be sent again, and after which errors.
 
 #ifndef LOCKSTEP_NET_CLIENT_RETRY_H_
 #define LOCKSTEP_NET_CLIENT_RETRY_H_
@@ -10,22 +9,22 @@
 
 namespace lockstep::net {
 
-// What it does to the cluster if a request is executed more than once.
+// The effect of sending a request more than once.
 enum class Repeated : std::uint8_t {
   kHasNoEffect,     // a read: its outcome is never unknown
-  kIsNoticed,       // a write in a session: the cluster executes it once, and repeats the answer
-  kChangesNothing,  // the second time finds done what it asks for
-  kActsAgain,       // it must not be sent again once it may have been executed
+  kIsNoticed,       // a write in a session: the cluster executes it once, and repeats the response
+  kChangesNothing,  // a second execution changes nothing
+  kActsAgain,       // must not be sent again once it may have been executed
 };
 
 enum class Next : std::uint8_t {
-  kEnd,        // the error is the outcome
-  kAgain,      // after a pause, to whom it would go anyway
-  kElsewhere,  // to the leader, if the error names it, or to another node
+  kEnd,        // return the error
+  kAgain,      // after a backoff, without changing the endpoint
+  kElsewhere,  // at the leader, if the error names it, or at another member
 };
 
-// `maybe_done`: this attempt or an earlier one may have been executed.
-Next AfterError(Repeated repeated, const Error& error, bool maybe_done);
+// `maybe_done` is true if this attempt or an earlier one may have been executed.
+Next AfterError(Repeated idempotency, const Error& error, bool maybe_done);
 
 }  // namespace lockstep::net
 

@@ -23,10 +23,10 @@ class SessionWriter::Ticket {
   Ticket(const Ticket&) = delete;
   Ticket& operator=(const Ticket&) = delete;
 
-  // Takes a sequence number, if it has none, and writes it into the request.
+  // Allocates a sequence number, unless the ticket has one, and writes it into the request.
   std::optional<Error> Stamp(Caller::Call& call, v1::Session* stamp) {
     if (session_ == nullptr) {
-      if (std::optional<Error> error = Take(call)) {
+      if (std::optional<Error> error = AllocateSequence(call)) {
         return error;
       }
     }
@@ -39,7 +39,7 @@ class SessionWriter::Ticket {
   }
 
   // The session has expired or was closed: the next Stamp() of any new write opens another.
-  void ForgetSession() {
+  void DiscardSession() {
     {
       const MonitorLock lock(monitor_);
       if (writer_.session_ == session_) {
@@ -58,7 +58,7 @@ class SessionWriter::Ticket {
   }
 
  private:
-  std::optional<Error> Take(Caller::Call& call) {
+  std::optional<Error> AllocateSequence(Caller::Call& call) {
     const Outcome<std::shared_ptr<ClientSession>> found = writer_.FindSession(call);
     if (!found.done()) {
       return found.error();
@@ -96,7 +96,7 @@ Outcome<v1::ExecuteResponse> SessionWriter::Execute(Caller::Call& call, std::str
   }
   v1::ExecuteRequest request;
   if (!has_execute) {
-    // Before a session is opened: etcd has none, and followers of Lockstep 0.2 do not forward that.
+    // Probe before opening a session: etcd has no sessions, and followers of 0.2 do not forward OpenSession.
     auto probe = caller_.Invoke<v1::ExecuteResponse>(
         call, {kExecute, Repeated::kHasNoEffect, IsUnimplemented}, request);
     if (!probe.done()) {
@@ -119,7 +119,7 @@ std::optional<Error> SessionWriter::Write(Caller::Call& call, const Method& meth
   Ticket ticket(*this);
   const auto check_session = [&ticket](const std::optional<Error>& error) {
     if (error && error->kind == ErrorKind::kUnknownSession) {
-      ticket.ForgetSession();
+      ticket.DiscardSession();
     }
   };
   std::optional<Error> error =
@@ -184,7 +184,7 @@ void SessionWriter::CloseSession() {
   request.set_forward(true);
   v1::CloseSessionResponse response;
   const CallParameters parameters{.deadline = caller_.environment().Now() + kCloseSessionTimeout};
-  // Twice: a follower of an earlier release names the leader instead of forwarding.
+  // Retry once: a follower of an earlier release redirects instead of forwarding.
   for (int i = 0; i < 2 && !address.empty(); ++i) {
     const std::optional<Error> error =
         caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);

@@ -57,7 +57,7 @@ class SessionWriter {
   std::shared_ptr<ClientSession> session_;
   Instant refreshed_;  // when session_ was opened, or its last successful write began
   bool is_opening_ = false;
-  bool has_execute_ = false;  // as the last member that was asked has said
+  bool has_execute_ = false;  // whether the last member that responded supports Execute
 };
 
 }  // namespace lockstep::net

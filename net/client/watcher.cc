@@ -84,7 +84,7 @@ void Watcher::Open() {
     create.set_range_end(position.keys.end);
     create.set_start_revision(position.next);
     create.set_prev_kv(with_previous_);
-    // So that a watch without events knows how far it is, and does not ask for history that is gone.
+    // Progress notifications keep an idle watch from resuming at a compacted revision.
     create.set_progress_notify(true);
     create.set_fragment(true);
     stream_->Write(request.SerializeAsString());
@@ -142,7 +142,7 @@ void Watcher::Take(pb::WatchResponse* response) {
     return;
   }
   if (response->created()) {
-    const std::size_t number = by_id_.size();  // they are answered in their order
+    const std::size_t number = by_id_.size();  // responses arrive in request order
     if (number == positions_.size()) {
       Lose(MalformedResponseError());
       return;
@@ -168,7 +168,7 @@ void Watcher::Take(pb::WatchResponse* response) {
   Position& position = positions_[found->second];
   if (!response->events().empty()) {
     TakeEvents(&position, response);
-  } else if (revision >= position.next) {  // all up to there has come
+  } else if (revision >= position.next) {  // a progress notification
     position.next = revision + 1;
     position.had = position.skip = 0;
   }

@@ -1,5 +1,4 @@
-// A watch that outlives the members that serve it: it resumes at another one, so that no event is lost
-// or repeated.
+// A watch that survives member failures: it resumes at another member without losing or repeating events.
 
 #ifndef LOCKSTEP_NET_CLIENT_WATCHER_H_
 #define LOCKSTEP_NET_CLIENT_WATCHER_H_
@@ -23,14 +22,14 @@ class CallStream;
 
 struct WatchOptions {
   std::vector<kv::KeyRange> keys;  // each range is a watch of its own
-  std::int64_t start = 0;          // the first revision that is wanted; 0: what comes after now
+  std::int64_t start = 0;          // the start revision; 0: the one after the current revision
   bool with_previous = false;
 };
 
 // Not thread-safe.
 class Watcher {
  public:
-  // `client` must outlive it. The first Wait() creates the watch.
+  // `client` must outlive the watcher. The first Wait() creates the watch.
   Watcher(Client* client, const WatchOptions& options);
   ~Watcher();
 
@@ -38,34 +37,34 @@ class Watcher {
   Watcher& operator=(const Watcher&) = delete;
 
   enum class Next : std::uint8_t {
-    kNothing,  // the time was over
+    kNothing,  // timed out
     kEvents,
-    kEnded,  // error() says why; there is nothing more to come
+    kEnded,  // failed permanently; error() has the reason
   };
-  // Waits for events. Those of one range come in the order of their revisions. While it looks for a
-  // member, it may exceed `limit` by ClientOptions::attempt_timeout.
+  // Waits for events. The events of each range arrive in revision order. While reconnecting, the call may exceed
+  // `limit` by ClientOptions::attempt_timeout.
   Next Wait(Duration limit);
 
-  // Of the last Wait(), if it returned kEvents.
+  // Returns the events of the last Wait(), if that returned kEvents.
   const std::vector<mvccpb::Event>& events() const { return events_; }
-  // With the cause kCompacted, read the keys again and watch from there.
+  // Returns why the watch ended. If the cause is kCompacted, read the keys again and watch from that revision.
   const Error& error() const { return error_; }
 
-  // The member that serves it; empty if none does at the moment, and then trouble() has the reason.
+  // Returns the address of the serving member. If that is empty, there is none, and trouble() has the reason.
   const std::string& member() const { return member_; }
   const std::string& trouble() const { return trouble_; }
-  // How often a member has begun to serve it.
+  // Returns how many times the watch was created on a member.
   std::uint64_t begun() const { return begun_; }
-  // The first revision from which on all events have come or will; 0: no member has answered yet.
+  // Returns the revision from which the watch was last created, or 0 if no member has responded yet.
   std::int64_t from() const { return from_; }
 
  private:
-  // Where a range's watch is.
+  // The progress of one range's watch.
   struct Position {
     kv::KeyRange keys;
-    std::int64_t next = 0;  // the first revision with events to come; 0: from now on
-    std::size_t had = 0;    // how many events of that revision have come
-    std::size_t skip = 0;   // how many of them this stream is about to repeat
+    std::int64_t next = 0;  // the next expected revision; 0: the one after the current revision
+    std::size_t had = 0;    // events of that revision that were received
+    std::size_t skip = 0;   // events that this stream is about to repeat
   };
 
   void Open();
@@ -82,8 +81,8 @@ class Watcher {
   std::vector<Position> positions_;
   std::unique_ptr<CallStream> stream_;
   std::string address_;                        // of the stream
-  Instant heard_at_;                           // when it was opened, or last had a response
-  std::map<std::int64_t, std::size_t> by_id_;  // the stream's ids of positions_
+  Instant heard_at_;                           // when the stream was opened, or last had a response
+  std::map<std::int64_t, std::size_t> by_id_;  // indexes into positions_, by watch ID
   std::vector<mvccpb::Event> events_;
   bool ended_ = false;
   Error error_;

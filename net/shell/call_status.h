@@ -1,4 +1,4 @@
-// grpc::Status as deterministic code sees it.
+// Converts grpc::Status to CallStatus, which does not depend on gRPC's library.
 
 #ifndef LOCKSTEP_NET_SHELL_CALL_STATUS_H_
 #define LOCKSTEP_NET_SHELL_CALL_STATUS_H_

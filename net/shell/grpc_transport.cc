@@ -31,7 +31,7 @@ namespace lockstep::net {
 namespace {
 
 constexpr Duration kCancelPollInterval = Milliseconds(50);
-// For TCP, TLS and HTTP/2 together: several round trips, some of which may be lost.
+// Covers the TCP, TLS and HTTP/2 handshakes: several round trips, with possible packet loss.
 constexpr Duration kHandshakeTimeoutMin = Seconds(5);
 
 int ToMilliseconds(Duration duration) {
@@ -85,10 +85,9 @@ bool AwaitConnection(grpc::Channel& channel, const CallParameters& parameters) {
     if (state == GRPC_CHANNEL_READY) {
       return true;
     }
-    // Most likely it waits before it tries again, and other nodes may answer sooner. But gRPC says
-    // the same while it does try again, and notices that it has succeeded only while somebody
-    // waits: without that, a node that came back is found as late as five seconds after (gRPC's own
-    // background poll).
+    // The channel is probably in backoff, and other nodes may respond sooner. But gRPC reports the same state while it
+    // reconnects, and notices success only while a thread waits. Without this wait, a restarted node is found up to
+    // five seconds late, by gRPC's background poll.
     if (state == GRPC_CHANNEL_TRANSIENT_FAILURE &&
         !channel.WaitForStateChange(state, std::chrono::system_clock::now() + kRetryGrace)) {
       return false;
@@ -105,7 +104,7 @@ CallStatus NoConnection() {
   return {.code = absl::StatusCode::kUnavailable, .text = "no connection", .was_sent = false};
 }
 
-// Its operations complete while Read() waits.
+// A stream without a thread of its own: its operations complete while Read() waits.
 class GrpcStream final : public CallStream {
  public:
   GrpcStream(const std::shared_ptr<grpc::Channel>& channel, std::string_view method,
@@ -221,13 +220,13 @@ class GrpcTransport final : public StreamingTransport {
                       ToMilliseconds(std::max(options.connect_timeout, kHandshakeTimeoutMin)));
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
     arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
-    // A read of many keys may be longer than gRPC's 4 MiB. What a node sends is within its limits.
+    // A range response may exceed gRPC's default of 4 MiB. The server limits its own responses.
     arguments_.SetMaxReceiveMessageSize(-1);
     // Clients of one process do not share a connection.
     arguments_.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   }
 
-  // With gRPC's callback API, whose threads also notice at once when an idle connection closes.
+  // Uses gRPC's callback API, whose threads also notice immediately when an idle connection closes.
   CallResult Call(const std::string& address, std::string_view method, std::string_view request,
                   const CallParameters& parameters) override {
     const std::shared_ptr<grpc::Channel> channel = ChannelTo(address);

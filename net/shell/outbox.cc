@@ -62,7 +62,7 @@ bool Outbox::HasRoomFor(std::uint64_t bytes) const {
          (queue_.size() < limits_.messages_max && queued_bytes_ + bytes <= limits_.bytes_max);
 }
 
-// What waits is in sequence: an append whose entries all lie within has nothing to add.
+// Queued appends are contiguous, so an append within their range is redundant.
 bool Outbox::Waits(const raft::Message& message) const {
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
   if (append == nullptr || queue_.empty()) {

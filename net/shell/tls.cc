@@ -20,8 +20,8 @@
 namespace lockstep::net {
 namespace {
 
-// How often gRPC looks whether the files were renewed.
-constexpr unsigned int kLookEverySeconds = 1;
+// How often gRPC checks whether the files were renewed.
+constexpr unsigned int kReloadIntervalSeconds = 1;
 
 absl::Status CheckReadable(const std::string& path) {
   errno = 0;
@@ -79,7 +79,7 @@ class AltNameVerifier final : public grpc::experimental::ExternalCertificateVeri
     } else {
       *status = {grpc::StatusCode::UNAUTHENTICATED,
                  absl::StrCat("the server certificate's subjectAltName does not match ", host)};
-      // In the form in which gRPC logs other handshake failures.
+      // Use the format in which gRPC logs other handshake failures.
       gpr_log(GPR_ERROR, "SSL routines::%s", status->error_message().c_str());
     }
     return true;  // synchronous, so there is never a verification to cancel
@@ -137,7 +137,7 @@ std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(const TlsFiles& files)
   if (!files.ca_file.empty() || !files.cert_file.empty()) {
     options.set_certificate_provider(
         std::make_shared<grpc::experimental::FileWatcherCertificateProvider>(
-            files.key_file, files.cert_file, files.ca_file, kLookEverySeconds));
+            files.key_file, files.cert_file, files.ca_file, kReloadIntervalSeconds));
   }
   if (!files.ca_file.empty()) {
     options.watch_root_certs();

@@ -33,7 +33,7 @@ bool IsCompressed(std::string_view bytes) {
 bool Decompress(std::string_view frame, std::size_t bytes_max, std::string* bytes) {
   thread_local const std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)> context(ZSTD_createDCtx(),
                                                                                   &ZSTD_freeDCtx);
-  // An unknown or unreadable size is beyond any bound.
+  // The codes for an unknown or unreadable size exceed any limit.
   const auto size = ZSTD_getFrameContentSize(frame.data(), frame.size());
   if (size > bytes_max) {
     return false;

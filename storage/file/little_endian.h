@@ -1,4 +1,4 @@
-// Numbers in the blocks of log.db and state.db: of so many bytes, the lowest first.
+// Encodes and decodes fixed-width little-endian integers.
 
 #ifndef LOCKSTEP_STORAGE_FILE_LITTLE_ENDIAN_H_
 #define LOCKSTEP_STORAGE_FILE_LITTLE_ENDIAN_H_
@@ -8,7 +8,7 @@
 
 namespace lockstep::storage {
 
-// Returns where the number ends.
+// Writes `number` at `to`, and returns the position after it.
 template <std::size_t kBytes>
 char* PutNumber(std::uint64_t number, char* to) {
   for (std::size_t i = 0; i < kBytes; ++i) {
@@ -17,7 +17,7 @@ char* PutNumber(std::uint64_t number, char* to) {
   return to + kBytes;
 }
 
-// Moves `*from` behind the number.
+// Reads a number, and advances `*from` past it.
 template <std::size_t kBytes>
 std::uint64_t TakeNumber(const char** from) {
   std::uint64_t number = 0;

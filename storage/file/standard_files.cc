@@ -7,7 +7,7 @@ namespace lockstep::storage {
 void TakeStandardDescriptors() {
   for (int descriptor = 0; descriptor <= 2; ++descriptor) {
     if (fcntl(descriptor, F_GETFD) < 0) {
-      // The lowest that is free is this one.
+      // open() returns the lowest free descriptor, which is this one.
       open("/dev/null", descriptor == 0 ? O_WRONLY : O_RDONLY);
     }
   }

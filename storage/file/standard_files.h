@@ -1,13 +1,12 @@
-// Standard input, output and error of a process that was started without them.
+// Protects the files of a process that was started with standard input, output or error closed.
 
 #ifndef LOCKSTEP_STORAGE_FILE_STANDARD_FILES_H_
 #define LOCKSTEP_STORAGE_FILE_STANDARD_FILES_H_
 
 namespace lockstep::storage {
 
-// Takes the descriptors 0 to 2 where nothing has them: the next file that is opened would get such
-// a number, and what the program prints would go into it. Reading and writing them fails, as it
-// would have. To be called before anything else is opened.
+// Occupies any closed descriptor from 0 to 2. Otherwise the next opened file would get it, and receive the program's
+// output. Reads and writes on the descriptor still fail. Call this before opening any file.
 void TakeStandardDescriptors();
 
 }  // namespace lockstep::storage

@@ -12,43 +12,42 @@
 namespace lockstep::storage {
 namespace {
 
-// What a disk writes whole or not at all; a larger unit is a multiple of it.
-constexpr std::size_t kBlockBytes = 512;
+// The unit that a disk writes atomically; larger sector sizes are multiples of it.
+constexpr std::size_t kLogBlockBytes = 512;
 constexpr std::size_t kBlockHeaderBytes = 16;
-constexpr std::size_t kContentBytes = kBlockBytes - kBlockHeaderBytes;
+constexpr std::size_t kContentBytes = kLogBlockBytes - kBlockHeaderBytes;
 constexpr std::size_t kBatchHeaderBytes = 24;
 
-// More at a time SQLite's VFS for Unix writes in part.
-constexpr std::size_t kPieceBytes = std::size_t{1} << 16;
+// SQLite's Unix VFS truncates larger writes.
+constexpr std::size_t kIoBytesMax = std::size_t{1} << 16;
 
-// A file that grows is prepared by so much more than is needed: a sync costs less where it does not change the
-// file's size.
-constexpr std::uint64_t kPreparedBlocksMin = 8;
-constexpr std::uint64_t kPreparedBlocksMax = (1 << 20) / kBlockBytes;
+// A growing file preallocates this many extra blocks, because a sync is cheaper if the file size is unchanged.
+constexpr std::uint64_t kPreallocatedBlocksMin = 8;
+constexpr std::uint64_t kPreallocatedBlocksMax = (1 << 20) / kLogBlockBytes;
 
 std::uint64_t BlocksFor(std::uint64_t content_bytes) {
   return (kBatchHeaderBytes + content_bytes + kContentBytes - 1) / kContentBytes;
 }
 
 std::uint64_t ChecksumOf(std::uint64_t owner, std::string_view block) {
-  return Checksum(RowKind::kLogBatch).Add(owner).Add(block.substr(4, kBlockBytes - 4)).value();
+  return Checksum(RowKind::kLogBatch).Add(owner).Add(block.substr(4, kLogBlockBytes - 4)).value();
 }
 
 struct Block {
   std::uint64_t batch = 0;  // 0 in a size block
-  std::uint64_t place = 0;
+  std::uint64_t index = 0;
   std::string_view content;
 };
 
 bool IsEmpty(std::string_view block) { return block.find_first_not_of('\0') == block.npos; }
 
-// Nullopt for one that is damaged, or was never written.
-std::optional<Block> Parse(std::uint64_t owner, std::string_view bytes) {
+// Returns nullopt if the block is corrupt or was never written.
+std::optional<Block> ParseLogBlock(std::uint64_t owner, std::string_view bytes) {
   const char* from = bytes.data();
   const std::uint64_t checksum = TakeNumber<4>(&from);
   Block block;
   block.batch = TakeNumber<8>(&from);
-  block.place = TakeNumber<4>(&from);
+  block.index = TakeNumber<4>(&from);
   block.content = bytes.substr(kBlockHeaderBytes);
   if (IsEmpty(bytes) || checksum != ChecksumOf(owner, bytes)) {
     return std::nullopt;
@@ -62,7 +61,7 @@ struct BatchHeader {
   std::uint64_t first = 0;
 };
 
-BatchHeader ParseHeader(std::string_view content) {
+BatchHeader ParseBatchHeader(std::string_view content) {
   const char* from = content.data();
   BatchHeader header;
   header.size = TakeNumber<8>(&from);
@@ -73,15 +72,15 @@ BatchHeader ParseHeader(std::string_view content) {
 
 }  // namespace
 
-// Finds the batches of a file that is opened.
-class BatchFile::Finder {
+// Finds the batches and the free space of a file for Open().
+class BatchFile::Scanner {
  public:
-  Finder(BatchFile* to, const RawFile& from) : to_(*to), from_(from) {}
+  Scanner(BatchFile* to, const RawFile& from) : to_(*to), from_(from) {}
 
   absl::Status Find() {
     LOCKSTEP_RETURN_IF_ERROR(ReadBlocks());
     LOCKSTEP_RETURN_IF_ERROR(SortIntoBatches());
-    LOCKSTEP_RETURN_IF_ERROR(FindNeeded());
+    LOCKSTEP_RETURN_IF_ERROR(FindLive());
     LOCKSTEP_RETURN_IF_ERROR(CheckNothingIsLost());
     FindFree();
     return absl::OkStatus();
@@ -90,37 +89,38 @@ class BatchFile::Finder {
  private:
   struct Found {
     std::uint64_t batch;
-    std::uint64_t place;
+    std::uint64_t index;
     std::uint64_t position;  // in the file
-    BatchHeader header;      // if it is the batch's first
+    BatchHeader header;      // only in the first block of a batch
   };
   struct FoundBatch {
     Batch batch;
     std::optional<BatchHeader> header;
-    bool is_whole = false;
+    bool is_complete = false;
   };
 
-  absl::Status Damage(std::string_view what) const {
+  absl::Status Corruption(std::string_view what) const {
     return absl::DataLossError(absl::StrFormat("%s: %s", to_.path_, what));
   }
   absl::Status Incomplete(std::uint64_t batch) const {
-    return Damage(absl::StrFormat("batch %d is corrupt, and later batches follow it", batch));
+    return Corruption(absl::StrFormat("batch %d is corrupt, and later batches follow it", batch));
   }
 
   absl::Status ReadBlocks() {
     std::string piece;
     std::string again;
-    to_.blocks_ = from_.size_bytes() / kBlockBytes;
+    to_.blocks_ = from_.size_bytes() / kLogBlockBytes;
     for (std::uint64_t position = 0; position < to_.blocks_;) {
-      LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kBlockBytes, kPieceBytes, &piece));
-      for (std::size_t at = 0; at + kBlockBytes <= piece.size(); at += kBlockBytes, ++position) {
-        std::string_view bytes = std::string_view(piece).substr(at, kBlockBytes);
-        std::optional<Block> block = Parse(to_.owner_, bytes);
+      LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kLogBlockBytes, kIoBytesMax, &piece));
+      for (std::size_t at = 0; at + kLogBlockBytes <= piece.size();
+           at += kLogBlockBytes, ++position) {
+        std::string_view bytes = std::string_view(piece).substr(at, kLogBlockBytes);
+        std::optional<Block> block = ParseLogBlock(to_.owner_, bytes);
         if (!block && !IsEmpty(bytes)) {
-          // Perhaps only the read went wrong, and what seems to lack this block is whole.
-          LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kBlockBytes, kBlockBytes, &again));
+          // Read the block again: a transient read error must not make its batch look incomplete.
+          LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kLogBlockBytes, kLogBlockBytes, &again));
           bytes = again;
-          block = Parse(to_.owner_, bytes);
+          block = ParseLogBlock(to_.owner_, bytes);
         }
         if (!block) {
           std::optional<std::uint64_t>& first = IsEmpty(bytes) ? first_empty_ : first_invalid_;
@@ -129,8 +129,8 @@ class BatchFile::Finder {
           const char* from = block->content.data();
           to_.recorded_ = std::max(to_.recorded_, TakeNumber<8>(&from));
         } else {
-          found_.push_back({block->batch, block->place, position,
-                            block->place == 0 ? ParseHeader(block->content) : BatchHeader()});
+          found_.push_back({block->batch, block->index, position,
+                            block->index == 0 ? ParseBatchHeader(block->content) : BatchHeader()});
         }
       }
     }
@@ -140,9 +140,9 @@ class BatchFile::Finder {
   // INVARIANT 4.
   absl::Status CheckNothingIsLost() const {
     const auto corrupt = [this](std::uint64_t position, const char* how) {
-      return Damage(absl::StrFormat(
+      return Corruption(absl::StrFormat(
           "corrupt: the block at byte %d %s; acknowledged entries may have been there",
-          position * kBlockBytes, how));
+          position * kLogBlockBytes, how));
     };
     if (first_invalid_) {
       return corrupt(*first_invalid_, "has a wrong checksum");
@@ -152,15 +152,15 @@ class BatchFile::Finder {
       return corrupt(*first_empty_, "is zeroed");
     }
     if (to_.blocks_ < to_.recorded_) {
-      return Damage(absl::StrFormat("corrupt: truncated from %d to %d bytes",
-                                    to_.recorded_ * kBlockBytes, from_.size_bytes()));
+      return Corruption(absl::StrFormat("corrupt: truncated from %d to %d bytes",
+                                        to_.recorded_ * kLogBlockBytes, from_.size_bytes()));
     }
     return absl::OkStatus();
   }
 
   absl::Status SortIntoBatches() {
     std::sort(found_.begin(), found_.end(), [](const Found& a, const Found& b) {
-      return std::pair(a.batch, a.place) < std::pair(b.batch, b.place);
+      return std::pair(a.batch, a.index) < std::pair(b.batch, b.index);
     });
     std::uint64_t count = 0;
     for (const Found& block : found_) {
@@ -169,9 +169,9 @@ class BatchFile::Finder {
         count = 0;
       }
       FoundBatch& batch = batches_.back();
-      if (block.place == 0) {
+      if (block.index == 0) {
         if (batch.header) {
-          return Damage(absl::StrFormat("batch %d is duplicated", block.batch));
+          return Corruption(absl::StrFormat("batch %d is duplicated", block.batch));
         }
         batch.header = block.header;
       }
@@ -181,19 +181,19 @@ class BatchFile::Finder {
       } else {
         runs.push_back({block.position, block.position + 1});
       }
-      // They are in order: as many as there must be, up to the last place, are all.
+      // The blocks are sorted, so the batch is complete if both their count and the last index match.
       ++count;
-      batch.is_whole =
-          batch.header && count == BlocksFor(batch.header->size) && block.place + 1 == count;
+      batch.is_complete =
+          batch.header && count == BlocksFor(batch.header->size) && block.index + 1 == count;
     }
     return absl::OkStatus();
   }
 
-  absl::Status FindNeeded() {
+  absl::Status FindLive() {
     const auto last = std::find_if(batches_.rbegin(), batches_.rend(),
-                                   [](const FoundBatch& batch) { return batch.is_whole; });
+                                   [](const FoundBatch& batch) { return batch.is_complete; });
     if (last == batches_.rend()) {
-      return Damage("holds no batch written by this node");
+      return Corruption("holds no batch written by this node");
     }
     for (auto later = batches_.rbegin(); later != last; ++later) {
       if (later->header && later->header->previous != last->batch.number) {
@@ -211,14 +211,14 @@ class BatchFile::Finder {
       const auto found = std::lower_bound(
           batches_.begin(), batches_.end(), previous,
           [](const FoundBatch& a, std::uint64_t number) { return a.batch.number < number; });
-      if (found == batches_.end() || found->batch.number != previous || !found->is_whole) {
+      if (found == batches_.end() || found->batch.number != previous || !found->is_complete) {
         return Incomplete(previous);
       }
       batch = &*found;
     }
   }
 
-  // What is not needed, from where the last batch ends.
+  // Builds the free list, starting after the last batch.
   void FindFree() {
     std::vector<Run> used;
     for (const Batch& batch : to_.batches_) {
@@ -243,7 +243,7 @@ class BatchFile::Finder {
   BatchFile& to_;
   const RawFile& from_;
   std::optional<std::uint64_t> first_empty_;    // position
-  std::optional<std::uint64_t> first_invalid_;  // of those that are not empty
+  std::optional<std::uint64_t> first_invalid_;  // position; empty blocks do not count
   std::vector<Found> found_;
   std::vector<FoundBatch> batches_;  // in the order of their numbers
 };
@@ -273,19 +273,19 @@ absl::StatusOr<BatchFile> BatchFile::Open(const std::string& path, const std::st
                         "its votes and its log",
                         path));
   }
-  LOCKSTEP_RETURN_IF_ERROR(Finder(&opened, *file).Find());
+  LOCKSTEP_RETURN_IF_ERROR(Scanner(&opened, *file).Find());
   opened.file_.emplace(*std::move(file));
   return opened;
 }
 
-// The blocks of a batch as they are in the file.
+// Reads and verifies the raw blocks of a batch.
 absl::Status BatchFile::ReadBlocks(const Batch& batch, std::string* blocks) const {
   std::string piece;
   blocks->clear();
   for (const Run& run : batch.runs) {
-    for (std::uint64_t at = run.begin * kBlockBytes; at < run.end * kBlockBytes;
+    for (std::uint64_t at = run.begin * kLogBlockBytes; at < run.end * kLogBlockBytes;
          at += piece.size()) {
-      const std::size_t bytes = std::min<std::uint64_t>(kPieceBytes, run.end * kBlockBytes - at);
+      const std::size_t bytes = std::min<std::uint64_t>(kIoBytesMax, run.end * kLogBlockBytes - at);
       LOCKSTEP_RETURN_IF_ERROR(file_->Read(at, bytes, &piece));
       if (piece.size() != bytes) {
         return absl::DataLossError(absl::StrFormat("%s: truncated while in use", path_));
@@ -293,10 +293,10 @@ absl::Status BatchFile::ReadBlocks(const Batch& batch, std::string* blocks) cons
       blocks->append(piece);
     }
   }
-  for (std::uint64_t place = 0; place * kBlockBytes < blocks->size(); ++place) {
-    const std::optional<Block> block =
-        Parse(owner_, std::string_view(*blocks).substr(place * kBlockBytes, kBlockBytes));
-    if (!block || block->batch != batch.number || block->place != place) {
+  for (std::uint64_t index = 0; index * kLogBlockBytes < blocks->size(); ++index) {
+    const std::optional<Block> block = ParseLogBlock(
+        owner_, std::string_view(*blocks).substr(index * kLogBlockBytes, kLogBlockBytes));
+    if (!block || block->batch != batch.number || block->index != index) {
       return absl::DataLossError(
           absl::StrFormat("%s: batch %d was intact before: read error", path_, batch.number));
     }
@@ -310,12 +310,12 @@ absl::Status BatchFile::Read(const Visit& visit) const {
   for (const Batch& batch : batches_) {
     LOCKSTEP_RETURN_IF_ERROR(ReadBlocks(batch, &blocks));
     content.clear();
-    for (std::size_t at = 0; at < blocks.size(); at += kBlockBytes) {
+    for (std::size_t at = 0; at < blocks.size(); at += kLogBlockBytes) {
       content.append(blocks, at + kBlockHeaderBytes, kContentBytes);
     }
     LOCKSTEP_RETURN_IF_ERROR(
         visit(batch.number,
-              std::string_view(content).substr(kBatchHeaderBytes, ParseHeader(content).size)));
+              std::string_view(content).substr(kBatchHeaderBytes, ParseBatchHeader(content).size)));
   }
   return absl::OkStatus();
 }
@@ -341,15 +341,15 @@ absl::Status BatchFile::MakeDurable() {
 absl::Status BatchFile::RewriteUnrecorded() const {
   const std::string filler = SizeBlock(recorded_);
   std::string piece;
-  for (std::uint64_t offset = recorded_ * kBlockBytes; offset < size_bytes();
+  for (std::uint64_t offset = recorded_ * kLogBlockBytes; offset < size_bytes();
        offset += piece.size()) {
     LOCKSTEP_RETURN_IF_ERROR(file_->ReadAll(
-        offset, std::min<std::uint64_t>(kPieceBytes, size_bytes() - offset), &piece));
-    for (std::size_t at = 0; at < piece.size(); at += kBlockBytes) {
-      const std::string_view bytes = std::string_view(piece).substr(at, kBlockBytes);
+        offset, std::min<std::uint64_t>(kIoBytesMax, size_bytes() - offset), &piece));
+    for (std::size_t at = 0; at < piece.size(); at += kLogBlockBytes) {
+      const std::string_view bytes = std::string_view(piece).substr(at, kLogBlockBytes);
       if (IsEmpty(bytes)) {
-        piece.replace(at, kBlockBytes, filler);
-      } else if (!Parse(owner_, bytes)) {
+        piece.replace(at, kLogBlockBytes, filler);
+      } else if (!ParseLogBlock(owner_, bytes)) {
         return absl::DataLossError(
             absl::StrFormat("%s: two reads of the block at byte %d differ", path_, offset + at));
       }
@@ -360,13 +360,13 @@ absl::Status BatchFile::RewriteUnrecorded() const {
 }
 
 std::string BatchFile::SizeBlock(std::uint64_t blocks) const {
-  std::string block(kBlockBytes, '\0');
+  std::string block(kLogBlockBytes, '\0');
   PutNumber<8>(blocks, &block[kBlockHeaderBytes]);
   PutNumber<4>(ChecksumOf(owner_, block), block.data());
   return block;
 }
 
-// Takes the lowest free block for the anchor, if that is lower: a truncation must leave the anchor.
+// Moves the anchor to the lowest free block, if that is lower, so that the anchor survives a truncation.
 bool BatchFile::MoveAnchorDown() {
   if (anchor_ == 0U) {
     return false;
@@ -393,7 +393,7 @@ absl::Status BatchFile::RecordSize() {
     return absl::OkStatus();
   }
   recorded_ = blocks_;
-  LOCKSTEP_RETURN_IF_ERROR(file_->Write(*anchor_ * kBlockBytes, SizeBlock(recorded_)));
+  LOCKSTEP_RETURN_IF_ERROR(file_->Write(*anchor_ * kLogBlockBytes, SizeBlock(recorded_)));
   return file_->Sync();
 }
 
@@ -406,21 +406,21 @@ std::string BatchFile::Encode(std::uint64_t number, std::string_view content,
   std::string_view begin(header, sizeof header);
 
   const std::uint64_t count = BlocksFor(content.size());
-  std::string blocks(count * kBlockBytes, '\0');
-  for (std::uint64_t place = 0; place < count; ++place) {
-    char* const block = &blocks[place * kBlockBytes];
-    PutNumber<4>(place, PutNumber<8>(number, block + 4));
+  std::string blocks(count * kLogBlockBytes, '\0');
+  for (std::uint64_t index = 0; index < count; ++index) {
+    char* const block = &blocks[index * kLogBlockBytes];
+    PutNumber<4>(index, PutNumber<8>(number, block + 4));
     std::size_t used = kBlockHeaderBytes;
-    used += begin.copy(block + used, kBlockBytes - used);
+    used += begin.copy(block + used, kLogBlockBytes - used);
     begin = {};
-    const std::size_t copied = content.copy(block + used, kBlockBytes - used);
+    const std::size_t copied = content.copy(block + used, kLogBlockBytes - used);
     content.remove_prefix(copied);
-    PutNumber<4>(ChecksumOf(owner_, {block, kBlockBytes}), block);
+    PutNumber<4>(ChecksumOf(owner_, {block, kLogBlockBytes}), block);
   }
   return blocks;
 }
 
-std::vector<BatchFile::Run> BatchFile::Take(std::uint64_t count) {
+std::vector<BatchFile::Run> BatchFile::Allocate(std::uint64_t count) {
   std::vector<Run> runs;
   while (count > 0 && !free_.empty()) {
     Run& next = free_.front();
@@ -441,9 +441,9 @@ std::vector<BatchFile::Run> BatchFile::Take(std::uint64_t count) {
 
 absl::Status BatchFile::Write(const std::vector<Run>& runs, std::string_view blocks) const {
   for (const Run& run : runs) {
-    for (std::uint64_t at = run.begin * kBlockBytes; at < run.end * kBlockBytes;) {
+    for (std::uint64_t at = run.begin * kLogBlockBytes; at < run.end * kLogBlockBytes;) {
       const std::string_view piece =
-          blocks.substr(0, std::min<std::uint64_t>(kPieceBytes, run.end * kBlockBytes - at));
+          blocks.substr(0, std::min<std::uint64_t>(kIoBytesMax, run.end * kLogBlockBytes - at));
       LOCKSTEP_RETURN_IF_ERROR(file_->Write(at, piece));
       blocks.remove_prefix(piece.size());
       at += piece.size();
@@ -452,13 +452,13 @@ absl::Status BatchFile::Write(const std::vector<Run>& runs, std::string_view blo
   return absl::OkStatus();
 }
 
-// Makes room for later batches at the end of the file.
-absl::Status BatchFile::PrepareMore() {
-  const Run more = {blocks_,
-                    blocks_ + std::clamp(blocks_ / 4, kPreparedBlocksMin, kPreparedBlocksMax)};
+// Extends the file with free blocks for later batches.
+absl::Status BatchFile::Preallocate() {
+  const Run more = {
+      blocks_, blocks_ + std::clamp(blocks_ / 4, kPreallocatedBlocksMin, kPreallocatedBlocksMax)};
   const std::string filler = SizeBlock(recorded_);
   std::string blocks;
-  blocks.reserve((more.end - more.begin) * kBlockBytes);
+  blocks.reserve((more.end - more.begin) * kLogBlockBytes);
   for (std::uint64_t position = more.begin; position < more.end; ++position) {
     blocks += filler;
   }
@@ -473,13 +473,13 @@ absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
   const std::uint64_t number = next_++;
   const std::string blocks = Encode(number, content, first);
   const std::uint64_t blocks_before = blocks_;
-  Batch batch{.number = number, .runs = Take(blocks.size() / kBlockBytes)};
+  Batch batch{.number = number, .runs = Allocate(blocks.size() / kLogBlockBytes)};
   LOCKSTEP_RETURN_IF_ERROR(Write(batch.runs, blocks));
   if (blocks_ != blocks_before) {
-    const absl::Status prepared = PrepareMore();
+    const absl::Status preallocated = Preallocate();
     // A full disk need only hold the batch. But the error may be the batch's own, reported late and once (NFS).
-    LOCKSTEP_RETURN_IF_ERROR(absl::IsResourceExhausted(prepared) ? Write(batch.runs, blocks)
-                                                                 : prepared);
+    LOCKSTEP_RETURN_IF_ERROR(absl::IsResourceExhausted(preallocated) ? Write(batch.runs, blocks)
+                                                                     : preallocated);
   }
   LOCKSTEP_RETURN_IF_ERROR(file_->Sync());
   batches_.push_back(std::move(batch));
@@ -500,6 +500,6 @@ void BatchFile::Free(const std::vector<Run>& runs) {
   }
 }
 
-std::uint64_t BatchFile::size_bytes() const { return blocks_ * kBlockBytes; }
+std::uint64_t BatchFile::size_bytes() const { return blocks_ * kLogBlockBytes; }
 
 }  // namespace lockstep::storage

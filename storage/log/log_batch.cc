@@ -13,12 +13,12 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr std::size_t kHeaderBytes = 32;
+constexpr std::size_t kLogStateBytes = 32;
 constexpr std::size_t kEntryHeaderBytes = 29;
 
 }  // namespace
 
-void LogBatchWriter::Clear() { bytes_.assign(kHeaderBytes, '\0'); }
+void LogBatchWriter::Clear() { bytes_.assign(kLogStateBytes, '\0'); }
 
 void LogBatchWriter::Append(const raft::Entry& entry) {
   const std::string_view payload = entry.payload.view();
@@ -43,7 +43,7 @@ std::string_view LogBatchWriter::Finish(const raft::HardState& hard_state,
 }
 
 std::string LogBatchReader::Read(std::string_view batch) {
-  if (batch.size() < kHeaderBytes) {
+  if (batch.size() < kLogStateBytes) {
     return "too short";
   }
   const char* from = batch.data();
@@ -75,7 +75,7 @@ std::string LogBatchReader::Read(std::string_view batch) {
   return "";
 }
 
-raft::DurableState LogBatchReader::Finish(std::string* wrong) {
+raft::DurableState LogBatchReader::Finish(std::string* error) {
   raft::DurableState state{.hard_state = hard_state_, .base = base_, .entries = {}};
   state.entries.reserve(entries_.size());
   for (raft::Entry& entry : entries_) {
@@ -84,9 +84,9 @@ raft::DurableState LogBatchReader::Finish(std::string* wrong) {
       continue;
     }
     const auto kind = static_cast<std::uint64_t>(entry.kind);
-    const char* const problem = AddStored(std::move(entry), kind, base_, &state.entries);
+    const char* const problem = AppendStoredEntry(std::move(entry), kind, base_, &state.entries);
     if (problem != nullptr) {
-      *wrong = absl::StrFormat("log_index %d: %s", index.value, problem);
+      *error = absl::StrFormat("log_index %d: %s", index.value, problem);
       return state;
     }
   }

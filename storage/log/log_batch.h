@@ -1,6 +1,6 @@
-// What the log stores at a time, as the bytes of one batch (storage/log/batch_file.h).
+// Encodes and decodes one atomic write to the Raft log as a batch (storage/log/batch_file.h).
 //
-// LAYOUT  all numbers with their lowest byte first
+// LAYOUT  all numbers are little-endian
 //   current_term, voted_for
 //                   8 bytes each: as of this batch
 //   log_index, term 8 bytes each: the position before the first entry of the log, as of this batch
@@ -10,8 +10,8 @@
 //   index, term, time
 //                   8 bytes each
 //   payload
-// INVARIANT  An entry takes the place of the one with the same index before it, in this batch or an earlier one, and
-// of all that follow that one.
+// INVARIANT  An entry replaces any previous entry with the same index, in this batch or an earlier one, and
+// all entries after that one.
 
 #ifndef LOCKSTEP_STORAGE_LOG_LOG_BATCH_H_
 #define LOCKSTEP_STORAGE_LOG_LOG_BATCH_H_
@@ -24,36 +24,36 @@
 
 namespace lockstep::storage {
 
-// Makes one batch after the other.
+// Builds batches, and reuses its buffer.
 class LogBatchWriter {
  public:
   LogBatchWriter() { Clear(); }
 
-  // Forgets the entries of the batch.
+  // Starts a new, empty batch.
   void Clear();
   void Append(const raft::Entry& entry);
-  // The batch, until the next change.
+  // Returns the encoded batch, which is valid until the next call.
   std::string_view Finish(const raft::HardState& hard_state, const raft::LogPosition& base);
 
  private:
   std::string bytes_;
 };
 
-// Makes a log of the batches that are needed for it.
+// Rebuilds the log from its live batches.
 class LogBatchReader {
  public:
-  // Returns what is wrong with the next batch, or nothing.
+  // Decodes the next batch. Returns an error message, which is empty on success.
   std::string Read(std::string_view batch);
-  // Of the last batch; 0 if it has no entries.
+  // Returns the last index in the last batch, or 0 if that batch has no entries.
   Index last_index() const { return last_index_; }
 
-  // To be called once, after the last batch. Sets `wrong` to what is wrong with the log, if anything is.
-  raft::DurableState Finish(std::string* wrong);
+  // Returns the log, and sets `error` if it is inconsistent. Call it once, after the last batch.
+  raft::DurableState Finish(std::string* error);
 
  private:
   raft::HardState hard_state_;
   raft::LogPosition base_;
-  std::vector<raft::Entry> entries_;  // some of which may be compacted
+  std::vector<raft::Entry> entries_;  // may include compacted entries
   Index last_index_;
 };
 

@@ -12,13 +12,13 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr char kHeader[] = "lockstep log link\n";
-constexpr std::size_t kHeaderBytes = sizeof(kHeader) - 1;
+constexpr char kLinkHeader[] = "lockstep log link\n";
+constexpr std::size_t kLinkHeaderBytes = sizeof(kLinkHeader) - 1;
 
 }  // namespace
 
 std::string LogLinkTo(const std::vector<std::string>& targets) {
-  return absl::StrCat(kHeader, absl::StrJoin(targets, "\n"), "\n");
+  return absl::StrCat(kLinkHeader, absl::StrJoin(targets, "\n"), "\n");
 }
 
 absl::StatusOr<std::vector<std::string>> ReadLogLink(const std::string& path,
@@ -26,13 +26,13 @@ absl::StatusOr<std::vector<std::string>> ReadLogLink(const std::string& path,
   LOCKSTEP_ASSIGN_OR_RETURN(const auto file, RawFile::Open(path, vfs, RawFile::Kind::kWal));
   std::string text;
   if (file) {
-    LOCKSTEP_RETURN_IF_ERROR(file->Read(0, kHeaderBytes + 2 * std::size_t{PATH_MAX}, &text));
+    LOCKSTEP_RETURN_IF_ERROR(file->Read(0, kLinkHeaderBytes + 2 * std::size_t{PATH_MAX}, &text));
   }
-  if (!text.starts_with(absl::StrCat(kHeader, "/")) || !text.ends_with('\n')) {
+  if (!text.starts_with(absl::StrCat(kLinkHeader, "/")) || !text.ends_with('\n')) {
     return std::vector<std::string>();
   }
   return std::vector<std::string>(
-      absl::StrSplit(text.substr(kHeaderBytes), '\n', absl::SkipEmpty()));
+      absl::StrSplit(text.substr(kLinkHeaderBytes), '\n', absl::SkipEmpty()));
 }
 
 }  // namespace lockstep::storage

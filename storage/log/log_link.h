@@ -16,7 +16,7 @@ namespace lockstep::storage {
 
 std::string LogLinkTo(const std::vector<std::string>& targets);
 
-// The targets of the link at `path`. Empty if there is no such file, or it is not a link.
+// Returns the targets of the link at `path`, or none if the file is missing or is not a link.
 absl::StatusOr<std::vector<std::string>> ReadLogLink(const std::string& path,
                                                      const std::string& vfs);
 

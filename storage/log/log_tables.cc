@@ -46,7 +46,7 @@ std::uint64_t ChecksumOf(Index index, Term term, ClusterTime time, std::uint64_t
       .value();
 }
 
-absl::Status LogDamage(const Connection& connection, std::string_view what) {
+absl::Status LogCorruption(const Connection& connection, std::string_view what) {
   return absl::DataLossError(absl::StrFormat("%s: %s", connection.path(), what));
 }
 
@@ -56,15 +56,15 @@ absl::StatusOr<raft::HardState> ReadHardState(const Connection& connection) {
       connection.Prepare("SELECT current_term, voted_for, checksum FROM hard_state"));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
   if (!row) {
-    return LogDamage(connection, "table hard_state: its row is missing");
+    return LogCorruption(connection, "table hard_state: its row is missing");
   }
   const raft::HardState state = {{select.Integer(0)}, {select.Integer(1)}};
   if (select.Integer(2) != ChecksumOf(state)) {
-    return LogDamage(connection, "table hard_state, row 1: wrong checksum");
+    return LogCorruption(connection, "table hard_state, row 1: wrong checksum");
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const bool more, select.Step());
   if (more) {
-    return LogDamage(connection, "table hard_state: more than one row");
+    return LogCorruption(connection, "table hard_state: more than one row");
   }
   return state;
 }
@@ -79,8 +79,8 @@ absl::Status InsertHardState(const Connection& connection, const raft::HardState
   return insert.Run();
 }
 
-const char* AddStored(raft::Entry entry, std::uint64_t kind, const raft::LogPosition& base,
-                      std::vector<raft::Entry>* entries) {
+const char* AppendStoredEntry(raft::Entry entry, std::uint64_t kind, const raft::LogPosition& base,
+                              std::vector<raft::Entry>* entries) {
   const bool is_first = entries->empty();
   const Index previous = is_first ? base.index : entries->back().index;
   if (!IsKind(kind)) {

@@ -1,4 +1,4 @@
-// What the formats of log.db have in common.
+// The current format of log.db, and the validation of stored entries that all log formats share.
 
 #ifndef LOCKSTEP_STORAGE_LOG_LOG_TABLES_H_
 #define LOCKSTEP_STORAGE_LOG_LOG_TABLES_H_
@@ -26,15 +26,14 @@ std::uint64_t ChecksumOf(const raft::HardState& state);
 std::uint64_t ChecksumOf(Index index, Term term, ClusterTime time, std::uint64_t kind,
                          std::string_view payload);
 
-absl::Status LogDamage(const Connection& connection, std::string_view what);
+absl::Status LogCorruption(const Connection& connection, std::string_view what);
 
-// The only row of the table `hard_state`.
 absl::StatusOr<raft::HardState> ReadHardState(const Connection& connection);
 absl::Status InsertHardState(const Connection& connection, const raft::HardState& state);
 
-// Adds an entry with this kind to `entries`, which follow `base`. What is wrong with it, or null.
-const char* AddStored(raft::Entry entry, std::uint64_t kind, const raft::LogPosition& base,
-                      std::vector<raft::Entry>* entries);
+// Validates `entry` and `kind`, and appends the entry to `entries`, which follow `base`. Returns an error or null.
+const char* AppendStoredEntry(raft::Entry entry, std::uint64_t kind, const raft::LogPosition& base,
+                              std::vector<raft::Entry>* entries);
 
 }  // namespace lockstep::storage
 

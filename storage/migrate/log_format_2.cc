@@ -21,15 +21,15 @@ absl::StatusOr<raft::LogPosition> ReadBase2(const Connection& connection) {
                             connection.Prepare("SELECT log_index, term, checksum FROM base"));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
   if (!row) {
-    return LogDamage(connection, "table base: its row is missing");
+    return LogCorruption(connection, "table base: its row is missing");
   }
   const raft::LogPosition base = {{select.Integer(0)}, {select.Integer(1)}};
   if (select.Integer(2) != ChecksumOfBase(base)) {
-    return LogDamage(connection, "table base, row 1: wrong checksum");
+    return LogCorruption(connection, "table base, row 1: wrong checksum");
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const bool more, select.Step());
   if (more) {
-    return LogDamage(connection, "table base: more than one row");
+    return LogCorruption(connection, "table base: more than one row");
   }
   return base;
 }
@@ -74,14 +74,14 @@ absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection) {
     const std::uint64_t kind = select.Integer(3);
     const std::string_view payload = select.Blob(4);
     const Index index = entry.index;
-    const char* wrong = "wrong checksum";
+    const char* error = "wrong checksum";
     if (select.Integer(5) == ChecksumOf(entry.index, entry.term, entry.time, kind, payload)) {
       entry.payload = Bytes::Copy(payload);
-      wrong = AddStored(std::move(entry), kind, state.base, &state.entries);
+      error = AppendStoredEntry(std::move(entry), kind, state.base, &state.entries);
     }
-    if (wrong != nullptr) {
-      return LogDamage(connection,
-                       absl::StrFormat("table entry, log_index %d: %s", index.value, wrong));
+    if (error != nullptr) {
+      return LogCorruption(connection,
+                           absl::StrFormat("table entry, log_index %d: %s", index.value, error));
     }
   }
 }

@@ -1,14 +1,14 @@
-// log.db as the first releases keep it, in format 2: it is lifted to the format of today when a node
-// starts, and written again for who goes back (docs/reference/formats.md). Such a file is the same as one of
-// today (storage/log/log_store.h) but for its entries, each of which has a row:
+// Format 2 of log.db, from release 0.1. A starting node migrates it to the current format, and a downgrade writes it
+// again (docs/reference/formats.md). It has no log.db-entries; the log is in these tables of log.db:
 //
-//   entry           one row per log entry, and before the base some that are waste
+//   entry           one row per log entry; rows up to the base are obsolete
 //     log_index       INTEGER  primary key
 //     term, time      INTEGER
 //     kind            INTEGER  raft::EntryKind
 //     payload         BLOB
 //     checksum        INTEGER  of all of the above
-//   base              has no first_block
+//   hard_state      one row: current_term, voted_for, checksum
+//   base            one row, the position before the first entry: log_index, term, checksum
 
 #ifndef LOCKSTEP_STORAGE_MIGRATE_LOG_FORMAT_2_H_
 #define LOCKSTEP_STORAGE_MIGRATE_LOG_FORMAT_2_H_
@@ -23,10 +23,10 @@ namespace lockstep::storage {
 
 const Format& LogFormat2();
 
-// The whole log, every row checked.
+// Reads the whole log, and verifies every row.
 absl::StatusOr<raft::DurableState> ReadLog2(const Connection& connection);
 
-// Fills the tables of a file that has them and no rows in them, in the open transaction.
+// Writes `state` in the open transaction. REQUIRES: the tables exist and are empty.
 absl::Status WriteLog2(const Connection& connection, const raft::DurableState& state);
 
 }  // namespace lockstep::storage

@@ -23,7 +23,7 @@ constexpr char kKeyColumns[] =
 constexpr char kSessionColumns[] =
     "(id INTEGER PRIMARY KEY, content BLOB NOT NULL, checksum INTEGER NOT NULL)";
 
-Format::Table Table(const std::string& name, const char* columns) {
+Format::Table MakeTable(const std::string& name, const char* columns) {
   return {name, "CREATE TABLE " + name + columns};
 }
 
@@ -32,9 +32,9 @@ struct RowCounts {
   std::uint64_t sessions = 0;
 };
 
-// What `summary` says in this format. The rest is as today.
+// The row of the table `summary` in format 3.
 struct Summary3 {
-  StoredSummary stored;  // but for its numbers of rows
+  StoredSummary stored;  // its row counts are unused
   RowCounts rows;
   RowCounts received_rows;
 };
@@ -143,7 +143,7 @@ absl::Status WriteSummary3(const Connection& connection, const Summary3& summary
   return insert.Run();
 }
 
-// Gives `take` each row of `table`, as `read` makes it of the statement, or DataLoss.
+// Decodes each row of `table` with `read`, and passes it to `take`. Returns DataLoss for a corrupt or missing row.
 absl::Status ReadTable(const Connection& connection, const std::string& table, const char* columns,
                        std::uint64_t count,
                        const std::function<std::optional<kv::Row>(const Statement&)>& read,
@@ -198,7 +198,7 @@ std::optional<kv::Row> ReadSession(const Statement& select) {
   return kv::Row{kv::RowIdOf(kv::Table::kSessions, id), std::string(content)};
 }
 
-// Gives `take` all rows of the data, in the order of their ids.
+// Passes all rows of the data to `take`, in ID order.
 absl::Status ReadRows3(const Connection& connection, const Summary3& summary, const TakeRow& take) {
   const Side side = summary.stored.side;
   LOCKSTEP_RETURN_IF_ERROR(ReadTable(connection, Of(side, "key_value@"),
@@ -216,34 +216,35 @@ const Format& StateFormat3() {
       .application_id = kStateApplicationId,
       .version = 3,
       .tables = {
-          Table("key_value_a", kKeyColumns),
-          Table("session_a", kSessionColumns),
-          Table("key_value_b", kKeyColumns),
-          Table("session_b", kSessionColumns),
-          Table("summary",
-                "(one INTEGER PRIMARY KEY, side INTEGER NOT NULL, applied_index INTEGER NOT NULL, "
-                "applied_term INTEGER NOT NULL, time INTEGER NOT NULL, revision INTEGER NOT NULL, "
-                "digest INTEGER NOT NULL, membership_index INTEGER NOT NULL, membership BLOB NOT "
-                "NULL, key_count INTEGER NOT NULL, session_count INTEGER NOT NULL, received_index "
-                "INTEGER NOT NULL, received_term INTEGER NOT NULL, received_next INTEGER NOT NULL, "
-                "received_keys INTEGER NOT NULL, received_sessions INTEGER NOT NULL, checksum "
-                "INTEGER NOT NULL)"),
+          MakeTable("key_value_a", kKeyColumns),
+          MakeTable("session_a", kSessionColumns),
+          MakeTable("key_value_b", kKeyColumns),
+          MakeTable("session_b", kSessionColumns),
+          MakeTable(
+              "summary",
+              "(one INTEGER PRIMARY KEY, side INTEGER NOT NULL, applied_index INTEGER NOT NULL, "
+              "applied_term INTEGER NOT NULL, time INTEGER NOT NULL, revision INTEGER NOT NULL, "
+              "digest INTEGER NOT NULL, membership_index INTEGER NOT NULL, membership BLOB NOT "
+              "NULL, key_count INTEGER NOT NULL, session_count INTEGER NOT NULL, received_index "
+              "INTEGER NOT NULL, received_term INTEGER NOT NULL, received_next INTEGER NOT NULL, "
+              "received_keys INTEGER NOT NULL, received_sessions INTEGER NOT NULL, checksum "
+              "INTEGER NOT NULL)"),
       }};
   return format;
 }
 
 absl::StatusOr<OlderState> OpenState3(const Connection& connection) {
   LOCKSTEP_ASSIGN_OR_RETURN(const Summary3 summary, ReadSummary3(connection));
-  StoredSummary lifted = summary.stored;
-  lifted.side = Side::kA;
-  lifted.rows = summary.rows.keys + summary.rows.sessions;
-  lifted.received = {};
-  return OlderState{std::move(lifted), [&connection, summary](const TakeRow& take) {
+  StoredSummary migrated = summary.stored;
+  migrated.side = Side::kA;
+  migrated.rows = summary.rows.keys + summary.rows.sessions;
+  migrated.received = {};
+  return OlderState{std::move(migrated), [&connection, summary](const TakeRow& take) {
                       return ReadRows3(connection, summary, take);
                     }};
 }
 
-absl::Status LowerTablesTo3(const Connection& connection) {
+absl::Status DowngradeTablesTo3(const Connection& connection) {
   LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
   if (!stored.membership.membership.IsPlain()) {
     return absl::FailedPreconditionError(

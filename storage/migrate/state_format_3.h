@@ -1,19 +1,19 @@
-// state.db as the first release keeps it, in format 3: it is lifted to the format of today when a
-// node starts, and written again for who goes back (docs/reference/formats.md). Such a file is the same as
-// one of today (storage/state/state_store.h) but for its rows, which have kinds:
+// Format 3 of state.db, from release 0.1. A starting node migrates it to the current format
+// (storage/state/state_store.h), and a downgrade writes it again (docs/reference/formats.md).
+// It differs in having a table for each kind of row:
 //
 //   key_value_a     one row per key
-//     id              INTEGER  primary key: that of the row today
+//     id              INTEGER  primary key: the row ID
 //     key, value      BLOB
 //     create_revision, version
 //                     INTEGER
 //     checksum        INTEGER  of all of the above
 //   session_a       one row per client session
-//     id              INTEGER  primary key: the session's
-//     content         BLOB     as today
+//     id              INTEGER  primary key: the session ID
+//     content         BLOB     as in the current format
 //     checksum        INTEGER  of both
 //   key_value_b, session_b
-//                     the same again
+//                     the second side, with the same columns
 //   summary           has key_count and session_count for row_count, received_keys and
 //                     received_sessions for received_rows
 
@@ -35,13 +35,12 @@ inline constexpr std::uint64_t kStateApplicationId = 0x4c4b7374;  // "LKst", of 
 
 const Format& StateFormat3();
 
-// `connection` must outlive what this returns.
+// `connection` must outlive the result.
 absl::StatusOr<OlderState> OpenState3(const Connection& connection);
 
-// Turns the tables of a file of today into those of format 3, in the open transaction.
-// FailedPrecondition if the state has what that format, or a program that knows no other one,
-// cannot read.
-absl::Status LowerTablesTo3(const Connection& connection);
+// Converts the current tables to format 3, in the open transaction. Returns FailedPrecondition if the state uses
+// features that release 0.1 cannot read.
+absl::Status DowngradeTablesTo3(const Connection& connection);
 
 }  // namespace lockstep::storage
 

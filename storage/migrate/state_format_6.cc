@@ -19,21 +19,21 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr std::size_t kRowHeaderBytes = 12;
+constexpr std::size_t kRowHeaderBytes6 = 12;
 constexpr std::uint64_t kPlaceBytes = 4096;
 
 std::uint64_t ChecksumOfBlock(std::uint64_t id, std::uint64_t place, std::string_view content) {
   return Checksum(RowKind::kPlacedBlock).Add(id).Add(place).Add(content).value();
 }
 
-// False if `content` holds no rows by ID, ascending, above `last_id`.
+// Returns false unless `content` holds rows with ascending IDs above `last_id`.
 bool ParseBlock(std::string_view content, std::uint64_t& last_id, std::vector<RowView>* rows) {
   rows->clear();
-  while (content.size() >= kRowHeaderBytes) {
+  while (content.size() >= kRowHeaderBytes6) {
     const char* from = content.data();
     const std::uint64_t id = TakeNumber<8>(&from);
     const std::uint64_t size = TakeNumber<4>(&from);
-    content.remove_prefix(kRowHeaderBytes);
+    content.remove_prefix(kRowHeaderBytes6);
     if (size > content.size() || std::exchange(last_id, id) >= id) {
       return false;
     }
@@ -74,12 +74,12 @@ absl::Status ReadRows6(const Connection& connection, const std::string& vfs,
         !ParseBlock(content, last_id, &rows)) {
       return CorruptBlock(connection, side, "placed@", id, "wrong checksum");
     }
-    const auto gone = ParseGone(id, select.Blob(4), select.Integer(5), rows.size());
-    if (!gone.has_value()) {
+    const auto deleted = ParseDeletionBitmap(id, select.Blob(4), select.Integer(5), rows.size());
+    if (!deleted.has_value()) {
       return CorruptBlock(connection, side, "removed@", id, "wrong checksum");
     }
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      if (!(*gone)[i]) {
+      if (!(*deleted)[i]) {
         LOCKSTEP_RETURN_IF_ERROR(take({rows[i].id, std::string(rows[i].content)}));
         ++count;
       }
@@ -100,12 +100,12 @@ class Writer6 {
             "INSERT INTO placed_a(id, place, bytes, checksum) VALUES(?, ?, ?, ?)")) {}
 
   absl::Status Append(const RowView& row) {
-    if (content_.size() + kRowHeaderBytes + row.content.size() > kBlockBytes ||
+    if (content_.size() + kRowHeaderBytes6 + row.content.size() > kBlockBytes ||
         !MayShareBlock(id_, row.id)) {
       LOCKSTEP_RETURN_IF_ERROR(Flush());
     }
     id_ = content_.empty() ? row.id : id_;
-    std::array<char, kRowHeaderBytes> header{};
+    std::array<char, kRowHeaderBytes6> header{};
     PutNumber<4>(row.content.size(), PutNumber<8>(row.id, header.data()));
     content_.append(header.data(), header.size()).append(row.content);
     return absl::OkStatus();
@@ -121,7 +121,7 @@ class Writer6 {
     insert_.Bind(4, ChecksumOfBlock(id_, place_, content_));
     LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
     content_.resize((content_.size() + kPlaceBytes - 1) / kPlaceBytes * kPlaceBytes);
-    // SQLite's VFS for Unix writes only a part of what is larger.
+    // SQLite's Unix VFS truncates larger writes.
     constexpr std::size_t kPieceBytes = std::size_t{1} << 16;
     for (std::size_t at = 0; at < content_.size(); at += kPieceBytes) {
       LOCKSTEP_RETURN_IF_ERROR(
@@ -181,7 +181,7 @@ absl::StatusOr<OlderState> OpenState6(const Connection& connection, const std::s
                     }};
 }
 
-absl::Status LowerTablesTo6(const Connection& connection, const std::string& vfs) {
+absl::Status DowngradeTablesTo6(const Connection& connection, const std::string& vfs) {
   LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
   LOCKSTEP_ASSIGN_OR_RETURN(const RawFile file,
                             RawFile::Create(connection.path() + kBlocksSuffix, vfs));

@@ -1,4 +1,5 @@
-// state.db in the formats of earlier releases: it is lifted to that of today when a node starts.
+// Migrates state.db from the formats of earlier releases when a node starts. The file has two sets of tables, called
+// sides: one for the data, and one for an incoming snapshot.
 
 #ifndef LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_
 #define LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_
@@ -16,29 +17,27 @@
 
 namespace lockstep::storage {
 
-// What a file of an older format holds. What was received of a snapshot is left out: it is sent
-// again.
+// The contents of a file in an older format. A partly received snapshot is dropped; the leader sends it again.
 struct OlderState {
-  StoredSummary stored;  // on side A, as it will be
-  // Gives each row of the data, as one of today, in the order of their ids. DataLoss names the row
-  // that is damaged.
+  StoredSummary stored;  // as after the migration, on side A
+  // Yields each row in the current encoding, in ID order. A DataLoss error names the corrupt row.
   std::function<absl::Status(const TakeRow&)> read;
 };
 
-// The whole state of a file of this older format, every row checked.
+// Reads the whole state from a file in the older `format`, and verifies every row.
 absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std::string& vfs,
                                          const Format& format);
 
-// Turns the tables of such a file into those of today, in the open transaction, and returns what
-// `summary` then says. It takes as much room as the data. `rows` writes to side A.
+// Converts the tables from `format` to the current format, in the open transaction, and returns the new summary. Needs
+// as much free space as the data occupies. `rows` must write to side A.
 absl::StatusOr<StoredSummary> MigrateTables(const Connection& connection, const std::string& vfs,
                                             const Format& format, BlockWriter* rows);
 
-// `stored` once its data is on side A, and nothing is received.
+// Returns `stored` with its data on side A, and without an incoming snapshot.
 StoredSummary OnSideA(StoredSummary stored);
 
-// Replaces the tables of `from` with those of `to`, in the open transaction. Both are there while `copy` runs.
-// REQUIRES: the table `summary` of `to` is that of today.
+// Replaces the tables of `from` with those of `to`, in the open transaction. Both exist while `copy` runs.
+// REQUIRES: the table `summary` of `to` has the current schema.
 absl::Status ReplaceTables(const Connection& connection, const Format& from, const Format& to,
                            const StoredSummary& stored, const std::function<absl::Status()>& copy);
 

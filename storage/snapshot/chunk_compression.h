@@ -1,5 +1,5 @@
-// Parts of snapshots as they travel (core/kv/format/part.h). From cluster version 5 on, a part is one Zstandard frame if that
-// makes it smaller. No uncompressed part begins as a frame does.
+// Compresses snapshot chunks for transfer. From cluster version 5 on, a chunk is one Zstandard frame if that makes it
+// smaller. An uncompressed chunk never starts with Zstandard's magic number.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_
 #define LOCKSTEP_STORAGE_SNAPSHOT_CHUNK_COMPRESSION_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::storage {
 
-// As kv::EncodePart() and kv::DecodePart().
+// Like kv::EncodePart() and kv::DecodePart(), but with compression.
 raft::SnapshotPart PackPart(const kv::Image& image, std::uint64_t offset, bool last);
 std::optional<kv::Image> UnpackPart(const raft::SnapshotPart& part, std::string* error);
 

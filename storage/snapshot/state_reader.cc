@@ -9,7 +9,7 @@ absl::StatusOr<std::unique_ptr<StateReader>> StateReader::Open(const std::string
                                                                const std::string& vfs) {
   LOCKSTEP_ASSIGN_OR_RETURN(auto connection, ConnectToRead(path, vfs));
   LOCKSTEP_RETURN_IF_ERROR(connection->Execute("BEGIN"));
-  // The first row that is read fixes what the transaction sees.
+  // The first read establishes the transaction's snapshot.
   LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored, ReadSummary(*connection));
   return std::unique_ptr<StateReader>(new StateReader(std::move(connection), std::move(stored)));
 }

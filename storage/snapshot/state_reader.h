@@ -1,5 +1,5 @@
-// All rows of state.db as of one moment, in their order, while it is written to. As storage/snapshot/state_view.h says,
-// the write-ahead log grows as long as this lives.
+// Iterates over a consistent view of state.db while the node keeps writing. SQLite's write-ahead log grows for as long
+// as the reader exists.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_
 #define LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_
@@ -17,24 +17,24 @@
 
 namespace lockstep::storage {
 
-// Belongs to one thread, whichever that is: the store that writes the file does not know of it.
+// Not thread-safe, but has its own connection, so it may run on another thread than the store.
 class StateReader {
  public:
-  // The moment is now. REQUIRES: StateStore::StartWriting() has succeeded for the file at `path`, and this
-  // ends before the store.
+  // Opens a view of the last commit. REQUIRES: StateStore::StartWriting() has succeeded for the file at `path`, and the
+  // store outlives the reader.
   static absl::StatusOr<std::unique_ptr<StateReader>> Open(const std::string& path,
                                                            const std::string& vfs);
 
   const kv::Summary& summary() const { return stored_.summary; }
 
-  // Goes to before the first row whose id is greater.
+  // Positions the reader before the first row whose ID is greater than `after`.
   void Start(std::uint64_t after, Values values = Values::kJoined) {
     rows_ = RowReader(*connection_, stored_.side, values);
     rows_.Start(after);
   }
-  // Goes to the next row; false after the last one. DataLoss names what is damaged.
+  // Advances to the next row, and returns false at the end. A DataLoss error names the corrupt block.
   absl::StatusOr<bool> Next() { return rows_.Next(); }
-  // Until the next call of any of these.
+  // Returns the current row, which is valid until the next Start() or Next().
   const RowView& row() const { return rows_.row(); }
 
  private:

@@ -15,14 +15,14 @@ namespace lockstep::storage {
 // count as available only up to this multiple of that space. A checkpoint writes about an eighth of what is available.
 inline constexpr std::uint64_t kReusableBytesPerDiskByte = 3;
 
-// Of a database as of its last commit.
+// The page counts of a database as of its last commit.
 struct PageCounts {
   std::uint64_t all = 0;
   std::uint64_t free = 0;
   std::uint64_t page_bytes = 0;
 };
 
-// It is asked after every commit, so it prepares its statements once. Must not outlive the connection.
+// Counts pages after every commit, so it prepares its statements once. It must not outlive the connection.
 class PageCounter {
  public:
   explicit PageCounter(const Connection& connection);
@@ -36,12 +36,12 @@ class PageCounter {
   std::uint64_t page_bytes_ = 0;  // 0 until known; it cannot change in WAL mode
 };
 
-// The part of the file system's free space that one transaction may use for writes that could also wait.
+// Returns how much of the file system's free space one transaction may use for deferrable writes.
 constexpr std::uint64_t OptionalWriteBytes(std::uint64_t disk_free_bytes) {
   return disk_free_bytes / 8;
 }
 
-// Rewrites a file that was created without incremental vacuum, all or nothing. Outside a transaction.
+// Atomically rewrites a file that was created without incremental vacuum. REQUIRES: no transaction is open.
 absl::Status EnableShrinking(const Connection& connection);
 
 // How many pages the next Shrink() should free: none unless more than a quarter of the file is free, or more than can

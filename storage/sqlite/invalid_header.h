@@ -9,7 +9,7 @@
 
 namespace lockstep::storage {
 
-// Ends the message of such an error, whose code other causes have too.
+// The message suffix that identifies the error, whose status code is not unique.
 inline constexpr char kInvalidHeader[] = ": not a Lockstep database, or its header is corrupt";
 
 inline bool IsInvalidHeader(const absl::Status& status) {

@@ -12,7 +12,7 @@ namespace lockstep::storage {
 namespace {
 
 // sqlite.org/fileformat2.html#walformat
-constexpr std::size_t kHeaderBytes = 32;
+constexpr std::size_t kWalHeaderBytes = 32;
 constexpr std::size_t kFrameHeaderBytes = 24;
 constexpr std::uint32_t kMagic = 0x377f0682;  // the lowest bit: checksums over big-endian words
 
@@ -63,7 +63,7 @@ struct Header {
 
 Header ParseHeader(std::string_view bytes) {
   Header header;
-  if (bytes.size() < kHeaderBytes || (BigEndian(bytes, 0) & ~1U) != kMagic) {
+  if (bytes.size() < kWalHeaderBytes || (BigEndian(bytes, 0) & ~1U) != kMagic) {
     return header;
   }
   header.big_endian = (BigEndian(bytes, 0) & 1U) != 0;
@@ -91,18 +91,18 @@ bool InOneSector(std::uint64_t frame_offset, std::uint64_t begin, std::uint64_t 
 }  // namespace
 
 absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& wal) {
-  if (wal.size_bytes() <= kHeaderBytes) {
+  if (wal.size_bytes() <= kWalHeaderBytes) {
     return 0;
   }
   std::string bytes;
-  LOCKSTEP_RETURN_IF_ERROR(wal.Read(0, kHeaderBytes, &bytes));
+  LOCKSTEP_RETURN_IF_ERROR(wal.Read(0, kWalHeaderBytes, &bytes));
   const Header header = ParseHeader(bytes);
   if (!header.valid) {
     // SQLite syncs the header before it writes the first frame.
     return absl::DataLossError(absl::StrFormat("%s: the header is corrupt", path));
   }
   const std::uint64_t frame_bytes = kFrameHeaderBytes + header.page_bytes;
-  const std::uint64_t frames = (wal.size_bytes() - kHeaderBytes) / frame_bytes;
+  const std::uint64_t frames = (wal.size_bytes() - kWalHeaderBytes) / frame_bytes;
   const auto damage = [&](std::uint64_t number, const char* why) {
     return absl::DataLossError(
         absl::StrFormat("%s: frame %d of %d is corrupt: %s", path, number, frames, why));
@@ -112,7 +112,7 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
   std::uint64_t broken = 0;  // the first broken frame, counted from 1
   bool ended_since = false;  // whether a transaction ended at or after it
   for (std::uint64_t number = 1; number <= frames; ++number) {
-    const std::uint64_t offset = kHeaderBytes + (number - 1) * frame_bytes;
+    const std::uint64_t offset = kWalHeaderBytes + (number - 1) * frame_bytes;
     LOCKSTEP_RETURN_IF_ERROR(wal.Read(offset, frame_bytes, &bytes));
     const std::string_view frame = bytes;
     const bool of_this_generation = frame.substr(8, 8) == header.salts;
@@ -138,7 +138,7 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
 
 absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64_t frames) {
   std::string bytes;
-  LOCKSTEP_RETURN_IF_ERROR(wal.Read(0, kHeaderBytes, &bytes));
+  LOCKSTEP_RETURN_IF_ERROR(wal.Read(0, kWalHeaderBytes, &bytes));
   const Header header = ParseHeader(bytes);
   if (!header.valid) {
     return absl::DataLossError(
@@ -148,7 +148,7 @@ absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64
   const std::uint64_t frame_bytes = kFrameHeaderBytes + header.page_bytes;
   Sums sums = header.sums;
   for (std::uint64_t number = 1; number <= frames; ++number) {
-    const std::uint64_t offset = kHeaderBytes + (number - 1) * frame_bytes;
+    const std::uint64_t offset = kWalHeaderBytes + (number - 1) * frame_bytes;
     LOCKSTEP_RETURN_IF_ERROR(wal.Read(offset, frame_bytes, &bytes));
     if (bytes.size() != frame_bytes || !AddFrame(header, bytes, &sums)) {
       return absl::DataLossError(

@@ -12,7 +12,7 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr std::size_t kHeaderBytes = 16;
+constexpr std::size_t kIndexHeaderBytes = 16;
 constexpr std::size_t kDigestBytes = 8;
 
 constexpr char kBlocks[] =
@@ -22,7 +22,7 @@ constexpr char kBlocks[] =
     "ORDER BY index@.id";
 
 std::size_t HeaderBytes(const kv::RowView& head) {
-  return kHeaderBytes + (head.value_bytes == 0 ? 0 : kDigestBytes);
+  return kIndexHeaderBytes + (head.value_bytes == 0 ? 0 : kDigestBytes);
 }
 
 }  // namespace
@@ -32,7 +32,7 @@ std::size_t BytesInBlock(const kv::RowView& head) {
 }
 
 void AppendToIndex(const kv::RowView& head, std::string* index) {
-  std::array<char, kHeaderBytes + kDigestBytes> header{};
+  std::array<char, kIndexHeaderBytes + kDigestBytes> header{};
   char* to = PutNumber<8>(head.id, header.data());
   to = PutNumber<4>(head.value_bytes, PutNumber<4>(head.content.size(), to));
   PutNumber<8>(head.digest, to);
@@ -48,23 +48,23 @@ std::uint64_t ChecksumOfIndex(std::uint64_t id, std::string_view rows,
   return Checksum(RowKind::kBlockIndex).Add(id).Add(rows).Add(values_checksum).value();
 }
 
-std::uint64_t ChecksumOfGone(std::uint64_t id, std::string_view bits) {
+std::uint64_t ChecksumOfBitmap(std::uint64_t id, std::string_view bits) {
   return Checksum(RowKind::kGoneRows).Add(id).Add(bits).value();
 }
 
-std::optional<std::vector<bool>> ParseGone(std::uint64_t id, std::string_view bits,
-                                           std::uint64_t checksum, std::size_t rows) {
-  std::vector<bool> gone(rows);
+std::optional<std::vector<bool>> ParseDeletionBitmap(std::uint64_t id, std::string_view bits,
+                                                     std::uint64_t checksum, std::size_t rows) {
+  std::vector<bool> deleted(rows);
   if (bits.empty() && checksum == 0) {
-    return gone;
+    return deleted;
   }
-  if (bits.size() != (rows + 7) / 8 || checksum != ChecksumOfGone(id, bits)) {
+  if (bits.size() != (rows + 7) / 8 || checksum != ChecksumOfBitmap(id, bits)) {
     return std::nullopt;
   }
   for (std::size_t i = 0; i < rows; ++i) {
-    gone[i] = (static_cast<unsigned char>(bits[i / 8]) >> i % 8 & 1U) != 0;
+    deleted[i] = (static_cast<unsigned char>(bits[i / 8]) >> i % 8 & 1U) != 0;
   }
-  return gone;
+  return deleted;
 }
 
 absl::Status CorruptBlock(const Connection& connection, Side side, std::string_view table,
@@ -99,19 +99,19 @@ absl::StatusOr<bool> BlockCursor::Next() {
   if (!ParseIndex()) {
     return Corrupt("index@", "no rows");
   }
-  std::optional<std::vector<bool>> gone =
-      ParseGone(id_, select_.Blob(4), select_.Integer(5), rows_.size());
-  if (!gone.has_value()) {
+  std::optional<std::vector<bool>> deleted =
+      ParseDeletionBitmap(id_, select_.Blob(4), select_.Integer(5), rows_.size());
+  if (!deleted.has_value()) {
     return Corrupt("gone@", "wrong checksum");
   }
-  gone_ = *std::move(gone);
+  deleted_ = *std::move(deleted);
   return true;
 }
 
 bool BlockCursor::ParseIndex() {
   value_bytes_ = 0;
   for (std::string_view rest = index_; !rest.empty();) {
-    if (rest.size() < kHeaderBytes) {
+    if (rest.size() < kIndexHeaderBytes) {
       return false;
     }
     const char* from = rest.data();

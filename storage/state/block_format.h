@@ -1,7 +1,7 @@
-// The rows of the data in state.db, many to a block. Values are compressed, and kept apart from the index, so that a
-// start need not read them.
+// Stores the rows of state.db in blocks. Values are compressed, and kept apart from the index, so that a
+// start need not read them. A row without its value is called a head.
 //
-// LAYOUT of each side (storage/state/state_tables.h). Numbers within blobs are little-endian.
+// LAYOUT of each side (set of tables; storage/state/state_tables.h). Numbers within blobs are little-endian.
 //   index_a         one row per block
 //     id              INTEGER  primary key: the ID of the block's first row, with its highest bit flipped, since
 //                              SQLite's integers are signed
@@ -12,9 +12,9 @@
 //   values_a        one row per block that has values
 //     id              INTEGER  primary key: the block's
 //     content         BLOB     one Zstandard frame of its values, in the order of their rows
-//   gone_a          one row per block that has lost some of its rows
+//   gone_a          one row per block that has deleted rows
 //     id              INTEGER  primary key: the block's
-//     rows            BLOB     one bit for each row of the block, the lowest first: 1 if it is gone
+//     rows            BLOB     one bit for each row of the block, the lowest first: 1 if it is deleted
 //     checksum        INTEGER  of both
 
 #ifndef LOCKSTEP_STORAGE_STATE_BLOCK_FORMAT_H_
@@ -35,21 +35,21 @@
 
 namespace lockstep::storage {
 
-// The ID of a block in the file, and back.
+// Converts a block ID to its stored form, or back.
 constexpr std::uint64_t StoredBlockId(std::uint64_t id) { return id ^ std::uint64_t{1} << 63; }
 
-// What a row takes in its block, before compression.
+// Returns the size of a row in its block, before compression.
 std::size_t BytesInBlock(const kv::RowView& head);
 void AppendToIndex(const kv::RowView& head, std::string* index);
 
 std::uint64_t ChecksumOfValues(std::uint64_t id, std::string_view content);
 std::uint64_t ChecksumOfIndex(std::uint64_t id, std::string_view rows,
                               std::uint64_t values_checksum);
-std::uint64_t ChecksumOfGone(std::uint64_t id, std::string_view bits);
-// Which of so many rows are gone, by the columns of gone_a, which are empty and 0 if it has no row for the block.
-// Nullopt if they are corrupt.
-std::optional<std::vector<bool>> ParseGone(std::uint64_t id, std::string_view bits,
-                                           std::uint64_t checksum, std::size_t rows);
+std::uint64_t ChecksumOfBitmap(std::uint64_t id, std::string_view bits);
+// Decodes a block's deletion bitmap from the columns of gone_a, which are empty and 0 if that table has no row for the
+// block. Returns nullopt if they are corrupt.
+std::optional<std::vector<bool>> ParseDeletionBitmap(std::uint64_t id, std::string_view bits,
+                                                     std::uint64_t checksum, std::size_t rows);
 
 absl::Status CorruptBlock(const Connection& connection, Side side, std::string_view table,
                           std::uint64_t id, std::string_view what);
@@ -61,19 +61,19 @@ class BlockCursor {
   // `connection` must outlive this.
   BlockCursor(const Connection& connection, Side side);
 
-  // Goes to before the block that has this row, if any has, or else before one of its neighbours.
+  // Positions the cursor before the block that contains the row, or before a neighbouring block if none does.
   void Seek(std::uint64_t row_id);
   // Reads the index of the next block; false after the last one.
   absl::StatusOr<bool> Next();
-  // Gives rows() their values.
+  // Loads the values of rows().
   absl::Status ReadValues();
-  // Ends the walk, so that it holds no lock. The block stays readable.
+  // Stops the iteration and releases its lock. The current block stays readable.
   void Stop() { select_.Reset(); }
 
   std::uint64_t id() const { return id_; }
-  // Until the next call of Next(). Those that are gone are among them.
+  // Returns the block's rows, including deleted ones. They are valid until Next() is called.
   const std::vector<kv::SplitRow>& rows() const { return rows_; }
-  bool IsGone(std::size_t row) const { return gone_[row]; }
+  bool IsDeleted(std::size_t row) const { return deleted_[row]; }
 
   absl::Status Corrupt(std::string_view table, std::string_view what) const {
     return CorruptBlock(*connection_, side_, table, id_, what);
@@ -92,7 +92,7 @@ class BlockCursor {
   std::string index_;
   std::string values_;
   std::vector<kv::SplitRow> rows_;
-  std::vector<bool> gone_;
+  std::vector<bool> deleted_;
 };
 
 }  // namespace lockstep::storage

@@ -12,11 +12,11 @@
 namespace lockstep::storage {
 namespace {
 
-// What one of the deltas does to a row.
+// One delta's change to a row.
 struct Change {
   std::uint64_t id = 0;
-  std::size_t delta = 0;   // its number
-  bool was_there = true;   // before
+  std::size_t delta = 0;   // the index of the delta
+  bool existed = true;     // before the change
   kv::Row* row = nullptr;  // null if it is removed
 };
 
@@ -51,7 +51,7 @@ kv::Delta Join(std::vector<kv::Delta> deltas) {
       if (std::binary_search(mentioned.begin(), mentioned.end(), row.id)) {
         changes.push_back({.id = row.id,
                            .delta = i,
-                           .was_there = false,
+                           .existed = false,
                            .row = &kept.emplace_back(std::move(row))});
       } else {
         joined.added.push_back(std::move(row));
@@ -65,17 +65,17 @@ kv::Delta Join(std::vector<kv::Delta> deltas) {
     return std::pair(a.id, a.delta) < std::pair(b.id, b.delta);
   });
 
-  bool was_there = false;
+  bool existed = false;
   for (auto change = changes.begin(); change != changes.end(); ++change) {
     if (change == changes.begin() || std::prev(change)->id != change->id) {
-      was_there = change->was_there;
+      existed = change->existed;
     }
     if (std::next(change) != changes.end() && std::next(change)->id == change->id) {
-      continue;  // the last one counts
+      continue;  // the last change wins
     }
     if (change->row != nullptr) {
-      (was_there ? joined.changed : joined.added).push_back(std::move(*change->row));
-    } else if (was_there) {
+      (existed ? joined.changed : joined.added).push_back(std::move(*change->row));
+    } else if (existed) {
       joined.removed.push_back(change->id);
     }
   }

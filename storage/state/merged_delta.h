@@ -1,4 +1,4 @@
-// The changes of a checkpoint, which the core takes in pieces, as one.
+// Merges the deltas of a checkpoint, which the core collects in several steps.
 
 #ifndef LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_
 #define LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_
@@ -9,8 +9,8 @@
 
 namespace lockstep::storage {
 
-// What leads where all of `deltas` lead, one after the other. A row that one of them adds and a
-// later one removes is not in it. REQUIRES: there is at least one.
+// Returns one delta with the effect of applying `deltas` in order. A row that is added and later removed is omitted.
+// REQUIRES: `deltas` is not empty.
 kv::Delta Join(std::vector<kv::Delta> deltas);
 
 }  // namespace lockstep::storage

@@ -15,11 +15,11 @@
 namespace lockstep::storage {
 namespace {
 
-// A block with no more left than this is joined with its neighbours. To do that earlier would save
-// room, and write most rows once more.
+// A block with at most this many live bytes is merged with its neighbours. Merging earlier would save space, but write
+// most rows once more.
 constexpr std::size_t kBytesLeftMin = kBlockBytes / 4;
-// It is left alone as long as these are so many times as large: they would be written again for it.
-constexpr std::size_t kMuchLarger = 4;
+// Blocks whose sizes differ by more than this factor are not merged, to avoid rewriting the larger one.
+constexpr std::size_t kMergeRatioMax = 4;
 
 bool IsSparse(const StateBlock& block) { return block.bytes_in_use < block.bytes / 4; }
 
@@ -50,8 +50,8 @@ void StateBlock::Add(const RowView& head) {
   bytes_in_use += rows.back().bytes;
 }
 
-void StateBlock::SetGone(Row& row) {
-  row.is_gone = true;
+void StateBlock::MarkDeleted(Row& row) {
+  row.is_deleted = true;
   bytes_in_use -= row.bytes;
 }
 
@@ -64,9 +64,9 @@ BlockWriter::BlockWriter(const Connection& connection, Side side)
       insert_values_(connection.Declare(Of(side, "INSERT INTO values@(id, content) VALUES(?, ?)"))),
       delete_(connection.Declare(Of(side, "DELETE FROM index@ WHERE id = ?"))),
       delete_values_(connection.Declare(Of(side, "DELETE FROM values@ WHERE id = ?"))),
-      set_gone_(
+      set_bitmap_(
           connection.Declare(Of(side, "REPLACE INTO gone@(id, rows, checksum) VALUES(?, ?, ?)"))),
-      delete_gone_(connection.Declare(Of(side, "DELETE FROM gone@ WHERE id = ?"))) {}
+      delete_bitmap_(connection.Declare(Of(side, "DELETE FROM gone@ WHERE id = ?"))) {}
 
 void BlockWriter::Resume(StateBlockMap blocks) {
   blocks_ = std::move(blocks);
@@ -112,14 +112,14 @@ absl::Status BlockWriter::Flush() {
   LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
   pending_index_.clear();
   pending_values_.clear();
-  // Copied, so that each has the memory that it needs and no more.
+  // Copy instead of moving, so that the stored block has no spare capacity.
   blocks_.emplace(id, pending_);
   pending_ = {};
   changed_.insert(id);
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t tidy_bytes_max) {
+absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_bytes_max) {
   changed_.clear();
   for (const std::uint64_t id : delta.removed) {
     LOCKSTEP_RETURN_IF_ERROR(Remove(id));
@@ -129,10 +129,11 @@ absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t tidy_bytes
   }
   LOCKSTEP_RETURN_IF_ERROR(Insert(Merge(ViewsOf(delta.added), ViewsOf(delta.changed))));
   for (const std::uint64_t block : std::exchange(changed_, {})) {
-    LOCKSTEP_RETURN_IF_ERROR(Tidy(block, &tidy_bytes_max));
+    LOCKSTEP_RETURN_IF_ERROR(Compact(block, &compact_bytes_max));
   }
-  while (!deferred_.empty() && tidy_bytes_max > 0) {
-    LOCKSTEP_RETURN_IF_ERROR(Tidy(deferred_.extract(deferred_.begin()).value(), &tidy_bytes_max));
+  while (!deferred_.empty() && compact_bytes_max > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(
+        Compact(deferred_.extract(deferred_.begin()).value(), &compact_bytes_max));
   }
   return absl::OkStatus();
 }
@@ -148,16 +149,16 @@ absl::Status BlockWriter::Clear() {
 }
 
 absl::Status BlockWriter::Remove(std::uint64_t id) {
-  const Place next = blocks_.upper_bound(id);
+  const BlockIterator next = blocks_.upper_bound(id);
   if (next != blocks_.begin()) {
-    const Place place = std::prev(next);
-    StateBlock& block = place->second;
+    const BlockIterator it = std::prev(next);
+    StateBlock& block = it->second;
     const auto row =
         std::partition_point(block.rows.begin(), block.rows.end(),
                              [id](const StateBlock::Row& each) { return each.id < id; });
-    if (row != block.rows.end() && row->id == id && !row->is_gone) {
-      block.SetGone(*row);
-      changed_.insert(place->first);
+    if (row != block.rows.end() && row->id == id && !row->is_deleted) {
+      block.MarkDeleted(*row);
+      changed_.insert(it->first);
       return absl::OkStatus();
     }
   }
@@ -167,13 +168,13 @@ absl::Status BlockWriter::Remove(std::uint64_t id) {
 
 absl::Status BlockWriter::Insert(const std::vector<RowView>& rows) {
   for (auto row = rows.begin(); row != rows.end();) {
-    const Place next = blocks_.upper_bound(row->id);
-    const Place place = next == blocks_.begin() ? next : std::prev(next);
-    if (place != next && place->second.rows.back().id >= row->id) {
-      const std::uint64_t last = place->second.rows.back().id;
+    const BlockIterator next = blocks_.upper_bound(row->id);
+    const BlockIterator it = next == blocks_.begin() ? next : std::prev(next);
+    if (it != next && it->second.rows.back().id >= row->id) {
+      const std::uint64_t last = it->second.rows.back().id;
       const auto end =
           std::find_if(row, rows.end(), [last](const RowView& each) { return each.id > last; });
-      LOCKSTEP_RETURN_IF_ERROR(Rewrite(place, next, {row, end}));
+      LOCKSTEP_RETURN_IF_ERROR(Rewrite(it, next, {row, end}));
       row = end;
       continue;
     }
@@ -185,20 +186,21 @@ absl::Status BlockWriter::Insert(const std::vector<RowView>& rows) {
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Rewrite(Place first, Place last, const std::vector<RowView>& added) {
+absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
+                                  const std::vector<RowView>& added) {
   std::deque<std::string> contents;  // `rows` point into them
   std::vector<kv::SplitRow> rows;
-  for (Place place = first; place != last; ++place) {
-    const StateBlock& block = place->second;
-    cursor_.Seek(place->first);
+  for (BlockIterator it = first; it != last; ++it) {
+    const StateBlock& block = it->second;
+    cursor_.Seek(it->first);
     const absl::StatusOr<bool> found = cursor_.Next();
     cursor_.Stop();
     LOCKSTEP_RETURN_IF_ERROR(found.status());
-    if (!*found || cursor_.id() != place->first || cursor_.rows().size() != block.rows.size()) {
-      return CorruptBlock(*connection_, side_, "index@", place->first, "missing");
+    if (!*found || cursor_.id() != it->first || cursor_.rows().size() != block.rows.size()) {
+      return CorruptBlock(*connection_, side_, "index@", it->first, "missing");
     }
     LOCKSTEP_RETURN_IF_ERROR(cursor_.ReadValues());
-    // Never reallocated.
+    // The reservation keeps the views into `content` valid.
     std::string& content = contents.emplace_back();
     content.reserve(block.bytes_in_use);
     const auto keep = [&content](std::string_view bytes) {
@@ -206,7 +208,7 @@ absl::Status BlockWriter::Rewrite(Place first, Place last, const std::vector<Row
       return std::string_view(content).substr(content.size() - bytes.size());
     };
     for (std::size_t i = 0; i < block.rows.size(); ++i) {
-      if (!block.rows[i].is_gone) {
+      if (!block.rows[i].is_deleted) {
         kv::SplitRow& row = rows.emplace_back(cursor_.rows()[i]);
         if (row.head.id != block.rows[i].id || BytesInBlock(row.head) != block.rows[i].bytes) {
           return cursor_.Corrupt("index@", "other rows");
@@ -234,37 +236,37 @@ absl::Status BlockWriter::Rewrite(Place first, Place last, const std::vector<Row
   return Flush();
 }
 
-absl::Status BlockWriter::Delete(Place first, Place last) {
-  for (Place place = first; place != last; ++place) {
+absl::Status BlockWriter::Delete(BlockIterator first, BlockIterator last) {
+  for (BlockIterator it = first; it != last; ++it) {
     for (Statement* statement : {&delete_, &delete_values_}) {
-      statement->Bind(1, StoredBlockId(place->first));
+      statement->Bind(1, StoredBlockId(it->first));
       LOCKSTEP_RETURN_IF_ERROR(statement->Run());
     }
-    if (place->second.bytes_in_use != place->second.bytes) {
-      delete_gone_.Bind(1, StoredBlockId(place->first));
-      LOCKSTEP_RETURN_IF_ERROR(delete_gone_.Run());
+    if (it->second.bytes_in_use != it->second.bytes) {
+      delete_bitmap_.Bind(1, StoredBlockId(it->first));
+      LOCKSTEP_RETURN_IF_ERROR(delete_bitmap_.Run());
     }
   }
   blocks_.erase(first, last);
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Tidy(std::uint64_t block, std::uint64_t* budget) {
-  const Place place = blocks_.find(block);
-  if (place == blocks_.end()) {
+absl::Status BlockWriter::Compact(std::uint64_t block, std::uint64_t* budget) {
+  const BlockIterator it = blocks_.find(block);
+  if (it == blocks_.end()) {
     return absl::OkStatus();
   }
-  std::size_t bytes = place->second.bytes_in_use;
+  std::size_t bytes = it->second.bytes_in_use;
   if (bytes == 0) {
-    return Delete(place, std::next(place));
+    return Delete(it, std::next(it));
   }
-  const auto fits = [&](Place neighbour) {
+  const auto fits = [&](BlockIterator neighbour) {
     const std::size_t others = neighbour->second.bytes_in_use;
     return MayShareBlock(neighbour->first, block) && bytes + others <= kBlockBytes &&
-           std::min(bytes, others) >= std::max(bytes, others) / kMuchLarger;
+           std::min(bytes, others) >= std::max(bytes, others) / kMergeRatioMax;
   };
-  Place first = place;
-  Place last = std::next(place);
+  BlockIterator first = it;
+  BlockIterator last = std::next(it);
   if (bytes <= kBytesLeftMin) {
     while (first != blocks_.begin() && fits(std::prev(first))) {
       --first;
@@ -274,28 +276,28 @@ absl::Status BlockWriter::Tidy(std::uint64_t block, std::uint64_t* budget) {
       bytes += last->second.bytes_in_use;
     }
   }
-  if (std::next(first) != last || IsSparse(place->second)) {
+  if (std::next(first) != last || IsSparse(it->second)) {
     if (*budget > 0) {
       *budget -= std::min<std::uint64_t>(*budget, bytes);
       return Rewrite(first, last, {});
     }
     deferred_.insert(block);
   }
-  return place->second.bytes_in_use == place->second.bytes ? absl::OkStatus()
-                                                           : WriteGone(place->first, place->second);
+  return it->second.bytes_in_use == it->second.bytes ? absl::OkStatus()
+                                                     : WriteDeletionBitmap(it->first, it->second);
 }
 
-absl::Status BlockWriter::WriteGone(std::uint64_t block, const StateBlock& content) {
+absl::Status BlockWriter::WriteDeletionBitmap(std::uint64_t block, const StateBlock& content) {
   std::string bits((content.rows.size() + 7) / 8, '\0');
   for (std::size_t i = 0; i < content.rows.size(); ++i) {
-    if (content.rows[i].is_gone) {
+    if (content.rows[i].is_deleted) {
       bits[i / 8] = static_cast<char>(static_cast<unsigned char>(bits[i / 8]) | 1U << i % 8);
     }
   }
-  set_gone_.Bind(1, StoredBlockId(block));
-  set_gone_.BindBlob(2, bits);
-  set_gone_.Bind(3, ChecksumOfGone(block, bits));
-  return set_gone_.Run();
+  set_bitmap_.Bind(1, StoredBlockId(block));
+  set_bitmap_.BindBlob(2, bits);
+  set_bitmap_.Bind(3, ChecksumOfBitmap(block, bits));
+  return set_bitmap_.Run();
 }
 
 }  // namespace lockstep::storage

@@ -1,12 +1,12 @@
-// Writes the rows of state.db (storage/state/block_format.h), so that a checkpoint costs what has changed: what is new
-// fills blocks of its own, and of what is gone a block notes one bit.
+// Writes the rows of state.db in blocks (storage/state/block_format.h). The cost of a checkpoint is proportional to its
+// changes: new rows fill new blocks, and deleting a row sets one bit.
 //
 // INVARIANTS
-//   (1) The rows of a block have lower ids than those of the next one.
-//   (2) Rows whose ids differ in the highest byte are in different blocks. Those of one table of
-//       the data (core/kv/format/tables.h) are then changed without writing those of another.
-//   (3) At least a quarter of each block is in use, and where there is less than 8 KiB in one, there
-//       is much more or much less in its neighbours. This may be restored later if the disk lacks space.
+//   (1) The rows of a block have lower IDs than those of the next block.
+//   (2) Rows whose IDs differ in the highest byte are in different blocks, so that changing one logical table
+//       (core/kv/format/tables.h) does not rewrite another.
+//   (3) At least a quarter of each block is in use, and a block with less than 8 KiB has only much larger or much
+//       smaller neighbours. Restoring this may be deferred if the disk lacks space.
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_BLOCKS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_BLOCKS_H_
@@ -31,22 +31,22 @@ namespace lockstep::storage {
 
 using kv::RowView;
 
-// A block takes no more rows than fit into so many bytes before compression, but at least one.
+// The maximum size of a block before compression, unless it has only one row.
 inline constexpr std::size_t kBlockBytes = 32 << 10;
 
 // INVARIANT 2.
 constexpr bool MayShareBlock(std::uint64_t a, std::uint64_t b) { return (a ^ b) >> 56 == 0; }
 
-// What the writer keeps in memory of each block.
+// The writer's in-memory metadata for a block.
 struct StateBlock {
   struct Row {
     std::uint64_t id = 0;
     std::uint32_t bytes = 0;
-    bool is_gone = false;
+    bool is_deleted = false;
   };
 
   void Add(const RowView& head);
-  void SetGone(Row& row);
+  void MarkDeleted(Row& row);
 
   std::vector<Row> rows;  // by ID, ascending
   std::uint32_t bytes = 0;
@@ -54,43 +54,42 @@ struct StateBlock {
 };
 using StateBlockMap = std::map<std::uint64_t, StateBlock>;  // by the block's ID
 
-// Writes to one side. Each function needs an open transaction. After an error, or if the transaction
-// is not committed, the object no longer knows what is in the file.
+// Writes to one side, that is, one of the file's two sets of tables. Each method needs an open transaction. After an
+// error or a rollback, the writer no longer matches the file.
 class BlockWriter {
  public:
   // `connection` must outlive this object.
   BlockWriter(const Connection& connection, Side side);
 
-  // The side holds these blocks: to be told once, unless it is empty.
+  // Sets the blocks that the side already holds. Call it once, unless the side is empty.
   void Resume(StateBlockMap blocks);
 
-  // Adds a row after all that are there, or are pending; Flush() writes what is pending.
+  // Adds a row after all stored and pending rows. Flush() writes the pending rows.
   absl::Status Append(std::uint64_t id, std::string_view content);
   absl::Status Flush();
 
-  // Removes, changes and adds rows. DataLoss for one that should be there and is not: it was lost
-  // by the file, or never there. It rewrites about `tidy_bytes_max` for INVARIANT 3, and defers the rest to later calls.
+  // Removes, changes and adds rows. Returns DataLoss if a row to remove or change is missing. Rewrites up to about
+  // `compact_bytes_max` for INVARIANT 3, and defers the rest to later calls.
   absl::Status Apply(const kv::Delta& delta,
-                     std::uint64_t tidy_bytes_max = std::numeric_limits<std::uint64_t>::max());
+                     std::uint64_t compact_bytes_max = std::numeric_limits<std::uint64_t>::max());
   bool has_deferred() const { return !deferred_.empty(); }
 
   // Removes all rows.
   absl::Status Clear();
 
  private:
-  using Place = StateBlockMap::iterator;
+  using BlockIterator = StateBlockMap::iterator;
 
   absl::Status Append(const kv::SplitRow& row);
   absl::Status Remove(std::uint64_t id);
   absl::Status Insert(const std::vector<RowView>& rows);
-  // Makes blocks anew from `first` on and before `last`, of what is left of their rows and these,
-  // whose ids are between theirs.
-  absl::Status Rewrite(Place first, Place last, const std::vector<RowView>& added);
-  absl::Status Delete(Place first, Place last);
-  // Keeps INVARIANT 3 around a block that has changed, and writes which of its rows are gone. Subtracts what it
-  // rewrites from `budget`.
-  absl::Status Tidy(std::uint64_t block, std::uint64_t* budget);
-  absl::Status WriteGone(std::uint64_t block, const StateBlock& content);
+  // Rebuilds the blocks [first, last) from their live rows and `added`, whose IDs lie within their range.
+  absl::Status Rewrite(BlockIterator first, BlockIterator last, const std::vector<RowView>& added);
+  absl::Status Delete(BlockIterator first, BlockIterator last);
+  // Restores INVARIANT 3 around a changed block, and writes its deletion bitmap. Subtracts the rewritten bytes from
+  // `budget`.
+  absl::Status Compact(std::uint64_t block, std::uint64_t* budget);
+  absl::Status WriteDeletionBitmap(std::uint64_t block, const StateBlock& content);
 
   const Connection* connection_;
   Side side_;
@@ -99,11 +98,11 @@ class BlockWriter {
   Statement insert_values_;
   Statement delete_;
   Statement delete_values_;
-  Statement set_gone_;
-  Statement delete_gone_;
+  Statement set_bitmap_;
+  Statement delete_bitmap_;
 
   StateBlockMap blocks_;
-  std::set<std::uint64_t> changed_;   // blocks, by Apply()
+  std::set<std::uint64_t> changed_;   // blocks that Apply() has changed
   std::set<std::uint64_t> deferred_;  // blocks that may violate INVARIANT 3
   // The block that Append() fills.
   StateBlock pending_;

@@ -8,8 +8,7 @@
 namespace lockstep::storage {
 namespace {
 
-// An error, or `done`.
-absl::StatusOr<StateResult> Unless(const absl::Status& error, StateResult done) {
+absl::StatusOr<StateResult> ErrorOr(const absl::Status& error, StateResult done) {
   if (!error.ok()) {
     return error;
   }
@@ -17,7 +16,7 @@ absl::StatusOr<StateResult> Unless(const absl::Status& error, StateResult done) 
 }
 
 absl::StatusOr<StateResult> Do(Checkpoint& checkpoint, Disk& disk) {
-  return Unless(disk.Store(Join(std::move(checkpoint.deltas))), checkpoint.id);
+  return ErrorOr(disk.Store(Join(std::move(checkpoint.deltas))), checkpoint.id);
 }
 
 absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
@@ -29,7 +28,7 @@ absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const ForgetParts&, Disk& disk) {
-  return Unless(disk.ForgetParts(), {});
+  return ErrorOr(disk.ForgetParts(), {});
 }
 
 absl::StatusOr<StateResult> Do(StateWrite& write, Disk& disk) {
@@ -37,7 +36,7 @@ absl::StatusOr<StateResult> Do(StateWrite& write, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const CloseView&, Disk& disk) {
-  return Unless(disk.CloseView(), {});
+  return ErrorOr(disk.CloseView(), {});
 }
 
 absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
@@ -49,7 +48,7 @@ absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
-  return Unless(disk.Maintain(maintenance), Maintained{});
+  return ErrorOr(disk.Maintain(maintenance), Maintained{});
 }
 
 }  // namespace

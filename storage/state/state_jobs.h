@@ -1,6 +1,5 @@
-// What a replica wants done with state.db, as jobs that are done one after the other. The server's
-// driver and the simulator's do them with this, so that what is tried in the one is the order of
-// the other.
+// Turns a replica's effects on state.db into jobs that run sequentially. The server and the simulator share this code,
+// so both run the jobs in the same order.
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_
@@ -17,12 +16,12 @@
 
 namespace lockstep::storage {
 
-// To end the view that parts of snapshots were read from.
+// Closes the read transaction from which snapshot chunks were read.
 struct CloseView {};
 
 using StateJob = std::variant<StateWrite, CloseView, raft::PartWanted, Maintenance>;
 
-// Moves out of `effects` what concerns state.db, in the order in which it is to be done.
+// Moves the work on state.db out of `effects`, in execution order.
 std::vector<StateJob> TakeStateJobs(Effects& effects);
 
 struct PartStored {
@@ -34,20 +33,18 @@ struct PartRead {
   raft::SnapshotPart part;
 };
 struct Maintained {};
-// What the replica is to be told of a job: nothing, that a checkpoint is stored, or one of the
-// above.
+// The result of a job for the replica. A CheckpointId means that the checkpoint is stored.
 using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained>;
 
-// Does one job, and takes the changes of a checkpoint out of it. An error is final for the running
-// node.
+// Runs one job, and consumes the deltas of a checkpoint. An error is fatal for the node.
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);
 
-// Loads run beside these jobs. An error is final here too.
+// Loads values, and may run concurrently with the jobs. An error is fatal for the node.
 absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader);
 // The error with which a node stops for Effects::has_lost_value.
 absl::Status LostValueError();
 
-// Tells the replica what came of a job.
+// Delivers the result of a job to the replica.
 void Report(StateResult result, Replica& replica, Instant now);
 
 }  // namespace lockstep::storage

@@ -24,7 +24,7 @@ absl::StatusOr<bool> RowReader::Next() {
         return false;
       }
     }
-    if (!cursor_.IsGone(next_) && cursor_.rows()[next_].head.id > after_) {
+    if (!cursor_.IsDeleted(next_) && cursor_.rows()[next_].head.id > after_) {
       break;
     }
   }
@@ -70,8 +70,8 @@ absl::StatusOr<bool> RowReader::NextBlock() {
     block.rows.reserve(rows.size());
     for (std::size_t i = 0; i < rows.size(); ++i) {
       block.Add(rows[i].head);
-      if (cursor_.IsGone(i)) {
-        block.SetGone(block.rows.back());
+      if (cursor_.IsDeleted(i)) {
+        block.MarkDeleted(block.rows.back());
       }
     }
   }
@@ -141,7 +141,7 @@ absl::StatusOr<StoredMachine> ReadMachine(const Connection& connection, Side sid
   std::optional<kv::Machine> machine =
       kv::Machine::FromRows(summary, membership, others, expected, next, contradiction);
   while (!machine.has_value() && next() != nullptr) {
-    // The rest may tell that the file is damaged, which explains a contradiction.
+    // Read the remaining rows: corruption in them would explain the contradiction.
   }
   LOCKSTEP_RETURN_IF_ERROR(failure);
   LOCKSTEP_RETURN_IF_ERROR(CheckCount(connection, side, keys + others.size(), count));

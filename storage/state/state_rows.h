@@ -1,4 +1,4 @@
-// Reads the rows of one side of state.db in their order (storage/state/block_format.h).
+// Reads the rows of one side (set of tables) of state.db in ID order (storage/state/block_format.h).
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_
@@ -20,30 +20,29 @@
 namespace lockstep::storage {
 
 enum class Values : std::uint8_t {
-  kJoined,          // rows are whole
-  kJoinedIfIntact,  // the same, but a row whose value is corrupt is a head, and no error
-  kVerified,        // rows are heads; their values are read and checked
-  kSkipped,         // rows are heads
+  kJoined,          // rows include their values
+  kJoinedIfIntact,  // like kJoined, but a corrupt value is omitted without an error
+  kVerified,        // values are read and verified, but omitted
+  kSkipped,         // values are not read
 };
 
 class RowReader {
  public:
   RowReader() = default;  // to be assigned to before use
-  // Notes in `blocks`, if it is given, where the rows are that were read. It and `connection` must outlive
-  // this object.
+  // Records the metadata of each block in `blocks`, unless that is null. Both it and `connection` must outlive this.
   RowReader(const Connection& connection, Side side, Values values = Values::kJoined,
             StateBlockMap* blocks = nullptr)
       : cursor_(connection, side), values_(values), blocks_(blocks) {}
 
-  // Goes to before the first row whose id is greater.
+  // Positions the reader before the first row whose ID is greater than `after`.
   void Start(std::uint64_t after);
-  // Goes to the next row; false after the last one. DataLoss names the block that is corrupt.
+  // Advances to the next row, and returns false at the end. A DataLoss error names the corrupt block.
   absl::StatusOr<bool> Next();
-  // The row, until the next call of Next() or Stop().
+  // Returns the current row, which is valid until Next() or Stop() is called.
   const RowView& row() const { return row_; }
-  // With kJoinedIfIntact: why row() is a head.
+  // With kJoinedIfIntact, returns why row() lacks its value.
   const absl::Status& corruption() const { return corruption_; }
-  // Ends the walk, so that it holds on to nothing.
+  // Stops the iteration and releases its lock.
   void Stop();
 
  private:
@@ -62,18 +61,18 @@ class RowReader {
   absl::Status corruption_;
 };
 
-// All rows of one side, of which there are `count`, and where they are.
+// All rows of one side, and their blocks.
 struct StoredRows {
   std::vector<kv::Row> rows;
   StateBlockMap blocks;
 };
 absl::StatusOr<StoredRows> ReadRows(const Connection& connection, Side side, std::uint64_t count);
 
-// DataLoss unless the side has as many rows as its summary says.
+// Returns DataLoss unless `found` equals `count`, the number of rows in the summary.
 absl::Status CheckCount(const Connection& connection, Side side, std::uint64_t found,
                         std::uint64_t count);
 
-// The state machine of one side, which has `count` rows.
+// The state machine that was loaded from one side, and its blocks.
 struct StoredMachine {
   std::unique_ptr<kv::Machine> machine;  // null if the rows contradict each other or the summary
   StateBlockMap blocks;

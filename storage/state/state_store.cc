@@ -356,7 +356,8 @@ absl::Status StateStore::Impl::TryLower(const Format& format) {
     LOCKSTEP_RETURN_IF_ERROR(MigrateTables(*writer_, vfs_, *format_, &rows).status());
   }
   const bool has_blocks = &format == &StateFormat6();
-  LOCKSTEP_RETURN_IF_ERROR(has_blocks ? LowerTablesTo6(*writer_, vfs_) : LowerTablesTo3(*writer_));
+  LOCKSTEP_RETURN_IF_ERROR(has_blocks ? DowngradeTablesTo6(*writer_, vfs_)
+                                      : DowngradeTablesTo3(*writer_));
   LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, format, identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
   format_ = &format;

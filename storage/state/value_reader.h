@@ -19,7 +19,7 @@ class ValueReader {
   // `connection` must outlive this.
   explicit ValueReader(const Connection& connection);
 
-  // The values of these rows of the current data, which ascend. Empty for a row that is not there.
+  // Returns the values of `rows`, whose IDs must ascend. The value of a missing row is empty.
   absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
 
  private:

@@ -38,7 +38,7 @@ std::optional<BackupFile> ParseBackupName(const std::string& name, Origin origin
   return BackupFile{.name = name, .time = *time, .revision = revision};
 }
 
-// Another member may have removed it.
+// Another member may have removed the file.
 absl::Status RemoveIfPresent(FileSystem& files, const std::filesystem::path& path) {
   const absl::Status removed = files.Remove(path);
   return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
@@ -81,19 +81,19 @@ bool BackupDirectory::IsDue(Duration time) const {
 absl::Status BackupDirectory::Add(Duration time, const raft::Membership& members,
                                   const WriteDatabase& write) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(host_.files, options_.path));
-  LOCKSTEP_RETURN_IF_ERROR(RemoveStaleParts(members));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveStalePartials(members));
   if (newest_) {
-    // The new file may need their space. An error must not prevent it, and recurs below.
+    // Free space for the new file. An error here must not prevent the backup, and recurs below.
     DeleteExpired(*newest_).IgnoreError();
   }
-  const std::filesystem::path part = options_.path / PartName(options_.node.value);
-  const absl::StatusOr<BackupFile> written = WritePart(time, write);
+  const std::filesystem::path partial = options_.path / PartialName(options_.node.value);
+  const absl::StatusOr<BackupFile> written = WritePartial(time, write);
   const absl::Status status = written.ok() ? Refresh() : written.status();
   if (!status.ok() || !IsDue(time)) {
-    host_.files.Remove(part).IgnoreError();  // the next attempt tries again
+    host_.files.Remove(partial).IgnoreError();  // the next attempt tries again
     return status;
   }
-  LOCKSTEP_RETURN_IF_ERROR(MoveFile(host_.files, part, options_.path / written->name));
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(host_.files, partial, options_.path / written->name));
   newest_ = *written;
   log_.Write(LogLevel::kInfo, "backup-written",
              {Field("file", (options_.path / written->name).string()),
@@ -116,29 +116,30 @@ absl::StatusOr<std::vector<BackupFile>> BackupDirectory::List() const {
   return backups;
 }
 
-std::string BackupDirectory::PartName(std::uint64_t node) const {
+std::string BackupDirectory::PartialName(std::uint64_t node) const {
   return absl::StrCat("lockstep-", OriginText(options_.origin), "-", node, ".part");
 }
 
-absl::Status BackupDirectory::RemoveStaleParts(const raft::Membership& members) const {
+absl::Status BackupDirectory::RemoveStalePartials(const raft::Membership& members) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names,
                             host_.files.ListDirectory(options_.path));
   for (const std::string& name : names) {
     const std::vector<std::string> fields = absl::StrSplit(name, absl::ByAnyChar("-."));
     NodeId node;
     if (fields.size() == 4 && absl::SimpleAtoi(fields[2], &node.value) &&
-        name == PartName(node.value) && (node == options_.node || members.Find(node) == nullptr)) {
+        name == PartialName(node.value) &&
+        (node == options_.node || members.Find(node) == nullptr)) {
       LOCKSTEP_RETURN_IF_ERROR(RemoveIfPresent(host_.files, options_.path / name));
     }
   }
   return absl::OkStatus();
 }
 
-absl::StatusOr<BackupFile> BackupDirectory::WritePart(Duration time,
-                                                      const WriteDatabase& write) const {
-  const std::filesystem::path part = options_.path / PartName(options_.node.value);
+absl::StatusOr<BackupFile> BackupDirectory::WritePartial(Duration time,
+                                                         const WriteDatabase& write) const {
+  const std::filesystem::path partial = options_.path / PartialName(options_.node.value);
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file,
-                            host_.files.Create(part, kBackupMode));
+                            host_.files.Create(partial, kBackupMode));
   std::uint64_t size = 0;
   const auto append = [&](std::string_view bytes, std::uint64_t /*remaining*/) {
     const std::uint64_t offset = std::exchange(size, size + bytes.size());
@@ -150,7 +151,7 @@ absl::StatusOr<BackupFile> BackupDirectory::WritePart(Duration time,
   LOCKSTEP_RETURN_IF_ERROR(file->Sync());
   LOCKSTEP_RETURN_IF_ERROR(file->Close());
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t bytes,
-                            VerifySnapshot(host_.files, part, options_.check_canceled));
+                            VerifySnapshot(host_.files, partial, options_.check_canceled));
   const Duration named = Milliseconds(time.ns / Milliseconds(1).ns);
   return BackupFile{.name = BackupName(named, exported.revision, options_.origin),
                     .time = named,
@@ -158,7 +159,7 @@ absl::StatusOr<BackupFile> BackupDirectory::WritePart(Duration time,
                     .bytes = bytes};
 }
 
-// Only older ones than `verified`: of two members that finish together, neither deletes the newer file.
+// Deletes only backups older than `verified`, so that two members that finish together both keep the newer file.
 absl::Status BackupDirectory::DeleteExpired(const BackupFile& verified) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<BackupFile> backups, List());
   std::uint64_t kept = 1;

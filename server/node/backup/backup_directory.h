@@ -1,7 +1,7 @@
-// One cluster's backups in a directory, which members and other clusters may share.
+// Manages one cluster's backups in a directory that members and other clusters may share. ORIGIN is its unique ID.
 //
 //   lockstep-TIME-rREVISION-ORIGIN.snapshot  a backup; it was verified before it got this name
-//   lockstep-ORIGIN-NODE.part                one that this member is writing
+//   lockstep-ORIGIN-NODE.part                a partial backup that NODE is writing
 //
 // The directory is the only record of the schedule, so restarts and changes of members do not disturb it. Nothing
 // with another name is read or deleted: a new cluster never rotates out the backups of a lost one.
@@ -29,7 +29,7 @@
 
 namespace lockstep::server {
 
-// For one task at a time.
+// Not thread-safe.
 class BackupDirectory {
  public:
   struct Options {
@@ -38,7 +38,7 @@ class BackupDirectory {
     std::uint64_t keep = 1;
     Origin origin;
     NodeId node;
-    // Called during long reads. An error ends them, and is returned.
+    // Polled during long reads. An error aborts the read, and is returned.
     std::function<absl::Status()> check_canceled;
   };
   using WriteDatabase = std::function<absl::StatusOr<Exported>(const ExportSink& sink)>;
@@ -54,18 +54,18 @@ class BackupDirectory {
   // Whether the interval of `time` has no backup, as of the last Refresh(). Intervals are counted from 1970.
   bool IsDue(Duration time) const;
 
-  // Writes, verifies and names the backup of `time`, unless another member does so first. It deletes those beyond the
-  // retention count before, counted from newest(), and again afterwards. It also removes the partial files of nodes
-  // that are no longer in `members`. REQUIRES: Refresh() has succeeded.
+  // Writes, verifies and names the backup of `time`, unless another member does so first. Deletes backups beyond the
+  // retention count both before, counting from newest(), and afterwards. Also removes the partial files of nodes that
+  // are no longer in `members`. REQUIRES: Refresh() has succeeded.
   absl::Status Add(Duration time, const raft::Membership& members, const WriteDatabase& write);
 
  private:
-  // Newest first. Leaves out those that have failed verification, and those dated more than an interval ahead,
-  // which a wrong clock has named: they would suspend the schedule and displace newer ones.
+  // Lists the backups, newest first. Omits those that failed verification, and those that a wrong clock has dated more
+  // than an interval ahead, which would suspend the schedule and displace newer ones.
   absl::StatusOr<std::vector<BackupFile>> List() const;
-  std::string PartName(std::uint64_t node) const;
-  absl::Status RemoveStaleParts(const raft::Membership& members) const;
-  absl::StatusOr<BackupFile> WritePart(Duration time, const WriteDatabase& write) const;
+  std::string PartialName(std::uint64_t node) const;
+  absl::Status RemoveStalePartials(const raft::Membership& members) const;
+  absl::StatusOr<BackupFile> WritePartial(Duration time, const WriteDatabase& write) const;
   absl::Status DeleteExpired(const BackupFile& verified) const;
 
   const Host host_;

@@ -27,14 +27,14 @@ class BackupScheduler {
   // Cancels a backup in flight.
   void Stop();
 
-  // Nullopt without a backup directory. Thread-safe; does no I/O.
+  // Returns nullopt without a backup directory. Thread-safe; does no I/O.
   std::optional<BackupStatus> status() const;
 
  private:
   void Tick();
-  // OK also if no backup is due, or none is possible for lack of a quorum.
+  // Also returns OK if no backup is due, or none is possible for lack of a quorum.
   absl::Status BackUpIfDue();
-  // Nullopt unless the node knows its cluster, and has no reason to doubt its data.
+  // Returns nullopt unless the node knows its cluster, and has no reason to doubt its data.
   std::optional<raft::Membership> TrustedMembership() const;
   bool ConfirmsQuorum() const;
   absl::Status CheckCanceled() const;

@@ -1,4 +1,4 @@
-// What a node reports about its scheduled backups.
+// The status of a node's scheduled backups.
 
 #ifndef LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_STATUS_H_
 #define LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_STATUS_H_
@@ -14,7 +14,7 @@ namespace lockstep::server {
 // A backup file, as its name describes it.
 struct BackupFile {
   std::string name;
-  Duration time;  // since 1970. It holds every write that was acknowledged before.
+  Duration time;  // since 1970; the backup has every write that was acknowledged earlier
   Revision revision;
   std::uint64_t bytes = 0;  // known once it is verified
 };

@@ -14,7 +14,7 @@ namespace {
 constexpr Duration kCheckpointTimeout = Seconds(60);
 constexpr Duration kCheckpointPollInterval = Milliseconds(50);
 
-// Returns once state.db has all that is applied now. The errors have etcd's texts.
+// Waits until state.db has all entries that are applied now. The errors have etcd's texts.
 absl::Status Checkpoint(const ServiceContext& node,
                         const std::function<absl::Status()>& check_canceled) {
   const Promise<bool> stored(*node.environment);

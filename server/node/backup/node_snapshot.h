@@ -1,7 +1,7 @@
 // Streams the data of a running node as an etcd database, for Maintenance.Snapshot and for scheduled backups.
 //
-// It is read from a view of state.db, so it needs no copy on the node's disk. But the view pins SQLite's write-ahead
-// log, which grows by all that is written meanwhile. The snapshot is given up before that fills the disk.
+// The data comes from a read transaction on state.db, so it needs no copy on disk. But the transaction pins SQLite's
+// write-ahead log, which grows with every concurrent write. The snapshot is aborted before that fills the disk.
 
 #ifndef LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_
 #define LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_
@@ -21,15 +21,15 @@ namespace lockstep::server {
 
 class NodeSnapshot {
  public:
-  // Of all that the node has applied. An error of `check_canceled` ends this or any later call, and is returned.
-  // Unavailable if the node is stopping, or its checkpoint timed out. `node` must outlive the snapshot.
+  // Opens a snapshot of all applied entries. An error from `check_canceled` aborts this or any later call. Returns
+  // Unavailable if the node is stopping or its checkpoint timed out. `node` must outlive the snapshot.
   static absl::StatusOr<NodeSnapshot> Open(const ServiceContext& node,
                                            std::function<absl::Status()> check_canceled);
 
   // Also returns the errors of Check().
   absl::StatusOr<Exported> Write(const ExportSink& sink);
 
-  // ResourceExhausted if the disk cannot afford the view any longer. A sink must call this while it waits.
+  // Returns ResourceExhausted if the write-ahead log threatens to fill the disk. A sink must call this while it waits.
   absl::Status Check() const;
 
  private:

@@ -11,7 +11,7 @@
 namespace lockstep::server {
 namespace {
 
-absl::Status Invalid(std::string_view text, const char* what) {
+absl::Status InvalidAddress(std::string_view text, const char* what) {
   return absl::InvalidArgumentError(
       absl::StrCat("'", std::string(text), "' is not an address: ", what));
 }
@@ -20,13 +20,13 @@ bool IsDigitOrLetter(char c) {
   return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-// As names are in /etc/hosts and in DNS: internationalized ones have an ASCII form (xn--...).
+// Only ASCII is allowed, as in /etc/hosts and DNS: internationalized names have an ASCII form (xn--...).
 bool IsHostName(std::string_view host) {
   return std::all_of(host.begin(), host.end(),
                      [](char c) { return IsDigitOrLetter(c) || c == '.' || c == '-' || c == '_'; });
 }
 
-// With the name of an interface after %, if it has one.
+// Accepts an optional zone after %.
 bool IsIpv6(std::string_view host) {
   const std::size_t zone = host.find('%');
   in6_addr parsed{};
@@ -44,11 +44,11 @@ std::string Address::ToString() const {
 
 absl::StatusOr<Address> ParseAddress(std::string_view text) {
   if (text.find("://") != std::string_view::npos) {
-    return Invalid(text, "expected HOST:PORT without a scheme such as http://");
+    return InvalidAddress(text, "expected HOST:PORT without a scheme such as http://");
   }
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
-    return Invalid(text, "expected HOST:PORT");
+    return InvalidAddress(text, "expected HOST:PORT");
   }
   std::string_view host = text.substr(0, colon);
   const std::string_view port = text.substr(colon + 1);
@@ -57,16 +57,16 @@ absl::StatusOr<Address> ParseAddress(std::string_view text) {
     host = host.substr(1, host.size() - 2);
   }
   if (host.empty()) {
-    return Invalid(text, "the host is empty");
+    return InvalidAddress(text, "the host is empty");
   }
   if (!IsHostName(host) && !(brackets && IsIpv6(host))) {
-    return Invalid(text, IsIpv6(host) ? "an IPv6 host needs brackets, as in [::1]:7101"
-                                      : "the host has an invalid character");
+    return InvalidAddress(text, IsIpv6(host) ? "an IPv6 host needs brackets, as in [::1]:7101"
+                                             : "the host has an invalid character");
   }
   std::uint32_t number = 0;
   const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), number);
   if (error != std::errc() || end != port.data() + port.size() || number > 65535) {
-    return Invalid(text, "the port is not a number from 0 to 65535");
+    return InvalidAddress(text, "the port is not a number from 0 to 65535");
   }
   return Address{std::string(host), static_cast<std::uint16_t>(number)};
 }

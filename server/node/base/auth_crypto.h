@@ -24,18 +24,18 @@ class AuthCrypto {
  public:
   virtual ~AuthCrypto() = default;
 
-  // These two take long on purpose. InvalidArgument: the password cannot be hashed whole.
+  // These two are slow by design. HashPassword() returns InvalidArgument if it cannot hash the whole password.
   virtual absl::StatusOr<std::string> HashPassword(const std::string& password) = 0;
   virtual bool PasswordMatches(const std::string& password, const std::string& hash) = 0;
 
-  // That nobody can guess.
+  // Returns `count` letters from a cryptographically secure generator.
   virtual std::string RandomLetters(std::size_t count) = 0;
 
   // Whether logins get a JWT instead of a simple token.
   virtual bool uses_jwt() const = 0;
   // REQUIRES: uses_jwt().
   virtual absl::StatusOr<std::string> SignJwt(const std::string& user, std::uint64_t revision) = 0;
-  // Nullopt unless it is well-formed and has this cluster's signature. REQUIRES: uses_jwt().
+  // Returns nullopt unless the token is well-formed and has this cluster's signature. REQUIRES: uses_jwt().
   virtual std::optional<JwtClaims> VerifyJwt(const std::string& token) = 0;
 };
 

@@ -1,4 +1,4 @@
-// Lets a request that may wait for long learn that its client has left.
+// Lets a long-running request detect that its client has disconnected.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_CANCEL_TOKEN_H_
 #define LOCKSTEP_SERVER_NODE_BASE_CANCEL_TOKEN_H_
@@ -11,14 +11,14 @@ namespace lockstep::server {
 // Copies share their state.
 class CancelToken {
  public:
-  // For the transport, before the token is copied. It is canceled when the result is destroyed.
+  // The transport calls this before the token is copied. Destroying the result cancels the token.
   std::shared_ptr<void> Attach() {
     std::shared_ptr<void> client = std::make_shared<char>();
     client_ = client;
     return client;
   }
 
-  // Always false with a transport that does not attach. Any thread.
+  // Always false if the transport has not called Attach(). Thread-safe.
   bool is_canceled() const { return client_ && client_->expired(); }
 
  private:

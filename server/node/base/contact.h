@@ -1,7 +1,7 @@
-// Where clients reach a member, as the cluster's list of members holds it (raft::Member::client_address).
+// Parses URLs, and a member's name and client URLs as the member list stores them (raft::Member::client_address).
 //
-// A member that was started with Lockstep's flags has its address there: HOST:PORT. One that was started
-// with etcd's flags has a name and any number of URLs, and has NAME=URL,URL there.
+// The field is HOST:PORT for a member that was started with Lockstep's flags, and NAME=URL,URL, with any number of
+// URLs, for one that was started with etcd's flags.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_CONTACT_H_
 #define LOCKSTEP_SERVER_NODE_BASE_CONTACT_H_
@@ -16,8 +16,8 @@
 namespace lockstep::server {
 
 struct Contact {
-  std::string name;               // empty: it has none
-  std::vector<std::string> urls;  // none until the member has said where it is reached
+  std::string name;               // may be empty
+  std::vector<std::string> urls;  // empty until the member has published them
 
   friend bool operator==(const Contact&, const Contact&) = default;
 };
@@ -31,21 +31,21 @@ struct Url {
   std::string ToString() const;
   friend bool operator==(const Url&, const Url&) = default;
 };
-// InvalidArgument quotes `text` and says what is wrong with it.
+// Returns InvalidArgument, with `text` and the reason, if the URL is malformed.
 absl::StatusOr<Url> ParseUrl(std::string_view text);
-// The same, or a Unix socket.
+// Like ParseUrl(), but also accepts a Unix socket.
 absl::StatusOr<Url> ParseClientUrl(std::string_view text);
 
-// A member has one peer address. Of several URLs, all members choose this one: the lowest as text.
-// REQUIRES: there is one.
+// Returns the URL whose address is lowest as text, so that all members choose the same peer address.
+// REQUIRES: `urls` is not empty.
 const Url& ChoosePeerUrl(const std::vector<Url>& urls);
 
-// What the list is to hold. REQUIRES: the name is not empty, and has no '=' and no ','.
+// Returns NAME=URL,URL. REQUIRES: the name is not empty, and has no '=' and no ','.
 std::string ToText(const Contact& contact);
-// Nullopt for the address of a member that was started with Lockstep's flags.
+// Returns nullopt for the address of a member that was started with Lockstep's flags.
 std::optional<Contact> ParseContact(std::string_view client_address);
 
-// HOST:PORT of what the list holds, of the first URL if there are several; empty if there is none.
+// Returns HOST:PORT from either form of the field, using the first TCP URL. The result is empty if there is none.
 std::string ClientAddressIn(const std::string& client_address);
 
 }  // namespace lockstep::server

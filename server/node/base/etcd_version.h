@@ -1,5 +1,4 @@
-// Whose behaviour the API has. Clients choose by it what they ask for, and some take it apart: digits and
-// dots only.
+// The etcd version that the API is compatible with. Clients parse it to detect features: use only digits and dots.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_ETCD_VERSION_H_
 #define LOCKSTEP_SERVER_NODE_BASE_ETCD_VERSION_H_

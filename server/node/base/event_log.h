@@ -1,4 +1,4 @@
-// Where a node reports events. The event names are listed in docs/reference/log-events.md.
+// The interface of a node's structured log. The event names are listed in docs/reference/log-events.md.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_EVENT_LOG_H_
 #define LOCKSTEP_SERVER_NODE_BASE_EVENT_LOG_H_
@@ -16,7 +16,7 @@
 
 namespace lockstep::server {
 
-// One name and value of a line.
+// A name and a value in a log line.
 class Field {
  public:
   Field(std::string name, std::string_view text) : name_(std::move(name)), value_(text) {}
@@ -47,10 +47,10 @@ class EventLog {
  public:
   virtual ~EventLog() = default;
 
-  // The node ID, once it is known: that of a joining node is 0 before.
+  // Sets the node ID of later lines. It is 0 until a joining node has got one.
   virtual void SetNode(NodeId node) = 0;
 
-  // The term and role that later lines carry.
+  // Sets the term and role of later lines.
   virtual void SetContext(Term term, Role role) = 0;
 
   virtual void Write(LogLevel level, std::string_view event,

@@ -88,23 +88,23 @@ class FileSystem {
   virtual absl::StatusOr<bool> RemoveRecursively(const Path& path) = 0;
 
   virtual absl::Status MakeDirectory(const Path& path) = 0;
-  // The names in it, sorted.
+  // Returns the names of the directory's entries, sorted.
   virtual absl::StatusOr<std::vector<std::string>> ListDirectory(const Path& path) = 0;
-  // PermissionDenied if this user may not open it.
+  // Returns PermissionDenied if this user may not open the directory.
   virtual absl::Status SyncDirectory(const Path& path) = 0;
-  // An exclusive advisory lock. Null if it is held already, or if the directory cannot be opened.
+  // Takes an exclusive advisory lock. Returns null if the lock is held or the directory cannot be opened.
   virtual std::unique_ptr<DirectoryLock> TryLockDirectory(const Path& path) = 0;
 
-  // NotFound also if a component of the path is not a directory.
+  // Also returns NotFound if a component of the path is not a directory.
   virtual absl::StatusOr<FileInfo> Stat(const Path& path) = 0;
   // As Stat(), but does not follow a symbolic link at `path`.
   virtual absl::StatusOr<FileInfo> StatLink(const Path& path) = 0;
-  // False if that is unknown.
+  // Returns false if unknown.
   virtual bool IsMountPoint(const Path& path) = 0;
-  // What an unprivileged user can still write to the file system that holds `path`.
+  // Returns the bytes available to an unprivileged user on the file system that holds `path`.
   virtual absl::StatusOr<std::uint64_t> FreeBytes(const Path& path) = 0;
 
-  // The user who owns what this process creates.
+  // Returns the user ID that owns the files this process creates.
   virtual std::uint32_t user() const = 0;
   // Does not follow a symbolic link at `path`.
   virtual absl::Status SetOwner(const Path& path, FileOwner owner) = 0;

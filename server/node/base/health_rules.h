@@ -19,16 +19,16 @@ inline constexpr Duration kStalledLogSync = Seconds(5);
 inline constexpr Duration kCertificateWarning = Seconds(2'592'000);  // 30 days
 inline constexpr int kBackupOverdueAfterIntervals = 2;
 
-// Begins the entry of StatusResponse.troubles that says so, in all releases.
+// In all releases, the entry of StatusResponse.troubles that reports a missing leader has this prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";
 
-// The default for members of release 0.2 and earlier, which do not report it.
+// Returns the default for members of release 0.2 and earlier, which do not report their election timeout.
 Duration ElectionTimeoutOf(const v1::StatusResponse& status);
 
-// Null if the responding node does not know that member.
+// Returns null if the responding node does not know that member.
 const v1::Member* FindMember(const v1::StatusResponse& status, std::uint64_t node);
 
-// How long the leader has had no response from the member. Nullopt if `status` does not say.
+// Returns the time since the member last responded to the leader, or nullopt if `status` does not have it.
 std::optional<Duration> SilenceOf(const v1::StatusResponse& status, std::uint64_t node);
 
 // Whether the responding node cannot reach the member. A leader judges by its responses, any other
@@ -44,7 +44,7 @@ struct VoterCount {
   // How many more voters may fail. Negative without a quorum.
   int fault_tolerance() const { return reachable - quorum(); }
 };
-// During a membership change, the voters of the new configuration.
+// During a membership change, counts the voters of the new configuration.
 VoterCount CountVoters(const v1::StatusResponse& status,
                        const std::vector<std::uint64_t>& unreachable);
 

@@ -22,7 +22,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
   share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);
   if (!settings->given.contains("appends-in-flight-max")) {
-    // A follower that is catching up holds all of them beside its backlog.
+    // A follower that is catching up holds all appends in flight in addition to its backlog.
     core.raft.appends_in_flight_max =
         std::min(core.raft.appends_in_flight_max,
                  std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4));
@@ -38,7 +38,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   core.exclusive_read_bytes = ceiling / 8;
   constexpr std::uint64_t kProgramBytes = 48 << 20;  // its code, stacks and SQLite's caches
   core.read_and_index_bytes_max = std::max(ceiling / 4 * 3, kProgramBytes + 1) - kProgramBytes;
-  // gRPC's messages end at 2 GiB, with their framing.
+  // gRPC limits a message to 2 GiB, including its framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
   core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);
   core.watch_limits.revision_bytes_max = core.read_bytes_max;

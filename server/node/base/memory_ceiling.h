@@ -1,4 +1,4 @@
-// Derives the bounds of all that a node keeps in memory from one number (docs/reference/memory.md).
+// Derives all memory limits of a node from one number (docs/reference/memory.md).
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
 #define LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
@@ -7,8 +7,8 @@
 
 namespace lockstep::server {
 
-// Lowers each bound to its share of Settings::memory_bytes_max, except those that the operator has set.
-// REQUIRES: that is not 0.
+// Lowers each limit to its share of Settings::memory_bytes_max, except those that the operator has set.
+// REQUIRES: memory_bytes_max is not 0.
 void ApplyMemoryCeiling(Settings* settings);
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-// The result of a start that failed.
+// The error of a node that could not start.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_START_FAILURE_H_
 #define LOCKSTEP_SERVER_NODE_BASE_START_FAILURE_H_
@@ -9,11 +9,10 @@
 
 namespace lockstep::server {
 
-// Why a node did not start: one line, and how the program is to end.
 struct StartFailure {
   ExitCode code = ExitCode::kFailure;
   std::string text;
-  bool damaged = false;  // the node's files are: as they are, they will never be of use again
+  bool damaged = false;  // the node's files are corrupt, so a plain restart cannot succeed
 };
 
 }  // namespace lockstep::server

@@ -9,7 +9,7 @@
 namespace lockstep::server {
 namespace {
 
-// Null if the character has no escape of its own.
+// Returns null if the character has no short escape sequence.
 const char* ShortEscape(char c) {
   switch (c) {
     case '"':

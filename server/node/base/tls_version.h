@@ -5,7 +5,7 @@
 
 namespace lockstep::server::rpc {
 
-// Of those that are not broken, the oldest first.
+// The supported TLS versions, oldest first.
 enum class TlsVersion : std::uint8_t { kTls12, kTls13 };
 
 }  // namespace lockstep::server::rpc

@@ -17,10 +17,10 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::string_view kFileName = "clean-stop";
+constexpr std::string_view kCleanStopName = "clean-stop";
 
-std::optional<raft::LogPosition> Parse(std::string_view sealed, Incarnation incarnation,
-                                       const raft::DurableState& log) {
+std::optional<raft::LogPosition> ParseCleanStop(std::string_view sealed, Incarnation incarnation,
+                                                const raft::DurableState& log) {
   std::string_view text = Unseal(sealed).value_or("");
   const auto owner = TakeNumber(&text, "incarnation");
   const auto term = TakeNumber(&text, "term");
@@ -48,7 +48,7 @@ absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& dir
     return absl::OkStatus();
   }
   return ReplaceFile(
-      files, directory / kFileName,
+      files, directory / kCleanStopName,
       Seal(absl::StrCat("incarnation ", replica.node().config().incarnation.value, "\nterm ",
                         status.term.value, "\nlast-index ", status.last_index.value,
                         "\napplied-index ", status.summary.applied_index.value, "\napplied-term ",
@@ -57,14 +57,15 @@ absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& dir
 
 absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& directory,
                               Incarnation incarnation, StoredState* stored) {
-  const std::filesystem::path path = directory / kFileName;
+  const std::filesystem::path path = directory / kCleanStopName;
   // An unreadable record counts as none.
-  stored->applied_at_stop = Parse(ReadFile(files, path).value_or(""), incarnation, stored->log);
+  stored->applied_at_stop =
+      ParseCleanStop(ReadFile(files, path).value_or(""), incarnation, stored->log);
   if (const absl::Status removed = files.Remove(path);
       !removed.ok() && !absl::IsNotFound(removed)) {
     return {removed.code(), absl::StrCat("cannot remove ", removed.message())};
   }
-  // Also if there was none: an earlier start may have removed it and then failed to sync.
+  // Sync even if there was no record: an earlier start may have removed it and then failed to sync.
   return files.SyncDirectory(directory);
 }
 

@@ -1,6 +1,6 @@
-// The file `suspect`: a running node has found corruption in state.db. A start reads only the index of a large file,
-// so this note makes the next one verify all of it. That start then repairs the node, or removes the note if the error
-// was transient.
+// The marker file `suspect` records that a running node has found corruption in state.db. A start normally reads only
+// the index of a large state.db; the marker makes it verify the whole file. That start then repairs the node, or
+// removes the marker if the error was transient.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_
@@ -21,7 +21,7 @@ inline absl::Status MarkSuspect(FileSystem& files, const std::filesystem::path& 
   return ReplaceFile(files, data_dir / kSuspectName, "the next start verifies all of state.db\n");
 }
 
-// Without the note, the next start may succeed, and serve until the corruption is found again.
+// Without the marker, the next start may succeed, and serve until the corruption is found again.
 inline void MarkSuspectOrLog(FileSystem& files, const std::filesystem::path& data_dir,
                              EventLog* log) {
   if (const absl::Status status = MarkSuspect(files, data_dir); !status.ok()) {

@@ -30,7 +30,7 @@ absl::Status SyncNameIfEmpty(FileSystem& files, const fs::path& directory) {
       IsLinkOrMountPoint(files, directory).value_or(false)) {
     return absl::OkStatus();
   }
-  // Whoever cannot open the parent has not created the directory here either.
+  // A user who cannot open the parent has not created the directory either.
   const absl::Status synced = files.SyncDirectory(ParentOf(directory));
   return absl::IsPermissionDenied(synced) ? absl::OkStatus() : synced;
 }
@@ -82,7 +82,7 @@ absl::Status ReplaceFile(FileSystem& files, const fs::path& path, std::string_vi
 
 absl::Status MoveFile(FileSystem& files, const fs::path& from, const fs::path& to) {
   LOCKSTEP_RETURN_IF_ERROR(files.Rename(from, to));
-  // The destination first: a crash in between must not lose the file.
+  // Sync the destination first: a crash in between must not lose the file.
   LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(ParentOf(to)));
   return files.SyncDirectory(ParentOf(from));
 }
@@ -92,7 +92,7 @@ absl::Status RemoveAll(FileSystem& files, const fs::path& path) {
   return removed ? files.SyncDirectory(ParentOf(path)) : absl::OkStatus();
 }
 
-absl::Status MakeLike(FileSystem& files, const fs::path& model, const fs::path& path) {
+absl::Status CopyOwnerAndMode(FileSystem& files, const fs::path& model, const fs::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo wanted, files.Stat(model));
   LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo found, files.Stat(path));
   if (wanted.owner != found.owner) {

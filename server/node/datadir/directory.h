@@ -1,4 +1,4 @@
-// Directories and small files that survive a power cut.
+// Crash-safe operations on directories and small files.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_DIRECTORY_H_
@@ -16,12 +16,12 @@
 
 namespace lockstep::server {
 
-// Creates `directory` and its parents where absent, durably. Finishes a call that was cut off.
+// Durably creates `directory` and any missing parents. Also completes an interrupted earlier call.
 absl::Status MakeDirectories(FileSystem& files, const std::filesystem::path& directory);
 
 absl::StatusOr<std::string> ReadFile(FileSystem& files, const std::filesystem::path& path);
 
-// Makes `bytes` all that `path` holds, durably. A crash leaves the old contents or the new ones.
+// Durably replaces the contents of `path` with `bytes`. A crash leaves the old contents or the new ones.
 absl::Status ReplaceFile(FileSystem& files, const std::filesystem::path& path,
                          std::string_view bytes);
 
@@ -32,14 +32,14 @@ absl::Status MoveFile(FileSystem& files, const std::filesystem::path& from,
 // Removes a file, or a directory with its contents, durably. Succeeds if there is none.
 absl::Status RemoveAll(FileSystem& files, const std::filesystem::path& path);
 
-// Gives `path` the owner and mode of `model`: whoever runs a command need not be who runs the node.
-absl::Status MakeLike(FileSystem& files, const std::filesystem::path& model,
-                      const std::filesystem::path& path);
+// Gives `path` the owner and mode of `model`, since a tool may run as another user than the node.
+absl::Status CopyOwnerAndMode(FileSystem& files, const std::filesystem::path& model,
+                              const std::filesystem::path& path);
 
 absl::StatusOr<bool> Exists(FileSystem& files, const std::filesystem::path& path);
 
-// False only if `path` is certainly absent. Only for callers to whom "true" is harmless: after an I/O error the caller goes on to use the file, and reports
-// what that gives, instead of skipping it.
+// Returns false only if `path` is certainly absent. Use it only where a wrong "true" is harmless: after an I/O error,
+// the caller tries to use the file and reports that error, instead of skipping the file.
 bool MayExist(FileSystem& files, const std::filesystem::path& path);
 
 bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
@@ -47,13 +47,13 @@ bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
 // Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
 absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
 
-// The size of a database and its companion files (storage/sqlite/database_file.h). Missing files count as 0. Any thread
-// may ask while another writes.
+// Returns the size of a database and its companion files (storage/sqlite/database_file.h). Missing files count as 0.
+// Safe to call while another thread writes them.
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
 
-// For the names of files and directories: "20240131T235959.123Z".
+// Formats a time for use in file names: "20240131T235959.123Z".
 std::string FormatTimestamp(Duration unix_time);
-// Nullopt for any text that FormatTimestamp() does not return.
+// Returns nullopt for any text that FormatTimestamp() does not return.
 std::optional<Duration> ParseTimestamp(const std::string& text);
 
 }  // namespace lockstep::server

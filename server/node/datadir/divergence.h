@@ -1,5 +1,5 @@
-// The file `diverged`: the node's data differs from that of the other members, although its files are intact. They
-// count as corrupt from then on, and the note is moved aside with them.
+// The marker file `diverged` records that the node's data differs from that of the other members, although its files
+// are intact. The files count as corrupt from then on, and a repair moves the marker aside with them.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_DIVERGENCE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_DIVERGENCE_H_
@@ -16,11 +16,11 @@ namespace lockstep::server {
 
 inline constexpr char kDivergedName[] = "diverged";
 
-// After an error, the divergence will be detected again.
+// Writes the marker. If that fails, the divergence will be detected again.
 absl::Status MarkDiverged(FileSystem& files, const std::filesystem::path& data_dir,
                           const std::string& reason);
 
-// The reason, in one line. Nullopt if there is no note.
+// Returns the recorded reason as one line, or nullopt if there is no marker.
 absl::StatusOr<std::optional<std::string>> ReadDivergence(FileSystem& files,
                                                           const std::filesystem::path& data_dir);
 

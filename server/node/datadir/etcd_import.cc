@@ -22,8 +22,8 @@ namespace {
 namespace fs = std::filesystem;
 using etcd_files::RestoredCluster;
 
-// The index of the last entry that etcd has applied to it.
-absl::StatusOr<std::uint64_t> AppliedTo(FileSystem& files, const fs::path& database) {
+// Returns the index of the last entry that etcd has applied to `database`.
+absl::StatusOr<std::uint64_t> ReadConsistentIndex(FileSystem& files, const fs::path& database) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(files, database));
   std::uint64_t applied = 0;
   LOCKSTEP_RETURN_IF_ERROR(
@@ -62,11 +62,11 @@ absl::StatusOr<std::string> PeerAddressOf(const RestoredCluster::Member& member,
 
 }  // namespace
 
-absl::StatusOr<RestoreOptions> PlanTakeOver(FileSystem& files, const Settings& settings) {
+absl::StatusOr<RestoreOptions> PlanEtcdImport(FileSystem& files, const Settings& settings) {
   LOCKSTEP_ASSIGN_OR_RETURN(const RestoredCluster cluster,
                             etcd_files::ReadRestoredWal(files, WalDirectory(files, settings)));
   const fs::path database = fs::path(settings.data_dir) / kEtcdDatabasePath;
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t applied, AppliedTo(files, database));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t applied, ReadConsistentIndex(files, database));
   // A restored database has applied one entry for each member.
   if (applied != cluster.members.size()) {
     return absl::FailedPreconditionError(
@@ -99,7 +99,7 @@ absl::StatusOr<RestoreOptions> PlanTakeOver(FileSystem& files, const Settings& s
   return plan;
 }
 
-absl::Status TakeOver(const Host& host, const RestoreOptions& plan, EventLog* log) {
+absl::Status ImportFromEtcd(const Host& host, const RestoreOptions& plan, EventLog* log) {
   const fs::path database = plan.data_dir / kEtcdDatabasePath;
   LOCKSTEP_ASSIGN_OR_RETURN(const Restored restored, RestoreFromEtcd(host, database, plan));
   log->Write(LogLevel::kInfo, "taken-over",

@@ -20,10 +20,10 @@ inline constexpr char kEtcdDatabasePath[] = "member/snap/db";
 
 // Changes nothing. Fails unless member/ is a complete restore: once etcd has run on it, its database may lack
 // writes that are only in the WAL. REQUIRES: settings.etcd is set.
-absl::StatusOr<RestoreOptions> PlanTakeOver(FileSystem& files, const Settings& settings);
+absl::StatusOr<RestoreOptions> PlanEtcdImport(FileSystem& files, const Settings& settings);
 
 // Writes the node's files, and leaves member/ as it is. REQUIRES: the caller holds the lock of the data directory.
-absl::Status TakeOver(const Host& host, const RestoreOptions& plan, EventLog* log);
+absl::Status ImportFromEtcd(const Host& host, const RestoreOptions& plan, EventLog* log);
 
 }  // namespace lockstep::server
 

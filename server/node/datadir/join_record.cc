@@ -11,7 +11,7 @@
 namespace lockstep::server {
 namespace {
 
-constexpr char kFirstLine[] = "lockstep-join 1\n";
+constexpr char kJoinRecordHeader[] = "lockstep-join 1\n";
 constexpr char kFilesMade[] = "files made\n";
 
 }  // namespace
@@ -40,8 +40,8 @@ absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::pat
 }
 
 std::string ToText(const JoinRecord& record) {
-  std::string text = absl::StrCat(kFirstLine, "cluster ", record.cluster.value, "\nincarnation ",
-                                  record.incarnation.value, "\n");
+  std::string text = absl::StrCat(kJoinRecordHeader, "cluster ", record.cluster.value,
+                                  "\nincarnation ", record.incarnation.value, "\n");
   if (record.repairs != NodeId()) {
     absl::StrAppend(&text, "repairs ", record.repairs.value, "\naside ", record.aside, "\ndamage ",
                     record.damage, "\n");
@@ -54,7 +54,7 @@ std::string ToText(const JoinRecord& record) {
 
 std::optional<JoinRecord> ParseJoinRecord(std::string_view sealed) {
   std::optional<std::string_view> body = Unseal(sealed);
-  if (!body || !Take(&*body, kFirstLine)) {
+  if (!body || !Take(&*body, kJoinRecordHeader)) {
     return std::nullopt;
   }
   std::string_view text = *body;

@@ -1,4 +1,4 @@
-// The file `join` in a data directory: how far the node has come in joining, bootstrapping or repairing itself
+// The file `join` in a data directory records the node's progress in joining, bootstrapping or repairing itself
 // (server/node/membership/join.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_JOIN_RECORD_H_
@@ -19,39 +19,37 @@ namespace lockstep::server {
 struct JoinRecord {
   ClusterId cluster;
   Incarnation incarnation;
-  // Of a repair: the member whose place it takes, 0 otherwise; where in the directory its damaged
-  // files go; and what was found, in one line.
+  // Set only for a repair: the member that this node replaces, the subdirectory for the corrupt files, and a one-line
+  // description of the corruption.
   NodeId repairs;
   std::string aside;
   std::string damage;
   NodeId node;              // 0: not known yet
-  bool files_made = false;  // with `node` only
+  bool files_made = false;  // implies that `node` is set
 
   friend bool operator==(const JoinRecord&, const JoinRecord&) = default;
 };
 
-// The record as the file holds it.
 std::string ToText(const JoinRecord& record);
-// Nullopt for any text that ToText() of this version does not make.
+// Returns nullopt for any text that this release's ToText() does not produce.
 std::optional<JoinRecord> ParseJoinRecord(std::string_view text);
 
 // Reads the join record in `directory`. Returns nullopt if it is missing or corrupt, and an error if the read fails.
 absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
                                                          const std::filesystem::path& directory);
 
-// At random, for the files of a node that is to be made.
+// Generates an incarnation: the random ID that distinguishes a node's new files from any earlier ones.
 Incarnation DrawIncarnation(net::Environment& environment);
 
-// Where a data directory keeps it.
 inline constexpr char kJoinRecordName[] = "join";
-// And the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
+// The files that hold the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
 inline constexpr char kBootstrapFileName[] = "forming";
 inline constexpr char kBootstrapChecksumsName[] = "forming-checksums";
-// Of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
-inline constexpr char kDamagedPrefix[] = "damaged-";
+// The name prefix of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
+inline constexpr char kCorruptDirectoryPrefix[] = "damaged-";
 
-// Whether the directory belongs to a node that is being, or was, made anew by a repair, so that its
-// record says who it is and not the configuration; or has a corrupt record.
+// Whether the node ID must come from the join record instead of the settings. That is so during and after a repair, and
+// if the record is corrupt.
 absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory);
 
 }  // namespace lockstep::server

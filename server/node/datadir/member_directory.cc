@@ -65,11 +65,11 @@ absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
                     .moving = Take(&*body, kMovingLine)};
 }
 
-// What member/ holds. Empty directories count as nothing.
+// Describes the contents of member/. Empty directories are ignored.
 struct MemberContents {
-  std::uint64_t placeholder = 0;  // its ID; 0: it is none
+  std::uint64_t placeholder = 0;  // the placeholder's ID; 0 if member/ is not a placeholder
   bool has_etcd_files = false;
-  Duration modified;  // of the newest of those
+  Duration modified;  // of the newest etcd file
 };
 
 // Adds the files below `directory` to `contents`, except those in `own`.
@@ -110,7 +110,7 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
   return contents;
 }
 
-// log.db leaves first and returns last, so that no release starts on a part of them.
+// log.db is moved out first and back last, so that no release starts on an incomplete set of files.
 std::vector<std::string> NodeFileNames() {
   std::vector<std::string> names;
   for (const char* database : {"log.db", "state.db"}) {
@@ -206,10 +206,10 @@ class MemberDirectory {
         return true;
       }
     }
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files_, root_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files_, root_));
     LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files_, root_ / "log.db"));
     LOCKSTEP_ASSIGN_OR_RETURN(const bool has_state, Exists(files_, root_ / "state.db"));
-    return !is_cut_off && (has_log || has_state);
+    return !is_interrupted && (has_log || has_state);
   }
 
   absl::Status Refuse(const std::string& cause) const {
@@ -275,7 +275,7 @@ class MemberDirectory {
   }
 
   absl::Status Import(MemberLink link) {
-    const absl::StatusOr<RestoreOptions> plan = PlanTakeOver(files_, settings_);
+    const absl::StatusOr<RestoreOptions> plan = PlanEtcdImport(files_, settings_);
     if (!plan.ok()) {
       return Refuse(absl::StrCat("cannot be imported (", std::string(plan.status().message()),
                                  "). Give the restore's --wal-dir if it had one, or replace all of "
@@ -285,7 +285,7 @@ class MemberDirectory {
     }
     LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
     LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, root_ / kJoinRecordName));  // see HasData()
-    LOCKSTEP_RETURN_IF_ERROR(TakeOver(host_, *plan, &log_));
+    LOCKSTEP_RETURN_IF_ERROR(ImportFromEtcd(host_, *plan, &log_));
     return RetireMember(/*is_imported=*/true);
   }
 
@@ -355,7 +355,7 @@ absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, E
   if (lock == nullptr) {
     return PathError(root, kNotLocked);
   }
-  // Neither the operator nor a killed process has synced what is decided on here.
+  // The decision rests on directory entries that the operator or a killed process may not have synced.
   LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(root));
   return MemberDirectory(host, settings, log).Follow();
 }
@@ -378,7 +378,7 @@ absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
   const MemberLink link{.id = DrawIncarnation(host.environment).value};
   const fs::path file = member / kPlaceholderFile;
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, file.parent_path()));
-  // Installers look for it to learn whether a member has data.
+  // Installers check for wal/ to learn whether a member has data.
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, member / "wal"));
   LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
   return WriteLink(files, data_dir / kMemberLinkName, link);

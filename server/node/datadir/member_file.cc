@@ -16,12 +16,12 @@
 namespace lockstep::server {
 namespace {
 
-constexpr char kFirstLine[] = "lockstep-members 1\n";
+constexpr char kMemberFileHeader[] = "lockstep-members 1\n";
 
 // Releases before 0.3 read this as a comment, and do not write it.
 constexpr char kReleaseLine[] = "# written by release 0.3 or later\n";
 
-// For people, who look into a directory to learn whose it is. The membership itself is the last line.
+// Lists the members for human readers. The encoded membership is on the last line.
 std::string Comment(const raft::Membership& membership) {
   std::string text;
   for (const auto& [id, member] : membership.members) {
@@ -49,14 +49,15 @@ std::optional<std::string> FromHex(std::string_view hex) {
 }  // namespace
 
 std::string ToText(const MemberFile& file) {
-  return Seal(absl::StrCat(kFirstLine, "cluster ", file.cluster.value, "\nnode ", file.node.value,
-                           "\n", kReleaseLine, Comment(file.membership), "membership ",
+  return Seal(absl::StrCat(kMemberFileHeader, "cluster ", file.cluster.value, "\nnode ",
+                           file.node.value, "\n", kReleaseLine, Comment(file.membership),
+                           "membership ",
                            absl::BytesToHexString(raft::EncodeMembership(file.membership)), "\n"));
 }
 
 std::optional<MemberFile> ParseMemberFile(std::string_view text) {
   std::optional<std::string_view> body = Unseal(text);
-  if (!body || !Take(&*body, kFirstLine)) {
+  if (!body || !Take(&*body, kMemberFileHeader)) {
     return std::nullopt;
   }
   const std::optional<std::uint64_t> cluster = TakeNumber(&*body, "cluster");
@@ -172,7 +173,7 @@ MemberFileKeeper::~MemberFileKeeper() {
 
 void MemberFileKeeper::Keep(const raft::Membership& membership) {
   if (membership.members.empty()) {
-    return;  // of a node that was not told yet
+    return;  // the node has not received a membership yet
   }
   const net::MonitorLock lock(*monitor_);
   to_write_ = membership;

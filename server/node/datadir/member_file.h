@@ -1,6 +1,5 @@
-// What a node knows of its cluster beside its databases, in the file `members` of its data directory:
-// who the node is and where the others are, for when the databases are damaged. Nothing is decided
-// by it but whom to ask; a file that is damaged is as good as none.
+// The file `members` in a data directory caches the node's ID and the member list, for when the databases are corrupt.
+// It only determines which nodes to contact, and a corrupt file is treated as missing.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_FILE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_FILE_H_
@@ -23,7 +22,6 @@
 
 namespace lockstep::server {
 
-// Where a data directory keeps it.
 inline constexpr char kMemberFileName[] = "members";
 
 struct MemberFile {
@@ -37,7 +35,7 @@ struct MemberFile {
 std::string ToText(const MemberFile& file);
 std::optional<MemberFile> ParseMemberFile(std::string_view text);
 
-// Nullopt if there is none, or none that can be read; the log says which if it is damaged.
+// Returns nullopt if the file is missing, unreadable or corrupt. Logs a warning in the last two cases.
 std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesystem::path& directory,
                                          EventLog* log);
 
@@ -48,32 +46,31 @@ absl::StatusOr<bool> LastRanOlderRelease(FileSystem& files, const std::filesyste
 // `directory` has no node's files while the other one of such a pair has.
 absl::Status CheckNotBesideData(FileSystem& files, const std::filesystem::path& directory);
 
-// Whose files a directory holds: as the caller says, as far as he does (an empty name, number 0: he
-// does not), else as the file `members` says. FailedPrecondition if they contradict each other, or
-// nobody knows the node's number.
+// Returns the cluster and node that own `directory`. An empty `cluster_name` or a `node` of 0 is taken from the file
+// `members`. Returns FailedPrecondition if the name contradicts the file, or if the node ID is unknown.
 absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
                                                       const std::filesystem::path& directory,
                                                       const std::string& cluster_name, NodeId node);
 
-// Keeps the file up to date, in a task of its own, which waits for the disk. What cannot be
-// written is logged and tried again with the next change: no promise stands on this file.
+// Keeps the file up to date in a background task. A failed write is logged, and retried with the next change: no
+// guarantee depends on this file.
 class MemberFileKeeper {
  public:
   // `log` must outlive this.
   MemberFileKeeper(const Host& host, std::filesystem::path directory, ClusterId cluster,
                    NodeId node, EventLog* log);
-  // Writes what is still to be written.
+  // Waits for any pending write.
   ~MemberFileKeeper();
 
   MemberFileKeeper(const MemberFileKeeper&) = delete;
   MemberFileKeeper& operator=(const MemberFileKeeper&) = delete;
 
-  // Any thread; never blocks for the disk.
+  // Schedules a write of `membership`. Thread-safe; does not wait for the disk.
   void Keep(const raft::Membership& membership);
 
  private:
   void Run();
-  // Waits for the next membership to write. Nullopt: there will be none.
+  // Waits for the next membership to write. Returns nullopt on shutdown.
   std::optional<raft::Membership> Next();
 
   FileSystem& files_;
@@ -85,7 +82,7 @@ class MemberFileKeeper {
   const std::unique_ptr<net::Monitor> monitor_;
   std::optional<raft::Membership> to_write_;  // guarded by monitor_
   bool stop_ = false;                         // guarded by monitor_
-  std::unique_ptr<net::Task> task_;           // last: it uses all others
+  std::unique_ptr<net::Task> task_;           // declared last, because it uses the other members
 };
 
 }  // namespace lockstep::server

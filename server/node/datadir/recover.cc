@@ -30,18 +30,19 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr char kNewDirectory[] = "recovered.new";
+constexpr char kRecoveryStaging[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
-// The copy, until the note is written. Without a note, the next run removes it.
+// The copy has this name until the marker is written. Without a marker, the next run removes it.
 constexpr char kUnfinishedCopy[] = "before-recovery.new";
 constexpr char kLostLabel[] = "lost";
 constexpr char kUncertainLabel[] = "uncertain";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
-// Of the old cluster, and of no use to the new one.
-constexpr const char* kNotes[] = {kJoinRecordName,         "members",     kBootstrapFileName,
-                                  kBootstrapChecksumsName, kDivergedName, kMemberLinkName};
+// These files describe the old cluster, and are of no use to the new one.
+constexpr const char* kMetadataFiles[] = {kJoinRecordName,    "members",
+                                          kBootstrapFileName, kBootstrapChecksumsName,
+                                          kDivergedName,      kMemberLinkName};
 
-// Empty only if there is no such file, or it is empty.
+// Treats a missing file as empty.
 absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {
   return MayExist(files, path) ? ReadFile(files, path) : std::string();
 }
@@ -58,7 +59,8 @@ bool AwaitsFirstStart(FileSystem& files, const fs::path& directory) {
 absl::Status CheckNotMovedAside(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names =
       files.ListDirectory(directory).value_or(std::vector<std::string>());
-  std::erase_if(names, [](const std::string& name) { return !name.starts_with(kDamagedPrefix); });
+  std::erase_if(names,
+                [](const std::string& name) { return !name.starts_with(kCorruptDirectoryPrefix); });
   if (names.empty() || MayExist(files, directory / "log.db")) {
     return absl::OkStatus();
   }
@@ -107,7 +109,7 @@ absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverO
 // REQUIRES: the databases are locked.
 absl::Status CopyOld(FileSystem& files, const fs::path& directory, const fs::path& to) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, to));
-  LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory, to));
+  LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory, to));
   std::vector<std::string> copied;
   for (const char* database : kDatabases) {
     LOCKSTEP_RETURN_IF_ERROR(storage::CopyDatabase((directory / database).string(),
@@ -117,16 +119,16 @@ absl::Status CopyOld(FileSystem& files, const fs::path& directory, const fs::pat
       copied.push_back(absl::StrCat(database, suffix));
     }
   }
-  for (const char* note : kNotes) {
-    if (MayExist(files, directory / note)) {
-      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(files, directory / note));
-      LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, to / note, text));
-      copied.push_back(note);
+  for (const char* name : kMetadataFiles) {
+    if (MayExist(files, directory / name)) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(files, directory / name));
+      LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, to / name, text));
+      copied.push_back(name);
     }
   }
   for (const std::string& name : copied) {
     if (MayExist(files, to / name)) {
-      LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / name, to / name));
+      LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory / name, to / name));
     }
   }
   return absl::OkStatus();
@@ -138,8 +140,7 @@ raft::Member NewMember(const RecoverOptions& options, Incarnation incarnation) {
           .client_address = options.client_address};
 }
 
-// A node that had joined is started without a number: its record has it, and must be of the new
-// cluster.
+// A node that has joined takes its ID from the join record, so the record must name the new cluster.
 absl::Status MakeJoinRecord(FileSystem& files, const RecoverOptions& options, NodeId node,
                             Incarnation incarnation) {
   const fs::path old = options.data_dir / kJoinRecordName;
@@ -152,9 +153,9 @@ absl::Status MakeJoinRecord(FileSystem& files, const RecoverOptions& options, No
   record.incarnation = incarnation;
   record.node = node;
   record.files_made = true;
-  const fs::path fresh = options.data_dir / kNewDirectory / kJoinRecordName;
-  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, fresh, ToText(record)));
-  return MakeLike(files, old, fresh);
+  const fs::path staging = options.data_dir / kRecoveryStaging / kJoinRecordName;
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, staging, ToText(record)));
+  return CopyOwnerAndMode(files, old, staging);
 }
 
 using Locks = std::vector<std::unique_ptr<storage::Connection>>;
@@ -170,7 +171,7 @@ absl::Status LockDatabases(FileSystem& files, const fs::path& directory, Locks* 
   return absl::OkStatus();
 }
 
-// A name in `directory` that no earlier copy has.
+// Returns a name in `directory` that no earlier copy has.
 absl::StatusOr<fs::path> NameOfCopy(const Host& host, const fs::path& directory) {
   for (Duration time = host.environment.UnixTime();; time = time + Milliseconds(1)) {
     const fs::path copy = directory / absl::StrCat(kCopyPrefix, FormatTimestamp(time));
@@ -181,20 +182,20 @@ absl::StatusOr<fs::path> NameOfCopy(const Host& host, const fs::path& directory)
   }
 }
 
-// Gives the copy the name that the note has for it, unless an earlier run has.
+// Renames the copy to the name in the marker, unless an earlier run has done so.
 absl::Status KeepCopy(FileSystem& files, const fs::path& directory, const fs::path& copy) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool is_unfinished, Exists(files, directory / kUnfinishedCopy));
   return is_unfinished ? MoveFile(files, directory / kUnfinishedCopy, directory / copy.filename())
                        : absl::OkStatus();
 }
 
-// The new files are locked, by `locks`, before anybody can find them. REQUIRES: the old ones are.
+// Adds the new files' locks to `locks` before the files become visible. REQUIRES: the old files are locked.
 absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* locks) {
-  const fs::path fresh = directory / kNewDirectory;
-  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
-  LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, fresh, locks));
+  const fs::path staging = directory / kRecoveryStaging;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, staging));
+  LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, staging, locks));
   for (const char* database : kDatabases) {
-    if (!MayExist(files, fresh / database)) {
+    if (!MayExist(files, staging / database)) {
       continue;  // it has been put in place
     }
     for (const char* suffix : storage::kSqliteSuffixes) {
@@ -202,23 +203,24 @@ absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* loc
     }
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string name = absl::StrCat(database, suffix);
-      if (MayExist(files, fresh / name)) {
-        LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / name, directory / name));
+      if (MayExist(files, staging / name)) {
+        LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, staging / name, directory / name));
       }  // else there is none, or it is in place already
     }
-    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / database, directory / database));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, staging / database, directory / database));
   }
-  if (MayExist(files, fresh / kJoinRecordName)) {
-    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / kJoinRecordName, directory / kJoinRecordName));
+  if (MayExist(files, staging / kJoinRecordName)) {
+    LOCKSTEP_RETURN_IF_ERROR(
+        MoveFile(files, staging / kJoinRecordName, directory / kJoinRecordName));
   }
-  for (const char* note : kNotes) {
-    if (note != std::string_view(kJoinRecordName)) {
-      LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / note));
+  for (const char* name : kMetadataFiles) {
+    if (name != std::string_view(kJoinRecordName)) {
+      LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / name));
     }
   }
-  // Last, and durably: from now on nothing is left to be finished.
-  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, directory / kRecoveryName, fresh / kRecoveryName));
-  RemoveAll(files, fresh)
+  // Remove the marker last, and durably.
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, directory / kRecoveryName, staging / kRecoveryName));
+  RemoveAll(files, staging)
       .IgnoreError();  // the recovery is complete; the next one removes leftovers
   return absl::OkStatus();
 }
@@ -271,12 +273,12 @@ absl::Status WriteLosses(FileSystem& files, const fs::path& copy, const storage:
     }
   }
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, copy / kLossesName, text));
-  return MakeLike(files, copy / "state.db", copy / kLossesName);
+  return CopyOwnerAndMode(files, copy / "state.db", copy / kLossesName);
 }
 
-void Tell(const RecoverOptions& options, const std::string& doing) {
+void ReportProgress(const RecoverOptions& options, const std::string& step) {
   if (options.progress) {
-    options.progress(doing);
+    options.progress(step);
   }
 }
 
@@ -323,55 +325,55 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   if (lock == nullptr) {
     return absl::UnavailableError(absl::StrCat(directory.string(), ": in use by another process"));
   }
-  // Closed last: a connection to the old files may take away a write-ahead log by its name.
+  // Closed last, because closing a connection to the old files may delete a write-ahead log by name.
   Locks locks;
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string note, ReadText(files, directory / kRecoveryName));
-  if (!note.empty()) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string marker, ReadText(files, directory / kRecoveryName));
+  if (!marker.empty()) {
     Locks old;
     LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, directory, &old));
-    LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, note));
+    LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, marker));
     LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
-    return fs::path(note);
+    return fs::path(marker);
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
-  Tell(options, "reading the old files");
+  ReportProgress(options, "reading the old files");
   // The copy of the old files must not depend on a wal-dir.
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
       LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             ReadOld(files, &databases, identity.node, options));
-  // What an interrupted run has left goes first: the disk may need its space.
-  const fs::path fresh = directory / kNewDirectory;
-  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
+  // Remove the leftovers of an interrupted run first: their space may be needed.
+  const fs::path staging = directory / kRecoveryStaging;
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, staging));
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kUnfinishedCopy));
   LOCKSTEP_ASSIGN_OR_RETURN(const fs::path copy, NameOfCopy(host, directory));
-  Tell(options, absl::StrCat("copying them to ", copy.string()));
+  ReportProgress(options, absl::StrCat("copying them to ", copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, directory / kUnfinishedCopy));
   LOCKSTEP_RETURN_IF_ERROR(WriteLosses(files, directory / kUnfinishedCopy, old.losses));
 
-  Tell(options, "writing the new files");
-  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
+  ReportProgress(options, "writing the new files");
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, staging));
   const Incarnation incarnation = DrawIncarnation(host.environment);
   LOCKSTEP_RETURN_IF_ERROR(
       storage::MakeFilesOf(old, {ClusterIdFromName(options.new_cluster_name), identity.node},
-                           NewMember(options, incarnation), fresh.string(), files.vfs()));
+                           NewMember(options, incarnation), staging.string(), files.vfs()));
   for (const char* database : kDatabases) {
-    LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / database, fresh / database));
+    LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory / database, staging / database));
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string content = absl::StrCat(database, suffix);
-      if (MayExist(files, fresh / content)) {
-        LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / database, fresh / content));
+      if (MayExist(files, staging / content)) {
+        LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory / database, staging / content));
       }
     }
   }
   LOCKSTEP_RETURN_IF_ERROR(MakeJoinRecord(files, options, identity.node, incarnation));
 
-  Tell(options, "moving them into place");
+  ReportProgress(options, "moving them into place");
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryName, copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, copy));
   LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
-  Tell(options, "done");
+  ReportProgress(options, "done");
   return copy;
 }
 

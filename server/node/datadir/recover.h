@@ -1,12 +1,10 @@
-// The disaster tool: makes a new cluster of one from the files of one node, when a majority of the
-// old cluster is lost for good. All entries of this node's log count as committed from then on;
-// what only the others had is lost.
+// Disaster recovery: creates a new single-member cluster from one node's files after the old cluster has permanently
+// lost its quorum. All entries of this node's log count as committed; entries that only other members had are lost.
 //
-// Offline, and safe to be killed: the new files are made beside the old ones, which are copied
-// first; a note in the directory then says that they are to be put in place, without which nothing has
-// changed and with which the next run only finishes. lockstepd does not start while the note is
-// there, nor while a recovery runs: the old files and then the new ones are locked until all is in
-// place. Everything that is made has the owner, group and mode of what it takes the place of.
+// Recovery runs offline and is crash-safe. It copies the old files, builds the new ones beside them, and writes a
+// marker file. Before the marker exists, nothing has changed; afterwards, the next run only moves the new files into
+// place. lockstepd does not start while the marker exists or a recovery runs, because the old and then the new files
+// stay locked. Each new file gets the owner, group and mode of the one that it replaces.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_RECOVER_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_RECOVER_H_
@@ -28,48 +26,48 @@
 
 namespace lockstep::server {
 
-// The note's name in a data directory.
+// The name of the marker file.
 inline constexpr char kRecoveryName[] = "recovery-under-way";
-// In the copy of the old files, if keys were lost. Each line has "lost" or "uncertain", a space, and a key with C's escapes.
+// Written to the copy of the old files if keys were lost. Each line is "lost KEY" or "uncertain KEY", with C escapes.
 inline constexpr char kLossesName[] = "lost-keys";
 
 struct RecoverOptions {
   std::filesystem::path data_dir;
-  std::string cluster_name;      // of the old cluster; empty: as the file `members` says
-  std::string new_cluster_name;  // another one
-  NodeId node;                   // 0: as the file `members` says
+  std::string cluster_name;      // the old name; empty: use the file `members`
+  std::string new_cluster_name;  // must differ from the old name
+  NodeId node;                   // 0: use the file `members`
   std::string peer_address;
   std::string client_address;
-  // Told what comes next, for people.
-  std::function<void(const std::string& doing)> progress = nullptr;
+  // Called before each step with a description for the user.
+  std::function<void(const std::string& step)> progress = nullptr;
   const StateMachineType* state_machine = nullptr;  // applies its commands in the log
-  bool salvage = false;                             // go on even if corrupt values cost keys
+  bool salvage = false;  // continue even if keys are lost to corrupt values
 };
 
-// What the directory holds, looked at without a change.
+// Describes the old data and the result that a recovery would have.
 struct RecoverPlan {
   NodeId node;
-  // Whether it became a member by joining or forming: it also starts as it was last started, with
-  // the new cluster's name.
+  // Whether the node has a join record. If so, it also starts with its previous flags and the new cluster name.
   bool had_joined = false;
   raft::Membership members;  // of the old cluster, as this node knows it
   raft::LogPosition last;    // of the log
-  Index applied;             // what was known to be committed and applied for certain
-  kv::Summary held;          // of what the node has, as the old cluster counted
-  kv::Summary summary;       // what the new cluster begins with
+  Index applied;             // known to be committed and applied
+  kv::Summary held;          // the node's data, in the old cluster's numbering
+  kv::Summary summary;       // the new cluster's initial state
   std::size_t keys = 0;
   storage::Losses losses;
-  std::string unfinished;  // not empty: an earlier run was cut off, this is what it had made
+  std::string unfinished;  // if an earlier run was interrupted, the path of its copy
 };
 
-// Reads and checks all files. Unavailable if a node runs on the directory; DataLoss if they are
-// corrupt, except for values that are not needed or may be given up; FailedPrecondition if they are not of that cluster and node.
+// Reads and verifies all files, and changes nothing. Returns Unavailable if a node runs on the directory,
+// FailedPrecondition if the files belong to another cluster or node, and DataLoss if they are corrupt, except in values
+// that are not needed or that `salvage` may drop.
 absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options);
 
-// Does it. Returns the directory with the copy of the old files.
+// Performs the recovery. Returns the directory with the copy of the old files.
 absl::StatusOr<std::filesystem::path> Recover(const Host& host, const RecoverOptions& options);
 
-// What the recovery has lost that returned `copy`, even if it only finished an interrupted one.
+// Returns the keys lost by the Recover() that returned `copy`, even if that call only finished an interrupted run.
 absl::StatusOr<storage::Losses> ReadLosses(FileSystem& files, const std::filesystem::path& copy);
 
 }  // namespace lockstep::server

@@ -38,22 +38,22 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Where the files are made. As long as it is there and log.db is not, nothing else in the directory counts.
-constexpr char kNewDirectory[] = "restored.new";
+// The files are built here. While this directory exists and log.db does not, the restore is unfinished.
+constexpr char kRestoreStaging[] = "restored.new";
 constexpr char kLog[] = "log.db";
 constexpr char kState[] = "state.db";
 
 constexpr Term kFirstTerm = {1};
-constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // as the data in memory has it
-constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // as etcd has it, and as nanoseconds fit
+constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // the in-memory limit
+constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // etcd's limit; fits in nanoseconds
 
-// What a file holds, but for its keys.
-struct Survey {
+// The contents of an etcd database, except for its keys.
+struct DatabaseInfo {
   std::uint64_t index = 0;  // of the last entry that etcd had applied
   Revision revision = {1};  // of the last change that is restored
   Revision last;            // of the file
   Revision compacted;
-  bool is_swept = true;             // what is older than that is gone
+  bool is_swept = true;             // the compaction has finished
   bool has_large_revision = false;  // a row ID has a carry (core/kv/format/tables.h)
   std::map<std::uint64_t, Duration> leases;
   kv::AuthRows auth;
@@ -67,50 +67,50 @@ class EtcdDatabase {
   EtcdDatabase(const bolt::Reader* reader, std::string name)
       : reader_(*reader), name_(std::move(name)) {}
 
-  absl::StatusOr<Survey> Look() const {
-    Survey survey;
-    LOCKSTEP_ASSIGN_OR_RETURN(survey.auth, etcd_files::ReadAuth(reader_, name_));
-    kv::RevokeJwts(survey.auth);
-    LOCKSTEP_RETURN_IF_ERROR(LookAtMeta(&survey));
+  absl::StatusOr<DatabaseInfo> Scan() const {
+    DatabaseInfo info;
+    LOCKSTEP_ASSIGN_OR_RETURN(info.auth, etcd_files::ReadAuth(reader_, name_));
+    kv::RevokeJwts(info.auth);
+    LOCKSTEP_RETURN_IF_ERROR(ScanMeta(&info));
     LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
                                                                         std::string_view value) {
       const std::optional<std::uint64_t> id = etcd_files::ReadBigEndian(key);
       leasepb::Lease lease;
       if (!id || *id == 0 || !lease.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
           static_cast<std::uint64_t>(lease.id()) != *id) {
-        return Damaged("a lease cannot be decoded");
+        return Corruption("a lease cannot be decoded");
       }
-      survey.leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kLeaseSecondsMax));
+      info.leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kLeaseSecondsMax));
       return absl::OkStatus();
     }));
-    LOCKSTEP_RETURN_IF_ERROR(LookAtKeys(&survey));
-    survey.last = survey.revision;
-    return survey;
+    LOCKSTEP_RETURN_IF_ERROR(ScanKeys(&info));
+    info.last = info.revision;
+    return info;
   }
 
-  // From now on, the file ends with `revision`.
-  absl::Status RewindTo(Revision revision, Survey* survey) {
-    const Revision oldest = std::max(survey->compacted, Revision{1});
-    if (revision < oldest || revision > survey->last) {
+  // Ignores all changes after `revision` from now on.
+  absl::Status RewindTo(Revision revision, DatabaseInfo* info) {
+    const Revision oldest = std::max(info->compacted, Revision{1});
+    if (revision < oldest || revision > info->last) {
       return absl::InvalidArgumentError(absl::StrCat(
           name_, ": revision ", revision.value, " is not in this snapshot, which has revisions ",
-          oldest.value, " to ", survey->last.value, "; use ",
+          oldest.value, " to ", info->last.value, "; use ",
           revision < oldest ? "an older" : "a newer", " snapshot"));
     }
-    if (revision == survey->last) {
+    if (revision == info->last) {
       return absl::OkStatus();
     }
     last_ = revision;
-    survey->revision = revision;
-    survey->without_lease.clear();
-    LOCKSTEP_RETURN_IF_ERROR(LookAtKeys(survey));
-    for (const auto& [row, lease] : std::exchange(survey->without_lease, {})) {
-      survey->regranted_leases += survey->leases.emplace(lease, kRegrantedLeaseTtl).second ? 1 : 0;
+    info->revision = revision;
+    info->without_lease.clear();
+    LOCKSTEP_RETURN_IF_ERROR(ScanKeys(info));
+    for (const auto& [row, lease] : std::exchange(info->without_lease, {})) {
+      info->regranted_leases += info->leases.emplace(lease, kRegrantedLeaseTtl).second ? 1 : 0;
     }
     return absl::OkStatus();
   }
 
-  // Tells `visit` of each change, in their order, with a `sub` whose row ID is free.
+  // Calls `visit` for each change in order, with `sub` adjusted so that its row ID is unique.
   template <class Visit>
   absl::Status WalkChanges(const Visit& visit) const {
     mvccpb::KeyValue key_value;
@@ -118,10 +118,10 @@ class EtcdDatabase {
     return reader_.Walk(etcd_files::kKeyBucket, [&](std::string_view key, std::string_view value) {
       std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
       if (!id || !key_value.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-        return Damaged("a key version cannot be decoded");
+        return Corruption("a key version cannot be decoded");
       }
       if (id->revision == 0 || id->revision > kv::kRevisionMax) {
-        return Damaged(absl::StrCat("invalid revision ", id->revision));
+        return Corruption(absl::StrCat("invalid revision ", id->revision));
       }
       if (id->revision > last_.value) {
         return absl::OkStatus();
@@ -129,7 +129,7 @@ class EtcdDatabase {
       if (!key_value.key().empty()) {
         id->sub = std::max<std::uint64_t>(id->sub, kv::FirstFreeId({id->revision}, last_row).sub);
         if (id->sub > INT32_MAX || id->revision + (id->sub >> kv::kRowSubBits) > kv::kRevisionMax) {
-          return Damaged(absl::StrCat("revision ", id->revision, " has too many changes"));
+          return Corruption(absl::StrCat("revision ", id->revision, " has too many changes"));
         }
         last_row = kv::RowIdOf({{id->revision}, static_cast<std::uint32_t>(id->sub)});
       }
@@ -137,12 +137,12 @@ class EtcdDatabase {
     });
   }
 
-  absl::Status Damaged(std::string_view what) const {
+  absl::Status Corruption(std::string_view what) const {
     return absl::DataLossError(absl::StrCat(name_, ": corrupt: ", std::string(what)));
   }
 
  private:
-  absl::Status LookAtMeta(Survey* survey) const {
+  absl::Status ScanMeta(DatabaseInfo* info) const {
     std::uint64_t scheduled = 0;
     std::uint64_t finished = 0;
     LOCKSTEP_RETURN_IF_ERROR(
@@ -151,52 +151,52 @@ class EtcdDatabase {
           if (is_scheduled || key == etcd_files::kFinishedCompaction) {
             const std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(value);
             if (!id || id->revision > kv::kRevisionMax) {
-              return Damaged("the compacted revision cannot be decoded");
+              return Corruption("the compacted revision cannot be decoded");
             }
             (is_scheduled ? scheduled : finished) = id->revision;
           } else if (key == etcd_files::kConsistentIndex) {
             const std::optional<std::uint64_t> index = etcd_files::ReadBigEndian(value);
             if (!index || *index > kv::kRowNumberMax / 2) {
-              return Damaged("the consistent index cannot be decoded");
+              return Corruption("the consistent index cannot be decoded");
             }
-            survey->index = *index;
+            info->index = *index;
           }
           return absl::OkStatus();
         }));
-    survey->compacted = {std::max(scheduled, finished)};
-    survey->is_swept = scheduled <= finished;
+    info->compacted = {std::max(scheduled, finished)};
+    info->is_swept = scheduled <= finished;
     return absl::OkStatus();
   }
 
-  absl::Status LookAtKeys(Survey* survey) const {
+  absl::Status ScanKeys(DatabaseInfo* info) const {
     // Row IDs and leases, by key.
     absl::btree_map<std::string, std::pair<std::uint64_t, std::uint64_t>> lost;
     LOCKSTEP_RETURN_IF_ERROR(WalkChanges([&](const etcd_files::ChangeKey& id,
                                              const mvccpb::KeyValue& key_value) {
-      survey->revision = std::max(survey->revision, Revision{id.revision});
+      info->revision = std::max(info->revision, Revision{id.revision});
       if (key_value.key().empty()) {
         return absl::OkStatus();
       }
-      survey->has_large_revision |= id.sub > kv::kRowSubMax;
+      info->has_large_revision |= id.sub > kv::kRowSubMax;
       if (!id.is_delete && (key_value.mod_revision() != static_cast<std::int64_t>(id.revision) ||
                             key_value.create_revision() <= 0 || key_value.version() <= 0 ||
                             static_cast<std::uint64_t>(key_value.version()) > kVersionMax)) {
-        return Damaged(absl::StrCat("a change of revision ", id.revision, " is inconsistent"));
+        return Corruption(absl::StrCat("a change of revision ", id.revision, " is inconsistent"));
       }
       if (!lost.empty()) {
         lost.erase(key_value.key());
       }
       const auto lease = static_cast<std::uint64_t>(key_value.lease());
-      if (!id.is_delete && lease != 0 && survey->leases.count(lease) == 0) {
+      if (!id.is_delete && lease != 0 && info->leases.count(lease) == 0) {
         lost[key_value.key()] = {kv::RowIdOf({{id.revision}, static_cast<std::uint32_t>(id.sub)}),
                                  lease};
       }
       return absl::OkStatus();
     }));
     for (const auto& [key, row] : lost) {
-      survey->without_lease.insert(row);
+      info->without_lease.insert(row);
     }
-    survey->revision = std::max(survey->revision, survey->compacted);
+    info->revision = std::max(info->revision, info->compacted);
     return absl::OkStatus();
   }
 
@@ -205,7 +205,7 @@ class EtcdDatabase {
   Revision last_ = {kv::kRevisionMax};
 };
 
-// Stores rows in their order, some at a time.
+// Stores rows in order, in batches.
 class RowWriter {
  public:
   // `state` must outlive this.
@@ -258,45 +258,46 @@ absl::Status CheckOptions(const RestoreOptions& options) {
   return absl::OkStatus();
 }
 
-// Where the new cluster's log begins. Clients may live on that were of the cluster that the snapshot is of, or
-// of others that were restored from it, and name sessions by the indexes that these gave: so it is far from
-// all of them, and differs with the cluster's name.
-Index BeginningOf(const Survey& survey, ClusterId cluster) {
+// Returns the index at which the new log starts. Session IDs are log indexes, and clients of the original cluster or of
+// other restores may still use theirs. So the index is far beyond the snapshot's, and depends on the cluster name.
+Index InitialIndex(const DatabaseInfo& info, ClusterId cluster) {
   constexpr std::uint64_t kSpread = 255 * storage::kNumbersSkipped;
-  return {survey.index + storage::kNumbersSkipped + cluster.value % kSpread};
+  return {info.index + storage::kNumbersSkipped + cluster.value % kSpread};
 }
 
-absl::StatusOr<kv::Summary> SummaryOf(const Survey& survey, const RestoreOptions& options) {
-  if (options.bump_revision > kv::kRevisionMax - survey.last.value) {
+absl::StatusOr<kv::Summary> SummaryOf(const DatabaseInfo& info, const RestoreOptions& options) {
+  if (options.bump_revision > kv::kRevisionMax - info.last.value) {
     return absl::InvalidArgumentError(absl::StrCat("cannot bump the revision by ",
                                                    options.bump_revision,
-                                                   ": it would overflow from ", survey.last.value));
+                                                   ": it would overflow from ", info.last.value));
   }
-  return kv::Summary{.applied_index = BeginningOf(survey, options.identity.cluster),
+  return kv::Summary{.applied_index = InitialIndex(info, options.identity.cluster),
                      .applied_term = kFirstTerm,
                      .time = {},
                      .revision = options.bump_revision == 0
-                                     ? survey.revision
-                                     : Revision{survey.last.value + options.bump_revision},
+                                     ? info.revision
+                                     : Revision{info.last.value + options.bump_revision},
                      .digest = 0};
 }
 
-kv::HistoryRow HistoryOf(const Survey& survey, const kv::Summary& summary, bool mark_compacted) {
-  // A sweep begins with the first row that there can be.
+kv::HistoryRow HistoryOf(const DatabaseInfo& info, const kv::Summary& summary,
+                         bool mark_compacted) {
+  // The compaction sweep starts at the lowest possible row ID.
   if (mark_compacted && summary.revision > Revision{1}) {
     return {.compacted = summary.revision, .sweep = 1};
   }
-  return {.compacted = survey.compacted, .sweep = survey.is_swept ? 0U : 1U};
+  return {.compacted = info.compacted, .sweep = info.is_swept ? 0U : 1U};
 }
 
 // Calls `visit` with each row of the restored state, in order.
 template <class Visit>
-absl::Status WalkRows(const EtcdDatabase& file, const Survey& survey, const kv::Summary& summary,
-                      const RestoreOptions& options, const Visit& visit) {
+absl::Status WalkRows(const EtcdDatabase& file, const DatabaseInfo& info,
+                      const kv::Summary& summary, const RestoreOptions& options,
+                      const Visit& visit) {
   LOCKSTEP_RETURN_IF_ERROR(
       file.WalkChanges([&](const etcd_files::ChangeKey& id, const mvccpb::KeyValue& key_value) {
         if (key_value.key().empty()) {
-          return absl::OkStatus();  // it only says how far revisions have come
+          return absl::OkStatus();  // a placeholder that only advances the revision
         }
         kv::KeyRowView row{.id = {{id.revision}, static_cast<std::uint32_t>(id.sub)},
                            .key = key_value.key(),
@@ -305,32 +306,32 @@ absl::Status WalkRows(const EtcdDatabase& file, const Survey& survey, const kv::
           row.create_revision = {static_cast<std::uint64_t>(key_value.create_revision())};
           row.version = static_cast<std::uint64_t>(key_value.version());
           row.value = key_value.value();
-          row.lease = {survey.without_lease.contains(kv::RowIdOf(row.id))
+          row.lease = {info.without_lease.contains(kv::RowIdOf(row.id))
                            ? 0
                            : static_cast<std::uint64_t>(key_value.lease())};
         }
         return visit(row);
       }));
-  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(survey, summary, options.mark_compacted)));
+  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(info, summary, options.mark_compacted)));
   Index number;
-  for (const auto& [lease, time_to_live] : survey.leases) {
+  for (const auto& [lease, time_to_live] : info.leases) {
     number = number.Next();
     LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{
         .number = number, .lease = {lease}, .time_to_live = time_to_live, .renewed = {}}));
   }
-  for (const kv::Row& row : kv::ToRows(survey.auth)) {
+  for (const kv::Row& row : kv::ToRows(info.auth)) {
     LOCKSTEP_RETURN_IF_ERROR(visit(row));
   }
   return absl::OkStatus();
 }
 
-// The new cluster's first membership. The origin is a hash of the state, not of the file: etcd's tools write
-// different bytes for each member.
-absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const Survey& survey,
+// Returns the new cluster's first membership. The origin is a hash of the state, not of the file, because etcd's tools
+// write different bytes for each member.
+absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const DatabaseInfo& info,
                                                  const kv::Summary& summary,
                                                  const RestoreOptions& options) {
   std::uint64_t digest = 0;
-  LOCKSTEP_RETURN_IF_ERROR(WalkRows(file, survey, summary, options, [&digest](const auto& row) {
+  LOCKSTEP_RETURN_IF_ERROR(WalkRows(file, info, summary, options, [&digest](const auto& row) {
     digest += kv::DigestOf(row);
     return absl::OkStatus();
   }));
@@ -342,16 +343,16 @@ absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const
     hash.Add(etcd_files::BigEndian(id.value));
   }
   raft::Membership membership = options.members;
-  // Positive as a signed number.
+  // The origin must be positive as a signed number.
   membership.origin = {*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)) >> 1 | 1};
-  // The first cluster version that knows all of these rows. A leader raises it.
+  // Use the lowest cluster version that supports all of these rows. A leader upgrades it later.
   membership.rules =
-      std::max(survey.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
-               survey.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth);
+      std::max(info.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
+               info.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth);
   return membership;
 }
 
-absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const Survey& survey,
+absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const DatabaseInfo& info,
                         const kv::Summary& summary, const RestoreOptions& options,
                         const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(
@@ -360,10 +361,10 @@ absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const Survey
           directory.string(), host.files.vfs(), options.identity,
           {.incarnation = DrawIncarnation(host.environment), .membership = {}}));
   LOCKSTEP_ASSIGN_OR_RETURN(const raft::Membership membership,
-                            FirstMembership(file, survey, summary, options));
+                            FirstMembership(file, info, summary, options));
   RowWriter rows(&store.state(), summary, {{}, membership}, options.batch_bytes);
   LOCKSTEP_RETURN_IF_ERROR(
-      WalkRows(file, survey, summary, options, [&rows](const auto& row) { return rows.Add(row); }));
+      WalkRows(file, info, summary, options, [&rows](const auto& row) { return rows.Add(row); }));
   LOCKSTEP_RETURN_IF_ERROR(rows.Flush());
   LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
   const MemberFile members{options.identity.cluster, options.identity.node, membership};
@@ -391,15 +392,16 @@ std::string WarningOfLongKeys(const kv::Machine& machine) {
                             ") cannot be written, and can be read or deleted only within a range");
 }
 
-// Reads the files as a node does that starts with them.
-absl::StatusOr<Restored> Check(FileSystem& files, const fs::path& directory,
-                               const storage::Identity& identity, const EtcdDatabase& file) {
+// Verifies the new files by reading them as a starting node does.
+absl::StatusOr<Restored> VerifyRestoredFiles(FileSystem& files, const fs::path& directory,
+                                             const storage::Identity& identity,
+                                             const EtcdDatabase& file) {
   const absl::StatusOr<storage::NodeFiles> databases =
       storage::LockNodeFiles(directory.string(), files.vfs(), identity, storage::Expect::kFiles,
                              storage::kPageBytesDefault, storage::Data::kMachine);
   if (!databases.ok()) {
     return absl::IsDataLoss(databases.status())
-               ? file.Damaged(std::string(databases.status().message()))
+               ? file.Corruption(std::string(databases.status().message()))
                : databases.status();
   }
   const kv::Machine* const machine = databases->stored.machine.get();
@@ -410,7 +412,7 @@ absl::StatusOr<Restored> Check(FileSystem& files, const fs::path& directory,
                   .warning = WarningOfLongKeys(*machine)};
 }
 
-// In the order in which they are put in place. With log.db the directory becomes a node's.
+// Lists the files in the order in which they are moved into place. Moving log.db completes the restore.
 std::vector<std::string> RestoredFileNames() {
   return {kState, absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
 }
@@ -441,8 +443,8 @@ absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
     path /= name;
     LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, path));
     if (!exists) {
-      // It gets its name last: a later attempt leaves the owner of an existing directory alone.
-      const fs::path unnamed = absl::StrCat(path.string(), ".", kNewDirectory);
+      // Rename the directory last, because a retry does not change the owner of an existing directory.
+      const fs::path unnamed = absl::StrCat(path.string(), ".", kRestoreStaging);
       LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, unnamed));
       LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, unnamed, options));
       LOCKSTEP_RETURN_IF_ERROR(files.Rename(unnamed, path));
@@ -452,7 +454,7 @@ absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
   return absl::OkStatus();
 }
 
-// Keeps kNewDirectory itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(directory).
+// Keeps kRestoreStaging itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(directory).
 absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names = RestoredFileNames();
   names.push_back(absl::StrCat(kState, storage::kBlocksSuffix));  // of release 0.2
@@ -462,7 +464,7 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   }
   for (const std::string& name : names) {
     LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / name));
-    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kNewDirectory / name));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kRestoreStaging / name));
   }
   return absl::OkStatus();
 }
@@ -470,8 +472,8 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
 absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
   std::vector<const char*> names = {kLog, kBootstrapFileName, kJoinRecordName, kRecoveryName,
                                     kDivergedName};
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files, directory));
-  if (!is_cut_off) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files, directory));
+  if (!is_interrupted) {
     names.insert(names.end(), {kState, kMemberFileName});
   }
   for (const char* name : names) {
@@ -488,7 +490,7 @@ absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
 }  // namespace
 
 absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const fs::path& directory) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_begun, Exists(files, directory / kNewDirectory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_begun, Exists(files, directory / kRestoreStaging));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, directory / kLog));
   if (!has_begun || has_log) {
     return false;
@@ -499,11 +501,11 @@ absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const fs::path& director
 }
 
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const fs::path& directory) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files, directory));
-  if (is_cut_off) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files, directory));
+  if (is_interrupted) {
     LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   }
-  return RemoveAll(files, directory / kNewDirectory);
+  return RemoveAll(files, directory / kRestoreStaging);
 }
 
 absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
@@ -515,12 +517,12 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
     LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   }
   EtcdDatabase file(&reader, path.string());
-  LOCKSTEP_ASSIGN_OR_RETURN(Survey survey, file.Look());
+  LOCKSTEP_ASSIGN_OR_RETURN(DatabaseInfo info, file.Scan());
   if (options.revision != Revision()) {
-    LOCKSTEP_RETURN_IF_ERROR(file.RewindTo(options.revision, &survey));
+    LOCKSTEP_RETURN_IF_ERROR(file.RewindTo(options.revision, &info));
   }
 
-  LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(survey, options));
+  LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(info, options));
 
   const fs::path& directory = options.data_dir;
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(files, directory));
@@ -531,14 +533,14 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
     return absl::UnavailableError(absl::StrCat(directory.string(), ": in use by another process"));
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(files, directory));
-  const fs::path fresh = directory / kNewDirectory;
-  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
-  LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, fresh, options));
+  const fs::path staging = directory / kRestoreStaging;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, staging));
+  LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, staging, options));
   LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kMemberLinkName));
   const auto make = [&]() -> absl::StatusOr<Restored> {
-    LOCKSTEP_RETURN_IF_ERROR(WriteFiles(host, file, survey, summary, options, fresh));
-    return Check(files, fresh, options.identity, file);
+    LOCKSTEP_RETURN_IF_ERROR(WriteFiles(host, file, info, summary, options, staging));
+    return VerifyRestoredFiles(files, staging, options.identity, file);
   };
   absl::StatusOr<Restored> restored = make();
   if (!restored.ok()) {
@@ -547,11 +549,11 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
     return restored;
   }
   for (const std::string& name : RestoredFileNames()) {
-    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, fresh / name, options));
-    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / name, directory / name));
+    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, staging / name, options));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, staging / name, directory / name));
   }
-  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
-  restored->regranted_leases = survey.regranted_leases;
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, staging));
+  restored->regranted_leases = info.regranted_leases;
   return restored;
 }
 

@@ -1,11 +1,9 @@
-// Makes a node's files from a database of etcd's: from a snapshot, or from the file member/snap/db of a
-// directory that `etcdutl snapshot restore` has made.
+// Creates a node's files from an etcd database: a snapshot, or the member/snap/db of `etcdutl snapshot restore`.
 //
-// Keys keep their revisions, versions and leases, and all history that the file has stays. Leases get
-// their whole time anew. A cluster of several members is restored on each of them, from equal files and with
-// equal options but for `identity.node`: all then begin with the same state, and elect a leader as if they
-// had been started together before. The cluster's origin is a hash of that state, so members that were restored
-// from different data refuse each other.
+// Keys keep their revisions, versions, leases and history. Lease TTLs are reset. To restore a cluster, run this on each
+// member with the same file and options, except for `identity.node`. All members then start from the same state and
+// elect a leader. The cluster's unique ID (its origin) is a hash of that state, so members that were restored from
+// different data reject each other.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_RESTORE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_RESTORE_H_
@@ -29,24 +27,21 @@ namespace lockstep::server {
 inline constexpr Duration kRegrantedLeaseTtl = Seconds(60);
 
 struct RestoreOptions {
-  // Made if it is not there. It may hold other files, but none of a node.
+  // Created if missing. It may hold other files, but not those of a node.
   std::filesystem::path data_dir;
-  storage::Identity identity;  // whose files they will be
-  // The new cluster's members, as Settings::beginning() has them.
+  storage::Identity identity;  // the cluster and node that will own the files
+  // The new cluster's members, as Settings::initial_membership() returns them.
   raft::Membership members;
-  // Whether the file must end with the SHA-256 of all before, as snapshots do. A file that was copied out of
-  // a data directory has none.
+  // Whether the file must end with a SHA-256, as a snapshot does. A file copied from a data directory has none.
   bool checks_hash = true;
-  // The keys are restored as of this revision; 0: as of the last one. Users and leases have no history and are
-  // as of the file, but a lease that has ended since is granted again for kRegrantedLeaseTtl if it had keys then.
+  // The revision to restore the keys at; 0 means the latest. Users and leases have no history and are restored as in
+  // the file, but a missing lease that had keys at that revision is granted again for kRegrantedLeaseTtl.
   Revision revision;
-  // The cluster begins so many revisions after the file's last one, so that no revision that clients may
-  // have seen since the snapshot stands for something else.
+  // Added to the file's last revision, so that revisions that clients have seen since the snapshot are not reused.
   std::uint64_t bump_revision = 0;
-  // No older revision than the one that the cluster begins with can be read, or watched from: who watched
-  // before is told. REQUIRED by `bump_revision`.
+  // Compacts history at the initial revision, so that earlier watchers get an error. Required by `bump_revision`.
   bool mark_compacted = false;
-  // For root: what is created gets the owner and group of the directory that it is created in.
+  // Gives new files the owner and group of their parent directory. Meant for a restore by root.
   bool inherits_owner = false;
   bool caller_holds_lock = false;  // of `data_dir`
   // Rows are stored in transactions of about this size.
@@ -54,31 +49,30 @@ struct RestoreOptions {
 };
 
 struct Restored {
-  Revision revision;       // that the cluster begins with
-  Revision compacted;      // the oldest that can be read; 0: all can
-  std::uint64_t keys = 0;  // that are there
+  Revision revision;   // the new cluster's initial revision
+  Revision compacted;  // the oldest readable revision; 0: nothing is compacted
+  std::uint64_t keys = 0;
   std::uint64_t leases = 0;
-  std::uint64_t regranted_leases = 0;  // of these, for RestoreOptions::revision
+  std::uint64_t regranted_leases = 0;  // included in `leases`; see RestoreOptions::revision
   std::string warning;                 // about data that exceeds a default limit; usually empty
 };
 
-// Checks the whole file before it writes anything. The files are durable when this returns success. On an
-// error, or if the process ends before that, no node starts on what there is, and the same call begins anew.
-// It needs about as much memory as a node with this data.
-//   InvalidArgument     `options` contradict each other, or the history lacks their revision
+// Verifies the whole file before writing anything. On success, the node's files are durable. After an error or a crash,
+// no node starts on the partial result, and the call can be repeated. It needs about as much memory as a node with this
+// data. Errors:
+//   InvalidArgument     `options` are inconsistent, or the history lacks their revision
 //   NotFound            there is no such file
-//   DataLoss            it is damaged or cut off: the text says where
-//   FailedPrecondition  it is no database of etcd's, holds what a node cannot (users), or
-//                       `data_dir` has files of a node
-//   Unavailable         an etcd runs on the file, or another process changes `data_dir`
+//   DataLoss            the file is corrupt or truncated; the message says where
+//   FailedPrecondition  the file is not an etcd database or lacks its hash, or `data_dir` has a node's files
+//   Unavailable         etcd is running on the file, or another process has locked `data_dir`
 //   and those of storage/sqlite/sqlite.h
 absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem::path& file,
                                          const RestoreOptions& options);
 
-// Whether a call for this directory ended before its files were whole. No node may start there.
+// Whether a restore into `directory` was interrupted. If so, no node may start there.
 absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const std::filesystem::path& directory);
 
-// Removes what such a call has left. REQUIRES: the caller holds the directory's lock.
+// Removes the files of an interrupted restore. REQUIRES: the caller holds the directory's lock.
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const std::filesystem::path& directory);
 
 }  // namespace lockstep::server

@@ -15,12 +15,13 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr char kLog[] = "log.db";
+constexpr char kLogDatabase[] = "log.db";
 constexpr char kEntries[] = "log.db-entries";
 constexpr char kNewEntries[] = "log.db-entries.new";
 constexpr char kExtension[] = ".entries";
 
-absl::StatusOr<std::unique_ptr<DirectoryLock>> Lock(FileSystem& files, const fs::path& wal_dir) {
+absl::StatusOr<std::unique_ptr<DirectoryLock>> LockWalDirectory(FileSystem& files,
+                                                                const fs::path& wal_dir) {
   std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(wal_dir);
   if (lock == nullptr) {
     return absl::UnavailableError(
@@ -30,21 +31,22 @@ absl::StatusOr<std::unique_ptr<DirectoryLock>> Lock(FileSystem& files, const fs:
   return lock;
 }
 
-absl::Status Recall(FileSystem& files, const fs::path& data_dir, storage::LogStore* log) {
+absl::Status MoveLogBack(FileSystem& files, const fs::path& data_dir, storage::LogStore* log) {
   LOCKSTEP_ASSIGN_OR_RETURN(const auto lock,
-                            Lock(files, fs::path(*log->link_target()).parent_path()));
+                            LockWalDirectory(files, fs::path(*log->link_target()).parent_path()));
   LOCKSTEP_RETURN_IF_ERROR(log->Relocate((data_dir / kNewEntries).string()));
-  LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, data_dir / kLog, data_dir / kNewEntries));
+  LOCKSTEP_RETURN_IF_ERROR(
+      CopyOwnerAndMode(files, data_dir / kLogDatabase, data_dir / kNewEntries));
   return MoveFile(files, data_dir / kNewEntries, data_dir / kEntries);
 }
 
-// `incarnation` is how the name begins.
-fs::path DrawName(const Host& host, const fs::path& wal_dir, const std::string& incarnation) {
+// Returns a new random file name that starts with `incarnation`.
+fs::path RandomLogName(const Host& host, const fs::path& wal_dir, const std::string& incarnation) {
   return wal_dir /
          absl::StrCat(incarnation, ".", absl::Hex(host.environment.RandomNumber()), kExtension);
 }
 
-// Empty if there is no link, or its target is lost.
+// Returns an empty path if there is no link, or if its target is missing.
 absl::StatusOr<fs::path> FindLinkedLog(FileSystem& files, const fs::path& data_dir,
                                        const fs::path& wal_dir) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> targets,
@@ -71,17 +73,17 @@ absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(const Host& host
   if (const absl::Status made = MakeDirectories(files, wal_dir); !made.ok()) {
     return absl::Status(made.code(), absl::StrCat("wal-dir: ", made.message()));
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<DirectoryLock> lock, Lock(files, wal_dir));
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, data_dir / kLog));
+  LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<DirectoryLock> lock, LockWalDirectory(files, wal_dir));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, data_dir / kLogDatabase));
   LOCKSTEP_ASSIGN_OR_RETURN(const fs::path from, FindLinkedLog(files, data_dir, wal_dir));
   if (!has_log || from != wal_dir / from.filename()) {
     return lock;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const auto database,
-                            storage::LockDatabase((data_dir / kLog).string(), files.vfs()));
-  // An interrupted start may have given it this name, and not made that durable.
+                            storage::LockDatabase((data_dir / kLogDatabase).string(), files.vfs()));
+  // An interrupted start may have renamed the log without syncing the directory.
   LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(wal_dir));
-  const fs::path to = DrawName(host, wal_dir, from.stem().stem());
+  const fs::path to = RandomLogName(host, wal_dir, from.stem().stem());
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({to, from})));
   LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from, to));
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({to})));
@@ -97,7 +99,7 @@ absl::StatusOr<storage::NodeFiles> LockAndRecallLog(
     if (!target || *target == wal_dir / fs::path(*target).filename()) {
       return locked;
     }
-    LOCKSTEP_RETURN_IF_ERROR(Recall(files, data_dir, &locked.log));
+    LOCKSTEP_RETURN_IF_ERROR(MoveLogBack(files, data_dir, &locked.log));
   }
   return lock();
 }
@@ -113,9 +115,9 @@ absl::Status MoveLogOut(const Host& host, const fs::path& data_dir, const fs::pa
       LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, wal_dir / name));
     }
   }
-  const fs::path target = DrawName(host, wal_dir, incarnation);
+  const fs::path target = RandomLogName(host, wal_dir, incarnation);
   LOCKSTEP_RETURN_IF_ERROR(log->Relocate(target.string()));
-  LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, data_dir / kLog, target));
+  LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, data_dir / kLogDatabase, target));
   return ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({target}));
 }
 

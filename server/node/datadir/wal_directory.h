@@ -1,4 +1,4 @@
-// The setting wal-dir: the Raft log's entries lie in a directory of their own, usually on another disk, and
+// Implements wal-dir: the Raft log's entries are in a directory of their own, usually on another disk, and
 // log.db-entries is a link to them (storage/log/log_link.h). A start moves the log to where the setting says.
 //
 // INVARIANTS
@@ -24,13 +24,13 @@
 
 namespace lockstep::server {
 
-// Creates and locks `wal_dir`. If the log is there, renames it and makes the link lead to it, durably. It also counts as
-// there if it is gone from where the link leads, and `wal_dir` has a file of that name: the directory was moved.
+// Creates and locks `wal_dir`. If the log is there, durably renames it and updates the link. If the link's target is
+// missing but `wal_dir` has a file of that name, the directory was moved, and that file is the log.
 absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(
     const Host& host, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir);
 
-// Returns what `lock` returns, after moving the log back into `data_dir` unless it is there or in `wal_dir`, which may
-// be empty. The old file stays where it is.
+// Moves the log back into `data_dir` unless it is there or in `wal_dir`, which may be empty, and returns the result of
+// `lock`. The old file is not removed.
 absl::StatusOr<storage::NodeFiles> LockAndRecallLog(
     FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir,
     absl::FunctionRef<absl::StatusOr<storage::NodeFiles>()> lock);

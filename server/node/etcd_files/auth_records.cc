@@ -101,7 +101,7 @@ absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::str
       reader.Walk(kAuthBucket, [&state](std::string_view key, std::string_view value) {
         const std::optional<std::uint64_t> number = ReadBigEndian(value);
         if (key == kAuthEnabled) {
-          state.is_enabled = value != std::string_view("\0", 1);  // in doubt, it stays closed
+          state.is_enabled = value != std::string_view("\0", 1);  // fail closed
         } else if (key == kAuthRevision && number) {
           state.revision = std::max<std::uint64_t>(*number, 1);
         }
@@ -126,7 +126,7 @@ absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::str
   if (state.is_enabled && std::none_of(rows.users.begin(), rows.users.end(), is_root)) {
     return absl::DataLossError(file + ": corrupt: authentication is enabled without a user root");
   }
-  // The file does not tell when a password has changed: as late as possible.
+  // The file does not record when a password changed, so assume the latest revision.
   for (kv::UserRow& user : rows.users) {
     user.password_revision = state.revision;
   }

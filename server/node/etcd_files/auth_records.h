@@ -1,4 +1,4 @@
-// Users and roles in etcd's database (server/node/etcd_files/records.h).
+// Reads and writes the users and roles in etcd's database (server/node/etcd_files/records.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_AUTH_RECORDS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_AUTH_RECORDS_H_
@@ -16,10 +16,10 @@ namespace lockstep::server::etcd_files {
 
 void Encode(const kv::Permission& permission, authpb::Permission* out);
 
-// Writes the three buckets of authentication. Tokens and alarms stay behind.
+// Writes the three auth buckets. Tokens and alarms are not exported.
 absl::Status WriteAuth(kv::AuthRows rows, bolt::Writer& writer);
 
-// No rows if the database has never had a user or role. DataLoss names `file` and what is corrupt.
+// Returns no rows if the database has never had a user or role. A DataLoss error names `file` and the corrupt record.
 absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::string& file);
 
 }  // namespace lockstep::server::etcd_files

@@ -1,20 +1,18 @@
-// The layout of a bbolt database, in which etcd keeps its data, as far as its files use it. All numbers are
-// little-endian.
+// The layout of a bbolt database, as far as etcd uses it. All numbers are little-endian.
 //
-//   The file is an array of pages of equal size. What is too large for one goes on over those that follow.
-//   Each begins with a header of 16 bytes:
-//     number u64 · kind u16 · elements u16 · pages that follow and belong to it u32
-//   Pages 0 and 1 are metas: of two changes in a row each writes the other one. After the header:
-//     kMagic u32 · kVersion u32 · page size u32 · 0 u32 · page of the root u64 · 0 u64 ·
-//     page of the list of free pages u64 · first page that was never used u64 · number of the change u64 ·
-//     FNV-1a, 64 bits, of all since the header u64
-//   A tree's pages have 16 bytes for each element, and behind them keys and values. Keys rise.
-//     leaf:    is it a bucket? u32 · distance from here to its key u32 · bytes of the key u32 ·
-//              bytes of the value, which follows the key, u32
-//     branch:  distance from here to its key u32 · bytes of the key u32 · page of the child u64
-//              The key is not above any key of the child, and above all before it.
-//   The root's tree has the buckets: the value is the page of the bucket's own tree u64 · 0 u64. If the page
-//   is 0, the only leaf of that tree follows, with its header.
+// The file is an array of pages of equal size. Data that is too large for a page continues in overflow pages.
+// A page starts with a header of 16 bytes:
+//   page number u64 · kind u16 · element count u16 · overflow page count u32
+// Pages 0 and 1 are meta pages, which transactions write alternately. After the header:
+//   kMagic u32 · kVersion u32 · page size u32 · 0 u32 · root page u64 · 0 u64 · freelist page u64 ·
+//   first unused page u64 · transaction ID u64 · 64-bit FNV-1a of these fields u64
+// A tree page has 16 bytes for each element, followed by the keys and values. Keys ascend. A key offset is relative to
+// its element, and a value follows its key.
+//   leaf:    is bucket u32 · key offset u32 · key size u32 · value size u32
+//   branch:  key offset u32 · key size u32 · child page u64
+//            The key is at most the child's lowest key, and greater than all keys of earlier children.
+// The root tree lists the buckets. Each value is the bucket's root page u64 · 0 u64. If that page is 0, the bucket is
+// inline: its only leaf follows, with a page header.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_BOLT_FORMAT_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_BOLT_FORMAT_H_
@@ -36,7 +34,7 @@ inline constexpr std::size_t kBucketBytes = 16;
 inline constexpr std::uint32_t kMagic = 0xED0CDAED;
 inline constexpr std::uint32_t kVersion = 2;
 inline constexpr std::size_t kMetaBytes = 64;        // with the checksum
-inline constexpr std::size_t kMetaBytesSummed = 56;  // before it
+inline constexpr std::size_t kMetaBytesSummed = 56;  // without the checksum
 
 struct PageHeader {
   std::uint64_t number = 0;
@@ -45,7 +43,7 @@ struct PageHeader {
   std::uint32_t more_pages = 0;
 };
 
-// Returns where the header ends.
+// Writes `header` at `to`, and returns the position after it.
 inline char* Put(const PageHeader& header, char* to) {
   to = storage::PutNumber<8>(header.number, to);
   to = storage::PutNumber<2>(header.kind, to);

@@ -14,14 +14,13 @@ namespace {
 
 using storage::TakeNumber;
 
-// Of all that can be: bbolt takes the system's size.
+// bbolt uses the system's page size, which lies in this range.
 constexpr std::uint64_t kPageBytesMin = 1 << 10;
 constexpr std::uint64_t kPageBytesMax = 64 << 10;
-// A page with those that belong to it. The largest request that etcd takes has 1.5 MiB, unless its operator
-// wants more.
+// Limits for a page with its overflow pages. By default, etcd accepts requests of up to 1.5 MiB.
 constexpr std::uint64_t kLeafBytesMax = 256 << 20;
 constexpr std::uint64_t kBranchBytesMax = 4 << 20;
-// The largest file that bbolt can have needs fewer.
+// Even the largest possible bbolt file has fewer levels.
 constexpr int kLevelsMax = 24;
 
 // bbolt writes whole pages, and a hash of 32 bytes may follow.
@@ -39,7 +38,7 @@ constexpr ArchiveFormat kArchiveFormats[] = {
     {"bzip2", 0, "BZh", "bunzip2"},    {"tar", 257, "ustar", "tar -xf"}};
 constexpr std::size_t kArchiveHeaderBytes = 512;
 
-// Why a file that begins with `header` has no meta page.
+// Explains why a file that begins with `header` has no meta page.
 std::string WhyNoDatabase(std::string_view header) {
   for (const ArchiveFormat& format : kArchiveFormats) {
     if (header.substr(std::min(format.magic_offset, header.size())).starts_with(format.magic)) {
@@ -52,7 +51,7 @@ std::string WhyNoDatabase(std::string_view header) {
 
 }  // namespace
 
-// Goes through one tree.
+// Traverses one tree.
 struct Reader::Walker {
   struct Element {
     bool is_bucket = false;
@@ -60,34 +59,33 @@ struct Reader::Walker {
     std::string_view value;
     std::uint64_t child = 0;
   };
-  // `bucket` is set if it is one.
   using VisitElement = std::function<absl::Status(const Element& element)>;
 
-  absl::Status Damaged(std::uint64_t page, std::string_view what) const {
-    return reader.Damaged(absl::StrCat("page ", page, " ", std::string(what)));
+  absl::Status Corruption(std::uint64_t page, std::string_view what) const {
+    return reader.Corruption(absl::StrCat("page ", page, " ", std::string(what)));
   }
 
   absl::Status WalkPage(std::uint64_t page, int level, std::string_view lower) {
     if (page < 2 || page >= reader.pages_) {
-      return Damaged(page, "is referenced by a tree, but out of range");
+      return Corruption(page, "is referenced by a tree, but out of range");
     }
     if (level > kLevelsMax) {
-      return Damaged(page, "is part of a cyclic or too deep tree");
+      return Corruption(page, "is part of a cyclic or too deep tree");
     }
     const std::uint64_t at = page * reader.page_bytes_;
     std::string bytes(reader.page_bytes_, '\0');
     LOCKSTEP_RETURN_IF_ERROR(reader.Read(at, bytes.data(), bytes.size()));
     const PageHeader header = TakeHeader(bytes.data());
     if (header.number != page) {
-      return Damaged(page, "has the wrong page number");
+      return Corruption(page, "has the wrong page number");
     }
     if (header.kind != kLeaf && header.kind != kBranch) {
-      return Damaged(page, "is neither a branch nor a leaf page");
+      return Corruption(page, "is neither a branch nor a leaf page");
     }
     const std::uint64_t size = (std::uint64_t{header.more_pages} + 1) * reader.page_bytes_;
     if (header.more_pages >= reader.pages_ - page ||
         size > (header.kind == kLeaf ? kLeafBytesMax : kBranchBytesMax)) {
-      return Damaged(page, "has an invalid size");
+      return Corruption(page, "has an invalid size");
     }
     if (header.more_pages > 0) {
       bytes.resize(size);
@@ -103,19 +101,19 @@ struct Reader::Walker {
     const PageHeader header = TakeHeader(bytes.data());
     const bool is_leaf = header.kind == kLeaf;
     if (header.elements == 0 && (!is_leaf || level > 0)) {
-      return Damaged(page, "is empty, but not a root page");
+      return Corruption(page, "is empty, but not a root page");
     }
     for (std::size_t i = 0; i < header.elements; ++i) {
       const std::optional<Element> element = ElementAt(bytes, i, is_leaf);
       if (!element) {
-        return Damaged(page, "has an element outside its bounds");
+        return Corruption(page, "has an element outside its bounds");
       }
       if (element->key.empty()) {
-        return Damaged(page, "has an element without a key");
+        return Corruption(page, "has an element without a key");
       }
-      // What is above all before it is above what was there before the page, too.
+      // `last` carries over between pages, so this also checks the order across them.
       if ((has_last && element->key <= last) || (i == 0 && element->key < lower)) {
-        return Damaged(page, "has a key that is out of order");
+        return Corruption(page, "has a key that is out of order");
       }
       if (!is_leaf) {
         LOCKSTEP_RETURN_IF_ERROR(WalkPage(element->child, level + 1, element->key));
@@ -167,11 +165,11 @@ absl::StatusOr<Reader> Reader::Open(FileSystem& files, const std::filesystem::pa
 
 absl::StatusOr<Reader> Reader::Take(std::unique_ptr<File> file, std::string name) {
   Reader reader(std::move(file), std::move(name));
-  LOCKSTEP_RETURN_IF_ERROR(reader.Begin());
+  LOCKSTEP_RETURN_IF_ERROR(reader.Initialize());
   return reader;
 }
 
-absl::Status Reader::Begin() {
+absl::Status Reader::Initialize() {
   LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo info, file_->Stat());
   if (info.type != FileType::kRegular) {
     return absl::FailedPreconditionError(absl::StrCat(name_, ": not a file"));
@@ -188,13 +186,13 @@ absl::Status Reader::Begin() {
   has_hash_ = size % kPagesGranularity == Sha256::kBytes;
   bytes_ = has_hash_ ? size - Sha256::kBytes : size;
 
-  // The second meta is as far from the first as a page is large, and either may be damaged.
+  // The offset of the second meta page is the page size, which is unknown if the first is corrupt.
   bool has_meta = false;
-  LOCKSTEP_RETURN_IF_ERROR(TakeMeta(0, 0, &has_meta));
+  LOCKSTEP_RETURN_IF_ERROR(LoadMeta(0, 0, &has_meta));
   const std::uint64_t known = page_bytes_;
   for (std::uint64_t page = kPageBytesMin; page <= kPageBytesMax; page *= 2) {
     if (known == 0 || known == page) {
-      LOCKSTEP_RETURN_IF_ERROR(TakeMeta(page, page, &has_meta));
+      LOCKSTEP_RETURN_IF_ERROR(LoadMeta(page, page, &has_meta));
     }
   }
   if (!has_meta) {
@@ -203,13 +201,13 @@ absl::Status Reader::Begin() {
     return absl::FailedPreconditionError(absl::StrCat(name_, ": ", WhyNoDatabase(header)));
   }
   if (pages_ > bytes_ / page_bytes_) {
-    return Damaged(absl::StrCat("truncated: it has ", bytes_, " bytes of at least ", pages_,
-                                " pages with ", page_bytes_, " bytes each"));
+    return Corruption(absl::StrCat("truncated: it has ", bytes_, " bytes of at least ", pages_,
+                                   " pages with ", page_bytes_, " bytes each"));
   }
   return absl::OkStatus();
 }
 
-absl::Status Reader::TakeMeta(std::uint64_t at, std::uint64_t page_bytes, bool* found) {
+absl::Status Reader::LoadMeta(std::uint64_t at, std::uint64_t page_bytes, bool* found) {
   char bytes[kHeaderBytes + kMetaBytes];
   if (at + sizeof bytes > bytes_) {
     return absl::OkStatus();
@@ -223,17 +221,17 @@ absl::Status Reader::TakeMeta(std::uint64_t at, std::uint64_t page_bytes, bool* 
   const std::uint64_t root = TakeNumber<8>(&from);
   from += 16;
   const std::uint64_t pages = TakeNumber<8>(&from);
-  const std::uint64_t change = TakeNumber<8>(&from);
+  const std::uint64_t transaction_id = TakeNumber<8>(&from);
   const bool is_size = page >= kPageBytesMin && page <= kPageBytesMax && (page & (page - 1)) == 0;
   if (!is_meta || TakeNumber<8>(&from) != checksum || !is_size ||
-      (page_bytes != 0 && page != page_bytes) || (*found && change < change_)) {
+      (page_bytes != 0 && page != page_bytes) || (*found && transaction_id < transaction_id_)) {
     return absl::OkStatus();
   }
   *found = true;
   page_bytes_ = page;
   root_ = root;
   pages_ = pages;
-  change_ = change;
+  transaction_id_ = transaction_id;
   return absl::OkStatus();
 }
 
@@ -263,21 +261,21 @@ absl::Status Reader::CheckHash(const std::function<absl::Status()>& check_cancel
                      "copied from a data directory, restore it with --skip-hash-check"));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string hash, ComputeHash(check_canceled));
-  std::string told(Sha256::kBytes, '\0');
-  LOCKSTEP_RETURN_IF_ERROR(Read(bytes_, told.data(), told.size()));
-  return told == hash ? absl::OkStatus() : Damaged("SHA-256 mismatch");
+  std::string stored(Sha256::kBytes, '\0');
+  LOCKSTEP_RETURN_IF_ERROR(Read(bytes_, stored.data(), stored.size()));
+  return stored == hash ? absl::OkStatus() : Corruption("SHA-256 mismatch");
 }
 
 absl::Status Reader::Walk(std::string_view bucket, const Visit& visit) const {
-  return WalkBuckets([&](std::string_view name, std::string_view place) {
-    return name == bucket ? WalkBucket(place, visit) : absl::OkStatus();
+  return WalkBuckets([&](std::string_view name, std::string_view descriptor) {
+    return name == bucket ? WalkBucket(descriptor, visit) : absl::OkStatus();
   });
 }
 
 absl::Status Reader::WalkAll(const VisitBucket& visit) const {
-  return WalkBuckets([&](std::string_view name, std::string_view place) {
+  return WalkBuckets([&](std::string_view name, std::string_view descriptor) {
     LOCKSTEP_RETURN_IF_ERROR(visit(name, {}, {}));
-    return WalkBucket(place, [&](std::string_view key, std::string_view value) {
+    return WalkBucket(descriptor, [&](std::string_view key, std::string_view value) {
       return visit(name, key, value);
     });
   });
@@ -287,34 +285,34 @@ absl::Status Reader::WalkBuckets(const Visit& visit) const {
   const auto visit_element = [&](const Walker::Element& element) {
     return element.is_bucket && element.value.size() >= kBucketBytes
                ? visit(element.key, element.value)
-               : Damaged("a record lies outside any bucket");
+               : Corruption("a record lies outside any bucket");
   };
   return Walker{.reader = *this, .visit = visit_element}.WalkPage(root_, 0, {});
 }
 
-absl::Status Reader::WalkBucket(std::string_view place, const Visit& visit) const {
+absl::Status Reader::WalkBucket(std::string_view descriptor, const Visit& visit) const {
   const auto visit_element = [&](const Walker::Element& element) {
-    return element.is_bucket ? Damaged("unexpected nested bucket")
+    return element.is_bucket ? Corruption("unexpected nested bucket")
                              : visit(element.key, element.value);
   };
   Walker walker{.reader = *this, .visit = visit_element};
-  const char* from = place.data();
+  const char* from = descriptor.data();
   if (const std::uint64_t root = TakeNumber<8>(&from); root != 0) {
     return walker.WalkPage(root, 0, {});
   }
-  const std::string_view only = place.substr(kBucketBytes);
-  if (only.size() < kHeaderBytes || TakeHeader(only.data()).kind != kLeaf) {
-    return Damaged("a bucket has no root page");
+  const std::string_view inline_page = descriptor.substr(kBucketBytes);
+  if (inline_page.size() < kHeaderBytes || TakeHeader(inline_page.data()).kind != kLeaf) {
+    return Corruption("a bucket has no root page");
   }
-  return walker.WalkNode(0, only, 0, {});
+  return walker.WalkNode(0, inline_page, 0, {});
 }
 
 absl::Status Reader::Read(std::uint64_t at, char* to, std::size_t size) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file_->Read(at, to, size));
-  return count == size ? absl::OkStatus() : Damaged("truncated while it was read");
+  return count == size ? absl::OkStatus() : Corruption("truncated while it was read");
 }
 
-absl::Status Reader::Damaged(std::string_view what) const {
+absl::Status Reader::Corruption(std::string_view what) const {
   return absl::DataLossError(absl::StrCat(name_, ": corrupt: ", std::string(what)));
 }
 

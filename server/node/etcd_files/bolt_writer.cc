@@ -49,7 +49,7 @@ absl::Status Writer::Finish() {
 
 absl::Status Writer::AddToLeaf(Tree* tree, bool is_bucket, std::string_view key,
                                std::string_view value) {
-  LOCKSTEP_RETURN_IF_ERROR(MakeRoom(tree, 0, key.size() + value.size()));
+  LOCKSTEP_RETURN_IF_ERROR(SpillIfFull(tree, 0, key.size() + value.size()));
   Node& leaf = tree->front();
   char element[kElementBytes];
   char* to = PutNumber<4>(is_bucket ? 1 : 0, element);
@@ -66,7 +66,7 @@ absl::Status Writer::AddToLeaf(Tree* tree, bool is_bucket, std::string_view key,
 
 absl::Status Writer::AddToBranch(Tree* tree, std::size_t level, std::string_view key,
                                  std::uint64_t page) {
-  LOCKSTEP_RETURN_IF_ERROR(MakeRoom(tree, level, key.size()));
+  LOCKSTEP_RETURN_IF_ERROR(SpillIfFull(tree, level, key.size()));
   Node& branch = (*tree)[level];
   char element[kElementBytes];
   char* to = PutNumber<4>(branch.content.size(), element);
@@ -80,13 +80,13 @@ absl::Status Writer::AddToBranch(Tree* tree, std::size_t level, std::string_view
   return absl::OkStatus();
 }
 
-absl::Status Writer::MakeRoom(Tree* tree, std::size_t level, std::size_t bytes) {
+absl::Status Writer::SpillIfFull(Tree* tree, std::size_t level, std::size_t bytes) {
   if (tree->size() == level) {
     tree->emplace_back();
   }
   Node* const node = &(*tree)[level];
-  // bbolt needs two children in a branch. A full one passes its last child on to the next page, which may get
-  // only one more.
+  // bbolt needs two children in a branch. A full branch moves its last child to the next page, because only one more
+  // may follow.
   const bool is_leaf = level == 0;
   const std::size_t elements_min = is_leaf ? 1 : 3;
   if (node->elements.size() < elements_min * kElementBytes ||
@@ -112,11 +112,11 @@ absl::Status Writer::WriteNode(Node* node, bool is_leaf, std::uint64_t* page) {
        .more_pages = static_cast<std::uint32_t>(pages - 1)},
       bytes.data());
   for (std::size_t i = 0; i < count; ++i) {
-    // So far it was told where the key is among the others.
-    char* const distance = node->elements.data() + i * kElementBytes + (is_leaf ? 4 : 0);
-    const char* from = distance;
-    const std::uint64_t place = TakeNumber<4>(&from);
-    PutNumber<4>(place + (count - i) * kElementBytes, distance);
+    // Make the key offset relative to its element instead of to `content`.
+    char* const offset_field = node->elements.data() + i * kElementBytes + (is_leaf ? 4 : 0);
+    const char* from = offset_field;
+    const std::uint64_t offset = TakeNumber<4>(&from);
+    PutNumber<4>(offset + (count - i) * kElementBytes, offset_field);
   }
   bytes.append(node->elements.data(), node->elements.size()).append(node->content);
   bytes.resize(pages * kPageBytes, '\0');
@@ -130,7 +130,7 @@ absl::Status Writer::FinishTree(Tree* tree, std::uint64_t* root) {
     tree->emplace_back();  // a tree without records is a leaf without elements
   }
   for (std::size_t level = 0;; ++level) {
-    // Grows with the last page of a level that has more than one.
+    // AddToBranch() may add a level to the tree during this loop.
     const std::string first_key = (*tree)[level].first_key;
     LOCKSTEP_RETURN_IF_ERROR(WriteNode(&(*tree)[level], level == 0, root));
     if (level + 1 == tree->size()) {

@@ -19,7 +19,7 @@
 namespace lockstep::server {
 namespace {
 
-// One pass over the rows. With Values::kSkipped, zeros stand in for the values.
+// One pass over the rows. With Values::kSkipped, zeros replace the values.
 class Export {
  public:
   Export(storage::StateReader* state, storage::Values values, bolt::Writer* writer)
@@ -27,7 +27,7 @@ class Export {
 
   absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
-    // By name, as buckets are kept.
+    // Buckets must be written in name order.
     LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAlarmBucket));
     LOCKSTEP_RETURN_IF_ERROR(etcd_files::WriteAuth(std::move(auth_), writer_));
     for (const char* bucket : {etcd_files::kClusterBucket, etcd_files::kKeyBucket}) {
@@ -68,8 +68,8 @@ class Export {
               {.revision = last.value, .sub = change->id.sub, .is_delete = change->version == 0}),
           etcd_files::ValueOf(*change)));
     }
-    // etcd goes on after the last change that it finds. What made the revision may be forgotten, or have been
-    // skipped: the delete of no key stands for it.
+    // etcd resumes after the last change that it finds. The change of the current revision may have been compacted or
+    // skipped, so a tombstone with an empty key represents it.
     const Revision revision = state_.summary().revision;
     return revision > std::max(last, Revision{1})
                ? writer_.Add(etcd_files::ToBytes({.revision = revision.value, .is_delete = true}),
@@ -77,7 +77,7 @@ class Export {
                : absl::OkStatus();
   }
 
-  // Rows that are neither keys' nor sessions'.
+  // Reads all rows except those of keys and sessions.
   absl::Status ReadOthers() {
     state_.Start(kv::RowIdOf(kv::Table::kHistory, 0));
     while (true) {
@@ -117,7 +117,7 @@ class Export {
 
   absl::Status WriteMeta() {
     const kv::Summary& summary = state_.summary();
-    // Without a history there is the present alone.
+    // Without a history row, only the current revision is readable.
     const Revision compacted = history_                         ? history_->compacted
                                : summary.revision > Revision{1} ? summary.revision
                                                                 : Revision();
@@ -126,7 +126,7 @@ class Export {
     LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kConsistentIndex,
                                          etcd_files::BigEndian(summary.applied_index.value)));
     if (compacted != Revision()) {
-      // What is not forgotten yet is forgotten by etcd when it starts.
+      // etcd completes an unfinished compaction when it starts.
       if (is_finished) {
         LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kFinishedCompaction, compaction));
       }

@@ -1,5 +1,5 @@
-// Writes what state.db holds as a database that an etcd can begin with: all keys with the history that is
-// kept, all leases, users and roles. Sessions, tokens, alarms and members stay behind.
+// Exports state.db as a database that etcd can start from: all keys with their retained history, and all leases, users
+// and roles. Sessions, tokens, alarms and members are not exported.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
@@ -17,7 +17,7 @@
 
 namespace lockstep::server {
 
-// Takes the next bytes of the database, and how many follow them. An error ends the export.
+// Receives the next bytes of the database, and the number that remain. An error aborts the export.
 using ExportSink = std::function<absl::Status(std::string_view bytes, std::uint64_t remaining)>;
 
 struct Exported {
@@ -25,9 +25,9 @@ struct Exported {
   std::string hash;  // the database's SHA-256, which follows it in a snapshot file
 };
 
-// Streams the database from its first byte to its last, about `step_bytes` at a time. Its first pages describe the
-// rest, so a pass over the index lays it out before. `check` is called after each step of both passes; its error ends
-// the export. Memory is needed for a step, and for the IDs of all leases.
+// Streams the database sequentially, about `step_bytes` at a time. Its first pages describe the rest, so a first pass
+// over the index computes the layout. `check` is called after each step of both passes; an error aborts the export.
+// Memory is needed for one step, and for the IDs of all leases.
 absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, const ExportSink& sink,
                                            const std::function<absl::Status()>& check,
                                            std::size_t step_bytes = 1 << 20);

@@ -9,8 +9,8 @@ namespace {
 
 constexpr std::size_t kNumberBytes = 8;
 constexpr std::size_t kChangeBytes = 2 * kNumberBytes + 1;
-constexpr char kBetween = '_';
-constexpr char kDelete = 't';
+constexpr char kRevisionSeparator = '_';
+constexpr char kTombstoneMark = 't';
 
 }  // namespace
 
@@ -34,16 +34,17 @@ std::optional<std::uint64_t> ReadBigEndian(std::string_view bytes) {
 }
 
 std::string ToBytes(const ChangeKey& key) {
-  std::string bytes = BigEndian(key.revision) + kBetween + BigEndian(key.sub);
+  std::string bytes = BigEndian(key.revision) + kRevisionSeparator + BigEndian(key.sub);
   if (key.is_delete) {
-    bytes += kDelete;
+    bytes += kTombstoneMark;
   }
   return bytes;
 }
 
 std::optional<ChangeKey> ReadChangeKey(std::string_view bytes) {
-  ChangeKey key{.is_delete = bytes.size() == kChangeBytes + 1 && bytes.back() == kDelete};
-  if ((bytes.size() != kChangeBytes && !key.is_delete) || bytes[kNumberBytes] != kBetween) {
+  ChangeKey key{.is_delete = bytes.size() == kChangeBytes + 1 && bytes.back() == kTombstoneMark};
+  if ((bytes.size() != kChangeBytes && !key.is_delete) ||
+      bytes[kNumberBytes] != kRevisionSeparator) {
     return std::nullopt;
   }
   key.revision = *ReadBigEndian(bytes.substr(0, kNumberBytes));

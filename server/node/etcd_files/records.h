@@ -1,15 +1,13 @@
-// What the buckets of etcd's database hold. Numbers in their keys and values are big-endian, so that their
-// order is that of the bytes.
+// The records in the buckets of etcd's database. Numbers are big-endian, so that they sort bytewise.
 //
-//   key     each change, by revision and place: the KeyValue that a put has made, or the key that a delete has
-//           removed. Changes that were compacted are gone.
-//   lease   leases, by id
-//   meta    consistent_index, term: of the last entry that is applied here. scheduledCompactRev: from which
-//           revision on history is to be kept; finishedCompactRev: the same, once the rest is gone
+//   key     each uncompacted change, by revision and sub-revision: the KeyValue of a put, or the key of a delete
+//   lease   leases, by ID
+//   meta    consistent_index, term: the last applied entry
+//           scheduledCompactRev, finishedCompactRev: the last requested and the last completed compaction
 //   auth, authRoles, authUsers
 //           authEnabled: one byte, 1 if users must log in; authRevision; roles and users by name
 //   alarm, cluster, members, members_removed
-//           of the cluster that the file comes from: without a meaning for another one
+//           describe the source cluster, and are meaningless for any other
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_RECORDS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_RECORDS_H_
@@ -44,10 +42,10 @@ inline constexpr char kAuthEnabled[] = "authEnabled";
 inline constexpr char kAuthRevision[] = "authRevision";
 
 std::string BigEndian(std::uint64_t number);
-// Nullopt unless these are eight bytes.
+// Returns nullopt unless there are exactly eight bytes.
 std::optional<std::uint64_t> ReadBigEndian(std::string_view bytes);
 
-// Which change of which revision. etcd counts them without an end.
+// The key of a record in the bucket `key`. etcd does not limit the number of changes in a revision.
 struct ChangeKey {
   std::uint64_t revision = 0;
   std::uint64_t sub = 0;
@@ -58,10 +56,10 @@ struct ChangeKey {
 std::string ToBytes(const ChangeKey& key);
 std::optional<ChangeKey> ReadChangeKey(std::string_view bytes);
 
-// The record of a change.
+// Encodes a change as a serialized mvccpb::KeyValue.
 std::string ValueOf(const kv::KeyRowView& row);
 
-// Of a lease with so much time to live, in whole seconds.
+// Encodes a lease, with its TTL rounded up to whole seconds.
 std::string LeaseRecord(LeaseId lease, Duration time_to_live);
 
 }  // namespace lockstep::server::etcd_files

@@ -1,4 +1,4 @@
-// SHA-256 of bytes that come one after the other.
+// Computes SHA-256 incrementally.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_SHA256_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_SHA256_H_
@@ -23,7 +23,7 @@ class Sha256 {
   void Add(std::string_view bytes) {
     CORE_ASSERT(EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()) == 1);
   }
-  // Once, last.
+  // Returns the digest. No call may follow.
   std::string Finish() {
     std::string hash(kBytes, '\0');
     CORE_ASSERT(EVP_DigestFinal_ex(context_.get(), reinterpret_cast<unsigned char*>(hash.data()),

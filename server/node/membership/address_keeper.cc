@@ -16,22 +16,21 @@ namespace lockstep::server {
 namespace {
 
 constexpr Duration kTick = Milliseconds(200);
-constexpr Duration kLookFirst = Seconds(2);
-constexpr Duration kLookMax = Seconds(30);
+constexpr Duration kDiscoveryIntervalMin = Seconds(2);
+constexpr Duration kDiscoveryIntervalMax = Seconds(30);
 constexpr Duration kStatusTimeout = Seconds(1);
 // A membership change waits for another one that is in flight.
 constexpr Duration kUpdateTimeout = Seconds(5);
-constexpr Duration kResolveTimeout = Seconds(1);
-// With a wait before each that doubles from a tick: some six minutes.
+constexpr Duration kDiscoveryTimeout = Seconds(1);
+// The backoff doubles from one tick, so all tries take about six minutes.
 constexpr int kTriesMax = 11;
-constexpr int kTriesOfSlowPace = 6;
+constexpr int kTriesAfterReset = 6;
 
-// What a file says of the node itself may be outdated, too.
-std::string NotThere(const std::string& address) {
+// The node's own configuration may be outdated too.
+std::string NotRespondingError(const std::string& address) {
   return absl::StrCat("this node advertises ", address, ", but does not respond at that address");
 }
 
-// Whether only programs of one machine reach each other there.
 bool IsLoopback(const std::string& address) {
   return absl::StartsWith(address, "127.") || absl::StartsWith(address, "localhost:") ||
          absl::StartsWith(address, "[::1]:");
@@ -67,13 +66,15 @@ bool AddressKeeper::Sleep(Duration duration) {
 
 void AddressKeeper::Run() {
   bool is_correct = false;
-  Duration look_wait = kLookFirst;
-  Instant next_look = node_.Now() + look_wait;
+  Duration discovery_interval = kDiscoveryIntervalMin;
+  Instant next_discovery = node_.Now() + discovery_interval;
   Instant next_try = node_.Now();
-  while (Sleep(is_correct ? kLookFirst : kTick)) {
-    if (node_.Now() >= next_look) {
-      look_wait = LookForMembers() ? kLookFirst : std::min(look_wait * 2, kLookMax);
-      next_look = node_.Now() + look_wait;
+  while (Sleep(is_correct ? kDiscoveryIntervalMin : kTick)) {
+    if (node_.Now() >= next_discovery) {
+      discovery_interval = DiscoverMembers()
+                               ? kDiscoveryIntervalMin
+                               : std::min(discovery_interval * 2, kDiscoveryIntervalMax);
+      next_discovery = node_.Now() + discovery_interval;
     }
     if (!is_correct && node_.Now() >= next_try) {
       is_correct = CorrectOwnEntry();
@@ -82,9 +83,9 @@ void AddressKeeper::Run() {
   }
 }
 
-// ---- Others
+// ---- Other members
 
-bool AddressKeeper::LookForMembers() {
+bool AddressKeeper::DiscoverMembers() {
   const auto missing = [this] {
     std::set<NodeId> nodes;
     for (const PeerLinkStats& link : node_.links()) {
@@ -135,7 +136,7 @@ std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
   const auto discover = [&](bool is_peer) {
     const absl::StatusOr<std::vector<std::string>> found =
         node_.peer_transport->LookUp(is_peer ? net::kPeerService : net::kClientService,
-                                     settings_.discovery_srv, kResolveTimeout);
+                                     settings_.discovery_srv, kDiscoveryTimeout);
     for (const std::string& address : found.ok() ? *found : std::vector<std::string>()) {
       endpoints.push_back({address, is_peer});
     }
@@ -151,7 +152,7 @@ std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
       endpoints.push_back({peer.address.ToString(), true});
     }
   }
-  // Members that are there know others.
+  // Connected members may know where the others are.
   for (const PeerLinkStats& link : node_.links()) {
     if (link.connected) {
       endpoints.push_back({link.address, true});
@@ -178,7 +179,7 @@ bool AddressKeeper::CorrectOwnEntry() {
   const Correction correction = FindCorrection(*listed);
   const Field peer("peer", correction.peer.value_or(listed->peer_address));
   const Field client("client", correction.client.value_or(listed->client_address));
-  std::string failure = correction.doubt;
+  std::string failure = correction.error;
   if (correction.peer || correction.client) {
     if (std::string refusal = Update(*status, correction); !refusal.empty()) {
       failure = std::move(refusal);
@@ -193,12 +194,12 @@ bool AddressKeeper::CorrectOwnEntry() {
     return false;
   }
   if (settings_.etcd) {
-    tries_ = kTriesOfSlowPace;  // the member is not ready before it is listed, so it never gives up
+    tries_ = kTriesAfterReset;  // the member is not ready before it is listed, so it never gives up
     log_.Write(LogLevel::kWarning, "address-not-updated", {peer, client, Field("reason", failure)});
     return false;
   }
   if (failure.empty()) {
-    return true;  // nobody contradicts the list
+    return true;  // no peer contradicts the list
   }
   log_.Write(
       LogLevel::kWarning, "address-not-updated",
@@ -211,7 +212,7 @@ bool AddressKeeper::CorrectOwnEntry() {
 AddressKeeper::Correction AddressKeeper::FindCorrection(const raft::Member& listed) {
   Correction correction;
   if (settings_.etcd) {
-    // What its flags say counts, as with etcd; where members reach it is changed by 'member update'.
+    // As in etcd, the flags determine the name and client URLs; only 'member update' changes the peer address.
     if (const std::string contact =
             ToText(Contact{settings_.etcd->name, settings_.etcd->client_urls});
         contact != listed.client_address) {
@@ -226,24 +227,24 @@ AddressKeeper::Correction AddressKeeper::FindCorrection(const raft::Member& list
 }
 
 void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* correction) {
-  const bool says_it = settings_.members.count(settings_.node_id) != 0 ||
-                       settings_.given.count("peer") != 0 ||
-                       settings_.given.count("advertise-peer") != 0;
+  const bool is_configured = settings_.members.count(settings_.node_id) != 0 ||
+                             settings_.given.count("peer") != 0 ||
+                             settings_.given.count("advertise-peer") != 0;
   const std::string own = settings_.advertised_peer_address().ToString();
-  if (says_it && own == listed) {
+  if (is_configured && own == listed) {
     return;
   }
-  if (says_it && IsSelf(own, Port::kPeers)) {
+  if (is_configured && IsSelf(own, Port::kPeers)) {
     correction->peer = own;
     return;
   }
-  // Those who reach it know where. They try the list first.
+  // Connected peers know a working address. They try the listed one first.
   const std::set<std::string> reached = ReachedAt();
-  if (says_it) {
+  if (is_configured) {
     if (reached.count(own) != 0) {
       correction->peer = own;
     } else {
-      correction->doubt = NotThere(own);
+      correction->error = NotRespondingError(own);
     }
   } else if (reached.empty()) {
     correction->pending = !node_.links().empty();
@@ -255,9 +256,9 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
 void AddressKeeper::FindClientAddress(const std::string& listed, const std::string& peer,
                                       Correction* correction) {
   const auto self = settings_.members.find(settings_.node_id);
-  const bool says_it = (self != settings_.members.end() && self->second.client) ||
-                       settings_.given.count("advertise-client") != 0;
-  Address own = says_it ? settings_.advertised_client_address() : settings_.client_address();
+  const bool is_configured = (self != settings_.members.end() && self->second.client) ||
+                             settings_.given.count("advertise-client") != 0;
+  Address own = is_configured ? settings_.advertised_client_address() : settings_.client_address();
   if (!IsDialable(own)) {
     const absl::StatusOr<Address> reached = ParseAddress(peer);
     own.host = reached.ok() ? reached->host : "";
@@ -266,16 +267,16 @@ void AddressKeeper::FindClientAddress(const std::string& listed, const std::stri
   if (address == listed) {
     return;
   }
-  if (says_it) {
+  if (is_configured) {
     // An address that this node has bound needs no probe, which a separate client CA would refuse.
     if (own == settings_.client_address() || IsSelf(address, Port::kClients)) {
       correction->client = address;
     } else {
-      correction->doubt = NotThere(address);
+      correction->error = NotRespondingError(address);
     }
     return;
   }
-  // Where it listens need not be where clients reach it: what the list says counts while it works.
+  // Clients may not be able to reach the listen address, so keep the listed one while it works.
   const bool hides = IsLoopback(address) && !IsLoopback(listed);
   if (!listed.empty() && !hides && !IsSelf(listed, Port::kClients) &&
       IsSelf(address, Port::kClients)) {
@@ -345,7 +346,7 @@ std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
   return "the node is shutting down";
 }
 
-// ---- Asking
+// ---- Status requests
 
 bool AddressKeeper::IsSelf(const std::string& address, Port port) {
   const std::optional<v1::StatusResponse> status = GetStatus(address, port);
@@ -356,7 +357,7 @@ bool AddressKeeper::IsSelf(const std::string& address, Port port) {
 
 std::optional<v1::StatusResponse> AddressKeeper::GetStatus(const std::string& address, Port port) {
   if (port == Port::kClients && node_.dispatcher->auth_is_enabled()) {
-    return std::nullopt;  // it would need a token, and whoever listens there may be anybody
+    return std::nullopt;  // this would send a token to an unverified listener
   }
   auto response = rpc::Invoke<v1::StatusResponse>(
       port == Port::kPeers ? *node_.peer_transport : *node_.client_transport, address,

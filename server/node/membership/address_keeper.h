@@ -39,46 +39,46 @@ class AddressKeeper {
   AddressKeeper& operator=(const AddressKeeper&) = delete;
 
  private:
-  // What the list is to say of this node; what is not set is right as it is.
+  // The changes to this node's entry in the member list. Unset fields are already correct.
   struct Correction {
     std::optional<std::string> peer;
     std::optional<std::string> client;
-    bool pending = false;  // nobody has said yet where this node is reached
-    std::string doubt;     // why the list stays as it is although the settings say something else
+    bool pending = false;  // no peer has reported yet where it reaches this node
+    std::string error;     // why the entry stays unchanged although the settings differ
   };
-  // Where to ask for members: at a peer address, or at one for clients.
+  // A peer or client address to query for members.
   struct Endpoint {
     std::string address;
     bool is_peer = false;
   };
 
-  // Which one of a node's ports an address is of: they may have different certificates.
+  // The two ports of a node may have different certificates.
   enum class Port : std::uint8_t { kPeers, kClients };
 
   void Run();
-  // False if the keeper is to end.
+  // Returns false if the keeper is stopping.
   bool Sleep(Duration duration);
   bool stopping();
 
-  // ---- Others
-  // True if all members are connected.
-  bool LookForMembers();
+  // ---- Other members
+  // Returns true if all members are connected.
+  bool DiscoverMembers();
   std::vector<Endpoint> EndpointsToQuery() const;
 
   // ---- This node
-  // True if there is nothing more to do in this life.
+  // Returns true if no further attempt is needed until the next start.
   bool CorrectOwnEntry();
   Correction FindCorrection(const raft::Member& listed);
   void FindPeerAddress(const std::string& listed, Correction* correction);
   void FindClientAddress(const std::string& listed, const std::string& peer,
                          Correction* correction);
-  // At which addresses the other members that are connected to this node reach it.
+  // Returns the addresses at which the connected members reach this node.
   std::set<std::string> ReachedAt();
-  // Empty if the leader has done it, else why not.
+  // Asks the leader to apply the correction. Returns an error message, which is empty on success.
   std::string Update(const Status& status, const Correction& correction);
   std::string UpdateAsLeader(const raft::MemberUpdate& update);
 
-  // Whether this node itself answers at `address`.
+  // Whether this node itself responds at `address`.
   bool IsSelf(const std::string& address, Port port);
   std::optional<v1::StatusResponse> GetStatus(const std::string& address, Port port);
   net::CallParameters NewCall(Duration timeout);

@@ -191,21 +191,21 @@ class Bootstrapper {
     }
   }
 
-  // Concurrently, so that the timeouts of unresponsive machines do not add up.
+  // Polls concurrently, so that the timeouts of unresponsive machines do not add up.
   std::vector<PollResult> PollAll() {
-    std::vector<std::string> whom;
+    std::vector<std::string> addresses;
     {
       const net::MonitorLock lock(*monitor_);
       UpdateAddresses();
-      whom = protocol_.Others();
+      addresses = protocol_.Others();
     }
     v1::LookRequest request;
     request.set_from(own_.empty() ? configured_own_ : own_);
-    std::vector<PollResult> results(whom.size());
+    std::vector<PollResult> results(addresses.size());
     std::vector<std::unique_ptr<net::Task>> calls;
-    for (std::size_t i = 0; i < whom.size(); ++i) {
+    for (std::size_t i = 0; i < addresses.size(); ++i) {
       calls.push_back(environment_.Spawn("bootstrap-poll", [&, i] {
-        results[i] = {whom[i], Poll(whom[i], request)};
+        results[i] = {addresses[i], Poll(addresses[i], request)};
       }));
     }
     while (!calls.empty()) {
@@ -214,7 +214,7 @@ class Bootstrapper {
     return results;
   }
 
-  // With the lock held.
+  // REQUIRES: the caller holds monitor_.
   void UpdateAddresses() {
     const bool listed = std::find(found_.begin(), found_.end(), configured_own_) != found_.end();
     own_ = listed ? configured_own_ : detected_own_;
@@ -269,8 +269,8 @@ class Bootstrapper {
   const Settings& settings_;
   const Incarnation incarnation_;
   EventLog& log_;
-  std::string configured_own_;  // empty: it listens everywhere and does not say where it is reached
-  std::string detected_own_;    // where it has found itself
+  std::string configured_own_;  // empty if only a wildcard address is configured
+  std::string detected_own_;    // the address at which a poll reached this node itself
   std::string own_;
   std::vector<std::string> found_;
   std::string dns_error_;

@@ -24,8 +24,8 @@ namespace lockstep::server {
 
 // A cluster that runs without this node.
 struct ExistingCluster {
-  std::string refusal;                // for an operator
-  std::vector<raft::Member> members;  // peer addresses at which they may be
+  std::string refusal;                // the error message for the operator
+  std::vector<raft::Member> members;  // only candidate peer addresses are set
 };
 
 using BootstrapOutcome = std::variant<std::monostate, Proposal, ExistingCluster, StartFailure>;
@@ -34,7 +34,7 @@ using BootstrapOutcome = std::variant<std::monostate, Proposal, ExistingCluster,
 // REQUIRES: Check(settings) is OK; settings.bootstraps(); settings.data_dir exists, and is locked.
 BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation);
 
-// Nullopt if the node has not taken part in a bootstrap; DataLoss if the stored state is corrupt.
+// Returns nullopt if the node has not taken part in a bootstrap, and DataLoss if the stored state is corrupt.
 absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory);
 
@@ -43,8 +43,8 @@ absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapState(
 absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
                                  const BootstrapState& previous, const BootstrapState& next);
 
-// What a running node reports to machines that still bootstrap. If its record is missing or corrupt, they must join
-// instead. Fails on a read error, so that they retry.
+// Returns the view that a running node reports to machines that are still bootstrapping. If its record is missing or
+// corrupt, they must join instead. Fails on a read error, so that they retry.
 absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings);
 
 // Sets the advertised addresses that the settings leave unset: from the member file, or else as they were

@@ -15,7 +15,7 @@
 namespace lockstep::server {
 
 void EncodeView(const BootstrapView& view, v1::LookResponse* response);
-// InvalidArgument says what is wrong with it.
+// Returns InvalidArgument if the response is malformed.
 absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response);
 
 // Called by the port's thread with the caller's peer address, which may be empty. Must not block for long.

@@ -1,5 +1,5 @@
-// Applies rule 4 of identity.h to a running node: queries the nodes that connect to it without being its members, and
-// sets PeerDirectory::claim().
+// Detects a claim: another cluster lists this node's address as that of its own member (rule 4 of identity.h). Queries
+// the non-members that connect to this node, and sets PeerDirectory::claim().
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_CLAIM_MONITOR_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_CLAIM_MONITOR_H_
@@ -14,8 +14,8 @@
 
 namespace lockstep::server {
 
-// A claim lasts until its claimant responds without it, or until the process exits. That of a claimant without a leader,
-// which may be a leftover, also expires a minute after its last response.
+// A claim lasts until the claimant responds without it, or until the process exits. If the claimant has no leader, it
+// may be a leftover node, and its claim also expires a minute after its last response.
 class ClaimMonitor {
  public:
   // `on_claimed` is called by the monitor's task. `node` must outlive the monitor.

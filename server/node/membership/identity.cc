@@ -21,7 +21,7 @@
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kQueryTimeout = Seconds(1);
+constexpr Duration kPeerQueryTimeout = Seconds(1);
 // The content of the file `diverged` if the node was rejected before its bootstrap had finished.
 constexpr char kRejectedBootstrap[] =
     "only an unfinished bootstrap, which its cluster has rejected";
@@ -39,7 +39,7 @@ StartFailure ReportExpulsion(Launcher& launcher, const Settings& settings, const
   return {ExitCode::kExpelled, DescribeExpulsion(settings, why)};
 }
 
-// Nullopt without a response. Unusable certificates count as that: the start reports them.
+// Returns nullopt if there is no response, or if the certificates are unusable, which the start reports later.
 std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& settings,
                                             const std::string& address) {
   const auto opened = launcher.OpenTransports(settings);
@@ -49,11 +49,11 @@ std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& 
   }
   const auto status = rpc::Invoke<v1::StatusResponse>(
       *transports->peers, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
-      {.deadline = launcher.host().environment.Now() + kQueryTimeout});
+      {.deadline = launcher.host().environment.Now() + kPeerQueryTimeout});
   return status.ok() ? std::optional(*status) : std::nullopt;
 }
 
-// The newest of several: a learner that is to replace another member has the same address.
+// Returns the newest match, because a learner has the same address as the member that it is to replace.
 const v1::Member* MemberAt(const v1::StatusResponse& status, const std::string& address) {
   const v1::Member* newest = nullptr;
   for (const v1::Member& member : status.members()) {
@@ -85,7 +85,7 @@ bool RunsElsewhere(Launcher& launcher, const Settings& settings, const MemberFil
   if (self.incarnation == Incarnation() || !responds()) {
     return false;
   }
-  // It may be a process on this very directory, unless it also responds while this one has the lock.
+  // The responder may be running on this very directory, unless it also responds while this process has the lock.
   const auto lock =
       storage::LockDatabase(settings.data_dir + "/log.db", launcher.host().files.vfs());
   return lock.ok() && responds();
@@ -132,15 +132,15 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                      "start once with auto-move on; if it has not, give the listed address as "
                      "advertise-peer")};
   }
-  const std::string note =
+  const std::string marker =
       absl::StrCat("only a copy of the data of the node at ", self->peer_address);
-  // The member may be down at a later start.
+  // Record the finding, because the member may be down at a later start.
   absl::Status marked;
-  if (ReadDivergence(files, directory).value_or(std::nullopt) != note) {
+  if (ReadDivergence(files, directory).value_or(std::nullopt) != marker) {
     if (!RunsElsewhere(launcher, settings, *known)) {
       return std::nullopt;
     }
-    marked = MarkDiverged(files, directory, note);
+    marked = MarkDiverged(files, directory, marker);
   }
   return StartFailure{
       ExitCode::kDataFolder,
@@ -153,13 +153,13 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
 absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
                                v1::JoinClusterRequest* request) {
   if (leader.role() != v1::LEADER) {
-    // Its member list may be stale.
+    // A follower's member list may be stale.
     return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
                                                           : "not the leader");
   }
   const v1::Member* const previous = FindMember(leader, request->replaces());
   if (previous != nullptr && !IsDialable(settings.advertised_peer_address())) {
-    // It listens on all interfaces, and has lost the file that had its addresses.
+    // This node listens on all interfaces, and has lost the file that had its addresses.
     request->set_peer_address(previous->peer_address());
     request->set_client_address(previous->client_address());
   }
@@ -192,7 +192,7 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
                        " and is not replaced; each node needs its own advertise-peer"));
     }
   }
-  request->set_replaces(listed->node_id());  // which takes its own predecessors with it
+  request->set_replaces(listed->node_id());  // this also removes that member's predecessors
   request->set_priority(listed->priority());
   request->set_keeps_standing(true);
   return absl::OkStatus();
@@ -275,7 +275,7 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
       continue;
     }
     if (self->incarnation() == 0) {
-      backups.clear();  // they may be those of the cluster that waits for this node
+      backups.clear();  // the backups may belong to the cluster that waits for this node
     } else if (ClusterId{status->cluster_id()} == cluster) {
       const std::string why = absl::StrCat(
           "node ", status->node_id(), " says that this node has lost the data it had as a member");
@@ -318,7 +318,7 @@ bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
     voters += member.voter ? 1 : 0;
     claimed += member.voter && theirs != nullptr && theirs->incarnation() != 0 ? 1 : 0;
   }
-  // Fewer are only addresses that were reused.
+  // A smaller overlap only means that addresses were reused.
   return claimed > 0 && 2 * claimed >= voters;
 }
 

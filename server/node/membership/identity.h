@@ -1,4 +1,4 @@
-// The rule that decides who a node is. Bootstrap, join, repair and restore all follow it.
+// The rules that determine a node's identity. Bootstrap, join, repair and restore all follow them.
 //
 // A member is one data directory at one peer address, and its cluster's member list records both.
 //
@@ -48,7 +48,7 @@ absl::Status RecordExpulsion(FileSystem& files, const Settings& settings);
 // Returns `why`, followed by the steps that make the node a member again.
 std::string DescribeExpulsion(const Settings& settings, const std::string& why);
 
-// Rule 3: why backup-dir rules out an empty cluster. Empty if it does not.
+// Rule 3: returns why backup-dir forbids bootstrapping an empty cluster, or an empty string if it does not.
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
 
 // Rule 3, before a start. With a static member list or etcd's flags and no data, this queries the other

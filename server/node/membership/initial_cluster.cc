@@ -14,19 +14,19 @@
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kPollInterval = Milliseconds(200);
-constexpr Duration kPollTimeout = Seconds(1);
-// Who adds a member and starts it at once may be ahead of the one that is asked.
+constexpr Duration kLookupInterval = Milliseconds(200);
+constexpr Duration kLookupTimeout = Seconds(1);
+// A new member may start before the queried member has learned that it was added.
 constexpr Duration kAddedWithin = Seconds(10);
-constexpr Duration kLogInterval = Seconds(5);
+constexpr Duration kLookupLogInterval = Seconds(5);
 
 StartFailure WrongFlags(const std::string& text) { return {ExitCode::kUsage, text}; }
 StartFailure NotJoined(const std::string& text) { return {ExitCode::kNotJoined, text}; }
 
 std::string OwnPeerAddress(const Settings& settings) { return settings.advertise_peer->ToString(); }
 
-// Empty if the list of members has this node as its other flags say it.
-std::string ProblemOfList(const Settings& settings) {
+// Returns an error message unless --initial-cluster lists this node with its name and peer address.
+std::string ValidateInitialCluster(const Settings& settings) {
   const std::string own = OwnPeerAddress(settings);
   for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
     if (peer.name == settings.etcd->name) {
@@ -86,30 +86,30 @@ class MemberLookup {
       } else if (environment_.Now() - *unknown_since > kAddedWithin) {
         return NotJoined(last_error_);
       }
-      log_.WriteLimited(LogLevel::kWarning, "join-waits", kLogInterval, "join-waits",
+      log_.WriteLimited(LogLevel::kWarning, "join-waits", kLookupLogInterval, "join-waits",
                         {Field("reason", last_error_)});
-      environment_.Sleep(kPollInterval);
+      environment_.Sleep(kLookupInterval);
     }
     return std::monostate();
   }
 
  private:
-  // Nullopt if it does not answer, or does not know yet who is a member.
+  // Returns nullopt if the member does not respond, or does not know the membership yet.
   std::optional<v1::StatusResponse> GetStatus(const std::string& address) {
     const auto status = rpc::Invoke<v1::StatusResponse>(
         transport_, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
-        {.deadline = environment_.Now() + kPollTimeout});
+        {.deadline = environment_.Now() + kLookupTimeout});
     if (!status.ok()) {
       last_error_ = std::string(status.status().message());
       return std::nullopt;
     }
     const v1::StatusResponse& response = *status;
-    // Only from then on does it say of others whether they have run.
-    const bool knows = std::any_of(
+    // A member reports whether others have started only once its own incarnation is listed.
+    const bool has_bootstrapped = std::any_of(
         response.members().begin(), response.members().end(), [&](const v1::Member& member) {
           return member.node_id() == response.node_id() && member.incarnation() != 0;
         });
-    if (!knows) {
+    if (!has_bootstrapped) {
       last_error_ = absl::StrCat(address, ": its cluster is still bootstrapping");
       return std::nullopt;
     }
@@ -126,8 +126,7 @@ class MemberLookup {
   InitialIdentity IdentityOf(const v1::StatusResponse& status, const v1::Member& self) {
     InitialIdentity identity{
         .cluster = {status.cluster_id()}, .node = {self.node_id()}, .beginning = {}};
-    // It is told the members by the log that it will receive, and must not take a leader of another
-    // cluster for its own.
+    // The node learns the members from the log. The origin keeps it from following another cluster's leader.
     identity.beginning.origin = {status.origin()};
     log_.Write(LogLevel::kInfo, "joined", {Field("as", identity.node)});
     return identity;
@@ -145,7 +144,7 @@ class MemberLookup {
 }  // namespace
 
 std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings& settings) {
-  if (const std::string problem = ProblemOfList(settings); !problem.empty()) {
+  if (const std::string problem = ValidateInitialCluster(settings); !problem.empty()) {
     return WrongFlags(problem);
   }
   std::vector<StartedAsEtcd::Peer> peers = settings.etcd->initial_cluster;
@@ -153,7 +152,7 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
     return one.address.ToString() < other.address.ToString();
   });
   InitialIdentity identity;
-  // Two clusters that begin with other members are two, whatever their tokens are.
+  // Clusters with different initial members get different IDs, even with equal tokens.
   std::string hashed = settings.cluster_name;
   for (const StartedAsEtcd::Peer& peer : peers) {
     const std::string address = peer.address.ToString();
@@ -164,7 +163,7 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
     if (peer.name == settings.etcd->name) {
       identity.node = identity.beginning.next_id;
     }
-    // Where clients reach it, it says itself once it runs.
+    // Each member publishes its client URLs once it runs.
     identity.beginning.members[identity.beginning.next_id] = {
         .voter = true,
         .peer_address = address,
@@ -172,12 +171,12 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
     identity.beginning.next_id = identity.beginning.next_id.Next();
   }
   identity.cluster = ClusterIdFromName(hashed);
-  const auto twice = std::adjacent_find(
+  const auto duplicate = std::adjacent_find(
       peers.begin(), peers.end(),
       [](const auto& one, const auto& other) { return one.address == other.address; });
-  if (twice != peers.end()) {
+  if (duplicate != peers.end()) {
     return WrongFlags(
-        absl::StrCat("--initial-cluster has two members at ", twice->address.ToString()));
+        absl::StrCat("--initial-cluster has two members at ", duplicate->address.ToString()));
   }
   return identity;
 }

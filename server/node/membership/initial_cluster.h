@@ -1,5 +1,5 @@
-// What etcd's --initial-cluster flags make of a node without data: a member of a new cluster, or one that was
-// added to a running cluster and is known by its peer address.
+// Derives the identity of a node without data from etcd's --initial-cluster flags. The node is either a member of a new
+// cluster, or was added to a running cluster, which knows it by its peer address.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_INITIAL_CLUSTER_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_INITIAL_CLUSTER_H_
@@ -17,16 +17,16 @@ namespace lockstep::server {
 struct InitialIdentity {
   ClusterId cluster;
   NodeId node;
-  raft::Membership beginning;  // what its files begin with
+  raft::Membership beginning;
 };
 
-// In a new cluster. Members that are started with equal lists and tokens come to be one cluster: they are
-// numbered in the order of their peer addresses. A failure says what is wrong with the flags.
+// Returns the node's identity in a new cluster, or what is wrong with the flags. Members with equal lists and tokens
+// get the same cluster ID, and node IDs in the order of their peer addresses.
 // REQUIRES: settings.etcd is set, and Check(settings) is OK.
 std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings& settings);
 
-// In a new cluster or in a running one, as the settings say. Blocks until a member of a running one responds, and
-// returns monostate a few seconds after a stop was requested. REQUIRES: as above.
+// Returns the node's identity in a new or a running cluster, depending on the settings. For a running one, blocks until
+// a member responds, or returns monostate a few seconds after a stop was requested. REQUIRES: as above.
 std::variant<std::monostate, InitialIdentity, StartFailure> FindInitialIdentity(
     Launcher& launcher, const Settings& settings);
 

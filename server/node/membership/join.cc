@@ -44,11 +44,11 @@ class Joiner {
       return DataFailure(absl::StrCat(directory_.string(),
                                       ": another process is joining with this data directory"));
     }
-    // What is read here may be a name that an earlier start could not sync.
+    // An earlier start may have failed to sync the directory entries that are read below.
     if (const absl::Status failure = files_.SyncDirectory(directory_); !failure.ok()) {
       return DataFailure(failure);
     }
-    if (std::optional<StartFailure> failure = ReadOrBegin()) {
+    if (std::optional<StartFailure> failure = LoadOrCreateRecord()) {
       return *failure;
     }
     if (record_.files_made) {
@@ -81,11 +81,11 @@ class Joiner {
   }
 
  private:
-  std::optional<StartFailure> ReadOrBegin() {
+  std::optional<StartFailure> LoadOrCreateRecord() {
     if (!MayExist(files_, path_)) {
       if ((settings_.etcd || settings_.auto_join) && MayExist(files_, directory_ / "log.db")) {
-        // It was restored, or was a member under other flags.
-        return RecordFiles(
+        // The node was restored, or was a member under other flags.
+        return RebuildRecord(
             absl::StrCat(directory_.string(), ": no member has run with this data yet"));
       }
       for (const char* name : {"log.db", "state.db"}) {
@@ -118,7 +118,7 @@ class Joiner {
     }
     const std::optional<JoinRecord> record = ParseJoinRecord(*text);
     if (!record) {
-      return Restore();
+      return ReplaceCorruptRecord();
     }
     if (!settings_.etcd && record->cluster != settings_.cluster_id()) {
       return DataFailure(absl::StrCat(
@@ -128,23 +128,22 @@ class Joiner {
           "that name, start this node with an empty data directory"));
     }
     record_ = *record;
-    return CheckBegun();
+    return CheckResumable();
   }
 
-  std::optional<StartFailure> Restore() {
-    const std::string damaged = absl::StrCat(path_.string(), ": corrupt, or of a newer version");
-    if (std::optional<StartFailure> failure = RecordFiles(damaged)) {
+  std::optional<StartFailure> ReplaceCorruptRecord() {
+    const std::string corruption = absl::StrCat(path_.string(), ": corrupt, or of a newer version");
+    if (std::optional<StartFailure> failure = RebuildRecord(corruption)) {
       return failure;
     }
     log_.Write(LogLevel::kError, "join-record-restored",
-               {Field("damage", damaged), Field("as", record_.node)});
+               {Field("damage", corruption), Field("as", record_.node)});
     return std::nullopt;
   }
 
-  // Makes the record of files that there are. Those that are whole know all that it says once they
-  // were made, but for the node's number, which the list of members has as well. `why` says what is
-  // wrong if nothing has it.
-  std::optional<StartFailure> RecordFiles(const std::string& why) {
+  // Rebuilds the join record from intact databases and the file `members`, which supplies the node ID. `why` is the
+  // error message if that is impossible.
+  std::optional<StartFailure> RebuildRecord(const std::string& why) {
     const std::optional<MemberFile> members = ReadMemberFile(files_, directory_, &log_);
     if (!members || members->cluster != settings_.cluster_id()) {
       return DataFailure(why);
@@ -181,7 +180,7 @@ class Joiner {
     }
   }
 
-  // A repair's damaged files, as far as they are still where they were. They are never deleted.
+  // Moves any remaining corrupt files of a repair to their subdirectory. They are never deleted.
   std::optional<StartFailure> MoveAside() {
     if (record_.repairs == NodeId()) {
       return std::nullopt;
@@ -204,7 +203,7 @@ class Joiner {
         names.push_back(absl::StrCat(database, suffix));
       }
     }
-    names.push_back(kDivergedName);  // last: until then the files are what it says
+    names.push_back(kDivergedName);  // last, because it marks the other files as diverged
     for (const std::string& name : names) {
       if (!MayExist(files_, directory_ / name)) {
         continue;
@@ -241,8 +240,8 @@ class Joiner {
     return failure.ok() ? std::nullopt : std::optional(DataFailure(failure));
   }
 
-  // What was begun in one way must not be ended in another: somebody may count on it.
-  std::optional<StartFailure> CheckBegun() {
+  // An interrupted bootstrap must not continue as a join, or vice versa: other nodes may depend on it.
+  std::optional<StartFailure> CheckResumable() {
     if (record_.files_made || record_.repairs != NodeId()) {
       return std::nullopt;  // the bootstrap is over: its state may be corrupt
     }
@@ -251,8 +250,8 @@ class Joiner {
       return DataFailure(std::string(stored.status().message()));
     }
     const bool bootstrapped = stored->has_value();
-    const bool asks = record_.node == NodeId();
-    if (asks && bootstrapped != settings_.bootstraps()) {
+    const bool needs_id = record_.node == NodeId();
+    if (needs_id && bootstrapped != settings_.bootstraps()) {
       return DataFailure(absl::StrCat(
           directory_.string(), bootstrapped
                                    ? ": belongs to a node that was bootstrapping a cluster: start "
@@ -263,13 +262,13 @@ class Joiner {
     if (const auto& state = *stored; state.has_value() &&
                                      state->phase == BootstrapPhase::kDecided &&
                                      NodeOf(state->proposal, record_.incarnation) == record_.node) {
-      beginning_ = MembershipOf(state->proposal);
+      initial_membership_ = MembershipOf(state->proposal);
     }
     return std::nullopt;
   }
 
-  // Also if it was begun before: as long as there are no files, nobody has heard of this node, and its
-  // flags may have been put right. Leaves record_.node 0 if a stop was requested.
+  // Starts over after an interrupted attempt: until the node has files, no peer knows it, and its flags may have been
+  // corrected. Leaves record_.node 0 if a stop was requested.
   std::optional<StartFailure> UseInitialCluster() {
     record_.node = {};
     const auto found = FindInitialIdentity(launcher_, settings_);
@@ -279,7 +278,7 @@ class Joiner {
     if (const auto* identity = std::get_if<InitialIdentity>(&found)) {
       record_.cluster = identity->cluster;
       record_.node = identity->node;
-      beginning_ = identity->beginning;
+      initial_membership_ = identity->beginning;
       return Store();
     }
     return std::nullopt;
@@ -297,9 +296,9 @@ class Joiner {
     }
     if (const auto* proposal = std::get_if<Proposal>(&outcome)) {
       record_.node = NodeOf(*proposal, record_.incarnation);
-      beginning_ = MembershipOf(*proposal);
+      initial_membership_ = MembershipOf(*proposal);
       log_.Write(LogLevel::kInfo, "formed",
-                 {Field("as", record_.node), Field("members", raft::ToText(beginning_))});
+                 {Field("as", record_.node), Field("members", raft::ToText(initial_membership_))});
       return Store();
     }
     return std::nullopt;
@@ -332,24 +331,23 @@ class Joiner {
                           absl::StrCat("invalid join response from cluster ", response.cluster_id(),
                                        ", which assigns node ID ", response.node_id())};
     }
-    // Not earlier: without a leader they may be the last copy. Not later: with an ID, a start creates new files.
+    // Move the files exactly now. Without a leader they may be the last copy; with an ID, a start creates new files.
     if (std::optional<StartFailure> failure = MoveAside()) {
       return failure;
     }
     record_.node = {response.node_id()};
-    // It must not take a leader of another cluster of this name for its own. A crash until its
-    // files are made forgets that, and the node then believes the first leader that sends it
-    // something.
-    beginning_.origin = {response.origin()};
+    // The origin keeps the node from following a leader of another cluster with this name. A crash before the files are
+    // created loses it, and the node then follows the first leader that contacts it.
+    initial_membership_.origin = {response.origin()};
     log_.Write(LogLevel::kInfo, "joined", {Field("as", record_.node)});
     return Store();
   }
 
   std::optional<StartFailure> CreateFiles() {
-    // Who joins is told the members by the log that it will receive.
+    // A joining node learns the members from the log.
     const absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
         directory_.string(), files_.vfs(), storage::Identity{record_.cluster, record_.node},
-        storage::FirstStart{.incarnation = record_.incarnation, .membership = beginning_});
+        storage::FirstStart{.incarnation = record_.incarnation, .membership = initial_membership_});
     if (!store.ok()) {
       return DataFailure(std::string(store.status().message()));
     }
@@ -364,8 +362,8 @@ class Joiner {
   const std::filesystem::path directory_;
   const std::filesystem::path path_;
   JoinRecord record_;
-  std::optional<MemberFile> known_;  // read for a repair
-  raft::Membership beginning_;       // of a cluster that was formed; of another only its origin
+  std::optional<MemberFile> known_;      // read for a repair
+  raft::Membership initial_membership_;  // after a join, only the origin is set
 };
 
 }  // namespace

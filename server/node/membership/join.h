@@ -1,4 +1,4 @@
-// How a node gets its ID and its files: by joining a running cluster (--join), by bootstrapping one with others
+// Gives a node its ID and its files: by joining a running cluster (--join), by bootstrapping one with others
 // (bootstrap.h), from etcd's flags (initial_cluster.h), or by replacing itself after corruption (repair.h).
 //
 // Its progress is in the join record (server/node/datadir/join_record.h): first the incarnation and, for a repair,

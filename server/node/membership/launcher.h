@@ -1,5 +1,4 @@
-// What starting a member needs from the program that runs it: lockstepd (server/shell/daemon/launcher.h) or the
-// simulator.
+// The interface between the startup logic and its program: lockstepd (server/shell/daemon/launcher.h) or the simulator.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_LAUNCHER_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_LAUNCHER_H_
@@ -17,7 +16,7 @@
 
 namespace lockstep::server {
 
-// For calls to other members. The two ports of a node may have different TLS settings.
+// Transports for calls to other members. The two ports of a node may have different TLS settings.
 struct Transports {
   std::shared_ptr<net::Transport> peers;
   // Only for Status requests, which find addresses: it does not prove that the server is a member.

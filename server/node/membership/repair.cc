@@ -22,16 +22,17 @@ namespace {
 
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
-std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& folder) {
+std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& directory) {
   std::size_t count = 0;
-  for (const std::string& name : files.ListDirectory(folder).value_or(std::vector<std::string>())) {
-    count += name.starts_with(kDamagedPrefix) ? 1 : 0;
+  for (const std::string& name :
+       files.ListDirectory(directory).value_or(std::vector<std::string>())) {
+    count += name.starts_with(kCorruptDirectoryPrefix) ? 1 : 0;
   }
   return count;
 }
 
-// Whether somebody else has what this node has lost. What is not known is hoped for.
-bool HasOthers(const Settings& settings, const std::optional<MemberFile>& known) {
+// Whether another member may have this node's data. Without a member file, the settings are trusted.
+bool HasOtherVoters(const Settings& settings, const std::optional<MemberFile>& known) {
   if (known) {
     return std::any_of(
         known->membership.members.begin(), known->membership.members.end(),
@@ -41,9 +42,9 @@ bool HasOthers(const Settings& settings, const std::optional<MemberFile>& known)
          (settings.etcd && settings.etcd->initial_cluster.size() > 1);
 }
 
-// What is wrong with the files, by all that a start looks at.
-absl::Status ReadAgain(const Host& host, const Settings& settings) {
-  // Where there is a state.db, opening makes nothing, whatever else is missing.
+// Repeats all checks that a start performs on the files.
+absl::Status VerifyFiles(const Host& host, const Settings& settings) {
+  // If state.db exists, Open() creates no file, whatever else is missing.
   const bool has_state =
       MayExist(host.files, std::filesystem::path(settings.data_dir) / "state.db");
   absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
@@ -54,10 +55,10 @@ absl::Status ReadAgain(const Host& host, const Settings& settings) {
     return store.status();
   }
   std::string problem;
-  const bool fit = Replica::Start(settings.replica(), store->TakeStored(), Random(1),
-                                  host.environment.Now(), &problem)
-                       .has_value();
-  return fit ? absl::OkStatus() : absl::DataLossError(problem);
+  const bool starts = Replica::Start(settings.replica(), store->TakeStored(), Random(1),
+                                     host.environment.Now(), &problem)
+                          .has_value();
+  return starts ? absl::OkStatus() : absl::DataLossError(problem);
 }
 
 std::string OneLine(std::string text) {
@@ -68,48 +69,51 @@ std::string OneLine(std::string text) {
 }  // namespace
 
 std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settings,
-                                        const std::string& damage, EventLog* log) {
-  const std::filesystem::path folder = settings.data_dir;
-  const std::unique_ptr<DirectoryLock> lock = host.files.TryLockDirectory(folder);
+                                        const std::string& corruption, EventLog* log) {
+  const std::filesystem::path directory = settings.data_dir;
+  const std::unique_ptr<DirectoryLock> lock = host.files.TryLockDirectory(directory);
   if (lock == nullptr) {
     return DataFailure(
-        absl::StrCat(folder.string(), ": another process is repairing this data directory"));
+        absl::StrCat(directory.string(), ": another process is repairing this data directory"));
   }
-  const absl::StatusOr<std::optional<std::string>> divergence = ReadDivergence(host.files, folder);
+  const absl::StatusOr<std::optional<std::string>> divergence =
+      ReadDivergence(host.files, directory);
   if (!divergence.ok()) {
-    return DataFailure(absl::StrCat(damage, "; and ", std::string(divergence.status().message())));
+    return DataFailure(
+        absl::StrCat(corruption, "; and ", std::string(divergence.status().message())));
   }
   const bool diverged = divergence->has_value();
-  // A read may have gone wrong once, or another process may have repaired the folder meanwhile.
-  const absl::Status again = ReadAgain(host, settings);
+  // The read error may have been transient, or another process may have repaired the directory meanwhile.
+  const absl::Status again = VerifyFiles(host, settings);
   if (again.ok() && !diverged) {
-    log->Write(LogLevel::kWarning, "damage-not-found-again", {Field("damage", damage)});
+    log->Write(LogLevel::kWarning, "damage-not-found-again", {Field("damage", corruption)});
     return std::nullopt;
   }
   if (!absl::IsDataLoss(again) && !diverged) {
-    return DataFailure(absl::StrCat(damage, "; on a second read: ", std::string(again.message())));
+    return DataFailure(
+        absl::StrCat(corruption, "; on a second read: ", std::string(again.message())));
   }
-  std::optional<MemberFile> known = ReadMemberFile(host.files, folder, log);
+  std::optional<MemberFile> known = ReadMemberFile(host.files, directory, log);
   if (known && (known->cluster != settings.cluster_id() || known->node != settings.node_id)) {
     known.reset();
   }
-  if (!HasOthers(settings, known)) {
+  if (!HasOtherVoters(settings, known)) {
     return DataFailure(absl::StrCat(
-        damage,
+        corruption,
         "; no other member has this data: restore a snapshot with 'lockstepctl snapshot restore', "
         "or run 'lockstepctl recover' on a copy of the data directory"));
   }
-  if (CountCorruptDirectories(host.files, folder) >= kCorruptDirectoriesMax) {
-    return DataFailure(
-        absl::StrCat(damage, "; ", kCorruptDirectoriesMax, " directories ", kDamagedPrefix,
-                     "... with corrupt files already exist: check the disk, and remove those you "
-                     "do not need, so that the node can repair itself again"));
+  if (CountCorruptDirectories(host.files, directory) >= kCorruptDirectoriesMax) {
+    return DataFailure(absl::StrCat(
+        corruption, "; ", kCorruptDirectoriesMax, " directories ", kCorruptDirectoryPrefix,
+        "... with corrupt files already exist: check the disk, and remove those you "
+        "do not need, so that the node can repair itself again"));
   }
-  const std::uint64_t needed =
-      DatabaseBytes(host.files, folder / "log.db") + DatabaseBytes(host.files, folder / "state.db");
-  const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(folder);
+  const std::uint64_t needed = DatabaseBytes(host.files, directory / "log.db") +
+                               DatabaseBytes(host.files, directory / "state.db");
+  const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(directory);
   if (available.ok() && *available < needed) {
-    return DataFailure(absl::StrCat(damage, "; a repair needs ", needed,
+    return DataFailure(absl::StrCat(corruption, "; a repair needs ", needed,
                                     " bytes of free space, but only ", *available,
                                     " are available"));
   }
@@ -117,14 +121,15 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   record.cluster = settings.cluster_id();
   record.incarnation = DrawIncarnation(host.environment);
   record.repairs = settings.node_id;
-  record.aside = absl::StrCat(kDamagedPrefix, FormatTimestamp(host.environment.UnixTime()));
-  record.damage = OneLine(damage);
+  record.aside =
+      absl::StrCat(kCorruptDirectoryPrefix, FormatTimestamp(host.environment.UnixTime()));
+  record.damage = OneLine(corruption);
   log->Write(LogLevel::kError, "data-damaged",
-             {Field("damage", damage), Field("moved_to", (folder / record.aside).string()),
+             {Field("damage", corruption), Field("moved_to", (directory / record.aside).string()),
               Field("repair",
                     "once a leader accepts it under a new ID, this node moves the files aside and "
                     "is rebuilt from its peers")});
-  const absl::Status stored = ReplaceFile(host.files, folder / kJoinRecordName, ToText(record));
+  const absl::Status stored = ReplaceFile(host.files, directory / kJoinRecordName, ToText(record));
   return stored.ok() ? std::nullopt : std::optional(DataFailure(std::string(stored.message())));
 }
 

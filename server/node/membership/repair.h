@@ -15,15 +15,15 @@
 
 namespace lockstep::server {
 
-// The most directories of corrupt files in a data directory. Beyond that an operator has to check the disk, and to
+// The maximum number of directories of corrupt files. Beyond that an operator has to check the disk, and to
 // decide what may be deleted.
 inline constexpr std::size_t kCorruptDirectoriesMax = 3;
 
-// Records that node `settings.node_id`, whose files were found to have `damage`, is to be rebuilt. Join() then does
-// that, now or after a crash. Writes nothing if the files are intact when they are read again. Fails if the node is
-// the only voter, or with too many directories of corrupt files, or too little free space.
+// Records that node `settings.node_id` must be rebuilt because of `corruption`. Join() then rebuilds it, now or after a
+// crash. Writes nothing if a second read finds the files intact. Fails if the node is the only voter, if there are too
+// many directories of corrupt files, or if there is too little free space.
 std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settings,
-                                        const std::string& damage, EventLog* log);
+                                        const std::string& corruption, EventLog* log);
 
 }  // namespace lockstep::server
 

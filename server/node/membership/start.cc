@@ -26,13 +26,12 @@
 namespace lockstep::server {
 namespace {
 
-// One start finds the damage and one follows the repair; each read that goes wrong once takes
-// another. Damage that comes and goes beyond that is left to an operator.
+// One start finds the corruption, one follows the repair, and each transient read error costs another. Intermittent
+// corruption beyond that is left to an operator.
 constexpr int kStartsMax = 4;
 
-// The node is the member `id` from now on. It listens where it would have listened under the number
-// that it was configured with.
-void Become(NodeId id, Settings* settings) {
+// Changes the node's ID to `id`, and keeps the addresses that were configured for its previous ID.
+void AdoptNodeId(NodeId id, Settings* settings) {
   const Address peer = settings->advertised_peer_address();
   const Address client = settings->advertised_client_address();
   settings->listen_peer = settings->peer_address();
@@ -44,7 +43,7 @@ void Become(NodeId id, Settings* settings) {
   settings->expects_data = true;
 }
 
-// A node that was started with etcd's flags belongs to the cluster that its folder names.
+// A node that was started with etcd's flags belongs to the cluster that its data directory names.
 absl::Status LearnCluster(const Host& host, Settings* settings, EventLog* log) {
   if (!settings->etcd) {
     return absl::OkStatus();
@@ -82,8 +81,8 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   }
 }
 
-// etcd's --force-new-cluster. Does nothing to the only member, so that a flag which is left in place costs no
-// copy and no revisions at each start.
+// Implements etcd's --force-new-cluster. Does nothing if the node is already the only member, so that a flag that is
+// left in place does not cost a copy and a revision bump at each start.
 absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLog* log) {
   const std::filesystem::path directory = settings.data_dir;
   const bool is_unfinished = MayExist(host.files, directory / kRecoveryName);
@@ -112,24 +111,24 @@ bool ForcesNewCluster(const Settings& settings) {
   return settings.etcd && settings.etcd->forces_new_cluster;
 }
 
-// Before joining or bootstrapping can create an empty node beside the data that was meant.
+// Must run before a join or a bootstrap, which could create an empty node beside the intended data.
 absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, EventLog* log) {
-  const std::filesystem::path folder = settings.data_dir;
-  if (const absl::Status found = host.files.Stat(folder / ".").status();
+  const std::filesystem::path directory = settings.data_dir;
+  if (const absl::Status found = host.files.Stat(directory / ".").status();
       !found.ok() && !absl::IsNotFound(found)) {
     return absl::FailedPreconditionError(absl::StrCat("data-dir: ", found.message()));
   }
-  if (MayExist(host.files, folder / kRecoveryName)) {
+  if (MayExist(host.files, directory / kRecoveryName)) {
     if (!ForcesNewCluster(settings)) {
       return absl::FailedPreconditionError(absl::StrCat(
           settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
     }
     LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(host, settings, log));
   }
-  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, folder));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, directory));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(host.files, folder));
-  if (is_cut_off) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(host.files, directory));
+  if (is_interrupted) {
     return absl::FailedPreconditionError(absl::StrCat(
         settings.data_dir,
         ": 'snapshot restore' was interrupted: run it again, or use an empty data-dir"));
@@ -200,7 +199,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
       if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
         return StartFailure{ExitCode::kDataFolder, std::string(learned.message())};
       }
-      Become(std::get<NodeId>(joined), settings);
+      AdoptNodeId(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
     if (settings->etcd) {

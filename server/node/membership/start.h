@@ -1,5 +1,4 @@
-// How a process becomes a running node: as the member that its data directory names, or after it has joined or
-// bootstrapped a cluster, or repaired itself.
+// Starts a node: as the member that its data directory names, or after a join, a bootstrap or a repair.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_START_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_START_H_
