@@ -12,6 +12,61 @@
 namespace lockstep::storage {
 namespace {
 
+constexpr char kHardStateColumns[] =
+    "(one INTEGER PRIMARY KEY, current_term INTEGER NOT NULL, voted_for INTEGER NOT NULL, checksum "
+    "INTEGER NOT NULL)";
+
+std::uint64_t ChecksumOf(const raft::HardState& state) {
+  return Checksum(RowKind::kHardState)
+      .Add(state.current_term.value)
+      .Add(state.voted_for.value)
+      .value();
+}
+
+std::uint64_t ChecksumOf(Index index, Term term, ClusterTime time, std::uint64_t kind,
+                         std::string_view payload) {
+  return Checksum(RowKind::kEntry)
+      .Add(index.value)
+      .Add(term.value)
+      .Add(time.value)
+      .Add(kind)
+      .Add(payload)
+      .value();
+}
+
+absl::Status LogCorruption(const Connection& connection, std::string_view what) {
+  return absl::DataLossError(absl::StrFormat("%s: %s", connection.path(), what));
+}
+
+absl::StatusOr<raft::HardState> ReadHardState(const Connection& connection) {
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      Statement select,
+      connection.Prepare("SELECT current_term, voted_for, checksum FROM hard_state"));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool row, select.Step());
+  if (!row) {
+    return LogCorruption(connection, "table hard_state: its row is missing");
+  }
+  const raft::HardState state = {{select.Integer(0)}, {select.Integer(1)}};
+  if (select.Integer(2) != ChecksumOf(state)) {
+    return LogCorruption(connection, "table hard_state, row 1: wrong checksum");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool more, select.Step());
+  if (more) {
+    return LogCorruption(connection, "table hard_state: more than one row");
+  }
+  return state;
+}
+
+absl::Status InsertHardState(const Connection& connection, const raft::HardState& state) {
+  LOCKSTEP_ASSIGN_OR_RETURN(Statement insert,
+                            connection.Prepare("INSERT INTO hard_state(one, current_term, "
+                                               "voted_for, checksum) VALUES(1, ?, ?, ?)"));
+  insert.Bind(1, state.current_term.value);
+  insert.Bind(2, state.voted_for.value);
+  insert.Bind(3, ChecksumOf(state));
+  return insert.Run();
+}
+
 std::uint64_t ChecksumOfBase(const raft::LogPosition& base) {
   return Checksum(RowKind::kBase).Add(base.index.value).Add(base.term.value).value();
 }

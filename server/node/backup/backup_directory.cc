@@ -7,7 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/etcd_files/snapshot_file.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/sha256.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -36,6 +37,16 @@ std::optional<BackupFile> ParseBackupName(const std::string& name, Origin origin
     return std::nullopt;
   }
   return BackupFile{.name = name, .time = *time, .revision = revision};
+}
+
+// Checks the hash, reads every record, and returns the file's size.
+absl::StatusOr<std::uint64_t> VerifySnapshot(FileSystem& files, const std::filesystem::path& path,
+                                             const std::function<absl::Status()>& check_canceled) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(files, path));
+  LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash(check_canceled));
+  LOCKSTEP_RETURN_IF_ERROR(reader.WalkAll(
+      [&](std::string_view, std::string_view, std::string_view) { return check_canceled(); }));
+  return reader.bytes() + Sha256::kBytes;
 }
 
 // Another member may have removed the file.

@@ -5,5 +5,4 @@ node_etcd_files_src = files(
   'export.cc',
   'records.cc',
   'restored_wal.cc',
-  'snapshot_file.cc',
 )
