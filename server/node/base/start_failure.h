@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "absl/status/status.h"
 #include "server/node/base/exit_codes.h"
 
 namespace lockstep::server {
@@ -14,6 +15,12 @@ struct StartFailure {
   std::string text;
   bool damaged = false;  // the node's files are corrupt, so a plain restart cannot succeed
 };
+
+// Returns a failure that concerns the data directory.
+inline StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
+inline StartFailure DataFailure(const absl::Status& status) {
+  return DataFailure(std::string(status.message()));
+}
 
 }  // namespace lockstep::server
 

@@ -67,7 +67,7 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
   const absl::StatusOr<std::optional<std::string>> divergence =
       ReadDivergence(host.files, directory);
   if (!divergence.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(divergence.status().message())};
+    return DataFailure(divergence.status());
   }
   if (const std::optional<std::string>& diverged = *divergence) {
     return StartFailure{
@@ -107,7 +107,7 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
   if (const absl::Status consumed =
           ConsumeCleanStop(host.files, directory, store->incarnation(), &stored);
       !consumed.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(consumed.message())};
+    return DataFailure(consumed);
   }
   return OpenedFiles{std::move(wal_lock), *std::move(store), std::move(stored)};
 }

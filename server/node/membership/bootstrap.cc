@@ -253,7 +253,7 @@ class Bootstrapper {
       const absl::Status stored =
           WriteBootstrapState(launcher_.host().files, settings_.data_dir, protocol_.state(), *next);
       if (!stored.ok()) {
-        return StartFailure{ExitCode::kDataFolder, std::string(stored.message())};
+        return DataFailure(stored);
       }
       log_.Write(LogLevel::kInfo, "forming-state",
                  {Field("phase", Name(next->phase)), Field("round", next->round)});
@@ -317,7 +317,7 @@ absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path&
 BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation) {
   const auto stored = ReadBootstrapState(launcher.host().files, settings.data_dir);
   if (!stored.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(stored.status().message())};
+    return DataFailure(stored.status());
   }
   const auto transports = launcher.OpenTransports(settings);
   if (const auto* failure = std::get_if<StartFailure>(&transports)) {

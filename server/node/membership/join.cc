@@ -20,11 +20,6 @@
 namespace lockstep::server {
 namespace {
 
-StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
-StartFailure DataFailure(const absl::Status& status) {
-  return DataFailure(std::string(status.message()));
-}
-
 class Joiner {
  public:
   Joiner(Launcher& launcher, const Settings& settings)
@@ -114,7 +109,7 @@ class Joiner {
     }
     const absl::StatusOr<std::string> text = ReadFile(files_, path_);
     if (!text.ok()) {
-      return DataFailure(std::string(text.status().message()));
+      return DataFailure(text.status());
     }
     const std::optional<JoinRecord> record = ParseJoinRecord(*text);
     if (!record) {
@@ -247,7 +242,7 @@ class Joiner {
     }
     const auto stored = ReadBootstrapState(files_, directory_);
     if (!stored.ok()) {
-      return DataFailure(std::string(stored.status().message()));
+      return DataFailure(stored.status());
     }
     const bool bootstrapped = stored->has_value();
     const bool needs_id = record_.node == NodeId();
@@ -349,7 +344,7 @@ class Joiner {
         directory_.string(), files_.vfs(), storage::Identity{record_.cluster, record_.node},
         storage::FirstStart{.incarnation = record_.incarnation, .membership = initial_membership_});
     if (!store.ok()) {
-      return DataFailure(std::string(store.status().message()));
+      return DataFailure(store.status());
     }
     record_.files_made = true;
     return Store();

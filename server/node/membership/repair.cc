@@ -20,8 +20,6 @@
 namespace lockstep::server {
 namespace {
 
-StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
-
 std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& directory) {
   std::size_t count = 0;
   for (const std::string& name :
@@ -130,7 +128,7 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
                     "once a leader accepts it under a new ID, this node moves the files aside and "
                     "is rebuilt from its peers")});
   const absl::Status stored = ReplaceFile(host.files, directory / kJoinRecordName, ToText(record));
-  return stored.ok() ? std::nullopt : std::optional(DataFailure(std::string(stored.message())));
+  return stored.ok() ? std::nullopt : std::optional(DataFailure(stored));
 }
 
 }  // namespace lockstep::server

@@ -162,7 +162,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     SetAdvertised(host.files, NodeId(), settings, log);
   }
   if (const absl::Status prepared = PrepareDataDirectory(host, *settings, log); !prepared.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
+    return DataFailure(prepared);
   }
   LearnPeerAddress(host, settings, log);
   if (const absl::Status forced =
@@ -172,7 +172,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
                         absl::StrCat("--force-new-cluster: ", forced.message())};
   }
   if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(learned.message())};
+    return DataFailure(learned);
   }
   if (std::optional<StartFailure> refused = CheckNotCopy(launcher, *settings, configured)) {
     return *refused;
@@ -183,7 +183,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   for (int starts = 1;; ++starts) {
     const absl::StatusOr<bool> record_decides = RecordDecides(host.files, settings->data_dir);
     if (!record_decides.ok()) {
-      return StartFailure{ExitCode::kDataFolder, std::string(record_decides.status().message())};
+      return DataFailure(record_decides.status());
     }
     if (settings->joins() || settings->bootstraps() || settings->etcd || *record_decides) {
       const auto joined = Join(launcher, *settings);
@@ -197,14 +197,14 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
         SetAdvertised(host.files, std::get<NodeId>(joined), settings, log);
       }
       if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
-        return StartFailure{ExitCode::kDataFolder, std::string(learned.message())};
+        return DataFailure(learned);
       }
       AdoptNodeId(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
     if (settings->etcd) {
       if (const absl::Status linked = LinkMemberDirectory(host, settings->data_dir); !linked.ok()) {
-        return StartFailure{ExitCode::kDataFolder, std::string(linked.message())};
+        return DataFailure(linked);
       }
     }
     const std::optional<StartFailure> failure = launcher.StartNode(*settings);
