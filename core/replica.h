@@ -116,8 +116,7 @@ struct StepWork {
 // writes are carried out in their order, and so are state_writes and the reading of parts. A
 // message that promises something durable is not here before it is.
 struct Effects {
-  // To store in log.db in one transaction (several may share one), then to be reported with
-  // Persisted().
+  // To append to log.db-entries in one atomic batch (several may share one), then to be reported with Persisted().
   std::optional<raft::Write> write;
   std::vector<StateWrite> state_writes;
   // What snapshots were read from is needed no more; then parts of state.db that followers need,

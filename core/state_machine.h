@@ -54,13 +54,13 @@ StateMachineType StateMachineTypeOf(std::string name) {
   return {std::move(name), [] { return std::make_unique<Machine>(); }};
 }
 
-// Whether it can name a state machine, an application of the simulator, or one of its actions.
+// Returns true if `name` is valid for a state machine, a simulator application, or an application's action.
 bool IsValidName(std::string_view name);
 
-// What is wrong with it; empty if nothing is.
+// Returns an error message, or an empty string if `type` is valid.
 std::string Validate(const StateMachineType& type);
 
-// The rows are the keys of the store with this prefix, and so those before RowsEndOf().
+// A state machine's rows are stored under the keys in [RowPrefixOf(name), RowsEndOf(name)).
 std::string RowPrefixOf(std::string_view name);
 std::string RowsEndOf(std::string_view name);
 

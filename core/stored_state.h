@@ -1,5 +1,4 @@
-// What a replica keeps in a node's two files: what they held when it started, and what is to be
-// written to state.db.
+// The interface between a replica and its storage: the state loaded at startup, and the operations on state.db.
 
 #ifndef LOCKSTEP_CORE_STORED_STATE_H_
 #define LOCKSTEP_CORE_STORED_STATE_H_
@@ -21,40 +20,39 @@ namespace kv {
 class Machine;
 }
 
-// What the two files of a node held when it started. raft::DurableState{} and kv::Image{} for a
-// node that never ran.
+// The log and the data that a node loaded at startup. Both are default-constructed for a node that never ran.
 struct StoredState {
   raft::DurableState log;
   kv::Image image;
-  // What the image's rows are in memory, if it has none because they were not to be there twice. Whoever
-  // starts a replica takes it.
+  // If set, the rows are already loaded here, and `image` omits them to save memory. Replica::Start() moves from it.
   std::shared_ptr<kv::Machine> machine;
   raft::ReceivedParts received;
   // The last entry that the previous process applied, if it stopped cleanly and recorded that.
   std::optional<raft::LogPosition> applied_at_stop = {};
 };
 
-// To add to state.db in one transaction; then CheckpointStored().
+// Changes to write to state.db in one transaction. Report completion with Replica::CheckpointStored().
 struct Checkpoint {
   CheckpointId id;
   std::vector<kv::Delta> deltas;  // at least one; each builds on the one before
 };
 
-// A part of a snapshot, to keep beside the data in state.db; then SnapshotPartStored(). The last
-// one makes what was kept the data.
+// A snapshot chunk to stage in state.db. With the last chunk, the staged snapshot replaces the data. Report completion
+// with Replica::SnapshotPartStored().
 struct ReceivedPart {
   CheckpointId id;
   raft::SnapshotPart part;
 };
 
-// To remove from state.db what was kept of a snapshot.
+// Deletes the staged snapshot chunks from state.db.
 struct ForgetParts {};
 
 using StateWrite = std::variant<Checkpoint, ReceivedPart, ForgetParts>;
 
-// Values to read from the current data in state.db; then ValuesRead(). Loads may overtake each other and writes.
+// Values to read from the current data in state.db. Report them with Replica::ValuesRead(). Loads may complete in any
+// order relative to each other and to writes.
 struct ValuesWanted {
-  std::uint64_t owner = 0;          // the replica's own business
+  std::uint64_t owner = 0;          // opaque to the caller
   std::vector<std::uint64_t> rows;  // ascending
 };
 struct ValuesLoaded {
@@ -62,16 +60,16 @@ struct ValuesLoaded {
   std::vector<Bytes> values;  // one for each row; empty if state.db does not have it
 };
 
-// Background work on state.db: verifies about so many bytes, from where the last step ended, and returns some free
-// space to the file system. Then Maintained().
+// Background work on state.db: verify about `scrub_bytes`, from where the last step ended, and return some free space
+// to the file system. Report completion with Replica::Maintained().
 struct Maintenance {
   std::uint64_t scrub_bytes = 0;
 };
 
-// What became of a ReceivedPart.
+// The result of storing a ReceivedPart.
 struct PartOutcome {
-  std::string rejected;  // why it was not stored, or the snapshot not installed; else empty
-  std::unique_ptr<kv::Machine> installed;  // of the last one: the data, which state.db now holds
+  std::string rejected;                    // why storing or installing failed; empty on success
+  std::unique_ptr<kv::Machine> installed;  // for the last chunk: the new data of state.db
 };
 
 }  // namespace lockstep

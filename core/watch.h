@@ -1,5 +1,5 @@
-// What clients can watch, and what they are told. A client has streams, and each carries any number of
-// watches: the order of what is said on a stream is part of what it says.
+// Watch requests and responses. A client opens streams, and each stream carries any number of watches. The responses of
+// a stream must be delivered in order.
 
 #ifndef LOCKSTEP_CORE_WATCH_H_
 #define LOCKSTEP_CORE_WATCH_H_
@@ -16,86 +16,85 @@
 
 namespace lockstep {
 
-using WatchStreamId = Ordinal<struct WatchStreamIdTag>;  // by the driver, unique while a node runs
+using WatchStreamId = Ordinal<struct WatchStreamIdTag>;  // set by the driver; unique per process
 using WatchId = std::int64_t;                            // unique on a stream
 
 struct CreateWatch {
-  WatchId id = 0;  // 0: the next one that is free, from 0 on
+  WatchId id = 0;  // 0 assigns the next free ID, starting at 0
   kv::KeyRange keys;
-  Revision start;  // of the first changes to be told; 0: those that come from now on
+  Revision start;  // the first revision to report; 0 for future changes only
   bool without_puts = false;
   bool without_deletes = false;
   bool with_previous = false;
-  bool tells_progress = false;  // now and then, while there are no changes
+  bool tells_progress = false;  // send periodic progress notifications while there are no events
   kv::Credentials credentials = {};
 };
 struct CancelWatch {
   WatchId id = 0;
 };
-// Answered with a WatchProgress if each watch of the stream was told all there is, and not at all if
-// one was not, or waits for a revision that is to come.
+// Gets a WatchProgress if all watches of the stream are synced. Gets no response if a watch is behind or starts at a
+// future revision.
 struct RequestWatchProgress {};
 using WatchRequest = std::variant<CreateWatch, CancelWatch, RequestWatchProgress>;
 
-// Every CreateWatch gets one of the first two, in the order of the requests.
+// Every CreateWatch gets a WatchCreated or a WatchRefused, in request order.
 struct WatchCreated {
   WatchId id = 0;
-  Revision revision;  // of the data; later changes will be told, if nothing else was asked for
+  Revision revision;  // the store's revision; by default the watch reports all later changes
 };
 struct WatchRefused {
   enum class Reason : std::uint8_t {
     kIdTaken = 1,
     kEmptyRange,
-    kNoSuchRevision,  // to start at: it can never come
-    kTooMany,         // watches on the stream, or on this member
+    kNoSuchRevision,  // the start revision is invalid
+    kTooMany,         // the stream or the member has too many watches
     kDenied,
   };
   Reason reason = Reason::kIdTaken;
-  Revision revision;             // of the data
-  kv::CommandError denial = {};  // of kDenied
+  Revision revision;             // the store's revision
+  kv::CommandError denial = {};  // for kDenied
 };
 
 struct WatchEvent {
   bool is_delete = false;
-  kv::KeyValue key_value;                // of a delete: the key, and the revision of the delete
-  std::optional<kv::KeyValue> previous;  // if it was asked for, and is known
+  kv::KeyValue key_value;                // a delete sets only the key and the mod revision
+  std::optional<kv::KeyValue> previous;  // if requested and available
 };
-// All changes of the watch since the last ones that were told, up to `revision`.
+// All events of the watch since its previous response, up to `revision`.
 struct WatchEvents {
   WatchId id = 0;
   Revision revision;
   std::vector<std::shared_ptr<const WatchEvent>> events;  // at least one
 };
 
-// Nothing more is said of the watch.
+// The last response of a watch.
 struct WatchCanceled {
   WatchId id = 0;
-  Revision revision;  // of the data
-  // If nobody asked for that: the history that the watch still had to tell is forgotten up to here. It
-  // stays among those of the stream until the client cancels it too.
+  Revision revision;  // the store's revision
+  // The compacted revision, if compaction removed events that the watch had not sent. The watch's ID then stays in use
+  // until the client cancels the watch too.
   Revision compacted;
-  // Or its user may not read the keys any more.
+  // Set if the user has lost the permission to read the keys.
   std::optional<kv::CommandError> denial = {};
 };
 
-// All changes up to `revision` were told.
+// All events up to `revision` have been sent.
 struct WatchProgress {
-  std::optional<WatchId> id;  // nullopt: by all watches of the stream
+  std::optional<WatchId> id;  // nullopt: all watches of the stream
   Revision revision;
 };
 
 struct WatchResponse {
   WatchStreamId stream;
   std::variant<WatchCreated, WatchRefused, WatchEvents, WatchCanceled, WatchProgress> said;
-  std::uint64_t bytes =
-      0;  // about what it takes, to be told to WatchTaken() when the client has it
+  std::uint64_t bytes = 0;  // approximate size; pass it to Replica::WatchTaken() after delivery
 };
 
-// How much work watches cause at a time. None is 0.
+// Limits on the work and memory of watches. All must be positive.
 struct WatchLimits {
-  // A client that does not read is sent no more changes than these.
+  // A stream gets no more events while this many bytes are undelivered.
   std::uint64_t unread_bytes_max = 2 << 20;
-  // About what one input lets the watches read that are behind, and what one answer holds.
+  // Approximate limits for one response to a watch that is behind: the versions scanned, and the size of its events.
   std::uint64_t versions_at_once = 4096;
   std::uint64_t event_bytes_max = 1 << 20;
   // A revision is sent whole. A watch that would have to load more values for one is canceled as compacted.
@@ -104,7 +103,7 @@ struct WatchLimits {
   // less than `large_bytes_max` together. A stream counts with at most half of that.
   std::uint64_t large_bytes = 8 << 20;
   std::uint64_t large_bytes_max = 128 << 20;
-  // Of all streams together. Each takes about 1 KiB.
+  // The limit for all streams together. A watch uses about 1 KiB.
   std::uint64_t watches_max = 1 << 24;
 };
 

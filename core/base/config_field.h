@@ -1,5 +1,5 @@
-// Finds a field of a ReplicaConfig by a pointer to a member, which says which of the config's parts
-// it is in. Tables of settings name their targets like this: &raft::Config::heartbeat_interval.
+// Accesses a field of a ReplicaConfig, or of a struct nested in it, by a pointer to a member. Tables of settings name
+// their targets this way: &raft::Config::heartbeat_interval.
 
 #ifndef LOCKSTEP_CORE_BASE_CONFIG_FIELD_H_
 #define LOCKSTEP_CORE_BASE_CONFIG_FIELD_H_

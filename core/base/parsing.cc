@@ -11,13 +11,13 @@ constexpr std::uint64_t kMost = std::numeric_limits<std::int64_t>::max();
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
-// A number as it was written, so that its fraction is exact.
+// An exact decimal number: whole + fraction / scale.
 struct Amount {
   std::uint64_t whole = 0;
-  std::uint64_t fraction = 0;  // of `scale`
+  std::uint64_t fraction = 0;
   std::uint64_t scale = 1;
 
-  // Less than one of what `unit` counts is dropped. Nullopt beyond kMost.
+  // Multiplies by `unit`, rounding down. Returns nullopt above kInt64Max.
   std::optional<std::uint64_t> Times(std::uint64_t unit) const {
     // `fraction` is below 10^9, and no unit above 2^47.
     const std::uint64_t part = unit / scale * fraction + unit % scale * fraction / scale;
@@ -28,7 +28,7 @@ struct Amount {
   }
 };
 
-// From the front of `text`.
+// Consumes a number from the front of `text`.
 std::optional<Amount> TakeAmount(std::string_view* text) {
   Amount amount;
   std::size_t digits = 0;
@@ -60,7 +60,7 @@ std::optional<Amount> TakeAmount(std::string_view* text) {
   return amount;
 }
 
-// The letters at the front of `text`, in lower case.
+// Consumes `text` up to the next digit, and returns that prefix in lower case without spaces.
 std::string TakeUnit(std::string_view* text) {
   const auto end = std::find_if(text->begin(), text->end(), [](char c) { return IsDigit(c); });
   std::string unit = LowerCase(text->substr(0, static_cast<std::size_t>(end - text->begin())));

@@ -1,5 +1,4 @@
-// How people write times, sizes and yes or no, and how their editors save text: one way of reading
-// them for all programs and files.
+// Parsers for durations, sizes, booleans and text encodings, shared by all programs.
 
 #ifndef LOCKSTEP_CORE_BASE_PARSING_H_
 #define LOCKSTEP_CORE_BASE_PARSING_H_
@@ -14,25 +13,23 @@
 
 namespace lockstep {
 
-// "500ms", "2s", "1.5m", "1h30m" or "1d"; a number alone counts `unit`s. Units are ns, us, ms, s,
-// m, h and d. Nullopt for anything else, for less than a nanosecond's part and beyond 292 years.
+// Parses "500ms", "2s", "1.5m", "1h30m" or "1d"; a bare number counts `unit`s. Units are ns, us, ms, s, m, h and d.
+// Truncates to whole nanoseconds. Returns nullopt for other input and beyond 292 years.
 std::optional<Duration> ParseDuration(std::string_view text, Duration unit);
 
-// "1048576", "1MiB", "1.5 GiB" or "500kB"; a number alone counts `unit` bytes. KiB, MiB, GiB and
-// TiB are powers of 1024; kB, MB, GB and TB of 1000; case does not matter, and "B" may stand alone.
-// Nullopt for anything else (also for "1M", which people mean differently) and for more than an
-// int64 holds.
+// Parses "1048576", "1MiB", "1.5 GiB", "500kB" or "7B", in any case; a bare number counts `unit` bytes. KiB, MiB, GiB
+// and TiB are powers of 1024; kB, MB, GB and TB of 1000. Returns nullopt for other input, including the ambiguous "1M",
+// and if the result overflows an int64.
 std::optional<std::uint64_t> ParseBytes(std::string_view text, std::uint64_t unit = 1);
 
-// on, off, true, false, yes, no, 1 or 0, in any case.
+// Parses on, off, true, false, yes, no, 1 or 0, in any case.
 std::optional<bool> ParseSwitch(std::string_view text);
 
-// `text` with A to Z as a to z.
+// Converts ASCII letters to lower case.
 std::string LowerCase(std::string_view text);
 
-// A text file's bytes as UTF-8 without a byte-order mark, which tells UTF-16 from the rest. What is
-// not valid UTF-16 becomes U+FFFD; what has no mark stays as it is. Where no line ends with LF, CR
-// does, and becomes LF.
+// Converts a text file to UTF-8 without a byte-order mark. Only input with a UTF-16 mark is transcoded, and invalid
+// UTF-16 becomes U+FFFD. If the text has no LF, each CR becomes LF.
 std::string DecodeText(std::string_view bytes);
 
 }  // namespace lockstep

@@ -1,4 +1,4 @@
-// Whether bytes are UTF-8.
+// UTF-8 validation.
 
 #ifndef LOCKSTEP_CORE_BASE_UTF8_H_
 #define LOCKSTEP_CORE_BASE_UTF8_H_

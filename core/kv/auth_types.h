@@ -16,8 +16,8 @@ namespace lockstep::kv {
 // The user who must exist before authentication is enabled, and the role that permits everything.
 inline constexpr char kRoot[] = "root";
 
-// What a request has shown of its sender. The member that received it has verified a certificate or a
-// signature; everything else is decided by the replicated state.
+// The identity that a request presents. The receiving member verifies the certificate or signature; the replicated
+// state decides everything else.
 struct Credentials {
   enum class Proof : std::uint8_t {
     kNone = 0,
@@ -35,7 +35,7 @@ struct Credentials {
   friend bool operator==(const Credentials&, const Credentials&) = default;
 };
 
-// For a range of keys, written as in KeyRange. The numbers are etcd's.
+// Access to a key range, encoded as in KeyRange. The enum values are etcd's.
 struct Permission {
   enum class Type : std::uint8_t { kRead = 0, kWrite, kReadWrite };
   std::string key = {};
@@ -63,13 +63,13 @@ struct AuthChange {
   std::string user = {};
   std::string role = {};
   std::string password_hash = {};
-  bool no_password = false;  // of kAddUser: the user can only show a certificate
+  bool no_password = false;  // for kAddUser: the user can only authenticate by certificate
   Permission permission = {};
   friend bool operator==(const AuthChange&, const AuthChange&) = default;
 };
 
-// Issues a simple token. Only members propose it: once a password has matched `password_hash`, which must
-// still be the user's; or without a hash, for a request of their own.
+// Issues a simple token. Only members propose this command: after a password has matched `password_hash`, which must
+// still be the user's, or without a hash for an internal request.
 struct LogIn {
   std::string user;
   std::string password_hash;
@@ -82,8 +82,8 @@ struct RenewToken {
   friend bool operator==(const RenewToken&, const RenewToken&) = default;
 };
 
-// An alarm that an operator has raised. While it is active, all members refuse what adds data (kNoSpace) or
-// every write (kCorrupt). The numbers are etcd's.
+// An alarm that an operator has raised. While it is active, all members refuse commands that add data (kNoSpace) or all
+// writes (kCorrupt). The enum values are etcd's.
 struct Alarm {
   enum class Type : std::uint8_t { kNoSpace = 1, kCorrupt };
   NodeId member;
@@ -96,7 +96,7 @@ struct SetAlarm {
   friend bool operator==(const SetAlarm&, const SetAlarm&) = default;
 };
 
-// Results of these commands. Revisions are the store's.
+// The results of the commands above. `revision` is the store's revision, not the auth revision.
 struct AuthChanged {
   Revision revision;
   friend bool operator==(const AuthChanged&, const AuthChanged&) = default;
@@ -114,14 +114,14 @@ struct AlarmSet {
 
 struct AuthQuery {
   enum class Kind : std::uint8_t {
-    kStatus = 1,    // anybody may ask
+    kStatus = 1,    // needs no permission
     kRequireUser,   // only checks the credentials
-    kRequireRoot,   // the same
-    kUsers,         // their names
-    kRoles,         // their names
+    kRequireRoot,   // only checks for the role root
+    kUsers,         // all user names
+    kRoles,         // all role names
     kUser,          // the roles of `name`
     kRole,          // the permissions of `name`
-    kPasswordHash,  // of `name`; for members only
+    kPasswordHash,  // the hash of user `name`; for members only
   };
   Kind kind = Kind::kStatus;
   std::string name = {};

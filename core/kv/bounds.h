@@ -1,4 +1,4 @@
-// The bounds of sessions, replies and segments of memory.
+// Limits on sessions, on the replies that they keep for retries, and on memory segments.
 
 #ifndef LOCKSTEP_CORE_KV_BOUNDS_H_
 #define LOCKSTEP_CORE_KV_BOUNDS_H_
@@ -11,32 +11,31 @@
 
 namespace lockstep::kv {
 
-// These bounds decide what is applied, so that nodes that disagree about them diverge: changing one
-// is a change of the command format (command.proto).
+// These limits affect the results of commands, so nodes that disagree about them diverge. Changing one changes the
+// command format (command.proto).
 
 // One session per client process. At some 200 bytes each without replies they cost megabytes, and
 // a client that opens sessions in a loop is stopped before it costs more.
 inline constexpr std::size_t kSessionsMax = 10'000;
 
-// From rules 2 on, sessions that nobody seems to need make room for new ones, so many at a time:
-// first those that have never written, then those that were idle for longest. None that was used
-// within these times: a client is about to write for the first time, or to repeat what it has sent.
+// From cluster version 2 on, a full session table evicts a batch of sessions: first those that have never written, then
+// the least recently used. A session that was used within its grace period stays, because its client may be about to
+// send a first write or a retry.
 inline constexpr std::size_t kSessionsEndedAtOnce = kSessionsMax / 100;
 inline constexpr Duration kUnwrittenSessionSpared = Seconds(1);
 inline constexpr Duration kIdleSessionSpared = Seconds(10);
 
-// A client acknowledges with its next command, so that it needs as many as it has commands under
-// way at once; clients with more than this are better off with two sessions.
+// A client acknowledges replies with its next command, so a session keeps one reply per command in flight. A client
+// with more concurrency should use two sessions.
 inline constexpr std::size_t kUnacknowledgedRepliesMax = 1024;
 
-// Replies carry values, so that their number alone bounds nothing. Reached when a session's replies
-// hold so many bytes. One may exceed it; by rules 2 the oldest that the client waits for, as well.
+// The size limit for one session's replies, which carry values. One reply may exceed it; from cluster version 2 on, so
+// may the oldest reply that the client waits for.
 inline constexpr std::uint64_t kUnacknowledgedReplyBytesMax = 4 << 20;
 
-// From rules 2 on, the values in the replies of all sessions cost no more than this together:
-// beyond it, the sessions that were idle for longest forget their replies, and remember only which
-// commands were executed. A single reply above kKeptReplyBytesMax is not kept at all; that of a
-// command with one operation always is (kCommandBytesMax).
+// From cluster version 2 on, kKeptRepliesBytesMax limits the values in the replies of all sessions. Beyond it, the
+// least recently used sessions drop their replies, and record only which commands were executed. A reply above
+// kKeptReplyBytesMax is never kept; the reply to a single operation always fits (kCommandBytesMax).
 inline constexpr std::uint64_t kKeptReplyBytesMax = 17 << 20;
 inline constexpr std::uint64_t kKeptRepliesBytesMax = 64 << 20;
 
@@ -53,8 +52,8 @@ struct Bounds {
   friend bool operator==(const Bounds&, const Bounds&) = default;
 };
 
-// The maximum size of a memory segment that holds versions of keys (core/kv/mvcc/versions.h).
-// What malloc adds to this leaves a whole number of pages.
+// The maximum size of a memory segment that holds versions of keys (core/kv/mvcc/versions.h). With malloc's overhead it
+// is a whole number of pages.
 inline constexpr std::size_t kSegmentBytes = (256 << 10) - 64;
 
 }  // namespace lockstep::kv

@@ -1,6 +1,5 @@
-// The replicated state as rows. Checkpoints, snapshots, files and recovery carry rows and do not
-// look inside: what a row means is known to core/kv alone (core/kv/format/tables.h), so that a new kind of
-// data changes nothing elsewhere.
+// The replicated state as rows. Checkpoints, snapshots, files and recovery treat rows as opaque. Only core/kv
+// interprets them (core/kv/format/tables.h), so that a new kind of data changes nothing elsewhere.
 
 #ifndef LOCKSTEP_CORE_KV_ROWS_H_
 #define LOCKSTEP_CORE_KV_ROWS_H_
@@ -17,13 +16,13 @@
 namespace lockstep::kv {
 
 struct Row {
-  std::uint64_t id = 0;  // unique in a state, and never 0. Rows are kept and sent in its order.
+  std::uint64_t id = 0;  // unique in a state, and never 0; rows are stored and sent in ID order
   std::string content;
 
   friend bool operator==(const Row&, const Row&) = default;
 };
 
-// A row whose content somebody else keeps.
+// A row that does not own its content.
 struct RowView {
   std::uint64_t id = 0;
   std::string_view content;
@@ -32,29 +31,28 @@ struct RowView {
   std::uint64_t digest = 0;
 };
 
-// The rows of keys, nearly all of a state, have lower ids than this, and no others have.
+// Key rows, which are nearly all of a state, are exactly the rows with IDs below this.
 inline constexpr std::uint64_t kKeyRowsEnd = std::uint64_t{1} << 63;
 
-// Gives rows one after the other, in the order of their ids; null after the last one. Each may be gone
-// when the next one is asked for.
+// Returns the next row in ID order, or null after the last. A row is valid until the next call.
 using NextRow = std::function<const RowView*()>;
 
 // A whole state.
 struct Image {
   Summary summary;
   raft::MembershipAt membership;  // in force at summary.applied_index
-  std::vector<Row> rows;          // by id, rising
+  std::vector<Row> rows;          // by ID, ascending
 
   friend bool operator==(const Image&, const Image&) = default;
 };
 
-// What turns the state of the last checkpoint into this one.
+// The changes since the previous checkpoint or delta.
 struct Delta {
   Summary summary;
-  raft::MembershipAt membership;       // of the state that is led to
-  std::vector<std::uint64_t> removed;  // ids, rising; all of them are stored
-  std::vector<Row> added;              // by id, rising; none of them is stored
-  std::vector<Row> changed;            // by id, rising; each replaces a stored one
+  raft::MembershipAt membership;       // after the changes
+  std::vector<std::uint64_t> removed;  // IDs, ascending; all of them are stored
+  std::vector<Row> added;              // by ID, ascending; none of them is stored
+  std::vector<Row> changed;            // by ID, ascending; each replaces a stored one
 
   friend bool operator==(const Delta&, const Delta&) = default;
 };

@@ -14,13 +14,13 @@ bool OnlyRemoves(const raft::MembershipChange& change, NodeId node) {
   return !change.add && change.updates.empty() && change.standings == removal;
 }
 
-// A node that asks again to be added, because the first answer was lost, is told the same.
+// A node that retries its join after a lost response gets the same response. Returns true if it has responded.
 bool AnswerIfAdded(RequestId id, Incarnation incarnation, const raft::Node& node,
                    Requests& requests) {
   const raft::MembershipAt& committed = node.committed_membership();
   const NodeId added = raft::FindIncarnation(committed.membership, incarnation);
   if (added == NodeId() || incarnation == Incarnation() || committed.membership.IsJoint()) {
-    return false;  // or another change is under way, and is to be over first
+    return false;  // not added, or another change must finish first
   }
   requests.Answer(id, MembershipChanged{.membership = committed, .added = added});
   return true;
@@ -74,7 +74,7 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
     return;
   }
   if (target == node.config().id) {
-    requests.Answer(request.id, LeadershipTransferred{target});  // asked for again, it is done
+    requests.Answer(request.id, LeadershipTransferred{target});  // a retry succeeds
     return;
   }
   const raft::Member* const member = node.membership().membership.Find(target);
@@ -94,7 +94,7 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
 
 void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& requests) {
   if (!transfer_) {
-    return;  // the leader wanted it by itself
+    return;  // no request started this transfer
   }
   UnderWay transfer = *std::exchange(transfer_, std::nullopt);
   if (!requests.Holds(transfer.request)) {

@@ -1,4 +1,4 @@
-// What operators ask of the cluster itself: changes of members, and another leader.
+// Handles requests for membership changes and leadership transfers.
 
 #ifndef LOCKSTEP_CORE_REPLICA_ADMINISTRATION_H_
 #define LOCKSTEP_CORE_REPLICA_ADMINISTRATION_H_
@@ -15,21 +15,21 @@ namespace lockstep {
 
 class Administration {
  public:
-  // Begins the change that `request` asks for, and accepts, answers or refuses the request.
+  // Starts a membership change, and accepts, completes or refuses the request.
   //
-  // A leader that is to leave the cluster hands leadership over first, so that the others need not
-  // wait for an election; the request is then refused, and names the new leader, which removes this
-  // node. If nobody can take over, this node removes itself.
+  // A leader that is to be removed transfers leadership first, so that the others need not wait for an election. It
+  // then refuses the request with the ID of the new leader, which performs the removal. If the transfer fails, this
+  // node removes itself.
   // REQUIRES: the body of `request` is a MembershipChange.
   void Change(const Request& request, Instant now, raft::Node& node, Requests& requests);
 
-  // Begins to hand leadership over. REQUIRES: the body of `request` is a TransferLeadership.
+  // Starts a leadership transfer. REQUIRES: the body of `request` is a TransferLeadership.
   void Transfer(const Request& request, Instant now, raft::Node& node, Requests& requests);
 
-  // The attempt to hand leadership over has ended.
+  // Completes the request that started the transfer, if any.
   void TransferEnded(const raft::TransferEnded& ended, Requests& requests);
 
-  // Goes on with a leader's own removal after nobody took over.
+  // Proposes the leader's own removal after a failed transfer.
   void Proceed(Instant now, raft::Node& node, Requests& requests);
   // Whether Proceed() has something to do.
   bool must_proceed() const { return removal_.has_value(); }
@@ -39,7 +39,7 @@ class Administration {
 
   struct UnderWay {
     RequestId request;
-    std::optional<Request> removal;  // of this node, which is why it hands leadership over
+    std::optional<Request> removal;  // this node's removal, if that caused the transfer
   };
   std::optional<UnderWay> transfer_;
   std::optional<Request> removal_;  // to be proposed by this leader

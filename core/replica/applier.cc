@@ -8,7 +8,7 @@ namespace lockstep {
 namespace {
 
 constexpr std::uint64_t kPrefetchedEntries = 256;
-// Of the values, and of the entries that are read to find them.
+// Limits the total size of the prefetched values and of the entries that are decoded to find them.
 constexpr std::uint64_t kPrefetchedBytes = 8 << 20;
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Applies one committed entry at a time, in slices. An entry also pauses for values; Raft goes on meanwhile.
+// Applies one committed entry at a time. An entry pauses when the slice, a budget of work, is used up, and while values
+// are loaded from disk. Raft continues meanwhile.
 
 #ifndef LOCKSTEP_CORE_REPLICA_APPLIER_H_
 #define LOCKSTEP_CORE_REPLICA_APPLIER_H_
@@ -22,12 +23,12 @@ class Applier {
   Applier(std::uint64_t slice_units, std::uint64_t load_bytes, ValueLoads* loads)
       : slice_(slice_units), load_bytes_(load_bytes), loads_(loads) {}
 
-  // Starts or resumes the machine's next entry. True if that is complete: TakeResult() must follow.
+  // Starts or resumes the machine's next entry. Returns true if the entry is complete; TakeResult() must follow.
   // REQUIRES: the entry is appliable; slice().left() > 0; !is_loading().
   bool Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
              std::vector<kv::AuditRecord>* audit);
   std::optional<kv::CommandResult> TakeResult();
-  // The machine is about to be replaced.
+  // Cancels the entry in progress. Call it before the machine is replaced.
   void Abandon();
 
   bool is_loading() const { return work_.has_value() && work_->is_loading(); }

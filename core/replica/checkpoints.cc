@@ -8,15 +8,15 @@
 namespace lockstep {
 namespace {
 
-// What has changed is taken in about so many pieces.
+// The changes of a checkpoint are collected in about this many batches.
 constexpr std::uint64_t kPieces = 32;
 
-// Each entry may change a page of state.db, which is then written to its write-ahead log and from
-// there into the file. A checkpoint is due before this share of the room could be needed for that.
+// Each entry may change a page of state.db, which is written to its write-ahead log and then to the file. A checkpoint
+// is due before that could need 1 / kFreeSpaceDivisor of the free space.
 constexpr std::uint64_t kPageBytes = 4096;
 constexpr std::uint64_t kRoomShare = 8;
 
-// The parts of `max` by which members are ahead are spread over so many steps.
+// The first checkpoints of the members are spread over this many points of the interval.
 constexpr std::uint64_t kSteps = 4;
 std::uint64_t AheadOf(NodeId self, std::uint64_t max) {
   return max / kSteps * (self.value % kSteps);

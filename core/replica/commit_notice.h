@@ -1,5 +1,5 @@
-// Followers learn of a commit from the next append. An idle leader sends none, so it tells them: else their
-// serializable reads would be a heartbeat interval behind.
+// Followers learn of a commit from the next append. An idle leader sends none, so it notifies them after a delay.
+// Otherwise their serializable reads would lag by a heartbeat interval.
 
 #ifndef LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
 #define LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
@@ -11,10 +11,10 @@ namespace lockstep {
 
 class CommitNotice {
  public:
-  // ReplicaConfig::commit_notice_delay.
+  // `delay` is ReplicaConfig::commit_notice_delay; 0 disables the notices.
   explicit CommitNotice(Duration delay) : delay_(delay) {}
 
-  // To be called after each input.
+  // Must be called after each input.
   void Proceed(raft::Node& node) {
     if (delay_ == Duration() || node.role() != raft::Role::kLeader) {
       due_ = Instant::Never();

@@ -7,7 +7,7 @@
 namespace lockstep {
 
 void DigestExchange::EntryApplied(const raft::Entry& entry, const kv::Machine& machine) {
-  // After an election too: members that start with different data are compared at once.
+  // A no-op marks an election, so members that start with different data are compared immediately.
   if (entry.index.value % interval_ == 0 || entry.kind == raft::EntryKind::kNoOp) {
     watch_.Note({machine.applied_index(), machine.summary().digest});
   }

@@ -1,5 +1,4 @@
-// Replicas tell each other the digests of their data with Raft's own messages, and compare them
-// (core/replica/digest_watch.h).
+// Detects divergence: replicas piggyback the digests of their data on Raft messages, and compare them.
 
 #ifndef LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_
 #define LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_
@@ -20,26 +19,26 @@ namespace lockstep {
 
 class DigestExchange {
  public:
-  // Digests are noted at the indexes that are multiples of `interval`, which is not 0.
+  // Records a digest at each index that is a multiple of `interval`. REQUIRES: interval > 0.
   explicit DigestExchange(std::uint64_t interval) : interval_(interval) {}
 
   void EntryApplied(const raft::Entry& entry, const kv::Machine& machine);
-  // Notes the current digest once nothing has been applied for a heartbeat interval: the members of a quiet cluster
-  // are all at this index. To be called with each message.
+  // Records the current digest once nothing has been applied for a heartbeat interval, since all members of an idle
+  // cluster are at the same index. Call it for each message.
   void NoteIfIdle(const kv::Machine& machine, const raft::Node& node);
-  // The state is now that of a snapshot.
+  // Discards the recorded digests.
   void SnapshotApplied() { watch_.Forget(); }
 
-  // Reads what `message` says of digests, once `node` has received it.
+  // Processes the digest in `message`. REQUIRES: `node` has received the message.
   void Receive(const raft::Message& message, const raft::Node& node);
 
-  // Adds to what `node` sends what there is to say of digests.
+  // Attaches digests to the outgoing messages of `node`.
   void AddTo(std::vector<raft::Message>& messages, const raft::Node& node);
 
-  // Why this replica has diverged, in words, once that is known.
+  // Describes the divergence, once this replica is known to have diverged.
   const std::optional<std::string>& diverged() const { return watch_.diverged(); }
 
-  // Where digests differ and none has a quorum, according to the last leader; 0 if nowhere.
+  // The index at which digests differ and none has a quorum, according to the last leader; 0 if there is none.
   Index disputed() const { return disputed_; }
 
   std::size_t size() const { return watch_.size(); }
@@ -48,7 +47,7 @@ class DigestExchange {
   std::uint64_t interval_;
   DigestWatch watch_;
   Term reports_of_;           // the term in which followers reported
-  raft::StateDigest agreed_;  // what this leader tells
+  raft::StateDigest agreed_;  // the quorum's digest, which this leader sends
   Index disputed_;
   Index idle_at_;
   Instant idle_since_;

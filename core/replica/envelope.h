@@ -1,4 +1,4 @@
-// Which messages a replica's parts listen to that read them beside raft::Node.
+// Message filters for the components of a replica that read messages outside raft::Node.
 
 #ifndef LOCKSTEP_CORE_REPLICA_ENVELOPE_H_
 #define LOCKSTEP_CORE_REPLICA_ENVELOPE_H_
@@ -9,7 +9,7 @@
 
 namespace lockstep {
 
-// Whether the message is for this node, and of its cluster.
+// Returns true if the message is addressed to this node, and comes from its cluster.
 inline bool IsOfThisCluster(const raft::Message& message, const raft::Node& node) {
   const Origin own = node.membership().membership.origin;
   const bool is_of_other_origin =
@@ -18,8 +18,7 @@ inline bool IsOfThisCluster(const raft::Message& message, const raft::Node& node
          !is_of_other_origin;
 }
 
-// Whether the message is for this node and its current term, and from the same cluster: one that was
-// founded apart says nothing of this one's data. REQUIRES: `node` has received it.
+// Like IsOfThisCluster(), and the message has the node's current term. REQUIRES: `node` has received the message.
 inline bool IsOfThisTerm(const raft::Message& message, const raft::Node& node) {
   return message.term == node.current_term() && IsOfThisCluster(message, node);
 }

@@ -8,7 +8,7 @@
 namespace lockstep {
 namespace {
 
-// More than can be on their way twice.
+// This exceeds the number of commands whose duplicates can still be in flight.
 constexpr std::size_t kSeenMax = 65'536;
 
 std::uint64_t BytesOf(const Forwarding::Received& received) {

@@ -1,12 +1,12 @@
-// Commands of clients that have come to a member which does not lead: it passes them on, is told where
-// in the log they are, and answers with what its own replica makes of the entry.
+// Forwards client commands from a follower to the leader. The leader returns the command's log position, and the
+// follower responds to the client when it applies that entry.
 //
-// A command is forwarded once. If the leader changes before it has reported the log position, the connection
-// ends, or no response arrives in time, the command may or may not be in the log: its outcome is unknown.
+// A command is forwarded once. If the leader changes before it has reported the log position, the connection closes, or
+// no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
-// With Request::waits_for_leader, a command is passed on again if that is safe: the leader has refused it
-// because it leads no more, or it renews a lease. A leader that has stepped down still refuses the commands of
-// its term for a while, and their senders wait for that. So a leadership transfer leaves no outcome unknown.
+// With Request::waits_for_leader, a command is retried if that is safe: it was refused with kNotLeader, or it is a
+// lease renewal or a login. A leader that has stepped down still refuses the commands of its term for a while, and
+// their senders wait for that. So a leadership transfer leaves no outcome unknown.
 
 #ifndef LOCKSTEP_CORE_REPLICA_FORWARDING_H_
 #define LOCKSTEP_CORE_REPLICA_FORWARDING_H_
@@ -30,22 +30,21 @@ namespace lockstep {
 
 class Forwarding {
  public:
-  // Commands are numbered from after `start`, which must differ from start to start of a node.
+  // Commands are numbered from `start` + 1. `start` must differ each time the node starts.
   explicit Forwarding(std::uint64_t start) : number_(start) {}
 
-  // ---- On the way to the leader
+  // ---- At the follower
 
-  // Accepts the request: its command is to be passed on, once there is a leader.
+  // Accepts the request, and queues its command until there is a leader.
   void Add(const Request& request, Bytes command, Requests& requests);
 
-  // To be called after each input. What was asked of a leader that leads no more is given up.
+  // Sends queued commands, and gives up on those that timed out or went to a former leader. Call it after each input.
   void Proceed(const raft::Node& node, Requests& requests);
-  // Messages to `peer` were lost, or may have been.
+  // Gives up on the commands in flight to `peer`, which may have been lost.
   void MessagesLost(NodeId peer, const raft::Node& node, Requests& requests);
-  // The leader refuses connections: until it is heard from again, commands wait, so that their outcome stays certain.
+  // After the leader refuses a connection, commands stay queued until it is heard from, so their outcome stays certain.
   void LeaderRefuses(NodeId leader) { refusing_ = leader; }
   void Heard(NodeId peer) { refusing_ = peer == refusing_ ? NodeId() : refusing_; }
-  // Those that waited for a leader, which is this node now: it is to propose them itself.
   struct Command {
     RequestId request;
     Instant deadline;
@@ -54,9 +53,10 @@ class Forwarding {
     bool is_repeatable = false;  // executing it twice does no harm
     Instant sent = {};
   };
+  // If this node has become the leader, withdraws and returns the queued commands for it to propose.
   std::vector<Command> TakeOwn(const raft::Node& node, Requests& requests);
 
-  // The leader's answer. `applied` is the index of the last entry that was applied here.
+  // Handles the leader's response. `applied` is the index of the last entry that was applied here.
   void Learned(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
                Requests& requests);
 
@@ -65,8 +65,8 @@ class Forwarding {
 
   // ---- At the leader
 
-  // Whether a command of `term` is to be answered: this node leads that term or has just led it, and the
-  // command has come for the first time. Networks may deliver twice.
+  // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is not a
+  // duplicate.
   bool IsNew(NodeId from, const raft::Forward& command, Term term);
   void Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
@@ -77,10 +77,10 @@ class Forwarding {
   // Keeps a command that cannot be proposed yet. Beyond uncommitted_bytes_max the oldest ones are refused: their
   // deadlines are not known here, and they are the most likely to have expired.
   void Hold(Received received, const raft::Node& node);
-  // Returns them in their order of arrival.
+  // Removes and returns the held commands, in order of arrival.
   std::deque<Received> TakeHeld();
 
-  // Puts what there is to say before what `messages` hold: entries come after word of where they are.
+  // Prepends the outgoing messages to `messages`, so that a follower learns a command's position before its entry.
   void AddTo(std::vector<raft::Message>& messages);
 
   std::size_t size() const {
@@ -90,11 +90,11 @@ class Forwarding {
   std::size_t held() const { return held_.size(); }
 
  private:
-  using Asked = std::map<std::uint64_t, Command>;  // by the commands' numbers
+  using Asked = std::map<std::uint64_t, Command>;  // by command number
 
   void Remember(const raft::Node& node);
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
-  // Passes it on again after a pause, or to the next leader.
+  // Queues the command for a retry after a delay, or with the next leader.
   void Defer(Command command, const raft::Node& node);
   void GiveUp(Asked asked, const char* why, const raft::Node& node, Requests& requests);
 
@@ -103,19 +103,19 @@ class Forwarding {
   std::deque<Command> deferred_;
   Instant deferred_until_;
   Asked asked_;
-  Asked late_;  // asked of an earlier leader, which may still answer
+  Asked late_;  // sent to a former leader, which may still respond
   Instant late_until_;
   NodeId asked_of_;
   Term asked_in_;
   NodeId refusing_;
 
-  // Of the term that this node leads or has just led, by their senders; and in the order in which they came.
+  // The (sender, number) of the commands received in seen_term_, for deduplication.
   std::set<std::pair<NodeId, std::uint64_t>> seen_;
   std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
   std::deque<Received> held_;
   std::uint64_t held_bytes_ = 0;
   Term seen_in_;
-  Instant led_at_;  // last
+  Instant led_at_;
 
   std::vector<raft::Message> messages_;
 };

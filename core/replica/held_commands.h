@@ -1,6 +1,5 @@
-// Commands that wait until the cluster version is applied here, or until this leader has handed leadership
-// over, or until checkpoints have caught up. Before the first, a new or restarted member would refuse or degrade
-// what its cluster supports.
+// Queues commands until the cluster version is applied here, a leadership transfer ends, or checkpoints catch up.
+// Without the cluster version, a new or restarted member would refuse or degrade commands that its cluster supports.
 
 #ifndef LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_
@@ -18,7 +17,7 @@ class HeldCommands {
  public:
   // Accepts the request, so that its deadline and the limit of pending requests apply.
   void Hold(Request request, Requests& requests) {
-    // Frees those that have expired, once they are at least half of all.
+    // Frees expired requests once they are at least half of the queue.
     if (held_.size() >= 2 * requests.size()) {
       std::erase_if(held_, [&](const Request& each) { return !requests.Holds(each.id); });
     }
@@ -26,7 +25,7 @@ class HeldCommands {
     held_.push_back(std::move(request));
   }
 
-  // Withdraws and returns those that have not expired, in their order of arrival.
+  // Withdraws and returns the requests that have not expired, in order of arrival.
   std::vector<Request> Release(Requests& requests) {
     std::erase_if(held_, [&](const Request& each) { return !requests.Withdraw(each.id); });
     return std::exchange(held_, {});

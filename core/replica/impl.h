@@ -1,4 +1,4 @@
-// The inside of a Replica (core/replica.h).
+// The implementation of Replica (core/replica.h).
 
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
@@ -34,9 +34,8 @@
 
 namespace lockstep {
 
-// The parts each do one thing (core/replica/). This passes them what comes in, in an order that is
-// part of the behaviour: the node sees an input first, then what it made appliable is applied, then
-// reads are answered, then a checkpoint may begin.
+// Routes each input to the components in core/replica/. The order is part of the behavior: the Raft node handles the
+// input, committed entries are applied, reads are served, and then a checkpoint may begin.
 class Replica::Impl {
  public:
   Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
@@ -59,7 +58,7 @@ class Replica::Impl {
                  {config.slice_units, config.load_bytes}, &loads_),
         replay_(replay) {
     ConfigureMachine();
-    // Nobody waits for a replica that has not started.
+    // No request or heartbeat waits during startup, so apply as many slices as possible.
     do {
       applier_.slice().Renew();
       Apply();
@@ -301,7 +300,7 @@ class Replica::Impl {
   const raft::Node& node() const { return node_; }
 
  private:
-  // What is compared before and after an entry.
+  // The values that are compared before and after an entry is applied.
   struct Marks {
     static Marks Of(const kv::Machine& machine) {
       const kv::History& history = machine.store().history();
@@ -316,7 +315,8 @@ class Replica::Impl {
   };
 
   Index applied() const { return machine_.applied_index(); }
-  // No request can start to wait for this entry or an earlier one: its results are built only if one did at its start.
+  // The last entry that has started to apply. No request can begin to wait for it or an earlier entry, because results
+  // are built only if a request was waiting at the start.
   Index begun() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
   std::uint64_t IndexBytes() const {
@@ -371,27 +371,27 @@ class Replica::Impl {
 
   // ---- Requests (impl_requests.cc)
 
-  // `is_confirmed`: the applied state was current at some moment since the request came.
+  // `is_confirmed` means that the applied state was current at some moment since the request arrived.
   void Begin(Request request, Instant now, bool is_confirmed = false);
-  // These have no entry at which a permission could be checked.
+  // Authorizes and starts a membership change or leadership transfer. Neither is authorized when an entry is applied.
   void Administer(Request request, Instant now, bool is_confirmed);
-  // Its entry decides whether it is permitted. What would be denied there stays out of the log, so that
-  // strangers cannot fill the disks.
+  // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
+  // cannot fill the log.
   void BeginCommand(Request request, Instant now, bool is_confirmed);
   void Propose(const Request& request, const kv::Command& command, Instant now);
-  // Where in the log the command is now, or why it certainly is not there.
+  // Returns the command's log position, or a refusal if it was not appended.
   std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
                                                    const kv::Credentials& credentials, Instant now);
   Refusal NotLeader() const;
-  // Why the state machine that this node has, or lacks, rules out the request; empty if it does not.
+  // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
-  // A command that has come to another member.
+  // Proposes a command that a follower has forwarded, and responds to the follower.
   void ProposeFor(Forwarding::Received received, Instant now);
-  // What was to be passed on, and is this node's to propose now that it leads.
+  // Proposes the commands that were queued for forwarding when this node became the leader.
   void ProposeOwn();
 
-  // ---- What follows from an input (impl_apply.cc)
+  // ---- Processing after each input (impl_apply.cc)
 
   void Proceed();
   void Resume();
@@ -401,7 +401,7 @@ class Replica::Impl {
   void Apply();
   // `awaited` is Watches::AwaitedRevision().
   bool MayApply(std::optional<Revision> awaited) const;
-  // Whether this program can apply the entry, and no watch and no read needs what it would remove.
+  // Returns true if this program can apply the entry, and no watch or read needs data that the entry would remove.
   bool MayStart(const raft::Entry& entry);
   // Whether applying would go on in the next slice without another input.
   bool CanApply();
@@ -410,11 +410,11 @@ class Replica::Impl {
   void TransferIfCheckpointStalls();
   void LetTimePass(Instant now);
   void Installed(kv::Machine machine, Instant now);
-  // For a machine that was loaded or installed.
+  // Must be called after machine_ is loaded or replaced.
   void ConfigureMachine();
 
-  // A follower answers requests and watches from what it has applied. While it has any, the next
-  // heartbeat is too late to hear of a commit.
+  // A follower serves requests and watches from its applied state. While it has any, it requests the commit index
+  // without waiting for the next heartbeat.
   void AskForCommits(std::vector<raft::Message>& messages) const {
     if (requests_.size() == 0 && watches_.size() == 0) {
       return;
@@ -426,7 +426,7 @@ class Replica::Impl {
     }
   }
 
-  // What a node that has diverged still says: why, once.
+  // A diverged node has only one effect: it reports the reason, once.
   Effects TellDivergence() {
     Effects effects;
     if (!std::exchange(told_divergence_, true)) {
@@ -466,7 +466,7 @@ class Replica::Impl {
   Instant has_backlog_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;
-  std::optional<std::string> diverged_;  // why nothing here can be trusted
+  std::optional<std::string> diverged_;  // the reason, once this replica has diverged
   bool told_divergence_ = false;
 
   Effects effects_;

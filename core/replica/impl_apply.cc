@@ -1,4 +1,4 @@
-// What a replica does after each input: it applies entries, serves watches and reads, and starts checkpoints.
+// After each input, a replica applies entries, serves watches and reads, and starts checkpoints.
 
 #include <algorithm>
 #include <optional>
@@ -29,7 +29,7 @@ void Replica::Impl::Proceed() {
   const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
   const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
   if (old && node_.role() == raft::Role::kLeader) {
-    // If it is refused, it is asked for again.
+    // If the proposal is refused, Retention returns the revision again.
     const auto proposed =
         node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
                                                                ? kv::Credentials::Member()
@@ -139,7 +139,7 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
 }
 
 bool Replica::Impl::MayStart(const raft::Entry& entry) {
-  // To skip it would be to diverge from the other members.
+  // Skipping the entry would make this member diverge.
   if (!cannot_apply_) {
     cannot_apply_ = machine_.WhyNotAppliable(entry);
   }
@@ -151,7 +151,7 @@ bool Replica::Impl::MayStart(const raft::Entry& entry) {
   }
   const kv::CommandView* const command = machine_.CommandOf(entry);
   const auto* compact = command == nullptr ? nullptr : std::get_if<kv::Compact>(command);
-  // Also while all values are in memory: that may change between the slices of a watch.
+  // This holds even while all values are in memory, since that may change between the slices of a watch.
   if (compact != nullptr && watches_.size() > 0) {
     watches_.Proceed(machine_, node_.now());
     if (watches_.is_fanning_out() || watches_.AwaitedRevision().has_value()) {
@@ -175,7 +175,7 @@ void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandR
   if (after.compacted != before_entry_.compacted) {
     reads_.Overtake(after.compacted, requests_);
   }
-  // The next entries forget what is compacted, or change keys that a watch may not see any more.
+  // The next entries erase compacted versions, or change keys that a watch may no longer read.
   if (after.compacted != before_entry_.compacted || after.auth != before_entry_.auth) {
     watches_.Proceed(machine_, node_.now());
   }
@@ -201,7 +201,7 @@ void Replica::Impl::LetTimePass(Instant now) {
   if (now < clock_.NextTick(node_, machine_)) {
     return;
   }
-  // A command that does nothing, in words of the first release.
+  // An empty transaction is a no-op that every release can decode.
   const auto proposed = node_.Propose(kv::EncodeCommand(kv::Transact()), now);
   if (std::holds_alternative<raft::LogPosition>(proposed)) {
     clock_.Ticked(now);

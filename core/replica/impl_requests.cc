@@ -1,4 +1,4 @@
-// How a replica admits a request, and turns a command into an entry.
+// Admits requests, and turns commands into log entries.
 
 #include <algorithm>
 #include <optional>
@@ -16,14 +16,14 @@
 namespace lockstep {
 namespace {
 
-// What is wrong with the request itself, in words; empty if nothing is.
+// Returns an error message, or an empty string if the request is well-formed and within the limits.
 std::string Problem(const Request& request, const Limits& limits) {
   return std::visit(
       [&](const auto& body) {
         using T = std::decay_t<decltype(body)>;
         if constexpr (std::is_same_v<T, raft::MembershipChange> ||
                       std::is_same_v<T, TransferLeadership>) {
-          return std::string();  // the leader looks at it
+          return std::string();  // the leader validates these
         } else {
           return Check(body, limits);
         }
@@ -31,7 +31,7 @@ std::string Problem(const Request& request, const Limits& limits) {
       request.body);
 }
 
-// Whether its response may have to wait until this member has applied more.
+// Returns true if the response may have to wait until this member has applied more entries.
 bool NeedsNewEntries(const Request& request) {
   const auto* read = std::get_if<Read>(&request.body);
   return read == nullptr ? request.forwards
@@ -39,7 +39,7 @@ bool NeedsNewEntries(const Request& request) {
                                read->consistency == Consistency::kLease;
 }
 
-// False for nearly all transactions, and cheap.
+// A cheap filter that returns false for nearly all transactions.
 bool MaySort(const kv::Transaction& transaction) {
   const auto may_sort = [](const kv::Operation& operation) {
     const auto* range = std::get_if<kv::Range>(&operation);
@@ -50,7 +50,7 @@ bool MaySort(const kv::Transaction& transaction) {
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), may_sort);
 }
 
-// Leaves the body's kind. REQUIRES: it is a command.
+// Moves the command out of the body, which keeps its alternative. REQUIRES: the body is a command.
 kv::Command TakeCommand(Request& request) {
   return std::visit(
       [](auto& body) -> kv::Command {
@@ -157,7 +157,7 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
     reads_.Confirm(std::move(request), node_, requests_);
     return;
   }
-  // Not all members could read these.
+  // Drop the fields that the cluster version does not support.
   if (machine_.rules() < raft::kRulesWithAuth) {
     request.credentials = {};
   }

@@ -9,7 +9,7 @@
 namespace lockstep {
 namespace {
 
-// Compacted history is forgotten entry by entry: when a silent cluster writes one for that.
+// The tick interval of an idle cluster while compacted history remains to be swept.
 constexpr Duration kSweepPause = Milliseconds(20);
 
 // The most cluster time that a change of leader loses, beside what is not committed. Followers
@@ -34,7 +34,7 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
   const std::optional<ClusterTime> expiry = machine.NextExpiry();
   const ClusterTime written = node.log().last_time();
   if (!expiry || *expiry <= written) {
-    return Instant::Never();  // or what ends it is on its way
+    return Instant::Never();  // nothing expires, or the entry that does it is in the log
   }
   constexpr std::uint64_t kLookAgain = kSessionTimeToLiveMax.ns;
   const Duration left = {

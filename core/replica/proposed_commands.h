@@ -1,5 +1,5 @@
-// Where the commands of sessions are in the log, as this node proposed them. One that is sent again
-// waits for the entry that is there: who is slow would only become slower by repeated entries.
+// Tracks the log positions of the session commands that this node has proposed. A retry waits for the existing entry,
+// because duplicate entries would make a slow cluster slower.
 
 #ifndef LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_
@@ -20,12 +20,12 @@ namespace lockstep {
 
 class ProposedCommands {
  public:
-  // `command` was proposed at `position`. One that belongs to no session is not noted.
+  // Records that `command` was proposed at `position`. Ignores a command without a session.
   void Add(const kv::Transact& command, const kv::Credentials& credentials,
            raft::LogPosition position);
 
-  // Where the same command of the same sender waits in `log` to be applied; nullopt if it does not.
-  // Only the log's last term counts, since another leader may have closed the session.
+  // Returns the position of an unapplied entry with the same command and credentials, if any. Only the log's last term
+  // counts, since another leader may have closed the session.
   std::optional<raft::LogPosition> Find(const kv::Transact& command,
                                         const kv::Credentials& credentials, const raft::Log& log,
                                         Index applied) const;
@@ -37,7 +37,7 @@ class ProposedCommands {
   std::size_t size() const { return positions_.size() + keys_.size(); }
 
  private:
-  using Key = std::pair<SessionId, std::uint64_t>;  // the session, and the command's number in it
+  using Key = std::pair<SessionId, std::uint64_t>;  // session and sequence number
 
   struct Proposed {
     raft::LogPosition position;
@@ -45,8 +45,7 @@ class ProposedCommands {
   };
 
   std::map<Key, Proposed> positions_;
-  // In the order of the log. An entry that another leader's has replaced stays until its index is
-  // applied.
+  // In log order. An overwritten entry stays here until its index is applied.
   std::deque<std::pair<Index, Key>> keys_;
 };
 

@@ -1,8 +1,8 @@
-// Bounds the memory of large reads, from when their values are loaded until their clients have the responses.
-// A read that does not fit waits. Clients take turns, and none holds more than half of the budget.
-// Clients that do not take their responses can use all of it, so as much again is kept for one modest read of each
-// other client, and as much again for one get of each client: a get does not wait behind lists.
-// A list beyond `exclusive_bytes` also waits until no other such list is in flight.
+// Bounds the memory of large reads, from when their values are loaded until their responses are delivered. A read that
+// does not fit waits. Clients are served round-robin, and none holds more than half of the budget. Slow clients can
+// exhaust it, so there are two reserves of the same size: one for a moderate read of each other client, and one for a
+// get of each client, so that gets do not wait behind range reads. A range read above `exclusive_bytes` also waits
+// until no other such read is in flight.
 
 #ifndef LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 #define LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
@@ -24,7 +24,7 @@ class ReadBudget {
   // Reads of one lane are admitted in order.
   struct Lane {
     std::uint64_t client = 0;
-    bool is_get = false;  // of a single key
+    bool is_get = false;  // reads a single key
 
     auto operator<=>(const Lane&) const = default;
   };
@@ -39,7 +39,7 @@ class ReadBudget {
   bool Admit(RequestId id, const Lane& lane, std::uint64_t bytes);
   // The read is complete, and keeps only `bytes`.
   void Shrink(RequestId id, std::uint64_t bytes);
-  // Admits the queued read whose turn it is, if there is room. Drops those that were answered meanwhile.
+  // Admits the next queued read that fits, if any. Drops reads that are no longer pending.
   std::optional<RequestId> Next(const Requests& requests);
   void Release(RequestId id);
 
@@ -64,7 +64,7 @@ class ReadBudget {
   };
 
   std::uint64_t BytesOf(const Lane& lane) const;
-  // What a client holds beyond its share does not count: it must not hold up other clients.
+  // Bytes beyond a client's share do not count, so that they do not block other clients.
   std::uint64_t CountedBytesOf(std::uint64_t client) const;
   bool HasRoomFor(const Lane& lane, std::uint64_t bytes) const;
   void Reserve(RequestId id, const Lane& lane, std::uint64_t bytes);
@@ -78,7 +78,7 @@ class ReadBudget {
   std::map<RequestId, Share> admitted_;
   std::map<Lane, std::uint64_t> bytes_of_;
   std::map<Lane, std::deque<Waiting>> waiting_;  // none is empty
-  Lane last_lane_;                               // whose turn it was
+  Lane last_lane_;                               // the lane served last
 };
 
 }  // namespace lockstep

@@ -1,6 +1,8 @@
-// A member starts from its last checkpoint, which may be far older than what it had applied. The
-// commit index is not stored, so after a crash any entry of the log may have been applied, or may
-// never be committed. Until a leader has settled that, the member must not serve its own state.
+// Tracks whether a restarted member has caught up with the state that it served before.
+//
+// A member starts from its last checkpoint, which may be far older. The commit index is not stored, so after a crash
+// any entry may have been applied, or may never be committed. The member serves no local state until a leader settles
+// that.
 
 #ifndef LOCKSTEP_CORE_REPLICA_REPLAY_H_
 #define LOCKSTEP_CORE_REPLICA_REPLAY_H_
@@ -23,7 +25,7 @@ class Replay {
   Replay(NodeId self, raft::LogPosition last, bool is_committed)
       : self_(self), last_(last), is_committed_(is_committed) {}
 
-  // To be called whenever `machine` has changed.
+  // Must be called whenever `machine` has changed.
   void Applied(const kv::Machine& machine) {
     if (is_done_) {
       return;
@@ -39,7 +41,7 @@ class Replay {
   // Whether the state is at least as new as any that this member has served.
   bool is_done() const { return is_done_; }
 
-  // To be called once, at the start: examines the entries of `log` that the replay has yet to apply.
+  // Must be called once, at the start: examines the entries of `log` that the replay has yet to apply.
   void Scan(const raft::Log& log, Index applied) {
     kv::CommandView command;
     for (Index index = applied.Next(); index <= last_.index && !enables_auth_;
@@ -60,7 +62,7 @@ class Replay {
                                            machine.membership().membership.Find(self_) == nullptr));
   }
 
-  // If the replay needs no leader and only waits for values: the index at which it is done.
+  // Returns the index at which the replay completes, if it needs no leader and only waits for values.
   std::optional<Index> EndsAt(Index applied) const {
     return is_committed_ && applied < last_.index ? std::optional(last_.index) : std::nullopt;
   }

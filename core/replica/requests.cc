@@ -11,7 +11,7 @@ namespace {
 
 constexpr char kOverwritten[] = "the entry was overwritten by a new leader";
 
-// Of the entry that a request waits for; null if it waits for none.
+// Returns the position of the awaited entry, or null if there is none.
 const raft::LogPosition* PositionOf(const Awaited& awaited) {
   if (const auto* entry = std::get_if<AwaitsEntry>(&awaited)) {
     return &entry->position;
@@ -181,7 +181,7 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
       await_leaving_joint_.insert(waiter.request);
     } else {
       CORE_ASSERT(result.has_value());
-      if (!Await(entry.index)) {  // as nearly always: it is the only one
+      if (!Await(entry.index)) {  // the common case: no other waiter needs the result
         Answer(waiter.request, *std::move(result));
         return;
       }

@@ -1,8 +1,7 @@
-// The requests that a replica has accepted: what each waits for, until when, and its one answer.
+// Tracks a replica's pending requests and their deadlines. Each request gets exactly one reply.
 //
-// Requests that wait for the log are answered here, as it is applied; those that wait for something
-// else are answered by whoever sees that. A request whose deadline passes is answered then, so that
-// whoever comes later with an answer must ask whether it is still there.
+// This class completes the requests that wait for a log entry; other components complete the rest. An expired request
+// is refused here, so those components must check that a request is still pending before they respond.
 
 #ifndef LOCKSTEP_CORE_REPLICA_REQUESTS_H_
 #define LOCKSTEP_CORE_REPLICA_REQUESTS_H_
@@ -28,18 +27,18 @@
 
 namespace lockstep {
 
-// A command is answered with what its entry does.
+// A command completes with the result of its entry.
 struct AwaitsEntry {
   raft::LogPosition position;
 };
 
-// A change of members is answered once its entry is applied and no joint configuration is in force.
+// A membership change completes once its entry is applied and no joint configuration is in force.
 struct AwaitsMembership {
   raft::LogPosition position;
-  Incarnation added;  // of the machine that is to be a member; 0 if none is
+  Incarnation added;  // identifies the node to add; 0 if there is none
 };
 
-// A read is answered once its index is known and applied (core/replica/waiting_reads.h).
+// A read is served once its read index is known and applied (core/replica/waiting_reads.h).
 struct AwaitsRead {
   Read read;
   ReadPath path = ReadPath::kQuorum;  // once the index is known
@@ -48,15 +47,15 @@ struct AwaitsRead {
   std::uint64_t client = 0;
   Instant running_deadline = {};
   bool is_started = false;     // its index is applied
-  bool was_overtaken = false;  // by an entry, so that it had to start over
-  // Instead of an answer: this request goes on, now that the state is known to be current.
+  bool was_overtaken = false;  // an entry forced the read to restart
+  // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };
 
-// A command that is on its way to the leader (core/replica/forwarding.h).
+// A command is being forwarded to the leader, or is held before it is proposed.
 struct AwaitsLeader {};
 
-// What was asked for ends with the leadership of this node, or with the attempt to give it away.
+// The request completes when the leadership transfer succeeds or fails.
 struct AwaitsTransfer {};
 
 using Awaited =
@@ -68,27 +67,27 @@ class Requests {
   void Accept(RequestId id, Instant deadline, Awaited awaited);
 
   bool Holds(RequestId id) const;
-  // Null if the request was answered already. REQUIRES: it is a read.
+  // Returns null if the request is no longer pending. REQUIRES: the request is a read.
   AwaitsRead* FindRead(RequestId id);
   bool IsStartedRead(RequestId id) const;
 
   std::size_t size() const { return pending_.size() + commands_; }
   std::size_t reads() const;
 
-  // Answers a request, whether it was accepted or not, and forgets it.
+  // Queues the reply, and removes the request if it was accepted.
   void Answer(RequestId id, decltype(Reply::result) result, bool is_counted = false);
   void Refuse(RequestId id, RefusalKind kind, std::string text);
   void RefuseNotLeader(RequestId id, NodeId leader);
 
-  // Forgets a request without an answer: it is to be accepted once more, or answered. False if it
-  // was answered already. REQUIRES: it awaits no entry.
+  // Removes a request without a reply; the caller must accept it again or respond. Returns false if it is no longer
+  // pending. REQUIRES: the request awaits no entry.
   bool Withdraw(RequestId id);
 
   // Gives a read a later deadline. An earlier one is ignored.
   void Extend(RequestId id, Instant deadline);
   // Refuses the requests whose deadline has passed at `now`.
   void Expire(Instant now);
-  // Refuses one request in the same way, if it is pending.
+  // Refuses the request with kUnknown, if it is pending.
   void Cancel(RequestId id);
   // When Expire() next has something to do.
   Instant next_deadline() const;
@@ -97,14 +96,14 @@ class Requests {
   bool Await(Index index) const {
     return !waiters_.empty() && waiters_.front().position.index <= index;
   }
-  // Answers the commands that wait for `entry`, which was applied with `result`.
+  // Completes the commands that wait for `entry`, which was applied with `result`.
   void EntryApplied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
-  // Refuses the requests that wait for a later entry of an earlier term than `term`, which an applied entry has.
-  // Terms do not decrease along a log, so those entries cannot be committed.
+  // Refuses the requests that wait for an entry of a term below `term`, the term of an applied entry. Terms do not
+  // decrease along a log, so those entries cannot be committed.
   void TermApplied(Term term);
-  // Answers the changes of members whose entries are applied. REQUIRES: `now` is not joint.
+  // Completes the membership changes whose entries are applied. REQUIRES: `now` is not joint.
   void MembershipApplied(const raft::MembershipAt& now);
-  // The state is now that of a snapshot, up to `applied`: the entries before will never be seen.
+  // Refuses with kUnknown the requests whose entries were skipped by a snapshot up to `applied`.
   void SnapshotApplied(Index applied);
 
   std::vector<Reply> TakeReplies() { return std::exchange(replies_, {}); }
@@ -114,7 +113,7 @@ class Requests {
   }
 
  private:
-  // Those that are no commands.
+  // A request that does not wait with AwaitsEntry.
   struct Pending {
     Instant deadline;
     Awaited awaited;
@@ -128,27 +127,26 @@ class Requests {
   struct Deadline {
     Instant at;
     RequestId request;
-    Index index;  // of the entry that it waits for; 0 if it waits for none
+    Index index;  // the awaited entry; 0 if there is none
     friend auto operator<=>(const Deadline&, const Deadline&) = default;
   };
 
   using Waiters = std::deque<Waiter>;
 
-  // Where `request` waits for the entry at `index`; the end if it does not.
+  // Returns waiters_.end() unless `request` waits for the entry at `index`.
   Waiters::iterator FindWaiter(Index index, RequestId request);
-  // Forgets a request that waits, and is to be answered now, if it is a command; of others Answer()
-  // finds everything by itself.
+  // Removes the waiter if it is a command. Respond() removes all other requests.
   void ForgetCommand(Waiters::iterator waiter);
   void RefuseForSnapshot(RequestId id);
 
-  // Commands are many, and nearly always come and go in the order of the log.
-  Waiters waiters_;           // for entries that are not applied; by index, rising
-  std::size_t commands_ = 0;  // of waiters_
-  RequestId last_command_;    // the highest so far: later ones need not be looked for
-  Term oldest_term_;          // no waiter has an earlier one
+  // Commands are frequent, and nearly always arrive and complete in log order.
+  Waiters waiters_;           // for entries that are not applied; by index, ascending
+  std::size_t commands_ = 0;  // the waiters with is_command
+  RequestId last_command_;    // the highest ID so far; higher IDs need no search
+  Term oldest_term_;          // no waiter has an earlier term
   std::map<RequestId, Pending> pending_;
   absl::btree_set<Deadline> deadlines_;
-  std::set<RequestId> await_leaving_joint_;  // changes of members whose entries are applied
+  std::set<RequestId> await_leaving_joint_;  // membership changes whose entries are applied
   std::vector<Reply> replies_;
 };
 

@@ -26,22 +26,22 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
     }
   }
   Revision due = expired_;
-  // While it still forgets what it was told last, the history is larger than it will be.
+  // During a sweep, past_bytes() still includes compacted versions.
   if (!history.is_sweeping() && history.past_bytes() > 0) {
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
-    // As on the disk, history may take half of what is left. Without any, no read in pages could finish.
+    // As on the disk, history may use half of the free memory. Paginated reads could not finish without history.
     const std::uint64_t index_left =
         index_bytes_ - std::min<std::uint64_t>(index_bytes_, history.reserved_bytes());
     if (room == 0) {
       due = machine.revision();
     } else if (history.past_bytes() > (bytes_ == 0 ? room / 2 : std::min(bytes_, room / 2)) ||
                (index_left < index_bytes_ / 8 && history.past_bytes() > index_left / 2)) {
-      // The oldest quarter goes. If that is not enough, the next one follows.
+      // Compact the oldest quarter. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }
   }
   due = std::min(due, machine.revision());  // the deletes of the newest revision stay
-  // What was asked for may have been lost with the leader that asked.
+  // The proposal may have been lost in a leader change.
   const bool is_asked = asked_ > history.compacted() && now < asked_at_ + kPatience;
   if (due <= history.compacted() || is_asked) {
     return std::nullopt;

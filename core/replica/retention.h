@@ -1,5 +1,5 @@
-// How much history a leader lets the cluster keep. It asks for compaction through the log, as clients
-// can: what is forgotten is the same everywhere, whatever other members are set to.
+// The auto-compaction policy. The leader proposes compactions through the log, as clients do, so all members compact
+// equally whatever their own settings are.
 
 #ifndef LOCKSTEP_CORE_REPLICA_RETENTION_H_
 #define LOCKSTEP_CORE_REPLICA_RETENTION_H_
@@ -16,18 +16,16 @@ namespace lockstep {
 
 class Retention {
  public:
-  // What is older than `age`, or beyond so many bytes, may go. So may what keeps the index near
-  // `index_bytes` of memory. 0 sets no such bound.
+  // History is compacted beyond `age` or `bytes`, and when the index nears `index_bytes` of memory. 0 means unlimited.
   Retention(Duration age, std::uint64_t bytes, std::uint64_t index_bytes = 0)
       : age_(age), bytes_(bytes), index_bytes_(index_bytes) {}
 
-  // The revision from which on history is to be kept, if it is time for that. It takes no more than half
-  // of `room`, the bytes that disks have left for data: so it goes before anybody is refused for want of
-  // space. To be called with each input, on all nodes: who leads next knows
-  // how old things are.
+  // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
+  // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
+  // next leader knows the age of revisions.
   std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t room, Instant now);
 
-  // Whether a revision that Due() has returned is due for want of space, and not by age.
+  // Returns true if lack of space, rather than age, made Due() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
 
   std::size_t size() const { return marks_.size(); }
@@ -35,17 +33,16 @@ class Retention {
  private:
   struct Mark {
     Instant at;
-    Revision revision;  // of the data then
+    Revision revision;  // the store's revision at that time
   };
 
   Duration age_;
   std::uint64_t bytes_;
   std::uint64_t index_bytes_;
-  // One for each hundredth of `age_`, as long as this node knows. What a node that starts does not know
-  // is as old as its start.
+  // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;
   Revision expired_;  // by age; it stays due until a leader has compacted it
-  Revision asked_;    // what was returned last, and when
+  Revision asked_;    // the last result of Due()
   Instant asked_at_;
 };
 

@@ -1,4 +1,4 @@
-// How much work of one kind a replica may still do before its effects are taken, and heartbeats leave with them.
+// A slice is the budget for one kind of work between two calls of TakeEffects(). It bounds the delay of heartbeats.
 
 #ifndef LOCKSTEP_CORE_REPLICA_SLICE_H_
 #define LOCKSTEP_CORE_REPLICA_SLICE_H_
@@ -18,7 +18,7 @@ class Slice {
   std::uint64_t units() const { return units_; }
   std::uint64_t left() const { return units_ - std::min(units_, used_.units); }
   void Use(const kv::Effort& effort) { used_ += effort; }
-  // Starts the next slice, and returns what this one was used for.
+  // Starts the next slice, and returns the work done in this one.
   kv::Effort Renew() { return std::exchange(used_, {}); }
 
  private:

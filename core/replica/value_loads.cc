@@ -25,7 +25,7 @@ std::optional<RequestId> ValueLoads::Loaded(const ValuesLoaded& loaded) {
     return std::nullopt;
   }
   Work& work = *found->second;
-  // During an installation it is asked for again, until the new data is applied here too.
+  // During a snapshot installation, a missing value is requested again until the new data is applied here too.
   if (!work.Loaded(loaded.wanted.rows, loaded.values) && !is_installing_) {
     has_lost_value_ = true;
   } else if (work.is_loading()) {

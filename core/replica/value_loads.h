@@ -29,17 +29,17 @@ class ValueLoads {
     Work& operator=(const Work&) = delete;
     ~Work();
 
-    // To be called after each pause: requests what it waits for, if anything.
+    // Requests the values that the task waits for, if any. Call it after each pause.
     void RequestValues();
 
    private:
     friend class ValueLoads;
     ValueLoads& loads_;
     RequestId read_;
-    std::uint64_t number_ = 0;  // while it loads
+    std::uint64_t number_ = 0;  // nonzero while values are loading
   };
 
-  // The read that the values are for, if any.
+  // Delivers the values to their task. Returns the ID of the read that they are for, if any.
   std::optional<RequestId> Loaded(const ValuesLoaded& loaded);
   std::vector<ValuesWanted> TakeWanted() { return std::exchange(wanted_, {}); }
 

@@ -36,7 +36,7 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
           .text = "this node is not the leader, and the leader has changed or does not respond"});
 }
 
-// The number of a client's long reads that take turns. The others hold little memory until then.
+// At most this many long reads of a client run round-robin. The others wait, and hold little memory.
 constexpr std::size_t kLongReadsAtOnce = 8;
 
 Revision OldestNeeded(const kv::Range& range, Revision oldest) {
@@ -77,7 +77,7 @@ Refusal TooLarge(std::string text) {
           .is_response_too_large = true};
 }
 
-// Takes what `read` asks for from the state, or says why it cannot be had.
+// Fills `result` from the state, or returns an error.
 kv::Task<std::optional<kv::CommandError>> Carry(const Read& read, const kv::Machine& machine,
                                                 kv::Work& work, ReadResult* result) {
   const kv::Store& store = machine.store();
@@ -116,7 +116,7 @@ kv::Task<std::optional<kv::CommandError>> Carry(const Read& read, const kv::Mach
 
 }  // namespace
 
-// Its task refers to the request, and must not be resumed once that is answered.
+// The task refers to the request, so it must not be resumed after the reply.
 struct WaitingReads::Running {
   Running(ValueLoads* loads, const kv::Machine& machine, const kv::Work::Limits& limits,
           RequestId id)
@@ -128,7 +128,7 @@ struct WaitingReads::Running {
   ReadResult result;
   kv::Task<std::optional<kv::CommandError>> task;
   std::optional<Revision> oldest;  // OldestNeeded()
-  bool holds_back = false;         // an entry that would overtake it
+  bool holds_back = false;         // an entry that would preempt the read must wait
   bool has_paused = false;         // at the end of a slice
 };
 
@@ -159,7 +159,7 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
                      .credentials = std::move(request.credentials),
                      .client = request.client,
                      .running_deadline = request.running_deadline};
-  std::optional<Index> from;  // on which the state may answer, if that is known already
+  std::optional<Index> from;  // the read index, if it is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
       break;
@@ -208,7 +208,7 @@ std::vector<Request> WaitingReads::TakeResumed(Requests& requests) {
 
 void WaitingReads::LostLeader(RequestId id, NodeId leader, Requests& requests) {
   const AwaitsRead& awaited = *requests.FindRead(id);
-  // Who asks for a serializable read wants an answer without a leader, and is told why there is none.
+  // A serializable read must not wait for a leader, so it is refused with the reason.
   if (awaited.waits_for_leader && awaited.read.consistency != Consistency::kSerializable) {
     leaderless_.push_back(id);
   } else {

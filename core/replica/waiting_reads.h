@@ -1,9 +1,8 @@
-// Reads that wait for their answer: first to learn from which index on the applied state may answer
-// them, then until that index is applied, then for memory and for their values.
+// Serves reads. A read waits for its read index, then until that index is applied, then for memory and for its values.
 //
 // A read of keys sees the revision at which it starts, however long it takes, and entries are applied meanwhile. An
-// entry that removes what a read needs overtakes it: a compaction past its revision, or any entry if it reads what has
-// no history. The read then starts over, and the next such entry waits for it.
+// entry that removes data that a read needs preempts the read: a compaction past its revision, or any entry if the data
+// is not versioned. The read then restarts, and the next such entry waits for it.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
@@ -37,38 +36,37 @@ class WaitingReads {
   WaitingReads& operator=(const WaitingReads&) = delete;
   ~WaitingReads();
 
-  // Begins the read that `request` asks for, and accepts or refuses the request.
-  // Without `applied`, the local state may answer only once a leader has confirmed it.
-  // REQUIRES: its body is a Read.
+  // Accepts or refuses a read. If `applied` is nullopt, even a serializable read needs the leader's confirmation.
+  // REQUIRES: the body of `request` is a Read.
   void Submit(Request request, raft::Node& node, std::optional<Index> applied, Instant now,
               Requests& requests);
 
-  // Holds a request of another kind until a linearizable read could be answered. TakeResumed() returns it then.
+  // Holds a request until a linearizable read could be served. TakeResumed() then returns it.
   void Confirm(Request request, raft::Node& node, Requests& requests);
   std::vector<Request> TakeResumed(Requests& requests);
   bool has_resumed() const { return !resumed_.empty(); }
 
-  // Takes what the node has found out about the reads that asked it.
+  // Handles the ReadIndex results in the node's effects.
   void Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
 
-  // Begins anew the reads that wait for a leader, if there is one.
+  // Retries the reads that wait for a leader, if there is one now.
   void AskAgain(raft::Node& node, const Requests& requests);
   bool MustAskAgain(const raft::Node& node) const;
 
-  // Answers the reads whose index is applied. `now` is about the cluster's time.
+  // Serves the reads whose index is applied. `now` is the estimated cluster time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
-  // Whether it would do more in the next slice.
+  // Returns true if ServeReady() would make progress in the next slice.
   bool HasWork(const kv::Machine& machine) const;
   kv::Effort RenewSlices();
 
   bool has_running() const { return !running_.empty(); }
-  // Whether a read holds back the next entry. `compacts_to` is 0 unless that is a compaction.
+  // Returns true if the next entry must wait for a read. `compacts_to` is 0 unless the entry is a compaction.
   bool HoldsBack(Revision compacts_to, const Requests& requests) const;
-  // To be called with 0 before each entry, with the compacted revision after each compaction, and with the highest
-  // possible one before the machine is replaced.
+  // Restarts the reads whose data is removed. Call it with 0 before each entry, with the compacted revision after each
+  // compaction, and with the maximum revision before the machine is replaced.
   void Overtake(Revision compacted, Requests& requests);
 
-  // Some of the read's values were loaded. To be followed by Answer().
+  // Records that some of the read's values were loaded. ServeReady() must follow.
   void ValuesRead(RequestId id, const Requests& requests);
   void ResponseTaken(RequestId id) { budget_.Release(id); }
   const ReadBudget& budget() const { return budget_; }
@@ -82,19 +80,19 @@ class WaitingReads {
   struct Running;
 
   void LostLeader(RequestId id, NodeId leader, Requests& requests);
-  // Starts or resumes the read, and answers it unless it must wait.
+  // Starts or resumes the read, and responds unless it pauses.
   void Serve(RequestId id, const kv::Machine& machine, ClusterTime now, Requests& requests,
              Slice& slice);
-  // Gets the memory that a read which has just paused asks for. False if it was refused, or is to start over once
-  // there is memory.
+  // Reserves the memory that a paused read needs. Returns false if the read was refused, or must restart once memory is
+  // available.
   bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, std::uint64_t index_bytes,
              Requests& requests);
   // The memory that a read takes until its client has the response.
   std::uint64_t MemoryOf(const Read& read, const kv::Work& work) const;
-  // Answers it, or keeps it for what it waits for.
+  // Responds if the read is complete, and otherwise queues it for its values or its next slice.
   void Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
               Requests& requests);
-  // Null if it is not running.
+  // Removes the read from running_. Returns null if it is not there.
   std::unique_ptr<Running> Take(RequestId id);
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
@@ -107,12 +105,12 @@ class WaitingReads {
   Slice short_slice_;
   Slice long_slice_;
   std::map<RequestId, std::unique_ptr<Running>> running_;  // started, and paused
-  std::size_t without_history_ = 0;  // of them, those that any entry overtakes
-  std::deque<RequestId> ready_;      // have their values, or start over
+  std::size_t without_history_ = 0;                        // running reads that any entry preempts
+  std::deque<RequestId> ready_;                            // have their values, or must restart
   // Reads that have used up a slice, by client; none is empty. Clients take turns.
   std::map<std::uint64_t, std::deque<RequestId>> long_;
   std::uint64_t last_client_ = 0;
-  std::vector<RequestId> between_entries_;  // need a machine that is not in the middle of one
+  std::vector<RequestId> between_entries_;  // reads that wait for the current entry to finish
   std::vector<RequestId> leaderless_;
   std::vector<RequestId> resumed_;
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first

@@ -37,7 +37,7 @@ const Version* PreviousOf(const Version& change, const kv::History& history, boo
 // History::Before() finds it in one step only from the first of them.
 class FirstChanges {
  public:
-  // To be called for all changes of a key in a revision, in their order.
+  // Must be called for all changes of a key in a revision, in their order.
   void Note(const Version& change) {
     if (IsRepeated(change)) {
       firsts_.try_emplace({change.revision(), change.key->key()}, change.older);
@@ -46,7 +46,7 @@ class FirstChanges {
 
   // The earliest change with the same previous version. REQUIRES: `change` was noted.
   const Version& Of(const Version& change) const {
-    // A key that the revision has created again has none.
+    // A key that the revision has recreated has no previous version.
     const bool is_created = change.create_revision() == change.revision();
     return IsRepeated(change) && !is_created ? *firsts_.at({change.revision(), change.key->key()})
                                              : change;
@@ -57,17 +57,17 @@ class FirstChanges {
     return change.older != nullptr && change.older->revision() == change.revision();
   }
 
-  // Not the previous versions themselves: those may be older than the compacted revision, and move during a pause.
+  // The previous versions are not stored: they may be older than the compacted revision, and move during a pause.
   std::map<std::pair<Revision, std::string_view>, const Version*> firsts_;
 };
 
-// The size of its values that are not in memory.
+// Returns the size of the event's values that are not in memory.
 std::uint64_t MissingBytesOf(const Version& change, const Version* before) {
   return (change.has_value() ? 0 : change.value_size()) +
          (before == nullptr || before->has_value() ? 0 : before->value_size());
 }
 
-// It has its values after Work::Load().
+// The event's values are set after Work::Load().
 std::shared_ptr<const WatchEvent> EventOf(const Version& change, const Version* before,
                                           kv::Work& work) {
   work.Spend(1);
@@ -93,16 +93,16 @@ std::uint64_t PayloadOf(const Version& change, const Version* before) {
 
 }  // namespace
 
-// What there is to tell one of the live ones.
+// The events for one response of one watch.
 struct Watches::News {
   Revision first;
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
   bool lacks_values = false;
-  bool falls_behind = false;  // and reads the events itself
+  bool falls_behind = false;  // the watch will read these events from the history
 };
 
-// A fan-out, or the next response of a watch that is behind. It covers the revisions up to that of its work.
+// A fan-out, or the next response of an unsynced watch. It covers the revisions up to work.revision().
 struct Watches::Job {
   Job(ValueLoads* loads, const kv::Machine& machine, const kv::Work::Limits& limits,
       const Slice& slice, Instant start)
@@ -145,7 +145,7 @@ void Watches::Say(Stream& stream, decltype(WatchResponse::said) said, std::uint6
 
 void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::Machine& machine,
                       Instant now) {
-  Proceed(machine, now);  // what is said next is true of what was said before
+  Proceed(machine, now);  // pending events must precede the response
   Stream& stream = streams_[id];
   stream.id = id;
   if (const auto* create = std::get_if<CreateWatch>(&request)) {
@@ -184,7 +184,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   const auto refuse = [&](WatchRefused::Reason reason) {
     Say(stream, WatchRefused{reason, machine.revision()});
   };
-  // In the order of etcd.
+  // The checks are in etcd's order.
   if (static_cast<std::int64_t>(request.start.value) < 0) {  // as the client sent it
     return refuse(WatchRefused::Reason::kNoSuchRevision);
   }
@@ -206,7 +206,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   watch->number = ++last_number_;
   watch->stream = &stream;
   watch->asked = request;
-  // It outlives a token, for as long as its user has the permission.
+  // A watch outlives its token, for as long as its user has the permission.
   if (const std::string_view user = authorizer.sender().name; !user.empty()) {
     watch->asked.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
   }
@@ -288,7 +288,7 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
   Stream& stream = found->second;
   stream.on_the_way -= std::min(bytes, stream.on_the_way);
   if (stream.on_the_way < limits_.unread_bytes_max) {
-    // Nobody waits for a watch that its client has left far behind.
+    // Writes do not wait for a watch whose slow client has left it far behind.
     for (const std::uint64_t number : stream.waiting) {
       if (awaiting_values_.contains(number) &&
           watches_.at(number)->next.value + limits_.versions_at_once < told_.value) {
@@ -322,7 +322,7 @@ void Watches::ReleaseLarge(Stream& stream) {
   }
 }
 
-// ---- Telling
+// ---- Events
 
 void Watches::AddToIndex(Watch& watch) {
   watch.state = Watch::State::kLive;
@@ -344,7 +344,7 @@ void Watches::RemoveFromIndex(Watch& watch) {
   }
 }
 
-// REQUIRES: it is not in the index.
+// REQUIRES: the watch is not in the index.
 void Watches::FallBehind(Watch& watch, Revision next) {
   watch.state = Watch::State::kBehind;
   watch.next = next;
@@ -368,7 +368,7 @@ void Watches::Installed(const kv::Machine& machine) {
 
 void Watches::Proceed(const kv::Machine& machine, Instant now) {
   keeps_history_ = machine.store().history().keeps_history();
-  // Compaction is about to remove what it refers to.
+  // Compaction is about to remove versions that the catch-up refers to.
   if (reading_ != nullptr && machine.store().history().compacted() != compacted_ &&
       machine.store().history().compacted() >= reading_->watch->next) {
     AbandonReading();
@@ -419,10 +419,10 @@ bool Watches::FanOut(const kv::Machine& machine, Instant now) {
   return true;
 }
 
-// Watches may be created and canceled while it pauses, so it keeps only their numbers.
+// Watches may be created and canceled during a pause, so the task keeps only their numbers.
 kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
   kv::Work& work = job.work;
-  std::map<std::uint64_t, News> news;  // by the watches' numbers
+  std::map<std::uint64_t, News> news;  // by watch number
   std::vector<std::uint64_t> concerned;
   std::uint64_t pointer_bytes = 0;  // all watches share the events, but each has its own list
   for (const Version* change = history.ChangeFrom({told_.Next(), 0});
@@ -494,7 +494,7 @@ void Watches::Tell(Watch& watch, News& news, const Job& job) {
     return;
   }
   watch.told_at = job.now;
-  watch.next = job.work.revision().Next();  // a snapshot may end the fan-out before told_ is set
+  watch.next = job.work.revision().Next();  // a snapshot may cancel the rest of the fan-out
   watch.resumes = news.events.back()->key_value.mod_revision.Next();
   Say(*watch.stream, WatchEvents{watch.id, job.work.revision(), std::move(news.events)},
       news.payload);
@@ -522,7 +522,7 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
     }
     reading_->task.Take();
     if (reading_->awaits_memory && large_bytes_ >= limits_.large_bytes_max) {
-      // Other clients hold it up, and must not hold up writes through it.
+      // Other clients block this watch, and must not block writes through it.
       awaiting_values_.erase(reading_->watch->number);
       awaiting_memory_.push_back(reading_->watch->number);
     } else if (reading_->watch->state == Watch::State::kBehind) {
@@ -571,8 +571,8 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
                           : watch.next < job.next ? history.ChangeFrom({watch.next, 0})
                                                   : nullptr;
   std::uint64_t payload = 0;
-  std::size_t earlier_changes = 0;  // of revisions before the last
-  std::uint64_t missing = 0;        // in the last
+  std::size_t earlier_changes = 0;  // in revisions before `last`
+  std::uint64_t missing = 0;        // bytes to load for revision `last`
   for (Revision last; change != nullptr && change->revision() <= job.work.revision();) {
     const bool is_enough =
         looked_at >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
@@ -618,7 +618,7 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
   co_await Collect(watch, history, job, &changes);
   if (job.next == watch.next && job.next <= work.revision() && !job.awaits_memory) {
     Forget(watch, machine.revision(),
-           job.next.Next());  // that revision has too many values to load
+           job.next.Next());  // too many values to load
     co_return {};
   }
   News news;
@@ -639,7 +639,7 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
   if (!news.events.empty()) {
     watch.told_at = job.now;
     watch.resumes = news.events.back()->key_value.mod_revision.Next();
-    // There may be more to tell of later revisions.
+    // Later revisions may have more events.
     const Revision told = std::min(watch.next.Previous(), machine.revision());
     if (news.payload > limits_.large_bytes) {
       const std::uint64_t share = limits_.large_bytes_max / 2 + 1;
@@ -678,7 +678,7 @@ void Watches::TellOfSilence(Instant now) {
     }
     next_progress_ = std::min(next_progress_, watch->told_at + progress_interval_);
   }
-  // With many watches there would always be one whose time has come.
+  // Limit the rate of scans: with many watches, one would always be due.
   progress_not_before_ = now + std::min(progress_interval_, Seconds(1));
   next_progress_ = std::max(next_progress_, progress_not_before_);
 }

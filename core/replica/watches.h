@@ -1,8 +1,8 @@
-// Who watches which keys, and how far each has come.
+// Tracks watches and the next revision of each.
 //
-// A watch is a place in the history of keys, and no queue. Those that were told all there is are found by
-// the keys that change; the others read on in the history, a little with each input, when their client
-// has room. So a slow client costs no memory, and nobody waits for it. Both happen in slices.
+// A watch is a position in the MVCC history, and has no queue. As in etcd, synced watches are indexed by key, and each
+// change is fanned out to them. Unsynced watches catch up from the history while their stream has capacity. So a slow
+// client costs no memory and delays no other. Both kinds of work run in slices of bounded cost.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WATCHES_H_
 #define LOCKSTEP_CORE_REPLICA_WATCHES_H_
@@ -30,38 +30,37 @@ namespace lockstep {
 
 class Watches {
  public:
-  // A watch that asks for progress notifications gets one after `progress_interval` without an event,
-  // and within a second when compaction passes the revision that it would resume from.
-  // `loads` must outlive this.
+  // A watch with progress notifications gets one after `progress_interval` without an event, and within a second when
+  // compaction passes the revision that it would resume from. `loads` must outlive this.
   Watches(Duration progress_interval, const WatchLimits& limits,
           const kv::Work::Limits& work_limits, ValueLoads* loads);
   Watches(const Watches&) = delete;
   Watches& operator=(const Watches&) = delete;
   ~Watches();
 
-  // A stream begins with its first request.
+  // Handles a request. The first request of a stream opens it.
   void Request(WatchStreamId stream, const WatchRequest& request, const kv::Machine& machine,
                Instant now);
   // Keeps a request until Release(): a watch must not start from a state that may be outdated.
   void Hold(WatchStreamId stream, const WatchRequest& request);
   void Release(const kv::Machine& machine, Instant now);
-  // The client has answers with so many bytes, and can take as many more.
+  // Records that `bytes` of responses were delivered, which frees that much capacity on the stream.
   void Taken(WatchStreamId stream, std::uint64_t bytes);
   void End(WatchStreamId stream);
 
-  // Tells what has happened. To be called after each input, and after each entry that changes permissions.
+  // Produces the responses that are due. Call it after each input, and after each entry that changes permissions.
   void Proceed(const kv::Machine& machine, Instant now);
-  // Whether the events of applied entries are still being handed to the watches. No entry may be applied meanwhile.
+  // Returns true while a fan-out is paused. No entry may be applied meanwhile.
   bool is_fanning_out() const { return fan_out_ != nullptr; }
   kv::Effort RenewSlices();
-  // `machine` took the place of another: a snapshot was installed.
+  // Must be called after a snapshot has replaced the machine.
   void Installed(const kv::Machine& machine);
 
-  // The first revision of a watch that is behind only because it waits for values. Compaction must wait for it, and
-  // so must writes that get too far ahead of it: its client is not slow.
+  // Returns the lowest next revision of the watches that are unsynced only because they wait for values. Their clients
+  // are not slow, so compaction waits for them, and so do writes that get too far ahead.
   std::optional<Revision> AwaitedRevision() const;
 
-  // When Proceed() has something to do without an input. At once if watches have more to read.
+  // Returns when Proceed() next has work without an input: immediately if a watch can catch up.
   Instant next_deadline() const;
 
   std::vector<WatchResponse> TakeResponses() { return std::exchange(answers_, {}); }
@@ -71,27 +70,27 @@ class Watches {
  private:
   struct Stream;
   struct Watch {
-    std::uint64_t number = 0;  // unique here
+    std::uint64_t number = 0;  // unique across streams
     Stream* stream = nullptr;
     WatchId id = 0;
     CreateWatch asked;
     enum class State : std::uint8_t {
-      kLive,      // was told everything up to told_
-      kBehind,    // has more to read, from `next` on
+      kLive,      // has sent all events up to synced_revision_
+      kBehind,    // must read the history from `next` on
       kForgotten  // the history it needs is compacted
     } state = State::kLive;
-    Revision next;     // no change before this one is told
-    Revision resumes;  // the revision that its client would resume from
-    Instant told_at;   // something of it was said
+    Revision next;     // the first revision that is left to send
+    Revision resumes;  // where the client would resume
+    Instant told_at;
   };
   struct Stream {
     WatchStreamId id;
     std::map<WatchId, Watch*> watches;
     WatchId next_id = 0;
     std::uint64_t large_bytes = 0;        // its part of large_bytes_
-    std::uint64_t progress_requests = 0;  // that wait for the end of a fan-out
-    std::uint64_t on_the_way = 0;         // bytes that the client does not have yet
-    std::vector<std::uint64_t> waiting;  // watches that have more to read, once the client has room
+    std::uint64_t progress_requests = 0;  // deferred until the fan-out ends
+    std::uint64_t on_the_way = 0;         // sent, but not yet delivered
+    std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity
   };
   struct News;
   struct Job;
@@ -107,18 +106,18 @@ class Watches {
   void RemoveFromIndex(Watch& watch);
   void FallBehind(Watch& watch, Revision next);
 
-  // False if it is not complete.
+  // Returns false if the fan-out has paused.
   bool FanOut(const kv::Machine& machine, Instant now);
   kv::Task<> TellLive(const kv::History& history, Job& job);
   void Tell(Watch& watch, News& news, const Job& job);
   void ReadOn(const kv::Machine& machine, Instant now);
-  // Takes the next watch that can read on out of the queue; null if there is none.
+  // Dequeues the next unsynced watch whose stream has capacity. Returns null if there is none.
   Watch* NextBehind();
-  // Of the changes from `watch.next` on, those for one response, in whole revisions. Sets `job.next`.
+  // Collects the changes for one response, in whole revisions from `watch.next` on. Sets `job.next`.
   kv::Task<> Collect(const Watch& watch, const kv::History& history, Job& job,
                      std::vector<const kv::Version*>* changes) const;
   kv::Task<> ReadOn(Watch& watch, const kv::Machine& machine, Job& job);
-  // The watch that is reading on starts over.
+  // Cancels the catch-up in progress, and requeues its watch.
   void AbandonReading();
   void Forget(Watch& watch, Revision revision, Revision compacted);
   void TellOfSilence(Instant now);
@@ -132,29 +131,28 @@ class Watches {
   Slice live_slice_;
   Slice behind_slice_;
   std::unique_ptr<Job> fan_out_;
-  std::unique_ptr<Job> reading_;  // of one watch that is behind
+  std::unique_ptr<Job> reading_;  // serves one unsynced watch
   std::vector<WatchStreamId> awaiting_progress_;
   std::uint64_t large_bytes_ = 0;               // see WatchLimits::large_bytes_max
-  std::vector<std::uint64_t> awaiting_memory_;  // watches that are behind, and wait for it to fall
+  std::vector<std::uint64_t> awaiting_memory_;  // watches that wait for large_bytes_ to fall
   std::set<std::uint64_t> awaiting_values_;     // by number
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number
   std::uint64_t last_number_ = 0;
 
-  // The live ones, by their keys.
+  // The synced watches, by key and by range.
   std::map<std::pair<std::string, std::uint64_t>, Watch*, std::less<>> by_key_;
   kv::RangeIndex<Watch> by_range_;
-  Revision told_;  // to all live ones
+  Revision told_;  // all synced watches have sent the events up to here
 
-  // Without a history, what a change replaces is gone at once: nobody is told anything, and all watches
-  // are behind.
+  // While the store keeps no history, all watches stay unsynced and get no events.
   bool keeps_history_ = false;
-  std::deque<std::uint64_t> behind_;  // that can read on, in turn
+  std::deque<std::uint64_t> behind_;  // watches that can catch up, round-robin
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
-  kv::AuthRow auth_;  // by which all watches were judged
+  kv::AuthRow auth_;  // the auth state at the last permission check
   std::vector<WatchResponse> answers_;
 };
 

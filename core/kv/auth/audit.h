@@ -1,4 +1,4 @@
-// What the audit log says of commands.
+// Builds the audit log's records for applied commands.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUDIT_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUDIT_H_
@@ -12,13 +12,13 @@
 
 namespace lockstep::kv {
 
-// Such as "user-add".
+// Returns the action's name in the audit log, such as "user-add".
 const char* NameOf(AuthChange::Action action);
 
-// Appends a record for each change of a key since `after`. With `expires`, leases have made them.
+// Appends a record for each key change after revision `after`. `expires` means that lease expiry caused the changes.
 Task<> AuditKeys(const Store& store, Revision after, Index index, std::string_view user,
                  bool expires, Work& work, std::vector<AuditRecord>* records);
-// Appends one for a command that has succeeded, if it administers the cluster.
+// Appends a record if `command` is administrative. REQUIRES: the command succeeded.
 void AuditCommand(const CommandView& command, Revision revision, Index index, std::string_view user,
                   std::vector<AuditRecord>* records);
 

@@ -69,7 +69,7 @@ std::optional<Auth> Auth::FromRows(const Summary& summary, const AuthRows& rows,
   return auth;
 }
 
-// ---- Who may do what
+// ---- Permissions
 
 Principal Auth::Resolve(const Credentials& credentials) const {
   Principal sender;
@@ -170,7 +170,7 @@ std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index)
   }
 }
 
-// As in etcd, it keeps the auth revision.
+// As in etcd, enabling does not change the auth revision.
 std::optional<CommandError> Auth::Enable() {
   const UserRow* const root = FindUser(kRoot);
   if (root == nullptr) return CommandError::kRootUserMissing;
@@ -247,7 +247,7 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
     if (std::erase_if(all, has_range) == 0) return CommandError::kPermissionNotGranted;
   } else if (std::any_of(all.begin(), all.end(), has_range)) {
     std::replace_if(all.begin(), all.end(), has_range,
-                    permission);  // etcd's files may have it twice
+                    permission);  // etcd's files may have duplicates
   } else if (HasRoomFor(role, permission.key.size() + permission.end.size())) {
     all.insert(std::find_if(all.begin(), all.end(),
                             [&](const Permission& each) { return each.key > permission.key; }),

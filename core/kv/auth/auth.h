@@ -1,5 +1,4 @@
-// Users, roles, simple tokens and alarms, with etcd's rules for their changes. What a request needs is in
-// core/kv/auth/authorize.h.
+// Users, roles, simple tokens and alarms, with etcd's semantics. core/kv/auth/authorize.h checks requests against them.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_H_
@@ -23,23 +22,23 @@
 
 namespace lockstep::kv {
 
-// A further login ends the token that would expire first.
+// A login beyond this limit evicts the token that would expire first.
 inline constexpr std::size_t kTokensMax = 100'000;
 inline constexpr std::size_t kAlarmsMax = 1024;
 
-// The sender of a request, as the state knows it. Valid until the state or the credentials change.
+// The resolved sender of a request. Valid until the auth state or the credentials change.
 struct Principal {
-  std::string_view name = {};  // empty if it is not known
-  // Everything is permitted: it has the role root, is a member, or authentication is disabled.
+  std::string_view name = {};  // empty if unknown
+  // Everything is permitted: the sender has the role root, is a member, or authentication is disabled.
   bool is_root = false;
-  bool has_old_revision = false;  // its JWT counts for no key
-  // kInvalidToken or kOldAuthRevision: it may do nothing.
+  bool has_old_revision = false;  // the JWT is outdated, and grants access to no key
+  // kInvalidToken or kOldAuthRevision if the credentials are rejected.
   std::optional<CommandError> error = {};
 };
 
 class Auth {
  public:
-  // Nullopt, with `error` saying why, if these cannot be the rows of a state with this summary.
+  // Loads stored rows. Returns nullopt and sets `error` if they are inconsistent with each other or with `summary`.
   static std::optional<Auth> FromRows(const Summary& summary, const AuthRows& rows,
                                       std::string* error);
 
@@ -48,16 +47,16 @@ class Auth {
   const AuthRow& state() const { return state_; }
 
   Principal Resolve(const Credentials& credentials) const;
-  // Whether entries that are not applied here yet may have issued them.
+  // Returns true if an entry that is not applied here yet may have issued the credentials.
   bool IsNewer(const Credentials& credentials, Index applied) const;
 
-  // Null if there is none.
+  // Returns null if the user does not exist.
   const UserRow* FindUser(std::string_view name) const;
   // Whether the roles of the user, other than root, cover the range. `type` is kRead or kWrite.
   bool Permits(std::string_view user, Permission::Type type, std::string_view key,
                std::string_view end) const;
 
-  // These four return why they had no effect. `index` and `now` are the entry's.
+  // These four functions have no effect if they return an error. `index` and `now` are those of the log entry.
   std::optional<CommandError> Execute(const AuthChange& change, Index index);
   std::optional<CommandError> Execute(const LogIn& log_in, Index index, ClusterTime now);
   std::optional<CommandError> Renew(const Credentials& token, ClusterTime now);
@@ -86,7 +85,7 @@ class Auth {
   void Disable();
   std::optional<CommandError> ChangeUser(const AuthChange& change);
   std::optional<CommandError> ChangeRole(const AuthChange& change);
-  // Raises the auth revision.
+  // Increments the auth revision, and invalidates the permission cache.
   void Commit();
 
   void AddToken(TokenRow token);
@@ -100,7 +99,7 @@ class Auth {
   std::set<std::pair<ClusterTime, Index>> expiries_;  // one for each token
   std::map<Alarm, Index> alarms_;
   SmallRows rows_;
-  mutable ByName<Keys> keys_;  // of the users who have asked since the last change
+  mutable ByName<Keys> keys_;  // by user; filled on demand
 };
 
 }  // namespace lockstep::kv

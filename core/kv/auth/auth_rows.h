@@ -1,5 +1,5 @@
-// The rows of users, roles, tokens and alarms (core/kv/format/tables.h). A row is numbered by the index of the
-// entry that made it.
+// The stored rows of users, roles, tokens and alarms (core/kv/format/tables.h). A row's `number` is the index of the
+// log entry that created it.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
@@ -15,7 +15,7 @@
 
 namespace lockstep::kv {
 
-// There is none until the first change.
+// This row is absent until the first auth change.
 struct AuthRow {
   bool is_enabled = false;
   std::uint64_t revision = 1;  // the auth revision
@@ -27,7 +27,7 @@ struct UserRow {
   std::string name;
   std::string password_hash = {};
   bool no_password = false;
-  std::uint64_t password_revision = 0;  // the auth revision that set it; 0 if that is not known
+  std::uint64_t password_revision = 0;  // the auth revision of the password; 0 if unknown
   std::vector<std::string> roles = {};  // ascending
   friend bool operator==(const UserRow&, const UserRow&) = default;
 };
@@ -54,7 +54,7 @@ struct AlarmRow {
   friend bool operator==(const AlarmRow&, const AlarmRow&) = default;
 };
 
-// Each by number, ascending.
+// Each vector is sorted by `number`.
 struct AuthRows {
   std::optional<AuthRow> state = {};
   std::vector<UserRow> users = {};
@@ -69,10 +69,10 @@ Row ToRow(const UserRow& row);
 Row ToRow(const RoleRow& row);
 Row ToRow(const TokenRow& row);
 Row ToRow(const AlarmRow& row);
-// By ID, ascending.
+// Returns the encoded rows, sorted by ID.
 std::vector<Row> ToRows(const AuthRows& rows);
 
-// Appends it to `rows`. False for a row that ToRow() cannot have made.
+// Decodes `row` and appends it to `rows`. Returns false if the row is malformed.
 bool ReadAuthRow(const Row& row, AuthRows& rows);
 
 }  // namespace lockstep::kv

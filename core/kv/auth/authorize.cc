@@ -38,7 +38,7 @@ Denial Authorizer::Check(Permission::Type type, LeaseId lease) const {
   if (const Denial denial = RequireUser(); denial || sender_.is_root || !leases_.Holds(lease))
     return denial;
   const Leases::Keys& keys = leases_.KeysOf(lease);
-  // One permission usually covers all of them.
+  // One permission usually covers all keys of the lease.
   if (keys.empty() || !Check(type, *keys.begin(), std::string(*keys.rbegin()) + '\0'))
     return std::nullopt;
   for (const std::string_view key : keys) {
@@ -61,7 +61,7 @@ Denial Authorizer::Check(const OperationView& operation, const TransactionView& 
   return denial;
 }
 
-// Both branches count, so that a denial tells nothing of the data.
+// Both branches are checked, so that a denial reveals nothing about the data.
 Denial Authorizer::Check(const TransactionView& transaction) const {
   for (const ConditionView& condition : transaction.conditions) {
     if (const Denial denial = Check(kRead, condition.key, condition.end)) return denial;

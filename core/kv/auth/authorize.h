@@ -1,4 +1,4 @@
-// Which permissions each request needs, by etcd's rules (docs/reference/auth.md has the table).
+// Checks the permissions of requests as etcd does (docs/reference/auth.md has the table).
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTHORIZE_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTHORIZE_H_
@@ -14,7 +14,7 @@
 
 namespace lockstep::kv {
 
-// Judges one sender by one state. Each function returns why the request is denied.
+// Checks the requests of one sender. Each function returns the reason for a denial, or nullopt if access is granted.
 class Authorizer {
  public:
   using Denial = std::optional<CommandError>;
@@ -42,7 +42,7 @@ class Authorizer {
   Denial Check(const TransactionView& transaction) const;
   Denial Check(const OperationView& operation, const TransactionView& whole) const;
   Denial Check(const AuthQuery& query) const;
-  // On all keys that are attached to it.
+  // Checks all keys that are attached to the lease.
   Denial Check(Permission::Type type, LeaseId lease) const;
 
   const Auth& auth_;

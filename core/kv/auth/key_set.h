@@ -17,13 +17,13 @@ class KeySet {
   KeySet() = default;
   explicit KeySet(const std::vector<KeyRange>& ranges);
 
-  // Whether it has every key of the range that is written as in KeyRange. Of an empty range, its first key.
+  // Returns true if the set contains the whole range, encoded as in KeyRange. For an empty range it checks only `key`.
   bool Covers(std::string_view key, std::string_view end) const;
 
  private:
   struct Interval {
     std::string begin;
-    std::optional<std::string> end;  // exclusive; nullopt: there is none
+    std::optional<std::string> end;  // exclusive; nullopt if unbounded
   };
   std::vector<Interval> intervals_;  // ascending, with gaps between them
 };

@@ -1,5 +1,4 @@
-// The half of codec.h that is about commands. They are written and read without protobuf, which
-// would take several times as long.
+// Encodes and decodes commands (core/kv/codec.h) by hand, because protobuf's generated code is several times slower.
 
 #include <algorithm>
 #include <cstddef>
@@ -22,7 +21,7 @@
 namespace lockstep::kv {
 namespace {
 
-// Enums have the same numbers in messages.
+// The C++ enums must match the protobuf enums.
 static_assert(static_cast<int>(Target::kValue) == format::TARGET_VALUE);
 static_assert(static_cast<int>(Target::kVersion) == format::TARGET_VERSION);
 static_assert(static_cast<int>(Target::kCreateRevision) == format::TARGET_CREATE_REVISION);
@@ -33,7 +32,7 @@ static_assert(static_cast<int>(Comparison::kNotEqual) == format::COMPARISON_NOT_
 static_assert(static_cast<int>(Comparison::kLess) == format::COMPARISON_LESS);
 static_assert(static_cast<int>(Comparison::kGreater) == format::COMPARISON_GREATER);
 
-// The first version that has what each says.
+// Each overload returns the lowest cluster version that supports its argument.
 
 std::uint32_t VersionOfBody(const OpenSession& open) { return open.owner.empty() ? 1 : 2; }
 std::uint32_t VersionOfBody(const CloseSession&) { return 2; }
@@ -78,7 +77,7 @@ std::uint32_t VersionOfBody(const AnyTransact& transact) {
   return version;
 }
 
-// Of a command, or of a view of one.
+// Accepts a Command or a CommandView.
 template <class AnyCommand>
 std::uint32_t VersionOfAny(const AnyCommand& command) {
   return std::visit([](const auto& body) { return VersionOfBody(body); }, command);
@@ -89,7 +88,7 @@ std::uint32_t VersionOfEntry(const AnyCommand& command, bool has_credentials) {
   return std::max(VersionOfAny(command), has_credentials ? raft::kRulesWithAuth : 1);
 }
 
-// Writes the parts of a command, each after its size, which is counted first.
+// Serializes a command. A counting pass computes the length prefix of each submessage.
 template <class Out>
 class CommandWriter {
  public:
@@ -328,7 +327,7 @@ bool ReadPut(CanonicalReader in, OperationView& put) {
   put.key = in.Bytes(Fields::kKeyFieldNumber);
   put.value = in.Bytes(Fields::kValueFieldNumber);
   if (!in.Flag(Fields::kWithoutPreviousFieldNumber, put.without_previous)) return false;
-  if (in.Done()) return true;  // as nearly always
+  if (in.Done()) return true;  // the common case
   put.lease = {in.Number(Fields::kLeaseFieldNumber)};
   return in.Flag(Fields::kKeepsValueFieldNumber, put.keeps_value) &&
          in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
@@ -365,7 +364,7 @@ bool ReadDeleteRange(CanonicalReader in, OperationView& removal) {
 
 bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth);
 
-// `whole` is the transaction of the operation, and within `depth` others.
+// `whole` is the transaction that contains the operation, and `depth` is its nesting level.
 bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, int depth) {
   using Fields = format::Operation;
   using Kind = OperationView::Kind;
@@ -563,7 +562,7 @@ bool Read(CanonicalReader in, CommandView& command, Credentials& credentials) {
   return read && in.Done() && version == VersionOfEntry(command, shown.has_value());
 }
 
-// ---- Views and what they show
+// ---- Conversions between commands and views
 
 Transaction ToTransaction(const TransactionView& view);
 
@@ -619,7 +618,7 @@ Command ToCommand(const CommandView& view) {
       view);
 }
 
-// Adds what the view cannot hold itself to `whole`.
+// Appends a range or a nested transaction to `whole`, since an OperationView holds only its index.
 OperationView OperationViewOf(const Operation& operation, TransactionView& whole) {
   using Kind = OperationView::Kind;
   if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};

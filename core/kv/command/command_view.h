@@ -1,4 +1,4 @@
-// Commands as the bytes of their entries hold them: who applies one copies only what is to stay.
+// Non-owning views of commands. They point into a log entry, so that applying it copies only the bytes that are stored.
 
 #ifndef LOCKSTEP_CORE_KV_COMMAND_COMMAND_VIEW_H_
 #define LOCKSTEP_CORE_KV_COMMAND_COMMAND_VIEW_H_
@@ -28,33 +28,33 @@ struct ConditionView {
 struct OperationView {
   enum class Kind : std::uint8_t { kGet = 1, kPut, kDelete, kRange, kDeleteRange, kNested };
   Kind kind = Kind::kGet;
-  bool without_previous = false;  // of a put, and of the delete of a range
-  bool keeps_value = false;       // of a put, like the next ones
+  bool without_previous = false;  // for kPut and kDeleteRange
+  bool keeps_value = false;       // for kPut, like keeps_lease, value and lease
   bool keeps_lease = false;
   std::string_view key;
   std::string_view value;
   LeaseId lease;
-  std::string_view end;    // of the delete of a range
-  std::size_t more = 0;    // where a range or a nested transaction is in those of the transaction
-  std::uint64_t hash = 0;  // of the key, once Store::Expect() knows it
+  std::string_view end;    // for kDeleteRange
+  std::size_t more = 0;    // into TransactionView::ranges or ::nested
+  std::uint64_t hash = 0;  // the key's hash, set by Store::Expect()
 };
 
 struct TransactionView {
   TransactionView() = default;
-  // Implicit: it is the same transaction, which must outlive this.
+  // `transaction` must outlive the view.
   TransactionView(const Transaction& transaction);  // NOLINT(google-explicit-constructor)
 
-  // Nearly all have one of each at most.
+  // Nearly all transactions have at most one element in each list.
   absl::InlinedVector<ConditionView, 1> conditions;
   absl::InlinedVector<OperationView, 1> then;
   absl::InlinedVector<OperationView, 1> otherwise;
-  // Of both branches.
+  // The range reads and nested transactions of both branches.
   std::vector<Range> ranges;
   std::vector<TransactionView> nested;
-  // It has nothing but gets, puts and deletes of keys, without leases: it can always be executed.
+  // True if all operations are single-key gets, puts and deletes without leases. Such a transaction cannot fail.
   bool is_plain = true;
 
-  // What all of this points into, if it is known: values that are put can share it.
+  // The buffer that the views point into, if known. Stored values can share it.
   const Bytes* source = nullptr;
 };
 
@@ -74,24 +74,22 @@ struct TransactView {
 using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease,
                                  RevokeLease, RenewLease, AuthChange, LogIn, RenewToken, SetAlarm>;
 
-// What DecodeCommand() (core/kv/codec.h) makes of the same bytes, which must outlive the view. False
-// for what that refuses: the view is then worth nothing.
+// Like DecodeCommand() (core/kv/codec.h), but without copying: `bytes` must outlive `view`. Returns false, and leaves
+// `view` unspecified, if the bytes are malformed.
 bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials = nullptr);
 std::uint32_t VersionOf(const CommandView& command);
 
-// Whether executing it can change a key, whatever its conditions say. What cannot may be executed
-// again without harm.
+// Returns true if any branch can change a key. A command that cannot is safe to execute again.
 bool CanWrite(const TransactionView& transaction);
 bool CanWrite(const TransactView& command);
 
-// Null unless it is a command for a state machine.
+// Returns null unless the command invokes a user's state machine.
 const InvocationView* InvocationOf(const CommandView& command);
 
-// The same command, which must outlive the view.
+// `command` must outlive the view.
 CommandView ViewOf(const Command& command);
 
-// Whether executing it can leave more data than before. What sessions keep is bounded
-// (core/kv/machine/sessions.h), and deletes need them.
+// Returns true if the command can grow the data. Sessions do not count: their size is bounded, and deletes need them.
 bool AddsData(const CommandView& command);
 
 }  // namespace lockstep::kv

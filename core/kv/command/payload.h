@@ -1,4 +1,4 @@
-// How many bytes the keys and values in requests and answers have: what bounds of memory count.
+// PayloadOf() returns the total size of the keys and values in a request or response. Memory limits count this size.
 
 #ifndef LOCKSTEP_CORE_KV_COMMAND_PAYLOAD_H_
 #define LOCKSTEP_CORE_KV_COMMAND_PAYLOAD_H_

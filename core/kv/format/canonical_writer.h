@@ -1,5 +1,5 @@
-// Writes protobuf messages as protobuf does, in the one spelling that CanonicalReader takes,
-// without a message in between: for what is written once for each key or command.
+// Writes the canonical protobuf encoding, the only one that CanonicalReader accepts, without building a message object.
+// It serves the paths that run for each key or command.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_CANONICAL_WRITER_H_
 #define LOCKSTEP_CORE_KV_FORMAT_CANONICAL_WRITER_H_
@@ -12,14 +12,14 @@
 
 namespace lockstep::kv {
 
-// `Out` takes what is written by push_back() and append().
+// `Out` must provide push_back() and append().
 template <class Out>
 class CanonicalWriterTo {
  public:
   // Appends to `out`, which must outlive this.
   explicit CanonicalWriterTo(Out* out) : out_(*out) {}
 
-  // Fields are 1 to 15, and come in the order of their numbers. Defaults leave no trace.
+  // Default values are omitted. REQUIRES: fields are numbered 1 to 15, and written in ascending order.
   CanonicalWriterTo& Number(unsigned field, std::uint64_t number) {
     if (number != 0) {
       Varint(field << 3);
@@ -31,19 +31,19 @@ class CanonicalWriterTo {
     return bytes.empty() ? *this : Present(field, bytes);
   }
 
-  // With presence: they leave a trace whatever they are.
+  // Writes a field with explicit presence, even if it is empty.
   CanonicalWriterTo& Present(unsigned field, std::string_view bytes) {
     Message(field, bytes.size());
     out_.append(bytes);
     return *this;
   }
-  // A message, which is to be written next and takes `size` bytes.
+  // Writes the header of a submessage. Its `size` bytes must follow.
   CanonicalWriterTo& Message(unsigned field, std::size_t size) {
     Varint(field << 3 | 2);
     Varint(size);
     return *this;
   }
-  // Counts a message that need not be gone through once more. REQUIRES: nothing is kept but sizes.
+  // Counts a submessage of known size without traversing it. REQUIRES: `Out` is ByteCount.
   void Skip(std::size_t size) { out_.Skip(size); }
 
  private:
@@ -57,7 +57,7 @@ class CanonicalWriterTo {
 
 using CanonicalWriter = CanonicalWriterTo<std::string>;
 
-// Takes what is written to memory that has room for it.
+// An output that writes to a preallocated buffer, without bounds checks.
 class Cursor {
  public:
   explicit Cursor(char* next) : next_(next) {}
@@ -69,7 +69,7 @@ class Cursor {
   char* next_;
 };
 
-// Takes what is written, and keeps its size only.
+// An output that only counts bytes.
 class ByteCount {
  public:
   void push_back(char) { ++size_; }

@@ -14,13 +14,13 @@ namespace lockstep::kv {
 
 struct SplitRow {
   RowView head;
-  std::string_view value;  // of head.value_bytes
+  std::string_view value;  // has head.value_bytes bytes
 };
 
 // A row without a value is its own head. The result points into `row` and `buffer`.
 SplitRow Split(const RowView& row, std::string* buffer);
 
-// The content of the whole row. Nullopt if the value is not the one that the head was split from.
+// Returns the content of the whole row, or nullopt if the value does not match the head's digest.
 std::optional<std::string> Join(const SplitRow& row);
 
 }  // namespace lockstep::kv

@@ -1,4 +1,4 @@
-// Rows of tables that change rarely, as bytes: their digest, and what the next checkpoint must store.
+// Holds the encoded rows of tables that change rarely, and tracks their digest and the changes for the next checkpoint.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_SMALL_ROWS_H_
 #define LOCKSTEP_CORE_KV_FORMAT_SMALL_ROWS_H_
@@ -14,14 +14,14 @@ namespace lockstep::kv {
 class SmallRows {
  public:
   SmallRows() = default;
-  // Resumes from rows that are stored.
+  // Starts from rows that are already on disk.
   explicit SmallRows(std::vector<Row> stored);
 
   void Put(Row row);
-  // REQUIRES: it is there.
+  // REQUIRES: the row exists.
   void Erase(std::uint64_t id);
 
-  // Append by ID, ascending: all rows, or what has changed since the last delta.
+  // AddTo() appends all rows, and TakeDelta() the changes since its last call, both sorted by ID.
   void AddTo(std::vector<Row>& rows) const;
   void TakeDelta(Delta& delta);
 
@@ -29,7 +29,7 @@ class SmallRows {
 
  private:
   std::map<std::uint64_t, Row> rows_;
-  std::map<std::uint64_t, bool> changed_;  // whether an earlier delta has stored it
+  std::map<std::uint64_t, bool> changed_;  // by ID; true if an earlier delta stored the row
   std::uint64_t digest_ = 0;
 };
 

@@ -20,7 +20,7 @@ static_assert(kCommandOperationsMax <= std::size_t{kRowSubMax} + 1);
 
 constexpr int kTableShift = 56;
 
-// The one row of its table.
+// The history table has a single row.
 constexpr std::uint64_t kHistoryRowId =
     kKeyRowsEnd | std::uint64_t{static_cast<std::uint8_t>(Table::kHistory)} << kTableShift | 1;
 
@@ -116,8 +116,7 @@ void AppendContent(const KeyRowView& row, std::string* content) {
 
 Row ToRow(const KeyRowView& row) {
   Row out{.id = RowIdOf(row.id), .content = {}};
-  const std::size_t numbers_bytes =
-      row.version == 0 ? 3 : 48;  // a delete has only its key, as a rule
+  const std::size_t numbers_bytes = row.version == 0 ? 3 : 48;  // a tombstone has only its key
   out.content.reserve(numbers_bytes + row.key.size() + row.value.size());
   AppendContent(row, &out.content);
   return out;
@@ -135,7 +134,7 @@ std::optional<KeyRowView> ReadKeyRow(const RowView& row) {
   const std::uint64_t carry = in.Number(Fields::kCarryFieldNumber);
   if (carry > std::min<std::uint64_t>(row.id, kSubMax) >> kRowSubBits) return std::nullopt;
   key.id = KeyRowIdOf(row.id, static_cast<std::uint32_t>(carry));
-  // A delete says no more than the key.
+  // A tombstone must have no other field than the key.
   const bool is_whole = key.version != 0 || (key.create_revision == Revision() &&
                                              key.value.empty() && key.lease == LeaseId());
   return in.Done() && is_whole ? std::optional(key) : std::nullopt;
@@ -166,7 +165,7 @@ Row ToRow(const LeaseRow& row) {
 
 std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error) {
   Contents contents;
-  // Nearly all are keys.
+  // Nearly all rows are key rows.
   contents.keys.reserve(rows.size());
   for (Row& row : rows) {
     bool is_read = false;

@@ -1,8 +1,8 @@
-// What the rows of the state mean: each table's ids and contents. Both are formats on disk and
+// The row IDs and row contents of each table of the state. Both are formats on disk and
 // between nodes.
 //
 // IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
-// second) above 16 bits of `sub`. Later puts have higher ids, so
+// second) above 16 bits of `sub`. Later puts have higher IDs, so
 // that a checkpoint appends. For all other tables the bit is 1; 7 bits of Table and 56 bits of
 // number follow.
 //
@@ -35,7 +35,7 @@ inline constexpr int kRowSubBits = 16;
 inline constexpr std::uint32_t kRowSubMax =
     (std::uint32_t{1} << kRowSubBits) - 1;  // without a carry
 
-// Of rows that are no key's. Numbers are part of the format.
+// The tables other than that of keys. The values are part of the format.
 enum class Table : std::uint8_t {
   kSessions = 0,
   kHistory,
@@ -51,17 +51,16 @@ inline constexpr std::uint64_t kRowNumberMax = (std::uint64_t{1} << 56) - 1;
 inline std::uint32_t CarryOf(const RowId& id) { return id.sub >> kRowSubBits; }
 // REQUIRES: id.revision + CarryOf(id) <= kRevisionMax.
 std::uint64_t RowIdOf(const RowId& id);
-// The way back. REQUIRES: `row_id` is that of a key's row with this carry.
+// The inverse of RowIdOf(). REQUIRES: `row_id` belongs to a key row with this carry.
 RowId KeyRowIdOf(std::uint64_t row_id, std::uint32_t carry = 0);
-// The first identity in `revision` whose ID is above `last_row_id`.
+// Returns the first RowId in `revision` whose encoding is above `last_row_id`.
 RowId FirstFreeId(Revision revision, std::uint64_t last_row_id);
 // REQUIRES: number <= kRowNumberMax.
 std::uint64_t RowIdOf(Table table, std::uint64_t number);
-// REQUIRES: the row is no key's.
+// REQUIRES: `id` does not belong to a key row.
 Table TableOf(std::uint64_t id);
 
-// What the row of a key says, as its bytes hold it: what a put has made of the key or, with version 0,
-// that it was deleted.
+// A decoded key row that points into the encoded bytes: the result of a put or, with version 0, a tombstone.
 struct KeyRowView {
   RowId id;  // its revision is the key's mod revision
   std::string_view key;
@@ -79,28 +78,28 @@ Row ToRow(const SessionRow& row);
 Row ToRow(const HistoryRow& row);
 Row ToRow(const LeaseRow& row);
 
-// Nullopt for a row that ToRow() cannot have made. REQUIRES: its id is that of a key's row.
+// Returns nullopt if the row is malformed. REQUIRES: row.id < kKeyRowsEnd.
 std::optional<KeyRowView> ReadKeyRow(const RowView& row);
 
-// All rows of a state, by what they mean.
+// All rows of a state, decoded.
 struct Contents {
-  std::vector<KeyRow> keys;          // by id, rising
-  std::vector<SessionRow> sessions;  // by id, rising
+  std::vector<KeyRow> keys;          // by ID, ascending
+  std::vector<SessionRow> sessions;  // by ID, ascending
   std::optional<HistoryRow> history = {};
-  std::vector<LeaseRow> leases = {};  // by number, rising
+  std::vector<LeaseRow> leases = {};  // by number, ascending
   AuthRows auth = {};
 
   friend bool operator==(const Contents&, const Contents&) = default;
 };
 
-// Nullopt, with `error` naming the row, for a row that ToRow() cannot have made. Frees each row
-// once it is read, so that a state is not in memory twice.
+// Decodes all rows. Returns nullopt and sets `error` if one is malformed. Frees each row after decoding it, so that the
+// state is not in memory twice.
 std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error);
-// The same for those that are no key's.
+// Like ReadRows(), but rejects key rows, and frees nothing.
 std::optional<Contents> ReadOtherRows(std::span<const Row> rows, std::string* error);
 std::vector<Row> ToRows(const Contents& contents);
 
-// The state with this data, with the digest that belongs to it.
+// Encodes `contents` as an image, and computes the summary's digest.
 Image MakeImage(Summary summary, raft::MembershipAt membership, const Contents& contents);
 
 }  // namespace lockstep::kv

@@ -137,7 +137,7 @@ Task<> HostedMachine::LoadPages(const History& history, Work& work) const {
 }
 
 void HostedMachine::LoadRow(const KeyValue& row) const {
-  if (row.key < instance_.next_key) return;  // another task was first
+  if (row.key < instance_.next_key) return;  // another task has loaded it
   const std::string key = row.key.substr(rows_.key.size());
   try {
     instance_.machine->LoadRow(key, row.value.view());

@@ -27,16 +27,16 @@ class HostedMachine {
   void SetType(const StateMachineType* type);
 
   bool Is(std::string_view name) const { return type_ != nullptr && type_->name == name; }
-  // The keys of its rows. REQUIRES: there is one.
+  // The key range of the state machine's rows. REQUIRES: a type is set.
   const KeyRange& rows() const { return rows_; }
   // Whether either branch puts or deletes a row.
   bool IsWrittenBy(const TransactionView& transaction) const;
 
-  // Both return a result that InvocationResult() has made. REQUIRES: there is one; no entry is applied while they pause.
+  // Both return an InvocationResult(). REQUIRES: a type is set; no entry is applied while the task is paused.
   Task<TransactionResult> Apply(std::string_view command, Store& store, Work& work);
   Task<TransactionResult> Query(std::string_view query, const Store& store, Work& work) const;
 
-  // The rows are about to change without the instance.
+  // Drops the instance. Call it before the rows change other than through Apply().
   void Discard();
 
   // Total size of the rows that were saved since construction. No log entry has them.
@@ -46,7 +46,7 @@ class HostedMachine {
   // Several tasks may load at once: they share the progress, and it survives a task that is abandoned.
   struct Instance {
     std::unique_ptr<StateMachine> machine;
-    std::string next_key;  // the first that is not loaded
+    std::string next_key;  // the first key that is not loaded
     bool is_loaded = false;
   };
 

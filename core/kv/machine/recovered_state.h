@@ -1,4 +1,4 @@
-// The data that a new cluster begins with which goes on where another has ended.
+// Builds the initial state of a recovered cluster from the data of the old one.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_
@@ -11,20 +11,20 @@
 namespace lockstep::kv {
 
 struct Succession {
-  Index begins_at;    // of the new cluster's data; above all indexes that the old one gave
-  Revision revision;  // the same of revisions
-  Revision certain;   // rows of the old data up to this revision keep theirs
+  Index begins_at;              // the new applied index; above all of the old cluster
+  Revision revision;            // the new revision; above all of the old cluster
+  Revision certain;             // rows up to this revision keep their revisions
   raft::Membership membership;  // of the new cluster
 };
 
-// For data that is older than its cluster's last state: raises the auth revision, and that of each password, above
-// any that the cluster may have reached, so that none of its JWTs is valid.
+// Invalidates all JWTs when restoring data that may be stale: raises the auth revision, and that of each password,
+// above any that the cluster may have reached.
 void RevokeJwts(AuthRows& auth);
 
-// `old` without its sessions, tokens and alarms, and with rows after `certain` moved up as far as the revision of the
-// whole: what was not certain may have come out differently elsewhere. All history is compacted,
-// and each lease has its full TTL. Rows up to `certain` that `old` leaves out (Machine::ToImage()) stay in the digest.
-// REQUIRES: `old` can be read, and next.revision is not below its own.
+// Returns `old` without its sessions, tokens and alarms, with all history compacted and each lease's TTL reset.
+// Revisions after `next.certain` may have had other contents on other members, so they are shifted by as much as the
+// store's revision. Rows up to `next.certain` that `old` omits (Machine::ToImage()) stay in the digest.
+// REQUIRES: `old` is well-formed; next.revision >= old.summary.revision.
 Image SuccessorOf(const Image& old, Succession next);
 
 }  // namespace lockstep::kv

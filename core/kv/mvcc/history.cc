@@ -12,7 +12,7 @@
 namespace lockstep::kv {
 namespace {
 
-// Whether there is another number of keys after it than before.
+// Returns true if the version creates or deletes its key.
 bool IsTurn(const Version& version) { return version.version() <= 1; }
 
 auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) {
@@ -21,8 +21,7 @@ auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) 
   });
 }
 
-// Why `row` cannot be what became of a key after `before`, which is null if that is not known; null
-// if it can.
+// Returns why `row` cannot follow `before`, or null if it can. `before` is null if the previous version is unknown.
 const char* Contradiction(const KeyRowView& row, const Version* before) {
   if (row.version == 0) {
     return before != nullptr && before->is_delete() ? "deletes a key that does not exist" : nullptr;
@@ -38,7 +37,7 @@ const char* Contradiction(const KeyRowView& row, const Version* before) {
   return follows ? nullptr : "does not follow the version before it";
 }
 
-// Reads some rows ahead, so that what the index has for each is fetched from memory meanwhile.
+// Reads a few rows ahead, and prefetches their index entries into the CPU cache.
 class RowsAhead {
  public:
   RowsAhead(const History& history, const NextRow& next) : history_(history), next_(next) {}
@@ -78,7 +77,7 @@ class RowsAhead {
 
   const History& history_;
   const NextRow& next_;
-  std::array<Kept, kRows + 1> kept_;  // one more than are read ahead: that which was given last
+  std::array<Kept, kRows + 1> kept_;  // the extra slot holds the row returned last
   std::uint64_t read_ = 0;
   std::uint64_t given_ = 0;
   bool has_ended_ = false;
@@ -229,7 +228,7 @@ void History::KeepHistory(Revision revision) {
 
 void History::Compact(Revision revision) {
   CORE_ASSERT(keeps_history_ && revision > compacted_);
-  // From what the last time has left, or has kept because it was of the compacted revision itself.
+  // Resume where the last sweep stopped, or at the previous compacted revision, whose versions it had to keep.
   sweep_ = sweep_ == 0 ? KeptFrom() : std::min(sweep_, KeptFrom());
   sweep_at_ = nullptr;
   compacted_ = revision;
@@ -238,9 +237,8 @@ void History::Compact(Revision revision) {
   turns_.erase(turns_.cbegin(), kept);
 }
 
-// In the order of their ids, so that of a key's versions all but the newest are gone already when a
-// later one is visited. What was changed at the compacted revision itself stays until the next time:
-// who follows the changes may begin there.
+// Versions are visited in ID order, so a visited version has at most one predecessor left. Changes at the compacted
+// revision itself stay until the next compaction, because a watch may start there.
 std::size_t History::Sweep(std::size_t versions) {
   const std::size_t versions_max = versions;
   if (sweep_ != 0) {
@@ -258,7 +256,7 @@ std::size_t History::Sweep(std::size_t versions) {
   }
   const std::size_t bytes = versions_.bytes();
   moves_ += versions_.Tidy(SettledBefore()) ? 1U : 0U;
-  // A segment that is given back was mostly empty.
+  // A released segment was mostly empty.
   const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
   return versions_max - versions + freed / sizeof(Version) / 4;
 }
@@ -269,7 +267,7 @@ std::uint64_t History::SettledBefore() const {
   return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
 }
 
-// The first row that is still looked at once more is compacted. No row has an id below 1.
+// Returns the first row ID that the next compaction must visit. IDs start at 1.
 std::uint64_t History::KeptFrom() const {
   return std::max(RowIdOf({compacted_, 0}), std::uint64_t{1});
 }
@@ -340,7 +338,7 @@ Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, 
   }
   count = now;
   const bool is_endless = keys.end == kNoEnd;
-  // Turns that come during a pause are not in `now`.
+  // Changes that are made during a pause are not in `now`.
   const std::uint64_t end = compacted_turns_ + turns_.size();
   for (std::uint64_t next = end - later; next < end; ++next) {
     co_await work.Pause();
@@ -382,7 +380,7 @@ std::optional<std::vector<const Version*>> History::ChangesOf(std::string_view k
   return changes;
 }
 
-// Decided by rule and not by what is still in memory, which a sweep under way has not come to yet.
+// The result depends on the compacted revision, and not on the progress of the sweep.
 const Version* History::Before(const Version& change) const {
   if (change.revision() <= compacted_) return nullptr;
   if (change.create_revision() == change.revision()) return nullptr;
@@ -436,7 +434,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   }
 
   for (auto& [key, is_living] : keys) is_living = !key->newest->is_delete();
-  // A merge sort compares less, and first of all keys that are neighbours in memory.
+  // A merge sort needs fewer comparisons, and starts with keys that are adjacent in memory.
   std::stable_sort(keys.begin(), keys.end(),
                    [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
   history.tree_.Build(keys);
@@ -445,7 +443,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   return is_read ? std::optional(std::move(history)) : std::nullopt;
 }
 
-// What is wrong with the row; null if nothing is. A new key is added to `keys`.
+// Returns an error message, or null on success. Appends a new key to `keys`.
 const char* History::Load(const KeyRowView& row, const RowView& stored, Revision revision,
                           std::vector<std::pair<Key*, bool>>& keys) {
   if (row.id.revision > revision) return "is newer than the state's revision";

@@ -1,11 +1,11 @@
-// The keys with all that they have been, until it is compacted.
+// The MVCC index: all keys, with every version that is not compacted.
 //
-// Each put and each delete adds a version. Compact() says from which revision on history is kept; what
-// is older is forgotten little by little, by Sweep(). How far that has come follows from the calls
-// alone, so that replicas which apply the same log hold the same versions.
+// Each put and each delete adds a version. Compact() sets the oldest readable revision, and Sweep() erases older
+// versions incrementally. Its progress depends only on the calls, so replicas that apply the same log hold the same
+// versions.
 //
-// Members that know only older rules keep no history: what a change replaces is gone at once, and a
-// delete leaves nothing. KeepHistory() ends that.
+// Until KeepHistory() is called, as in old cluster versions, a put erases the previous version immediately and a delete
+// leaves no tombstone.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 #define LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
@@ -35,7 +35,6 @@ namespace lockstep::kv {
 
 class History {
  public:
-  // No keys, and no history.
   History() = default;
   History(History&&) = default;
   History& operator=(History&& other) noexcept;
@@ -43,46 +42,44 @@ class History {
   History& operator=(const History&) = delete;
   ~History();
 
-  // Resumes from the rows of all keys, by id, rising, and from what else there was to know of a
-  // history that was kept. `rows` is about how many they are. Nullopt, with `error` saying why, if they
-  // cannot be that of a store at `revision`.
+  // Loads the key rows that `next` yields in ID order. `kept` is the history row, if any, and `rows` estimates the row
+  // count. Returns nullopt and sets `error` if the rows are not a valid store at `revision`.
   static std::optional<History> FromRows(Revision revision, const std::optional<HistoryRow>& kept,
                                          std::size_t rows, const NextRow& next, std::string* error);
 
-  // From now on. What is there at `revision`, the newest, is where history begins.
+  // Starts keeping history at `revision`, the store's current revision.
   void KeepHistory(Revision revision);
 
-  // ---- Changes. Each has a greater id than all before it.
+  // ---- Changes. Each must have a greater ID than all earlier ones.
 
-  // Of the first change of a new revision.
+  // Returns the ID for the first change of a new revision.
   RowId FirstIdOf(Revision revision) const { return FirstFreeId(revision, last_carry_); }
 
   struct Place {
     std::string_view key;
     std::uint64_t hash = 0;  // HashOf(key), or 0 if it is not known
   };
-  // A key that is not there is made. `value` is part of `source`, if that is given.
+  // Creates the key if it does not exist. If `source` is not null, `value` points into it and shares its memory.
   const Version* Put(const Place& at, const RowId& id, std::string_view value, const Bytes* source,
                      LeaseId lease);
-  // REQUIRES: the key is there.
+  // REQUIRES: the key exists.
   void Delete(const Place& at, const RowId& id);
 
-  // Forgets what is older than `revision`, with the next calls of Sweep().
-  // REQUIRES: a history is kept, from an earlier revision on.
+  // Marks the history before `revision` for removal by Sweep(). REQUIRES: keeps_history(); revision > compacted().
   void Compact(Revision revision);
-  // Looks at so many versions at most. To be called after each change, or a few: it gives memory back.
-  // Returns about how many it has looked at or moved.
+  // Erases compacted versions, visiting at most `versions`, and releases memory. Call it after every few changes.
+  // Returns the approximate number of versions visited or moved.
   std::size_t Sweep(std::size_t versions);
   bool is_sweeping() const { return sweep_ != 0; }
 
-  // ---- Reading. What is returned holds until the next change or Sweep().
+  // ---- Reading. Returned pointers are valid until the next change or Sweep().
 
-  // What a key is; null if it is not there.
+  // Returns the key's current version, or null if the key does not exist.
   const Version* Find(std::string_view key) const { return Find(Place{key}); }
   const Version* Find(const Place& at) const;
-  // What it was at `revision`; with 0, what it is.
+  // Like Find(), as of `revision`; 0 means the current revision.
   const Version* FindAt(std::string_view key, Revision revision) const;
-  // The same for a key that was found. It visits at most twice kVersionsPerShortcut versions.
+  // Like FindAt(), without the lookup. Visits at most 2 * kVersionsPerShortcut versions.
   const Version* VersionAt(const Key& key, Revision revision, Work& work) const {
     const Version* version = key.newest;
     if (revision != Revision() && version->revision() > revision) {
@@ -93,9 +90,9 @@ class History {
   // Changes whenever a version may have moved, or was erased other than by compaction.
   std::uint64_t moves() const { return moves_; }
 
-  // `visit` is told the versions at `revision` of the keys in the range, by key, until it returns
-  // false. REQUIRES, here and below: CanRead(revision), or revision 0 for what there is now.
-  // Keys may change while these pause, unless the revision is 0.
+  // Calls `visit` with the version at `revision` of each key in the range, in key order, until it returns false.
+  // REQUIRES, also for Count(): CanRead(revision); or `revision` is 0, for the current one, and no key changes while
+  // the task is paused.
   template <class Visit>
   Task<> Walk(std::string_view key, std::string_view end, Revision revision, Work& work,
               Visit visit) const;
@@ -104,20 +101,19 @@ class History {
     Work work(*this);
     Walk(keys.key, keys.end, revision, work, visit).Take();
   }
-  // How many Walk() would visit. It costs about what has come and gone since `revision`, and nearly
-  // nothing for revision 0.
+  // Counts the keys that Walk() would visit. The cost grows with the keys created and deleted since `revision`.
   Task<std::uint64_t> Count(const KeyRange& keys, Revision revision, Work& work) const;
 
-  // From the change with this id on, the first that is kept; then Versions::Next().
+  // Returns the first retained version at or after `id`, or null. Continue with Versions::Next().
   const Version* ChangeFrom(const RowId& id) const;
-  // The changes of one key from `revision` on, in their order. Nullopt if there are more than `max`.
+  // Returns the key's versions from `revision` on, oldest first, or nullopt if there are more than `max`.
   std::optional<std::vector<const Version*>> ChangesOf(std::string_view key, Revision revision,
                                                        std::size_t max) const;
-  // What the key was before the revision of `change`; null if it was not there, if that is not known,
-  // or if that revision has created the key again.
+  // Returns the key's version before the revision of `change`. Returns null if the key did not exist, if that version
+  // is compacted, or if the revision recreated the key.
   const Version* Before(const Version& change) const;
 
-  // History is kept from this revision on. 0: nothing was ever forgotten.
+  // The oldest readable revision; 0 if nothing was ever compacted.
   Revision compacted() const { return compacted_; }
   bool keeps_history() const { return keeps_history_; }
   // REQUIRES: the revision is not above the store's.
@@ -125,43 +121,43 @@ class History {
 
   // ---- Rows
 
-  // Those after this one, by id, rising. REQUIRES: their values are in memory.
+  // Returns the rows with IDs above `after`, sorted by ID. REQUIRES: their values are in memory.
   std::vector<Row> Rows(std::uint64_t after = 0) const;
-  // The rows up to delta_id() that are gone since, in any order.
+  // The IDs of stored rows that were erased since the last delta, in any order.
   const std::vector<std::uint64_t>& removed() const { return removed_; }
-  // Nullopt if no history is kept.
+  // Returns nullopt if no history is kept.
   std::optional<HistoryRow> Kept() const;
-  // Appends what happened since the last call, or since construction. `revision` is the newest.
+  // Appends the changes since the last call, or since construction. `revision` is the current revision.
   void TakeDelta(Revision revision, Delta& delta);
-  // The same in the middle of a revision.
+  // Like TakeDelta(), but may be called in the middle of a revision.
   void TakeRows(Delta& delta);
-  // About how many rows they would add or remove.
+  // The approximate number of rows that the next delta adds or removes.
   std::uint64_t untaken_rows() const { return appended_ + removed_.size(); }
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
-  std::size_t size() const { return tree_.living(); }  // keys that are there
-  // About the memory that keys and versions take, without their values.
+  std::size_t size() const { return tree_.living(); }  // keys that are not deleted
+  // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // bytes(), and what it takes to delete all keys in one entry: a tombstone and a row of the checkpoint for each.
+  // bytes(), plus the memory needed to delete all keys in one entry: a tombstone and a checkpoint row for each.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
     return bytes() + kDeleteBytes * size() + live_name_bytes_;
   }
-  // Not part of the state: readers restore values that were loaded.
+  // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }
   // The rows up to this ID are in the deltas that were taken, or were there at construction.
   std::uint64_t delta_id() const { return delta_id_; }
   void SetSegmentBytes(std::size_t bytes) { versions_.SetSegmentBytes(bytes); }
-  // Of the current version of each key: what the quota counts. Unlike bytes() it falls with the delete
-  // itself, and is equal on all replicas.
+  // The size of all current versions, which the quota counts. Unlike bytes(), it drops immediately on a delete, and is
+  // equal on all replicas.
   std::uint64_t live_bytes() const { return live_bytes_; }
   // Total size of the versions erased since construction.
   std::uint64_t erased_bytes() const { return erased_bytes_; }
-  // Of versions that are only history.
+  // The size of superseded versions and tombstones.
   std::uint64_t past_bytes() const { return past_bytes_; }
 
-  // Soon there will be changes to the key with this hash. Each of these calls has fetched from memory
-  // what the next one reads: its place in the index, the key, and its newest version.
+  // CPU prefetch hints for a key that is about to change. Call them in this order: each reads the memory that the
+  // previous one prefetched.
   void Expect(std::uint64_t hash) const { index_.FetchBucket(hash); }
   void ExpectKey(std::uint64_t hash) const {
     if (Key* const* const key = index_.Guess(hash)) Prefetch(*key, sizeof(Key) + kKeyBytesFetched);
@@ -173,7 +169,7 @@ class History {
 
  private:
   static constexpr std::size_t kKeyBytesFetched = 32;
-  // A Key, its allocation, and its places in the two indexes.
+  // A Key, its allocation, and its slots in the two indexes.
   static constexpr std::size_t kKeyOverheadBytes = 72;
 
   struct Hash {
@@ -196,14 +192,14 @@ class History {
                                 Work& work) const;
   const Key* FindKey(const Place& at) const;
   Key* MakeKey(std::string_view bytes);
-  // `stored` is the row that it is loaded from, if any.
+  // `stored` is the row that the version is loaded from, if any.
   const Version* Append(Key* key, const KeyRowView& row, const Bytes* source,
                         const RowView* stored = nullptr);
   void Erase(Version* version);
-  // A key without versions.
+  // REQUIRES: the key has no versions.
   void Forget(Key* key);
   void SweepAt(Version* version);
-  // Versions with lower ids need no order any more.
+  // Returns the ID below which versions need not stay in ID order.
   std::uint64_t SettledBefore() const;
   std::uint64_t KeptFrom() const;
   // No row of this revision or an earlier one has a higher ID.
@@ -221,10 +217,10 @@ class History {
   bool keeps_history_ = false;
   Revision compacted_;
   std::uint64_t sweep_ = 0;      // HistoryRow::sweep
-  Version* sweep_at_ = nullptr;  // the version that this means, if it was looked up
-  // Puts that made a key and deletes, in order: what counts differ by. All are after compacted_.
+  Version* sweep_at_ = nullptr;  // the version at sweep_, if it was looked up
+  // The key creations and deletions after compacted_, in order. CountPast() undoes them.
   std::deque<const Version*> turns_;
-  std::uint64_t compacted_turns_ = 0;  // that were before them
+  std::uint64_t compacted_turns_ = 0;  // elements removed from the front
   Revision last_change_;
   std::uint64_t moves_ = 0;
   std::uint64_t live_bytes_ = 0;
@@ -236,8 +232,8 @@ class History {
 
   std::uint64_t digest_ = 0;
   std::uint64_t delta_id_ = 0;          // rows up to this id are stored by earlier deltas
-  std::vector<std::uint64_t> removed_;  // of those, the ones that are gone; each once
-  std::uint64_t appended_ = 0;          // rows, since then
+  std::vector<std::uint64_t> removed_;  // stored rows erased since the last delta; unique
+  std::uint64_t appended_ = 0;          // rows added since the last delta
 };
 
 template <class Visit>

@@ -1,9 +1,8 @@
-// Finds the rows of keys: a hash table, because comparing keys on the way through a tree waits for
-// memory at each step.
+// A hash table from keys to rows, which avoids the cache miss per level of a tree lookup.
 //
-// It grows by one bucket at a time (linear hashing, Litwin 1980), so that no put takes long. What a
-// bucket has no room for goes to an ordered map, so that nobody who chooses keys with equal hashes
-// makes it slow. It is never walked through: no order of hashes gets out.
+// It grows by one bucket at a time (linear hashing, Litwin 1980), so that no put takes long. Full buckets overflow into
+// an ordered map, so that chosen collisions cannot make it slow. It has no iterator, so the hash order affects no
+// result.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_KEY_INDEX_H_
 #define LOCKSTEP_CORE_KV_MVCC_KEY_INDEX_H_
@@ -22,14 +21,12 @@
 
 namespace lockstep::kv {
 
-// `Place` leads to a row, as a pointer does; the row's key() must not move while it is here. `Hash`
-// turns keys into 64 bits.
+// `RowPtr` is a pointer-like type; a row's key() must not move while it is indexed. `Hash` maps keys to 64 bits.
 template <class Place, class Hash>
 class KeyIndex {
  public:
-  // The row of `key`; null if there is none. The pointer holds until the next change.
+  // Returns the row of `key`, or null. The pointer is valid until the next change.
   const Place* Find(std::string_view key) const { return Find(key, Hash()(key)); }
-  // The same for whoever knows the key's hash.
   const Place* Find(std::string_view key, std::uint64_t hash) const {
     if (buckets_ == 0) return nullptr;
     const Bucket& bucket = At(NumberOf(hash));
@@ -41,11 +38,11 @@ class KeyIndex {
     return found == others_.end() ? nullptr : &found->second;
   }
 
-  // Has fetched from memory what Find() will look at: the bucket.
+  // Prefetches the bucket that Find() will read.
   void FetchBucket(std::uint64_t hash) const {
     if (buckets_ != 0) Prefetch(&At(NumberOf(hash)), sizeof(Bucket));
   }
-  // The row that most likely has this hash, by the bucket alone; null if it has none.
+  // Returns the row that probably has this hash, or null. Reads only the bucket.
   const Place* Guess(std::uint64_t hash) const {
     if (buckets_ == 0) return nullptr;
     const Bucket& bucket = At(NumberOf(hash));
@@ -55,7 +52,7 @@ class KeyIndex {
     return nullptr;
   }
 
-  // Makes room for so many rows. Without it, rows are read again each time their bucket is divided.
+  // Allocates buckets for `rows` rows, which avoids rehashing when they are inserted.
   void Reserve(std::size_t rows) {
     while (buckets_ * kRowsAverage < rows) Grow();
   }
@@ -72,7 +69,7 @@ class KeyIndex {
     }
   }
 
-  // REQUIRES: it is here.
+  // REQUIRES: the row is in the index.
   void Erase(Place row) {
     size_ -= 1;
     const std::uint64_t hash = Hash()(row->key());
@@ -87,7 +84,7 @@ class KeyIndex {
   }
 
  private:
-  // As large as what a processor reads at once.
+  // A bucket fills one cache line.
   struct alignas(64) Bucket {
     static constexpr std::size_t kRowsMax = 7;
 
@@ -109,12 +106,11 @@ class KeyIndex {
     std::array<std::uint8_t, kRowsMax> tags{};
     std::array<Place, kRowsMax> rows{};
   };
-  // Buckets that are not divided yet have up to twice as many.
+  // Buckets that are not split yet hold up to twice the average.
   static constexpr std::size_t kRowsAverage = 2;
   static constexpr std::size_t kChunk = 64;
   using Chunk = std::array<Bucket, kChunk>;
-  // The bits of the hash from the last to the first, and the key. A bucket's rows have the last bits
-  // of their hashes in common: so they follow each other.
+  // The bit-reversed hash, and the key. A bucket's rows share the low bits of their hashes, so they sort together.
   using Other = std::pair<std::uint64_t, std::string_view>;
 
   static std::uint8_t TagOf(std::uint64_t hash) { return static_cast<std::uint8_t>(hash >> 56); }
@@ -131,14 +127,14 @@ class KeyIndex {
     return (*chunks_[number / kChunk])[number % kChunk];
   }
 
-  // The last bits of the hash that name a bucket; one less where that is not there yet.
+  // Returns the bucket number: the low bits of the hash, or one bit fewer if that bucket does not exist yet.
   std::size_t NumberOf(std::uint64_t hash) const {
     const std::uint64_t mask = std::bit_ceil(buckets_) - 1;
     const std::uint64_t number = hash & mask;
     return number < buckets_ ? number : number & mask >> 1;
   }
 
-  // Adds a bucket, and gives it its part of the one that had its rows so far.
+  // Adds a bucket by splitting an existing one.
   void Grow() {
     const std::size_t added = buckets_;
     if (added % kChunk == 0) chunks_.push_back(std::make_unique<Chunk>());
@@ -157,7 +153,7 @@ class KeyIndex {
     TakeBack(added);
   }
 
-  // Moves rows from others_ to the bucket as long as it has room.
+  // Moves the bucket's rows back from overflow_ until the bucket is full.
   void TakeBack(std::size_t number) {
     Bucket& bucket = At(number);
     bucket.has_more = false;
@@ -174,7 +170,7 @@ class KeyIndex {
   std::size_t size_ = 0;
   std::size_t buckets_ = 0;
   std::vector<std::unique_ptr<Chunk>> chunks_;
-  std::map<Other, Place> others_;  // rows that their buckets have no room for
+  std::map<Other, Place> others_;  // rows whose buckets are full
 };
 
 }  // namespace lockstep::kv

@@ -1,10 +1,8 @@
-// The nodes of a KeyTree: up to 64 keys in order, among which one is found by reading a single
-// other.
+// The nodes of a KeyTree. A node holds up to 64 sorted keys, and a search reads only one of them.
 //
-// A binary search would wait for another key at each step, the more so where keys resemble each
-// other, as /registry/pods/... do. So a node knows in which bit each key differs from the one
-// before (the bit tree of Ferguson, 1992). These bits alone lead to the key that has most in
-// common with the one looked for.
+// A binary search would miss the CPU cache at each step, more so with long common prefixes such as /registry/pods/.
+// Instead a node stores the first bit in which each key differs from its predecessor (the bit tree of Ferguson, 1992).
+// These bits alone lead to the key that shares the longest prefix with the search key.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_KEY_NODE_H_
 #define LOCKSTEP_CORE_KV_MVCC_KEY_NODE_H_
@@ -19,11 +17,11 @@
 
 namespace lockstep::kv {
 
-// The number of a bit of a key, from 1. Each byte has sixteen numbers and uses nine: the first bit
-// says that the key is long enough to have the byte.
+// A bit position in a key, from 1. Each byte has sixteen positions and uses nine: the first is set if the key is long
+// enough to have the byte.
 using KeyBit = std::uint16_t;
 inline constexpr KeyBit kNoBit = 0;
-inline constexpr KeyBit kFarBit = 0xffff;  // any bit behind the bytes that have numbers
+inline constexpr KeyBit kFarBit = 0xffff;  // any bit after the first kBytesNumbered bytes
 inline constexpr std::size_t kBytesNumbered = 4095;
 
 // REQUIRES: `bit` is neither kNoBit nor kFarBit, or the key has no more than the numbered bytes.
@@ -33,8 +31,8 @@ inline bool IsSet(std::string_view key, KeyBit bit) {
   return ((0x100U | static_cast<unsigned char>(key[byte])) << bit % 16U & 0x200U) != 0;
 }
 
-// The first bit in which two keys differ; kNoBit if they are equal. When all numbered bytes are the
-// same, kFarBit, whatever follows.
+// Returns the first bit in which two keys differ, or kNoBit if they are equal. Returns kFarBit if their first
+// kBytesNumbered bytes are equal, whatever follows.
 inline KeyBit Difference(std::string_view a, std::string_view b) {
   const std::size_t size = std::min({a.size(), b.size(), kBytesNumbered});
   std::size_t at = 0;
@@ -48,21 +46,21 @@ inline KeyBit Difference(std::string_view a, std::string_view b) {
   return a.size() == b.size() ? kNoBit : static_cast<KeyBit>(at * 16 + 1);
 }
 
-// Where a key is, or belongs, among those of a node.
+// The position of a key in a node, or its insertion point.
 struct KeyPlace {
-  std::size_t at;  // the first that is not below it
+  std::size_t at;  // the lower bound
   bool found;
-  // If it is not there: in which bits it differs from its neighbours. kNoBit where it has none.
+  // If the key is not found: the first bit in which it differs from each neighbor, or kNoBit without that neighbor.
   KeyBit before = kNoBit;
   KeyBit behind = kNoBit;
 };
 
-// What leaves and inner nodes have in common.
+// The base of leaves and inner nodes.
 template <class Entry>
 struct KeyNode {
   static constexpr std::size_t kWidth = 64;
 
-  // REQUIRES: entries[at] has most in common with `key`, and is the first of those that do.
+  // REQUIRES: entries[at] is the first entry that shares the longest prefix with `key`.
   KeyPlace FindNear(std::size_t at, std::string_view key) const {
     const KeyBit bit = Difference(entries[at]->key(), key);
     if (bit == kNoBit) return {at, true};
@@ -90,13 +88,13 @@ struct KeyNode {
     CloseGap(bits, at);
     size -= 1;
   }
-  // REQUIRES: its key is above all here.
+  // REQUIRES: the entry's key is greater than all keys of the node.
   void AppendKey(Entry* entry) {
     bits[size] = size == 0 ? kNoBit : Difference(entries[size - 1]->key(), entry->key());
     entries[size] = entry;
     size += 1;
   }
-  // Moves those from `from` on behind what `to` has. REQUIRES: there are some.
+  // Moves the keys in [from, size) to the end of `to`. REQUIRES: from < size.
   void MoveKeys(std::size_t from, KeyNode& to) {
     const std::size_t joint = to.size;
     to.AppendKey(entries[from]);
@@ -108,7 +106,7 @@ struct KeyNode {
 
   KeyBit BitAt(std::size_t at) const { return at < size ? bits[at] : kNoBit; }
 
-  // For whatever else a node has for each key.
+  // These shift any array that has one element per key.
   template <class T>
   void MakeGap(std::array<T, kWidth>& values, std::size_t at) const {
     std::copy_backward(values.data() + at, values.data() + size, values.data() + size + 1);
@@ -119,12 +117,11 @@ struct KeyNode {
   }
 
   std::size_t size = 0;
-  std::array<KeyBit, kWidth>
-      bits{};  // in which each differs from the one before; kNoBit for the first
+  std::array<KeyBit, kWidth> bits{};  // Difference() from the previous key; kNoBit for the first
   std::array<Entry*, kWidth> entries{};
 
  private:
-  // Where bits have no numbers, keys are read one after the other.
+  // Searches linearly among keys that share their first kBytesNumbered bytes.
   KeyPlace FindFar(std::size_t at, std::string_view key) const {
     do {
       const int order = entries[at]->key().compare(key);
@@ -136,7 +133,7 @@ struct KeyNode {
   }
 };
 
-// How many entries there are somewhere, and how many of them live.
+// The number of entries in a subtree or range, and how many of them are live.
 struct KeyTally {
   KeyTally& operator+=(const KeyTally& other) {
     entries += other.entries;
@@ -157,7 +154,7 @@ template <class Entry>
 struct KeyLeaf : KeyNode<Entry> {
   using KeyNode<Entry>::kWidth;
 
-  // Goes behind `left`, if there is one.
+  // Links the new leaf after `left`, which may be null.
   explicit KeyLeaf(KeyLeaf* left) : previous(left), next(left != nullptr ? left->next : nullptr) {
     if (previous != nullptr) previous->next = this;
     if (next != nullptr) next->previous = this;
@@ -169,8 +166,7 @@ struct KeyLeaf : KeyNode<Entry> {
   KeyLeaf(const KeyLeaf&) = delete;
   KeyLeaf& operator=(const KeyLeaf&) = delete;
 
-  // `above`: in which bit the key differs from the first one here, if that is below it and this is
-  // known.
+  // `above` is the first bit in which `key` differs from the leaf's first key, if known and if `key` is greater.
   KeyPlace Find(std::string_view key, KeyBit above) const {
     if (this->size == 0) return {0, false};
     std::size_t nearest = 0;
@@ -188,7 +184,7 @@ struct KeyLeaf : KeyNode<Entry> {
       if (IsSet(numbered, bit)) {
         nearest = i++;
       } else {
-        // Those that follow have the bit, until one differs in an earlier one.
+        // Skip the keys that have this bit set, up to one that differs in an earlier bit.
         do i += 1;
         while (this->BitAt(i) > bit);
       }
@@ -197,12 +193,12 @@ struct KeyLeaf : KeyNode<Entry> {
   }
 
   bool Lives(std::size_t at) const { return (living >> at & 1) != 0; }
-  // Of those before `at`.
+  // Returns the live bits of the entries before `at`.
   std::uint64_t LivingBelow(std::size_t at) const {
     return at == kWidth ? living : living & ((std::uint64_t{1} << at) - 1);
   }
 
-  // What the entries before `at` come to.
+  // Counts the entries before `at`.
   KeyTally Below(std::size_t at) const {
     return {std::min(at, this->size), static_cast<std::size_t>(std::popcount(LivingBelow(at)))};
   }
@@ -232,7 +228,7 @@ struct KeyLeaf : KeyNode<Entry> {
   KeyLeaf* next;
 };
 
-// Above the leaves. Its keys are the first ones of its children.
+// An inner node. Its keys are the first keys of its children.
 template <class Entry>
 struct KeyInner : KeyNode<Entry> {
   using Node = KeyNode<Entry>;
@@ -250,7 +246,7 @@ struct KeyInner : KeyNode<Entry> {
     return this->FindNear(nearest, key);
   }
 
-  // What the children before `at` come to.
+  // Counts the entries under the children before `at`.
   KeyTally Below(std::size_t at) const {
     KeyTally sum;
     for (std::size_t i = 0; i < std::min(at, this->size); ++i) sum += tallies[i];
@@ -286,7 +282,7 @@ struct KeyInner : KeyNode<Entry> {
     Fork();
     to.Fork();
   }
-  // The child at `at` begins with another entry now.
+  // Records that the child at `at` has a new first entry.
   void Rename(std::size_t at, Entry* first) {
     this->RemoveKey(at);
     Fork();
@@ -294,9 +290,9 @@ struct KeyInner : KeyNode<Entry> {
     Fork();
   }
 
-  // Finds the forks again, after a change of the keys.
+  // Must be called after each change of the keys.
   void Fork() {
-    std::array<std::uint8_t, kWidth> open;  // those that may get a fork behind them
+    std::array<std::uint8_t, kWidth> open;  // a stack of the forks on the rightmost path
     std::size_t depth = 0;
     for (std::size_t i = 0; i < this->size; ++i) {
       std::uint8_t passed = 0;
@@ -307,8 +303,8 @@ struct KeyInner : KeyNode<Entry> {
     }
   }
 
-  // The bits as a tree, which begins with forks[0].set: the next of them to look at after bits[i]
-  // was clear or set; 0 if there is none.
+  // `bits` as a binary tree, rooted at forks[0].set. forks[i] holds the index to test next if bits[i] is clear or set
+  // in the search key; 0 ends the search.
   struct Next {
     std::uint8_t clear = 0;
     std::uint8_t set = 0;

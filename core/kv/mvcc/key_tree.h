@@ -1,5 +1,5 @@
-// Keys in their order, counted: a B+ tree that tells how many of a range live without walking
-// through it. key_node.h says how it finds a key.
+// An ordered index of keys: a B+ tree that counts the live (not deleted) keys of a range without scanning it.
+// key_node.h describes the search within a node.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_KEY_TREE_H_
 #define LOCKSTEP_CORE_KV_MVCC_KEY_TREE_H_
@@ -19,12 +19,11 @@
 
 namespace lockstep::kv {
 
-// Holds pointers to entries, which belong to somebody else. `entry->key()` is a std::string_view;
-// it must neither change nor move while the entry is here. Keys are any bytes, and ordered as
-// such.
+// The tree does not own its entries. `entry->key()` returns a std::string_view, whose bytes must neither change nor
+// move while the entry is in the tree. Keys are ordered bytewise.
 //
-// An entry takes 11 to 15 bytes; after many were erased, up to 30. To find a key, about one other
-// is read per level of the tree: four among a million.
+// An entry costs 11 to 15 bytes, and up to 30 after many erasures. A lookup reads about one key per level: four among a
+// million.
 template <class Entry>
 class KeyTree {
   using Node = KeyNode<Entry>;
@@ -33,19 +32,19 @@ class KeyTree {
   using Tally = KeyTally;
 
  public:
-  // A place at an entry, or the end. Insert, Erase and Build make it invalid, SetLiving does not.
+  // An iterator. Insert(), Erase() and Build() invalidate it; SetLive() does not.
   class Cursor {
    public:
     bool AtEnd() const { return leaf_ == nullptr; }
 
-    // All below REQUIRE that it is not at the end.
+    // REQUIRES, for all functions below: !AtEnd().
     Entry* entry() const { return leaf_->entries[at_]; }
     bool lives() const { return leaf_->Lives(at_); }
     void Next() {
       at_ += 1;
       if (at_ == leaf_->size) *this = Cursor(leaf_->next, 0);
     }
-    // To the next one that lives. Passes up to 64 others at once.
+    // Advances to the next live entry, skipping up to 64 others per step.
     void NextLiving() {
       std::uint64_t rest = leaf_->living >> at_ >> 1;
       at_ += 1;
@@ -78,13 +77,12 @@ class KeyTree {
   }
 
   std::size_t size() const { return total_.entries; }
-  // How many of them live.
   std::size_t living() const { return total_.living; }
 
-  // What the tree itself takes, without the entries.
+  // The memory of the tree, without its entries.
   std::size_t bytes() const { return leaves_ * sizeof(Leaf) + inners_ * sizeof(Inner); }
 
-  // REQUIRES: no entry with this key is here.
+  // REQUIRES: the key is not in the tree.
   void Insert(Entry* entry, bool lives) {
     const std::string_view key = entry->key();
     const Tally added{1, std::size_t{lives}};
@@ -116,7 +114,7 @@ class KeyTree {
     total_ += added;
   }
 
-  // REQUIRES: it is here. `key` may be the entry's own.
+  // `key` may point into the entry. REQUIRES: the key is in the tree.
   void Erase(std::string_view key) {
     Path path;
     const auto [leaf, at] = Locate(key, path);
@@ -139,7 +137,7 @@ class KeyTree {
     }
   }
 
-  // Whether the entry counts as living. REQUIRES: it is here.
+  // REQUIRES: the key is in the tree.
   void SetLiving(std::string_view key, bool lives) {
     Path path;
     const auto [leaf, at] = Locate(key, path);
@@ -152,8 +150,7 @@ class KeyTree {
     }
   }
 
-  // How many entries have keys in [begin, end), and how many of these live. Without `end`, all
-  // from `begin` on. Costs the same for few and for many.
+  // These count all entries, or the live ones, in [begin, end), in logarithmic time. Nullopt means no upper bound.
   std::size_t Count(std::string_view begin, std::optional<std::string_view> end) const {
     return Between(begin, end).entries;
   }
@@ -161,15 +158,15 @@ class KeyTree {
     return Between(begin, end).living;
   }
 
-  // The first entry whose key is not below `key`; the end if there is none.
+  // Returns a cursor at the lower bound of `key`.
   Cursor From(std::string_view key) const {
     if (root_ == nullptr) return Cursor(nullptr, 0);
     const auto [leaf, place] = Descend(key, [](const Step&) {});
     return place.at < leaf->size ? Cursor(leaf, place.at) : Cursor(leaf->next, 0);
   }
 
-  // Takes a range of pairs (Entry*, bool lives): faster than one by one, and no leaf is left half
-  // full. REQUIRES: nothing is here; the keys rise.
+  // Bulk-loads pairs of (Entry*, bool is_live). It is faster than Insert(), and fills the leaves.
+  // REQUIRES: the tree is empty; the keys are ascending.
   template <class Range>
   void Build(const Range& entries) {
     CORE_ASSERT(root_ == nullptr);
@@ -194,22 +191,22 @@ class KeyTree {
 
  private:
   static constexpr std::size_t kWidth = Node::kWidth;
-  // Neighbours that have no more than this together become one.
+  // Siblings are merged if they have at most this many entries together.
   static constexpr std::size_t kJoined = 48;
-  // A full node gives to a neighbour that has no more than this.
+  // A full node moves entries to a sibling that has at most this many.
   static constexpr std::size_t kRoomy = 52;
-  // Because of kJoined, a level has 24 times the nodes of the one above, but for its ends.
+  // kMergeSizeMax keeps the average fan-out at 24 or more, except at the edges of a level.
   static constexpr std::size_t kLevelsMax = 16;
 
-  // An inner node on the way to an entry, and which child was taken.
+  // An inner node on the path to an entry, and the child that the path follows.
   struct Step {
     Inner* inner;
     std::size_t child;
   };
-  // From the lowest on.
+  // The lowest level comes first.
   using Path = std::array<Step, kLevelsMax>;
 
-  // Which child has a key, if any has it.
+  // Returns the index of the only child that can contain the key.
   static std::size_t ChildAt(const KeyPlace& place) {
     return place.found || place.at == 0 ? place.at : place.at - 1;
   }
@@ -251,7 +248,7 @@ class KeyTree {
     }
   }
 
-  // Gives what a child has from `from` on to a new one behind it. REQUIRES: `parent` is not full.
+  // Moves the child's entries from `from` on to a new right sibling. REQUIRES: `parent` is not full.
   void Split(Inner& parent, std::size_t child, std::size_t from, std::size_t level) {
     Node* const node = parent.children[child];
     Node* const added =
@@ -261,7 +258,7 @@ class KeyTree {
     parent.tallies[child] -= moved;
     parent.Add(added, moved);
   }
-  // Gives all that the next child has to this one.
+  // Merges the child's right sibling into the child.
   void Join(Inner& parent, std::size_t child, std::size_t level) {
     Node* const next = parent.children[child + 1];
     Move(*next, 0, *parent.children[child], level);
@@ -270,15 +267,15 @@ class KeyTree {
     Delete(next, level);
   }
 
-  // Takes something from a full child, so that `key` can come. REQUIRES: `parent` is not full.
+  // Moves entries out of a full child, so that `key` fits. REQUIRES: `parent` is not full.
   void MakeRoom(Inner& parent, std::size_t child, std::size_t level, std::string_view key) {
-    // How many a neighbour can take, so that both have as many.
+    // Returns how many entries to move so that the child and this sibling are balanced.
     const auto room = [&](std::size_t other) {
       if (other >= parent.size || parent.children[other]->size > kRoomy) return std::size_t{0};
       return (kWidth - parent.children[other]->size) / 2;
     };
     if (Last()->key() < key) {
-      // More may follow in this order: what they leave behind stays full.
+      // Keep nodes full when keys are inserted in ascending order.
       Split(parent, child, kWidth - 1, level);
     } else if (const std::size_t to_next = room(child + 1); to_next > 0) {
       Split(parent, child, kWidth - to_next, level);
@@ -291,7 +288,7 @@ class KeyTree {
     }
   }
 
-  // Puts right what `parent` has of a child that lost something.
+  // Updates `parent`, and merges small siblings, after an erasure in the child.
   void Mend(Inner& parent, std::size_t child, std::size_t level) {
     Node* const node = parent.children[child];
     if (node->size == 0) {
@@ -316,8 +313,8 @@ class KeyTree {
     return node->entries[node->size - 1];
   }
 
-  // To the leaf that has a key, if any has it. Tells `passed` each Step on the way, from the root
-  // on. REQUIRES: the tree is not empty.
+  // Returns the leaf and the position for `key`. Calls `visit` with each Step, starting at the root.
+  // REQUIRES: the tree is not empty.
   template <class Passed>
   std::pair<Leaf*, KeyPlace> Descend(std::string_view key, const Passed& passed) const {
     Node* node = root_;
@@ -333,7 +330,7 @@ class KeyTree {
     return {leaf, leaf->Find(key, above)};
   }
 
-  // REQUIRES: it is here.
+  // REQUIRES: the key is in the tree.
   std::pair<Leaf*, std::size_t> Locate(std::string_view key, Path& path) const {
     CORE_ASSERT(root_ != nullptr);
     std::size_t level = height_;

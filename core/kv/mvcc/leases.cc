@@ -11,7 +11,7 @@
 namespace lockstep::kv {
 namespace {
 
-// Clients take it for a signed number.
+// Clients treat lease IDs as signed.
 constexpr std::uint64_t kLeaseIdMax = std::numeric_limits<std::int64_t>::max();
 
 bool IsBefore(const LeaseRow& a, const LeaseRow& b) { return a.number < b.number; }
@@ -57,7 +57,7 @@ Leases::Expiry Leases::ExpiryOf(const LeaseRow& row) {
 std::optional<LeaseId> Leases::Grant(Index number, const GrantLease& command, ClusterTime now) {
   LeaseId lease = command.lease;
   if (lease == LeaseId()) {
-    // Looks drawn, and is the same on all replicas.
+    // The ID looks random, but is the same on all replicas.
     Hasher hasher(number.value);
     do {
       lease = {hasher.Number(now.value).Finish() & kLeaseIdMax};
@@ -163,7 +163,7 @@ void Leases::TakeDelta(Index last, Delta& delta) {
   std::vector<LeaseRow> rows;
   for (const LeaseId lease : std::exchange(changed_, {})) {
     const auto found = leases_.find(lease);
-    // One with the same id may have been granted since.
+    // The ID may have been granted again since.
     if (found == leases_.end() || !std::exchange(found->second.is_changed, false)) continue;
     rows.push_back(found->second.row);
   }

@@ -1,5 +1,5 @@
-// Leases, and which keys hang on each. They end by the cluster's time: on all replicas at the same
-// entry, whoever leads.
+// Leases and their attached keys. Leases expire by cluster time, the timestamps of log entries, so all replicas expire
+// a lease at the same entry.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_LEASES_H_
 #define LOCKSTEP_CORE_KV_MVCC_LEASES_H_
@@ -24,42 +24,40 @@ class Leases {
  public:
   using Keys = std::set<std::string_view>;
 
-  // None.
   Leases() = default;
   Leases(Leases&&) = default;
   Leases& operator=(Leases&&) = default;
   Leases(const Leases&) = delete;
   Leases& operator=(const Leases&) = delete;
 
-  // Resumes from all leases of a state with this summary, by number, rising; Attach() follows for
-  // their keys. Nullopt, with `error` saying why, if they cannot be that.
+  // Loads stored rows, sorted by number; the caller then attaches the keys. Returns nullopt and sets `error` if the
+  // rows are inconsistent with each other or with `summary`.
   static std::optional<Leases> FromRows(const Summary& summary, const std::vector<LeaseRow>& rows,
                                         std::string* error);
 
-  // `number` is the index of the entry that asks for it. Lease 0 is one that is free.
-  // Nullopt if there is one with this id.
+  // Creates a lease, and chooses a free ID if the command's is 0. `number` is the index of the command's entry. Returns
+  // nullopt if the ID is in use.
   std::optional<LeaseId> Grant(Index number, const GrantLease& command, ClusterTime now);
   bool Holds(LeaseId lease) const { return leases_.count(lease) != 0; }
-  // Null if there is none.
+  // Returns null if the lease does not exist.
   const LeaseRow* Find(LeaseId lease) const;
-  // Its time begins anew. False if there is none.
+  // Resets the TTL. Returns false if the lease does not exist.
   bool Renew(LeaseId lease, ClusterTime now);
-  // REQUIRES: it is there, and has no keys.
+  // REQUIRES: the lease exists, and has no keys.
   void End(LeaseId lease);
 
-  // Which keys a lease has. Their bytes must not move while they are here. REQUIRES: it is there.
+  // The bytes of a key must not move while it is attached. REQUIRES: the lease exists.
   void Attach(LeaseId lease, std::string_view key);
   void Detach(LeaseId lease, std::string_view key);
   const Keys& KeysOf(LeaseId lease) const;
 
-  // One whose time has come at `now`; the one that was due first.
+  // Returns the lease that expired first, if any has expired at `now`.
   std::optional<LeaseId> Due(ClusterTime now) const;
   std::optional<ClusterTime> NextExpiry() const;
 
-  // No lease may change while these pause. Both append to `to`.
-  // The lease, if there is one.
+  // Appends the lease to `to`, if it exists. REQUIRES, also for List(): no lease changes while the task is paused.
   Task<> Describe(LeaseId lease, bool with_keys, Work& work, std::vector<LeaseInfo>* to) const;
-  // All of them, without their keys; the one that ends first comes first.
+  // Appends all leases to `to`, without their keys, sorted by expiry time.
   Task<> List(Work& work, std::vector<LeaseInfo>* to) const;
   // `visit` gets each lease's ID until it returns false.
   template <class Visit>
@@ -69,10 +67,9 @@ class Leases {
     }
   }
 
-  // All of them, by number, rising.
+  // Returns all leases, sorted by number.
   std::vector<LeaseRow> Rows() const;
-  // Appends what happened since the last call, or since construction. `last` is at least the number
-  // of any lease so far.
+  // Appends the changes since the last call, or since construction. REQUIRES: no lease has a number above `last`.
   void TakeDelta(Index last, Delta& delta);
   std::uint64_t digest() const { return digest_; }  // sum of DigestOf() over all rows
   std::size_t size() const { return leases_.size(); }
@@ -81,7 +78,7 @@ class Leases {
   struct Lease {
     LeaseRow row;
     Keys keys;
-    bool is_changed = false;  // since the last delta; it is in changed_ then
+    bool is_changed = false;  // since the last delta; implies an element in changed_
   };
   struct Expiry {
     ClusterTime at;
@@ -94,11 +91,11 @@ class Leases {
   void MarkChanged(LeaseId lease);
 
   std::map<LeaseId, Lease> leases_;
-  std::set<Expiry> expiries_;  // one for each
+  std::set<Expiry> expiries_;  // one for each lease
   std::uint64_t digest_ = 0;
   Index delta_number_;            // leases up to this number are stored by earlier deltas
-  std::vector<LeaseId> changed_;  // new ones too; some may have ended since
-  std::vector<Index> removed_;    // stored ones that ended; each once
+  std::vector<LeaseId> changed_;  // includes new leases; some may be erased since
+  std::vector<Index> removed_;    // stored leases erased since the last delta; unique
 };
 
 }  // namespace lockstep::kv

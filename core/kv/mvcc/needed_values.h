@@ -1,4 +1,4 @@
-// Which values a transaction will need, as far as that can be seen before it runs and at little cost.
+// Cheap estimates, before a transaction runs, of the values that it will need.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_NEEDED_VALUES_H_
 #define LOCKSTEP_CORE_KV_MVCC_NEEDED_VALUES_H_
@@ -11,12 +11,12 @@
 
 namespace lockstep::kv {
 
-// Has `work` cache the values of the single keys that the transaction is likely to read. No result depends on it.
+// Makes `work` cache the values of the single keys that the transaction is likely to read. No result depends on this.
 void PrefetchValues(const Store& store, const TransactionView& transaction, bool wants_results,
                     Work& work);
 
-// A sort by value holds all its values in memory. Whether one in either branch may have more than `bytes_max`: that is
-// assumed if the store exceeds it, and the sorts have too many keys to add them up.
+// Returns true if a sort by value, in any branch, may hold more than `bytes_max` of values in memory. Assumes so if the
+// store is larger than that, and the sorts cover more than kSortedKeysMax keys.
 bool SortsTooManyValues(const Store& store, const TransactionView& transaction,
                         std::uint64_t bytes_max);
 inline constexpr std::uint64_t kSortedKeysMax = 65'536;

@@ -1,4 +1,4 @@
-// Asks the processor for memory that will be read soon.
+// A CPU cache prefetch hint.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_PREFETCH_H_
 #define LOCKSTEP_CORE_KV_MVCC_PREFETCH_H_
@@ -11,7 +11,7 @@ namespace lockstep::kv {
 inline void Prefetch(const void* begin, std::size_t bytes) {
   __builtin_prefetch(begin);
   __builtin_prefetch(static_cast<const char*>(begin) + bytes - 1);
-  // gcc takes a function that only prefetches for one without effect, and drops its calls.
+  // Otherwise gcc treats the function as free of effects, and drops its calls.
   asm volatile("");
 }
 

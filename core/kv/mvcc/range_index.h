@@ -1,7 +1,7 @@
-// Finds the ranges that hold a key, without looking at the others.
+// An interval tree: finds the ranges that contain a key without visiting the others.
 //
-// A treap (Seidel and Aragon, 1996) by the ranges' beginnings, in which each node knows the highest end
-// below it. Priorities are hashes of the ranges, so that its shape depends on what it holds alone.
+// It is a treap (Seidel and Aragon, 1996) ordered by range start, in which each node stores the highest end in its
+// subtree. Priorities are hashes of the ranges, so the shape depends only on the contents.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_RANGE_INDEX_H_
 #define LOCKSTEP_CORE_KV_MVCC_RANGE_INDEX_H_
@@ -18,11 +18,11 @@
 
 namespace lockstep::kv {
 
-// Each range belongs to an owner, and is told apart from equal ones by the owner's number.
+// Each range has an owner. The owner's `number` distinguishes equal ranges.
 template <class Owner>
 class RangeIndex {
  public:
-  // REQUIRES: the range is not empty and has an end; no other has its beginning and number.
+  // REQUIRES: the range is not empty; range.end is set; (range.key, number) is unique.
   void Insert(const KeyRange& range, std::uint64_t number, Owner* owner) {
     auto node = std::make_unique<Node>();
     node->range = range;
@@ -33,10 +33,10 @@ class RangeIndex {
     Insert(root_, std::move(node));
   }
 
-  // REQUIRES: it is here.
+  // REQUIRES: the range is in the index.
   void Erase(const KeyRange& range, std::uint64_t number) { Erase(root_, range.key, number); }
 
-  // `visit` is told the owner of each range that holds the key, by (beginning, number).
+  // Calls `visit` with the owner of each range that contains the key, in order of (start, number).
   template <class Visit>
   void ForEach(std::string_view key, const Visit& visit) const {
     ForEach(root_.get(), key, visit);
@@ -50,8 +50,7 @@ class RangeIndex {
     std::uint64_t number = 0;
     std::uint64_t priority = 0;
     Owner* owner = nullptr;
-    std::string_view
-        last_end;  // the highest of this node and those below it; kNoEnd is higher than all
+    std::string_view last_end;  // in this subtree; kNoEnd is the highest
     std::unique_ptr<Node> left;
     std::unique_ptr<Node> right;
   };
@@ -84,7 +83,7 @@ class RangeIndex {
     }
   }
 
-  // The child takes the place of its parent.
+  // Rotates a child into the position of its parent.
   static void Lift(Link& at, bool is_left) {
     Link child = std::move(is_left ? at->left : at->right);
     Link& handed_over = is_left ? child->right : child->left;

@@ -27,7 +27,7 @@ std::uint64_t BytesOf(const Version& version, const Range& range) {
   return version.key->key().size() + (range.keys_only ? 0 : version.value_size());
 }
 
-// What it is sorted by, unless that is its value.
+// Returns the sort key, or 0 when sorting by key or value.
 std::uint64_t RankOf(const Version& version, SortTarget target) {
   return target == SortTarget::kVersion          ? version.version()
          : target == SortTarget::kCreateRevision ? version.create_revision().value
@@ -35,7 +35,7 @@ std::uint64_t RankOf(const Version& version, SortTarget target) {
                                                  : 0;
 }
 
-// `keys` are in their own order, which breaks ties. Leaves one more than the limit.
+// Sorts stably, and keeps one key more than the limit. REQUIRES: `keys` are in key order.
 Task<> Sort(const History& history, std::vector<const Key*>& keys, const Range& range, Work& work) {
   const Revision revision = RevisionOf(range, work);
   std::vector<Bytes> values;
@@ -106,7 +106,7 @@ bool NeedsAll(const Range& range) {
   return range.order != SortOrder::kNone || has_bounds;
 }
 
-// Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
+// As in etcd, a range with a sort target but no sort order is truncated to its limit before it is sorted.
 Task<Choice> Choose(const History& history, const Range& range, Work& work) {
   const Revision revision = RevisionOf(range, work);
   const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;

@@ -1,4 +1,4 @@
-// Which keys a range returns: its filters, its order and its limit.
+// Executes a range read, with its filters, sort order and limit.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
 #define LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::kv {
 
-// Whether all keys of the range must be looked at to know which the response holds.
+// Returns true if the range has a filter or a sort order, so that its limit alone does not bound the scan.
 bool NeedsAll(const Range& range);
 
 struct Choice {
@@ -24,7 +24,7 @@ struct Choice {
   bool more = false;
 };
 
-// Both read at the range's revision, or else at that of `work`. REQUIRES: it can be read.
+// Both read at the range's revision, or at that of `work` if the range has none. REQUIRES: the revision is readable.
 Task<Choice> Choose(const History& history, const Range& range, Work& work);
 // `result` has its values after Work::Load().
 Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result);

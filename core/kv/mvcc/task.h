@@ -1,4 +1,4 @@
-// The result of a function that may pause (core/kv/mvcc/work.h): a C++20 coroutine that starts at once.
+// The result of a function that may pause (core/kv/mvcc/work.h): a C++20 coroutine that starts eagerly.
 //
 // GCC 12 miscompiles `co_await` in conditions, and beside temporaries that have destructors. So each stands alone in
 // its statement or initializes a variable, and its arguments are named.
@@ -17,7 +17,7 @@ namespace lockstep::kv {
 
 struct Done {};
 
-// Destroying a paused task abandons it. What its arguments refer to must live for as long as it may be resumed.
+// Destroying a paused task cancels it. Its reference arguments must stay valid for as long as it may be resumed.
 template <class T = Done>
 class [[nodiscard]] Task {
  public:

@@ -26,18 +26,18 @@ struct CachedValue {
 
 class ValueCache {
  public:
-  // What a value costs beyond its size: its CachedValue and its allocation.
+  // The memory of a value beyond its size: its CachedValue and its allocation.
   static constexpr std::uint64_t kOverheadBytes = 80;
 
   // Gives a new version its value. REQUIRES: versions are added in the order of their IDs.
   void Add(Version* version, Bytes value);
-  // Gives it a value of this size that is only in state.db.
+  // Records that the version has a value of this size that is only in state.db.
   void AddAbsent(Version* version, std::size_t size);
-  // REQUIRES: `value` is that of the version, and is not in memory.
+  // Caches a loaded value. REQUIRES: `value` belongs to the version; !version.has_value().
   void Restore(const Version& version, Bytes value);
   void Remove(Version* version);
 
-  // state.db durably holds the rows up to this ID.
+  // Records that state.db durably holds the rows up to this ID.
   void Stored(std::uint64_t row_id) { stored_id_ = row_id; }
   // Evicts stored values until they take at most `bytes_max`.
   void Trim(std::uint64_t bytes_max);

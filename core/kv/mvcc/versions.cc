@@ -12,10 +12,10 @@ namespace lockstep::kv {
 namespace {
 
 constexpr std::size_t kWord = 8;
-// A search for an id walks through about so much of a segment.
+// A search for an ID scans about this many bytes of a segment.
 constexpr std::size_t kMarkBytes = 4096;
 
-// Moving what lives in a segment costs as much as it frees where this share of it lives.
+// A segment with a smaller share of live bytes is worth defragmenting.
 constexpr std::size_t kWorthKeepingPercent = 60;
 
 }  // namespace
@@ -75,7 +75,7 @@ KeyValue Version::ToKeyValue(bool with_value) const {
   return key_value;
 }
 
-// Versions follow it.
+// The header of a segment. Its versions follow it in memory.
 struct Versions::Segment {
   static Segment* Make(std::size_t bytes) {
     return new (::operator new(bytes)) Segment{.size = static_cast<std::uint32_t>(bytes)};
@@ -88,21 +88,21 @@ struct Versions::Segment {
   Segment* previous = nullptr;
   Segment* next = nullptr;
   std::uint64_t number = 0;
-  std::uint64_t first_id = 0;  // the last two: of ordered_ alone
+  std::uint64_t first_id = 0;  // both IDs are set only if is_ordered
   std::uint64_t last_id = 0;
   std::uint32_t size = 0;                // bytes
-  std::uint32_t used = sizeof(Segment);  // the same
-  std::uint32_t living = 0;              // the same, of versions that are not erased
+  std::uint32_t used = sizeof(Segment);  // bytes
+  std::uint32_t living = 0;              // bytes of versions that are not erased
   bool is_ordered = false;
   bool is_sparse = false;  // it is in sparse_
-  // Of ordered_ alone: the places of a version in each kMarkBytes, in words.
+  // If is_ordered: the offset, in words, of one version per kMarkBytes.
   std::uint16_t mark_count = 0;
   std::array<std::uint16_t, kSegmentBytes / kMarkBytes + 1> marks{};
 
   Version* At(std::size_t place) {
     return reinterpret_cast<Version*>(reinterpret_cast<char*>(this) + place);
   }
-  // A place before which all versions have lower ids. Erased versions keep theirs.
+  // Returns an offset before which all versions have lower IDs. Erased versions keep their IDs.
   std::size_t PlaceBefore(std::uint64_t row_id) {
     const auto after = std::partition_point(
         marks.begin(), marks.begin() + mark_count,
@@ -225,7 +225,7 @@ Version* Versions::Next(Version* version) {
   return next;
 }
 
-// The first version that is not erased, from this place in the segment on.
+// Returns the first version at or after `offset` that is not erased.
 Version* Versions::LivingFrom(Segment* segment, std::size_t place) {
   while (place < segment->used) {
     Version* const version = segment->At(place);
@@ -256,7 +256,7 @@ Version* Versions::Room(List& list, std::size_t bytes) {
   return room;
 }
 
-// A segment that takes no more has fewer living versions than before.
+// Frees a closed segment if it is empty, or queues it for Defragment() if it is sparse.
 void Versions::Closed(Segment* segment) {
   if (segment->living == 0) {
     Free(segment);

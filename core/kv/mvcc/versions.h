@@ -1,9 +1,7 @@
-// The index of the store's keys: all their versions, one after the other as they were written. Their values
-// are in core/kv/mvcc/value_cache.h, or only on disk.
+// An arena for the versions of all keys, in write order. Their values are in the ValueCache, or only on disk.
 //
-// Versions lie in segments of 256 KiB. One that is erased leaves its place empty; segments that are
-// mostly empty are given back, after what is left in them was moved together (Tidy()). So memory
-// follows the data, whoever lives on.
+// Versions are allocated in segments of 256 KiB. Erasing one leaves a hole. Defragment() moves the remaining versions
+// out of a sparse segment and frees it, so that memory stays proportional to the data.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_VERSIONS_H_
 #define LOCKSTEP_CORE_KV_MVCC_VERSIONS_H_
@@ -43,19 +41,19 @@ class Key {
   std::size_t size_;
 };
 
-// What a put or a delete has made of a key. It moves when Versions::Tidy() is called.
+// The state of a key after a put or a delete. Versions::Defragment() may move it.
 class Version {
  public:
   Version* older = nullptr;  // of the same key; null if there is none, or it is erased
   Version* newer = nullptr;
   Key* key = nullptr;        // null once it is erased
-  std::uint64_t digest = 0;  // the store's own business
+  std::uint64_t digest = 0;  // the row's digest, set by History
 
   std::uint64_t row_id() const { return row_id_; }
   RowId id() const { return KeyRowIdOf(row_id_, has_carry_ != 0 ? carry() : 0); }
   Revision revision() const { return id().revision; }
   Revision create_revision() const { return {create_revision_}; }
-  // Puts since the key was made; 0 if this is a delete.
+  // The number of puts since the key was created; 0 for a tombstone.
   std::uint64_t version() const { return version_; }
   bool is_delete() const { return version_ == 0; }
   bool is_shortcut() const { return ordinal_ == kVersionsPerShortcut - 1; }
@@ -63,14 +61,14 @@ class Version {
   std::size_t value_size() const {
     return cached() != nullptr ? cached()->value.size() : value_ >> 1;
   }
-  // Whether its value is in memory. An empty one always is.
+  // Returns true if the value is in memory. An empty value always is.
   bool has_value() const { return (value_ & 1U) == 0; }
-  // REQUIRES, for these four: has_value(), if the value is asked for.
+  // REQUIRES, for these four: has_value(), unless `with_value` is false.
   const Bytes& value() const;
-  const Bytes& ReadValue() const;  // the cache notes that it was used
+  const Bytes& ReadValue() const;  // also marks the value as recently used
   KeyRowView view() const;
   KeyValue ToKeyValue(bool with_value = true) const;
-  // What it counts towards quotas, without its key.
+  // The size that counts towards the quota, without the key.
   std::size_t bytes() const { return room() + value_size(); }
 
  private:
@@ -96,7 +94,7 @@ class Version {
   std::uintptr_t value_ = 0;
   std::uint64_t row_id_ = 0;
   std::uint64_t create_revision_ : 47 = 0;
-  std::uint64_t place_ : 15 = 0;  // from where its segment begins, in eight bytes
+  std::uint64_t place_ : 15 = 0;  // from the start of the segment, in 8-byte words
   std::uint64_t has_lease_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
   std::uint64_t has_carry_ : 1 = 0;
@@ -121,11 +119,11 @@ class Versions {
   Version* Append(Key* key, const RowId& id, Revision create_revision, std::uint64_t version,
                   LeaseId lease);
 
-  // Takes it out from between its neighbours.
+  // Unlinks the version from its key's chain, and frees its slot.
   void Erase(Version* version);
 
-  // The first version, in the order of ids, whose id is at least `row_id`, and the one after another;
-  // null if there is none. REQUIRES: neither was below what Tidy() was told.
+  // First() returns the first version whose ID is at least `row_id`, and Next() the successor in ID order. Both return
+  // null at the end. REQUIRES: the ID is not below any that was passed to Defragment().
   Version* First(std::uint64_t row_id);
   const Version* First(std::uint64_t row_id) const {
     return const_cast<Versions*>(this)->First(row_id);
@@ -133,34 +131,34 @@ class Versions {
   static Version* Next(Version* version);
   static const Version* Next(const Version* version) { return Next(const_cast<Version*>(version)); }
 
-  // Gives a mostly empty segment back; false if there is none. It may move versions whose ids are below
-  // `row_id`: they have no order from then on.
+  // Frees one sparse segment, or returns false if there is none. May move versions whose IDs are below `row_id`, which
+  // First() and Next() then no longer find.
   bool Tidy(std::uint64_t row_id);
 
-  // That are taken from the system. Of the memory that still takes versions, only
-  // what they have counts: a little data is not to look like much.
+  // The allocated memory. Open segments count only with their live versions, so that a small store reports a small
+  // size.
   std::size_t bytes() const;
 
  private:
   struct Segment;
   struct List {
     Segment* first = nullptr;
-    Segment* last = nullptr;  // the one that still takes versions
+    Segment* last = nullptr;  // the open segment, which receives new versions
   };
-  // The last id in a segment that is mostly empty, or 0 if it has no order, and the segment's number.
+  // A sparse segment's last ID, or 0 if it is unordered, and its number.
   using Sparse = std::pair<std::uint64_t, std::uint64_t>;
 
   static Segment* SegmentOf(const Version* version);
   static Version* LivingFrom(Segment* segment, std::size_t place);
-  // Memory for so many bytes at the end of the list.
+  // Allocates `bytes` at the end of the list.
   Version* Room(List& list, std::size_t bytes);
   void Move(Version* from);
   void Closed(Segment* segment);
   void Free(Segment* segment);
   void FreeAll();
 
-  List ordered_;                                   // versions in the order of their ids
-  List settled_;                                   // those that were moved
+  List ordered_;                                   // versions in the order of their IDs
+  List settled_;                                   // versions that Defragment() has moved
   std::map<std::uint64_t, Segment*> by_first_id_;  // of ordered_
   std::map<Sparse, Segment*> sparse_;
   std::uint64_t last_number_ = 0;

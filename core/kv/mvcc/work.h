@@ -1,7 +1,7 @@
 // The context of one read, log entry or watch response while it is computed.
 //
-// Such a computation is a task (core/kv/mvcc/task.h). It pauses when its slice is used up, when it needs values that are
-// only on disk, and before it takes much memory. Its owner resumes it. No result depends on where it has paused.
+// The computation is a coroutine (Task). It pauses when it has used up its slice, a budget of work units; when it needs
+// values that are only on disk; and before large allocations. Its owner resumes it. No result depends on the pauses.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_WORK_H_
 #define LOCKSTEP_CORE_KV_MVCC_WORK_H_
@@ -25,10 +25,10 @@ class Version;
 
 inline constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
-// How much has been done. A unit is about the time that it takes to visit one key.
+// An amount of work. A unit is about the time that it takes to visit one key.
 struct Effort {
   std::uint64_t items = 0;  // keys, changes, entries and reads: a task can pause after each
-  std::uint64_t units = 0;  // of those, and of what cannot be divided
+  std::uint64_t units = 0;  // the cost of the items and of indivisible work
 
   Effort& operator+=(const Effort& other) {
     items += other.items;
@@ -41,8 +41,8 @@ class Work {
  public:
   struct Limits {
     std::uint64_t slice = kUnlimited;        // units until the first pause
-    std::uint64_t load_bytes = kUnlimited;   // of one load, about
-    std::uint64_t large_bytes = kUnlimited;  // Reserve() pauses from here on
+    std::uint64_t load_bytes = kUnlimited;   // approximate size of one load
+    std::uint64_t large_bytes = kUnlimited;  // Reserve() pauses at or above this size
   };
   enum class State : std::uint8_t { kRunning, kOutOfTime, kLoading, kReserving };
 
@@ -63,8 +63,7 @@ class Work {
 
   // Never pauses while all values are in memory.
   explicit Work(const History& history) : history_(history) {}
-  // The task sees the keys as they were at `revision`; with 0, as they are. The history that it needs must not be
-  // compacted before it ends.
+  // The task reads at `revision`; 0 means the current one. That revision must not be compacted while the task runs.
   Work(const History& history, Revision revision, const Limits& limits)
       : history_(history), revision_(revision), limits_(limits), slice_(limits.slice) {}
   Work(const Work&) = delete;
@@ -81,16 +80,16 @@ class Work {
   bool is_out_of_time() const { return effort_.units >= slice_; }
   Suspension Pause() { return {this, is_out_of_time() ? State::kOutOfTime : State::kRunning}; }
 
-  // Sets `*to` to the version's value: at once if that is in memory, and otherwise by the end of Load(), until when
-  // `*to` must not move. With a null `to` the value is only cached.
+  // Sets `*to` to the version's value: immediately if it is cached, and otherwise by the end of Load(). `*to` must not
+  // move until then. With a null `to`, the value is only cached.
   void Want(const Version& version, Bytes* to);
-  // The same for all of a KeyValue.
+  // Like FetchValue(), for a whole KeyValue.
   void Fill(const Version& version, KeyValue* to, bool with_value = true);
   Suspension Load() { return {this, missing_.empty() ? State::kRunning : State::kLoading}; }
   std::uint64_t missing_bytes() const { return missing_bytes_; }
   std::uint64_t load_bytes() const { return limits_.load_bytes; }
 
-  // The keys and values that the task holds, or is about to.
+  // These account for the keys and values that the task holds, or is about to hold.
   void Hold(std::uint64_t bytes) { bytes_ += bytes; }
   void Release(std::uint64_t bytes) { bytes_ -= bytes; }
   // `key_values` is the number of KeyValue objects that the bytes will be in.
@@ -104,17 +103,17 @@ class Work {
 
   State state() const { return state_; }
   std::uint64_t bytes() const { return bytes_; }
-  // With each KeyValue, its two allocations and its entry among the missing values.
+  // bytes(), plus the overhead of each KeyValue: the object, its two allocations and its entry in missing_.
   std::uint64_t memory_bytes() const { return bytes_ + key_values_ * 200; }
-  // Since the last call.
+  // Returns the work done since the last call.
   Effort TakeEffort() { return std::exchange(effort_, {}); }
   // Runs the task until TakeEffort() would return `slice` units. REQUIRES: it has paused; !is_loading().
   void Resume(std::uint64_t slice);
 
   bool is_loading() const { return state_ == State::kLoading && !missing_.empty(); }
-  // The rows of the next values to load, ascending. Empty if all were asked for.
+  // Returns the row IDs of the next load, ascending; empty if all values have been requested.
   std::vector<std::uint64_t> TakeMissing();
-  // False if one is empty: it was not found, and is asked for again.
+  // Delivers loaded values. Returns false if one was not found; TakeMissing() will return its row again.
   bool Loaded(std::span<const std::uint64_t> rows, std::span<const Bytes> values);
 
  private:
@@ -135,10 +134,10 @@ class Work {
   State state_ = State::kRunning;
   std::coroutine_handle<> paused_;
 
-  // In the order of rows, each block of state.db is read once.
+  // Sorted by row ID, so that each block of state.db is read once.
   absl::btree_multimap<std::uint64_t, Missing> missing_;
   std::uint64_t missing_bytes_ = 0;
-  std::uint64_t last_taken_ = 0;  // row
+  std::uint64_t last_taken_ = 0;  // the last row ID requested
   std::size_t loads_in_flight_ = 0;
 };
 
