@@ -7,12 +7,12 @@
 namespace lockstep {
 namespace {
 
-constexpr std::uint64_t kMost = std::numeric_limits<std::int64_t>::max();
+constexpr std::uint64_t kInt64Max = std::numeric_limits<std::int64_t>::max();
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 // An exact decimal number: whole + fraction / scale.
-struct Amount {
+struct Decimal {
   std::uint64_t whole = 0;
   std::uint64_t fraction = 0;
   std::uint64_t scale = 1;
@@ -21,7 +21,7 @@ struct Amount {
   std::optional<std::uint64_t> Times(std::uint64_t unit) const {
     // `fraction` is below 10^9, and no unit above 2^47.
     const std::uint64_t part = unit / scale * fraction + unit % scale * fraction / scale;
-    if (unit != 0 && (whole > kMost / unit || whole * unit > kMost - part)) {
+    if (unit != 0 && (whole > kInt64Max / unit || whole * unit > kInt64Max - part)) {
       return std::nullopt;
     }
     return whole * unit + part;
@@ -29,12 +29,12 @@ struct Amount {
 };
 
 // Consumes a number from the front of `text`.
-std::optional<Amount> TakeAmount(std::string_view* text) {
-  Amount amount;
+std::optional<Decimal> ConsumeDecimal(std::string_view* text) {
+  Decimal amount;
   std::size_t digits = 0;
   for (; digits < text->size() && IsDigit((*text)[digits]); ++digits) {
     const auto digit = static_cast<std::uint64_t>((*text)[digits] - '0');
-    if (amount.whole > (kMost - digit) / 10) {
+    if (amount.whole > (kInt64Max - digit) / 10) {
       return std::nullopt;
     }
     amount.whole = amount.whole * 10 + digit;
@@ -61,7 +61,7 @@ std::optional<Amount> TakeAmount(std::string_view* text) {
 }
 
 // Consumes `text` up to the next digit, and returns that prefix in lower case without spaces.
-std::string TakeUnit(std::string_view* text) {
+std::string ConsumeUnit(std::string_view* text) {
   const auto end = std::find_if(text->begin(), text->end(), [](char c) { return IsDigit(c); });
   std::string unit = LowerCase(text->substr(0, static_cast<std::size_t>(end - text->begin())));
   text->remove_prefix(unit.size());
@@ -74,26 +74,26 @@ struct NamedUnit {
   std::uint64_t size;
 };
 
-constexpr NamedUnit kTimes[] = {{"ns", 1},
-                                {"us", 1'000},
-                                {"\xC2\xB5s", 1'000},  // the micro sign
-                                {"ms", 1'000'000},
-                                {"s", 1'000'000'000},
-                                {"m", 60'000'000'000},
-                                {"h", 3'600'000'000'000},
-                                {"d", 86'400'000'000'000}};
-constexpr NamedUnit kSizes[] = {{"b", 1},
-                                {"kb", 1'000},
-                                {"mb", 1'000'000},
-                                {"gb", 1'000'000'000},
-                                {"tb", 1'000'000'000'000},
-                                {"kib", std::uint64_t{1} << 10},
-                                {"mib", std::uint64_t{1} << 20},
-                                {"gib", std::uint64_t{1} << 30},
-                                {"tib", std::uint64_t{1} << 40}};
+constexpr NamedUnit kTimeUnits[] = {{"ns", 1},
+                                    {"us", 1'000},
+                                    {"\xC2\xB5s", 1'000},  // the micro sign
+                                    {"ms", 1'000'000},
+                                    {"s", 1'000'000'000},
+                                    {"m", 60'000'000'000},
+                                    {"h", 3'600'000'000'000},
+                                    {"d", 86'400'000'000'000}};
+constexpr NamedUnit kSizeUnits[] = {{"b", 1},
+                                    {"kb", 1'000},
+                                    {"mb", 1'000'000},
+                                    {"gb", 1'000'000'000},
+                                    {"tb", 1'000'000'000'000},
+                                    {"kib", std::uint64_t{1} << 10},
+                                    {"mib", std::uint64_t{1} << 20},
+                                    {"gib", std::uint64_t{1} << 30},
+                                    {"tib", std::uint64_t{1} << 40}};
 
 template <std::size_t kCount>
-std::optional<std::uint64_t> SizeOf(const std::string& name, const NamedUnit (&units)[kCount]) {
+std::optional<std::uint64_t> FindUnit(const std::string& name, const NamedUnit (&units)[kCount]) {
   for (const NamedUnit& unit : units) {
     if (name == unit.name) {
       return unit.size;
@@ -147,7 +147,7 @@ std::string FromUtf16(std::string_view bytes, bool big_endian) {
   return text;
 }
 
-std::string WithoutMark(std::string_view bytes) {
+std::string ToUtf8WithoutBom(std::string_view bytes) {
   constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
   if (bytes.substr(0, 3) == kUtf8Mark) {
     return std::string(bytes.substr(3));
@@ -165,16 +165,16 @@ std::optional<Duration> ParseDuration(std::string_view text, Duration unit) {
   std::uint64_t sum = 0;
   bool first = true;
   do {
-    const std::optional<Amount> amount = TakeAmount(&text);
+    const std::optional<Decimal> amount = ConsumeDecimal(&text);
     if (!amount) {
       return std::nullopt;
     }
-    const std::string name = TakeUnit(&text);
-    const bool alone = first && name.empty() && text.empty();
+    const std::string name = ConsumeUnit(&text);
+    const bool is_bare_number = first && name.empty() && text.empty();
     const std::optional<std::uint64_t> size =
-        alone ? static_cast<std::uint64_t>(unit.ns) : SizeOf(name, kTimes);
+        is_bare_number ? static_cast<std::uint64_t>(unit.ns) : FindUnit(name, kTimeUnits);
     const std::optional<std::uint64_t> part = size ? amount->Times(*size) : std::nullopt;
-    if (!part || *part > kMost - sum) {
+    if (!part || *part > kInt64Max - sum) {
       return std::nullopt;
     }
     sum += *part;
@@ -184,12 +184,12 @@ std::optional<Duration> ParseDuration(std::string_view text, Duration unit) {
 }
 
 std::optional<std::uint64_t> ParseBytes(std::string_view text, std::uint64_t unit) {
-  const std::optional<Amount> amount = TakeAmount(&text);
+  const std::optional<Decimal> amount = ConsumeDecimal(&text);
   if (!amount) {
     return std::nullopt;
   }
-  const std::string name = TakeUnit(&text);
-  const std::optional<std::uint64_t> size = name.empty() ? unit : SizeOf(name, kSizes);
+  const std::string name = ConsumeUnit(&text);
+  const std::optional<std::uint64_t> size = name.empty() ? unit : FindUnit(name, kSizeUnits);
   return size && text.empty() ? amount->Times(*size) : std::nullopt;
 }
 
@@ -213,7 +213,7 @@ std::string LowerCase(std::string_view text) {
 }
 
 std::string DecodeText(std::string_view bytes) {
-  std::string text = WithoutMark(bytes);
+  std::string text = ToUtf8WithoutBom(bytes);
   if (text.find('\n') == std::string::npos) {
     std::replace(text.begin(), text.end(), '\r', '\n');
   }

@@ -15,14 +15,14 @@ bool OnlyRemoves(const raft::MembershipChange& change, NodeId node) {
 }
 
 // A node that retries its join after a lost response gets the same response. Returns true if it has responded.
-bool AnswerIfAdded(RequestId id, Incarnation incarnation, const raft::Node& node,
-                   Requests& requests) {
+bool RespondIfAdded(RequestId id, Incarnation incarnation, const raft::Node& node,
+                    Requests& requests) {
   const raft::MembershipAt& committed = node.committed_membership();
   const NodeId added = raft::FindIncarnation(committed.membership, incarnation);
   if (added == NodeId() || incarnation == Incarnation() || committed.membership.IsJoint()) {
     return false;  // not added, or another change must finish first
   }
-  requests.Answer(id, MembershipChanged{.membership = committed, .added = added});
+  requests.Respond(id, MembershipChanged{.membership = committed, .added = added});
   return true;
 }
 
@@ -32,12 +32,12 @@ void Administration::Change(const Request& request, Instant now, raft::Node& nod
                             Requests& requests) {
   const auto& change = std::get<raft::MembershipChange>(request.body);
   const bool leads = node.role() == raft::Role::kLeader;
-  if (leads && change.add && AnswerIfAdded(request.id, change.add->incarnation, node, requests)) {
+  if (leads && change.add && RespondIfAdded(request.id, change.add->incarnation, node, requests)) {
     return;
   }
   if (leads && OnlyRemoves(change, node.config().id) &&
       node.TransferLeadership(NodeId(), now).empty()) {
-    transfer_ = UnderWay{request.id, request};
+    transfer_ = PendingTransfer{request.id, request};
     requests.Accept(request.id, request.deadline, AwaitsTransfer{});
     return;
   }
@@ -74,7 +74,7 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
     return;
   }
   if (target == node.config().id) {
-    requests.Answer(request.id, LeadershipTransferred{target});  // a retry succeeds
+    requests.Respond(request.id, LeadershipTransferred{target});  // a retry succeeds
     return;
   }
   const raft::Member* const member = node.membership().membership.Find(target);
@@ -88,7 +88,7 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
     requests.Refuse(request.id, RefusalKind::kNotReady, std::move(problem));
     return;
   }
-  transfer_ = UnderWay{request.id, std::nullopt};
+  transfer_ = PendingTransfer{request.id, std::nullopt};
   requests.Accept(request.id, request.deadline, AwaitsTransfer{});
 }
 
@@ -96,19 +96,19 @@ void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& r
   if (!transfer_) {
     return;  // no request started this transfer
   }
-  UnderWay transfer = *std::exchange(transfer_, std::nullopt);
+  PendingTransfer transfer = *std::exchange(transfer_, std::nullopt);
   if (!requests.Holds(transfer.request)) {
     return;  // its deadline has passed
   }
   if (!transfer.removal) {
     if (ended.moved) {
-      requests.Answer(transfer.request, LeadershipTransferred{ended.target});
+      requests.Respond(transfer.request, LeadershipTransferred{ended.target});
     } else {
       requests.Refuse(transfer.request,
                       ended.asked ? RefusalKind::kUnknown : RefusalKind::kNotReady, ended.why);
     }
   } else if (ended.moved) {
-    requests.Answer(
+    requests.Respond(
         transfer.request,
         Refusal{.kind = RefusalKind::kNotLeader,
                 .leader = ended.target,

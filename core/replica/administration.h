@@ -37,11 +37,11 @@ class Administration {
  private:
   void Propose(const Request& request, Instant now, raft::Node& node, Requests& requests);
 
-  struct UnderWay {
+  struct PendingTransfer {
     RequestId request;
     std::optional<Request> removal;  // this node's removal, if that caused the transfer
   };
-  std::optional<UnderWay> transfer_;
+  std::optional<PendingTransfer> transfer_;
   std::optional<Request> removal_;  // to be proposed by this leader
 };
 

@@ -22,7 +22,7 @@ bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests
     const raft::Entry& entry = node.log().At(machine.applied_index().Next());
     work_.emplace(loads_, machine.store().history(), Revision(),
                   kv::Work::Limits{.slice = slice_.left(), .load_bytes = load_bytes_});
-    task_ = machine.Apply(entry, requests.Await(entry.index), audit, *work_);
+    task_ = machine.Apply(entry, requests.HasWaiterUpTo(entry.index), audit, *work_);
   }
   if (work_->is_loading()) {
     Prefetch(node.log(), machine, requests);
@@ -55,7 +55,7 @@ void Applier::Prefetch(const raft::Log& log, const kv::Machine& machine, const R
     entry_bytes += entry.payload.size();
     if (kv::CommandView later;
         entry.kind == raft::EntryKind::kCommand && kv::ReadCommand(entry.payload.view(), later)) {
-      machine.PrefetchValues(later, requests.Await(entry.index), *work_);
+      machine.PrefetchValues(later, requests.HasWaiterUpTo(entry.index), *work_);
     }
   }
 }

@@ -9,17 +9,17 @@ namespace lockstep {
 namespace {
 
 // The changes of a checkpoint are collected in about this many batches.
-constexpr std::uint64_t kPieces = 32;
+constexpr std::uint64_t kDeltaBatches = 32;
 
 // Each entry may change a page of state.db, which is written to its write-ahead log and then to the file. A checkpoint
 // is due before that could need 1 / kFreeSpaceDivisor of the free space.
 constexpr std::uint64_t kPageBytes = 4096;
-constexpr std::uint64_t kRoomShare = 8;
+constexpr std::uint64_t kFreeSpaceDivisor = 8;
 
 // The first checkpoints of the members are spread over this many points of the interval.
-constexpr std::uint64_t kSteps = 4;
-std::uint64_t AheadOf(NodeId self, std::uint64_t max) {
-  return max / kSteps * (self.value % kSteps);
+constexpr std::uint64_t kStaggerSteps = 4;
+std::uint64_t StaggerOf(NodeId self, std::uint64_t max) {
+  return max / kStaggerSteps * (self.value % kStaggerSteps);
 }
 
 }  // namespace
@@ -29,8 +29,8 @@ Checkpoints::Checkpoints(NodeId self, Index stored, std::uint64_t entries_max,
     : entries_max_(entries_max),
       bytes_max_(bytes_max),
       stored_(stored),
-      entries_ahead_(AheadOf(self, entries_max)),
-      bytes_ahead_(AheadOf(self, bytes_max)) {}
+      stagger_entries_(StaggerOf(self, entries_max)),
+      stagger_bytes_(StaggerOf(self, bytes_max)) {}
 
 void Checkpoints::EntryApplied(std::size_t bytes, std::uint64_t removed_bytes) {
   removed_bytes_ += removed_bytes;
@@ -39,32 +39,32 @@ void Checkpoints::EntryApplied(std::size_t bytes, std::uint64_t removed_bytes) {
 }
 
 std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short) {
-  const bool is_due = entries_ + entries_ahead_ >= entries_max_ ||
-                      bytes_ + bytes_ahead_ >= bytes_max_ || removed_bytes_ >= 2 * bytes_max_ ||
-                      kPageBytes * entries_ + bytes_ >= room_ / kRoomShare ||
+  const bool is_due = entries_ + stagger_entries_ >= entries_max_ ||
+                      bytes_ + stagger_bytes_ >= bytes_max_ || removed_bytes_ >= 2 * bytes_max_ ||
+                      kPageBytes * entries_ + bytes_ >= free_bytes_ / kFreeSpaceDivisor ||
                       ((requested_ || is_short) && entries_ > 0);
   if (entries_ == 0 || installation_ != CheckpointId() || !machine.CanBeStored() ||
       machine.is_applying()) {
     return std::nullopt;
   }
-  if (under_way_ || !(is_due || Buggify(BuggifyPoint::kEarlyCheckpoint))) {
-    if (entries_ - taken_entries_ > entries_max_ / kPieces ||
-        bytes_ - taken_bytes_ > bytes_max_ / kPieces) {
-      Take(machine);
+  if (in_flight_ || !(is_due || Buggify(BuggifyPoint::kEarlyCheckpoint))) {
+    if (entries_ - taken_entries_ > entries_max_ / kDeltaBatches ||
+        bytes_ - taken_bytes_ > bytes_max_ / kDeltaBatches) {
+      CollectDelta(machine);
     }
     return std::nullopt;
   }
-  Take(machine);
+  CollectDelta(machine);
   last_id_ = last_id_.Next();
-  under_way_ =
-      UnderWay{last_id_, machine.applied_index(), bytes_, machine.store().history().delta_id()};
+  in_flight_ =
+      InFlight{last_id_, machine.applied_index(), bytes_, machine.store().history().delta_id()};
   requested_ = false;
   Checkpoint checkpoint{.id = last_id_, .deltas = std::move(deltas_)};
-  StartCounting();
+  ResetCounters();
   return checkpoint;
 }
 
-void Checkpoints::Take(kv::Machine& machine) {
+void Checkpoints::CollectDelta(kv::Machine& machine) {
   deltas_.push_back(machine.TakeDelta());
   taken_entries_ = entries_;
   taken_bytes_ = bytes_;
@@ -76,24 +76,24 @@ void Checkpoints::TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max) {
   }
 }
 
-void Checkpoints::StartCounting() {
+void Checkpoints::ResetCounters() {
   entries_ = 0;
   bytes_ = 0;
   removed_bytes_ = 0;
-  entries_ahead_ = 0;
-  bytes_ahead_ = 0;
+  stagger_entries_ = 0;
+  stagger_bytes_ = 0;
   deltas_.clear();
   taken_entries_ = 0;
   taken_bytes_ = 0;
 }
 
 bool Checkpoints::Stored(CheckpointId id) {
-  if (!under_way_ || under_way_->id != id) {
+  if (!in_flight_ || in_flight_->id != id) {
     return false;
   }
-  stored_ = under_way_->index;
-  stored_row_ = under_way_->row;
-  under_way_.reset();
+  stored_ = in_flight_->index;
+  stored_row_ = in_flight_->row;
+  in_flight_.reset();
   return true;
 }
 
@@ -113,12 +113,12 @@ void Checkpoints::PartStored(CheckpointId id) {
 
 void Checkpoints::Installed(Index applied) {
   stored_ = applied;
-  under_way_.reset();
-  StartCounting();
+  in_flight_.reset();
+  ResetCounters();
 }
 
 DiskSpace Checkpoints::WithoutBacklog(DiskSpace space) const {
-  const std::uint64_t backlog = bytes_ + (under_way_ ? under_way_->bytes : 0);
+  const std::uint64_t backlog = bytes_ + (in_flight_ ? in_flight_->bytes : 0);
   const std::uint64_t reused = std::min(backlog, space.state_free_bytes);
   space.state_free_bytes -= reused;
   space.free_bytes -= std::min(backlog - reused, space.free_bytes);

@@ -28,7 +28,9 @@ class Checkpoints {
   // Counts an entry that added `bytes`, and during which compaction removed `removed_bytes`.
   void EntryApplied(std::size_t bytes, std::uint64_t removed_bytes = 0);
 
-  void DiskHas(const DiskSpace& space) { room_ = space.free_bytes + space.state_free_bytes; }
+  void SetDiskSpace(const DiskSpace& space) {
+    free_bytes_ = space.free_bytes + space.state_free_bytes;
+  }
 
   // Makes a checkpoint due as soon as any applied entry is not stored.
   void Request() { requested_ = true; }
@@ -56,42 +58,42 @@ class Checkpoints {
   bool is_requested() const { return requested_; }
   bool is_installing() const { return installation_ != CheckpointId(); }
   // The bytes applied since the checkpoint in flight began. They stay in memory.
-  std::uint64_t backlog_bytes() const { return under_way_ ? bytes_ : 0; }
+  std::uint64_t backlog_bytes() const { return in_flight_ ? bytes_ : 0; }
 
   // Returns the space that will be left once state.db holds all applied entries.
   DiskSpace WithoutBacklog(DiskSpace space) const;
 
  private:
-  struct UnderWay {
+  struct InFlight {
     CheckpointId id;
     Index index;
     std::uint64_t bytes = 0;  // applied since the previous checkpoint
     std::uint64_t row = 0;
   };
 
-  void Take(kv::Machine& machine);
-  void StartCounting();
+  void CollectDelta(kv::Machine& machine);
+  void ResetCounters();
 
   std::uint64_t entries_max_;
   std::uint64_t bytes_max_;
   Index stored_;
   std::uint64_t stored_row_ = 0;
   CheckpointId last_id_;
-  std::optional<UnderWay> under_way_;
+  std::optional<InFlight> in_flight_;
   CheckpointId installation_;  // the last chunk, while it is in flight; otherwise 0
   // Applied since the last checkpoint began.
   std::uint64_t entries_ = 0;
   std::uint64_t bytes_ = 0;
   std::uint64_t removed_bytes_ = 0;
   // The first checkpoint is due earlier by these amounts.
-  std::uint64_t entries_ahead_;
-  std::uint64_t bytes_ahead_;
+  std::uint64_t stagger_entries_;
+  std::uint64_t stagger_bytes_;
   bool requested_ = false;
   // The changes collected for the next checkpoint, and the values of entries_ and bytes_ that they cover.
   std::vector<kv::Delta> deltas_;
   std::uint64_t taken_entries_ = 0;
   std::uint64_t taken_bytes_ = 0;
-  std::uint64_t room_ = std::numeric_limits<std::uint64_t>::max();  // on the disk
+  std::uint64_t free_bytes_ = std::numeric_limits<std::uint64_t>::max();  // on the disk
 };
 
 }  // namespace lockstep

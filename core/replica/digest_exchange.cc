@@ -9,17 +9,17 @@ namespace lockstep {
 void DigestExchange::EntryApplied(const raft::Entry& entry, const kv::Machine& machine) {
   // A no-op marks an election, so members that start with different data are compared immediately.
   if (entry.index.value % interval_ == 0 || entry.kind == raft::EntryKind::kNoOp) {
-    watch_.Note({machine.applied_index(), machine.summary().digest});
+    checker_.Note({machine.applied_index(), machine.summary().digest});
   }
 }
 
-void DigestExchange::NoteIfIdle(const kv::Machine& machine, const raft::Node& node) {
+void DigestExchange::RecordIfIdle(const kv::Machine& machine, const raft::Node& node) {
   if (idle_at_ != machine.applied_index()) {
     idle_at_ = machine.applied_index();
     idle_since_ = node.now();
-  } else if (watch_.latest().index < idle_at_ && !machine.is_applying() &&
+  } else if (checker_.latest().index < idle_at_ && !machine.is_applying() &&
              node.now() >= idle_since_ + node.config().heartbeat_interval) {
-    watch_.NoteIdle({idle_at_, machine.summary().digest});
+    checker_.NoteIdle({idle_at_, machine.summary().digest});
   }
 }
 
@@ -36,7 +36,7 @@ void DigestExchange::Receive(const raft::Message& message, const raft::Node& nod
   }
   if (append != nullptr) {
     if (message.from == node.leader()) {
-      watch_.Learned(message.state);
+      checker_.Learned(message.state);
     }
   } else if (node.role() == raft::Role::kLeader &&
              std::holds_alternative<raft::AppendEntriesReply>(message.body)) {
@@ -44,27 +44,27 @@ void DigestExchange::Receive(const raft::Message& message, const raft::Node& nod
     const raft::Member* const member = membership.Find(message.from);
     if (member != nullptr &&
         (member->incarnation == Incarnation() || member->incarnation == message.incarnation)) {
-      watch_.Reported(message.from, message.state);
-      agreed_ = watch_.Agree(node.config().id, membership);
+      checker_.Reported(message.from, message.state);
+      agreed_ = checker_.Agree(node.config().id, membership);
     }
   }
 }
 
 void DigestExchange::AddTo(std::vector<raft::Message>& messages, const raft::Node& node) {
-  if (reports_of_ != node.current_term()) {
-    reports_of_ = node.current_term();
-    watch_.ForgetReports();
+  if (reports_term_ != node.current_term()) {
+    reports_term_ = node.current_term();
+    checker_.ForgetReports();
     agreed_ = {};
   }
   if (node.role() == raft::Role::kLeader) {
-    disputed_ = watch_.Disputed(agreed_.index, node.membership().membership);
+    disputed_ = checker_.Disputed(agreed_.index, node.membership().membership);
   }
   for (raft::Message& message : messages) {
     if (auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
       append->disputed = disputed_;
       message.state = agreed_;
     } else if (std::holds_alternative<raft::AppendEntriesReply>(message.body)) {
-      message.state = watch_.latest();
+      message.state = checker_.latest();
     }
   }
 }

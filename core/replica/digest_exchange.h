@@ -25,9 +25,9 @@ class DigestExchange {
   void EntryApplied(const raft::Entry& entry, const kv::Machine& machine);
   // Records the current digest once nothing has been applied for a heartbeat interval, since all members of an idle
   // cluster are at the same index. Call it for each message.
-  void NoteIfIdle(const kv::Machine& machine, const raft::Node& node);
+  void RecordIfIdle(const kv::Machine& machine, const raft::Node& node);
   // Discards the recorded digests.
-  void SnapshotApplied() { watch_.Forget(); }
+  void SnapshotApplied() { checker_.Forget(); }
 
   // Processes the digest in `message`. REQUIRES: `node` has received the message.
   void Receive(const raft::Message& message, const raft::Node& node);
@@ -36,17 +36,17 @@ class DigestExchange {
   void AddTo(std::vector<raft::Message>& messages, const raft::Node& node);
 
   // Describes the divergence, once this replica is known to have diverged.
-  const std::optional<std::string>& diverged() const { return watch_.diverged(); }
+  const std::optional<std::string>& diverged() const { return checker_.diverged(); }
 
   // The index at which digests differ and none has a quorum, according to the last leader; 0 if there is none.
   Index disputed() const { return disputed_; }
 
-  std::size_t size() const { return watch_.size(); }
+  std::size_t size() const { return checker_.size(); }
 
  private:
   std::uint64_t interval_;
-  DigestWatch watch_;
-  Term reports_of_;           // the term in which followers reported
+  DigestWatch checker_;
+  Term reports_term_;         // the term in which followers reported
   raft::StateDigest agreed_;  // the quorum's digest, which this leader sends
   Index disputed_;
   Index idle_at_;

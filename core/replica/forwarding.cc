@@ -11,7 +11,7 @@ namespace {
 // This exceeds the number of commands whose duplicates can still be in flight.
 constexpr std::size_t kSeenMax = 65'536;
 
-std::uint64_t BytesOf(const Forwarding::Received& received) {
+std::uint64_t HeldBytesOf(const Forwarding::Received& received) {
   return sizeof(received) + received.forward.command.size();
 }
 
@@ -23,28 +23,28 @@ void Forwarding::Add(const Request& request, Bytes command, Requests& requests) 
                      .deadline = request.deadline,
                      .command = std::move(command),
                      .waits_for_leader = request.waits_for_leader,
-                     .is_repeatable = request.waits_for_leader &&
+                     .is_idempotent = request.waits_for_leader &&
                                       (std::holds_alternative<kv::RenewLease>(request.body) ||
                                        std::holds_alternative<kv::LogIn>(request.body))});
 }
 
 void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
-  Remember(node);
+  UpdateSeenTerm(node);
   if (size() == 0) {
     return;
   }
   const NodeId leader = node.leader();
-  const bool has_changed = leader != asked_of_ || node.current_term() != asked_in_;
-  if (has_changed && !asked_.empty()) {
-    for (auto each = asked_.begin(); each != asked_.end();) {
+  const bool has_changed = leader != sent_to_ || node.current_term() != sent_term_;
+  if (has_changed && !in_flight_.empty()) {
+    for (auto each = in_flight_.begin(); each != in_flight_.end();) {
       const auto next = std::next(each);
-      if (each->second.waits_for_leader && !each->second.is_repeatable) {
-        late_.insert(asked_.extract(each));
+      if (each->second.waits_for_leader && !each->second.is_idempotent) {
+        late_.insert(in_flight_.extract(each));
       }
       each = next;
     }
     late_until_ = node.now() + node.config().election_timeout / 2;
-    GiveUp(std::exchange(asked_, {}), "the leader has changed", node, requests);
+    GiveUp(std::exchange(in_flight_, {}), "the leader has changed", node, requests);
   }
   if (node.now() >= late_until_) {
     GiveUp(std::exchange(late_, {}), "the leader has changed", node, requests);
@@ -52,11 +52,11 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
   // The response travels on the leader's connection, whose loss is not reported here. A leader that holds the command
   // behind a checkpoint has transferred leadership by then.
   const Duration timeout = node.config().disk_stall_timeout + node.config().election_timeout * 2;
-  Asked unanswered;
-  while (!asked_.empty() && node.now() >= asked_.begin()->second.sent + timeout) {
-    unanswered.insert(asked_.extract(asked_.begin()));
+  CommandsByNumber timed_out;
+  while (!in_flight_.empty() && node.now() >= in_flight_.begin()->second.sent + timeout) {
+    timed_out.insert(in_flight_.extract(in_flight_.begin()));
   }
-  GiveUp(std::move(unanswered), "the leader has not responded", node, requests);
+  GiveUp(std::move(timed_out), "the leader has not responded", node, requests);
   if (has_changed || node.now() >= deferred_until_) {
     unsent_.insert(unsent_.begin(), deferred_.begin(), deferred_.end());
     deferred_.clear();
@@ -66,22 +66,23 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
     const auto has_expired = [&](const Command& each) { return !requests.Holds(each.request); };
     std::erase_if(unsent_, has_expired);
     std::erase_if(deferred_, has_expired);
-    for (Asked* const asked : {&asked_, &late_}) {
-      std::erase_if(*asked, [&](const auto& each) { return has_expired(each.second); });
+    for (CommandsByNumber* const commands : {&in_flight_, &late_}) {
+      std::erase_if(*commands, [&](const auto& each) { return has_expired(each.second); });
     }
   }
-  if (!unsent_.empty() && leader != NodeId() && leader != node.config().id && leader != refusing_) {
+  if (!unsent_.empty() && leader != NodeId() && leader != node.config().id &&
+      leader != unreachable_leader_) {
     Send(std::exchange(unsent_, {}), node, requests);
   }
 }
 
-void Forwarding::Remember(const raft::Node& node) {
+void Forwarding::UpdateSeenTerm(const raft::Node& node) {
   const bool leads = node.role() == raft::Role::kLeader;
-  led_at_ = leads ? node.now() : led_at_;
-  const Term term = leads                                                   ? node.current_term()
-                    : node.now() < led_at_ + node.config().election_timeout ? seen_in_
-                                                                            : Term();
-  if (std::exchange(seen_in_, term) != term) {
+  last_led_at_ = leads ? node.now() : last_led_at_;
+  const Term term = leads ? node.current_term()
+                    : node.now() < last_led_at_ + node.config().election_timeout ? seen_term_
+                                                                                 : Term();
+  if (std::exchange(seen_term_, term) != term) {
     seen_.clear();
     seen_in_order_.clear();
     TakeHeld();  // their senders have given up
@@ -90,15 +91,15 @@ void Forwarding::Remember(const raft::Node& node) {
 
 void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
                       const Requests& requests) {
-  asked_of_ = node.leader();
-  asked_in_ = node.current_term();
+  sent_to_ = node.leader();
+  sent_term_ = node.current_term();
   for (Command& command : commands) {
     if (requests.Holds(command.request)) {  // else its deadline has passed
       ++number_;
       messages_.push_back(
-          node.MakeMessage(asked_of_, asked_in_, raft::Forward{number_, command.command}));
+          node.MakeMessage(sent_to_, sent_term_, raft::Forward{number_, command.command}));
       command.sent = node.now();
-      asked_.emplace(number_, std::move(command));
+      in_flight_.emplace(number_, std::move(command));
     }
   }
 }
@@ -111,14 +112,15 @@ void Forwarding::Defer(Command command, const raft::Node& node) {
 }
 
 void Forwarding::MessagesLost(NodeId peer, const raft::Node& node, Requests& requests) {
-  if (peer == asked_of_) {
-    GiveUp(std::exchange(asked_, {}), "the connection to the leader was lost", node, requests);
+  if (peer == sent_to_) {
+    GiveUp(std::exchange(in_flight_, {}), "the connection to the leader was lost", node, requests);
   }
 }
 
-void Forwarding::GiveUp(Asked asked, const char* why, const raft::Node& node, Requests& requests) {
-  for (auto& [number, command] : asked) {
-    if (command.is_repeatable) {
+void Forwarding::GiveUp(CommandsByNumber commands, const char* why, const raft::Node& node,
+                        Requests& requests) {
+  for (auto& [number, command] : commands) {
+    if (command.is_idempotent) {
       Defer(std::move(command), node);
     } else if (requests.Withdraw(command.request)) {
       requests.Refuse(command.request, RefusalKind::kUnknown, why);
@@ -126,7 +128,8 @@ void Forwarding::GiveUp(Asked asked, const char* why, const raft::Node& node, Re
   }
 }
 
-std::vector<Forwarding::Command> Forwarding::TakeOwn(const raft::Node& node, Requests& requests) {
+std::vector<Forwarding::Command> Forwarding::TakeQueuedIfLeader(const raft::Node& node,
+                                                                Requests& requests) {
   std::vector<Command> own;
   if (unsent_.empty() || node.role() != raft::Role::kLeader || node.is_transferring()) {
     return own;
@@ -139,37 +142,37 @@ std::vector<Forwarding::Command> Forwarding::TakeOwn(const raft::Node& node, Req
   return own;
 }
 
-void Forwarding::Learned(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
-                         Requests& requests) {
-  auto found = (asked_.contains(reply.number) ? asked_ : late_).extract(reply.number);
+void Forwarding::HandleReply(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
+                             Requests& requests) {
+  auto found = (in_flight_.contains(reply.number) ? in_flight_ : late_).extract(reply.number);
   if (found.empty()) {
     return;
   }
-  Command& asked = found.mapped();
-  const bool was_overtaken = reply.refusal == 0 && reply.position.index <= applied;
-  if ((asked.waits_for_leader &&
+  Command& command = found.mapped();
+  const bool was_applied = reply.refusal == 0 && reply.position.index <= applied;
+  if ((command.waits_for_leader &&
        static_cast<RefusalKind>(reply.refusal) == RefusalKind::kNotLeader) ||
-      (asked.is_repeatable && was_overtaken)) {
-    Defer(std::move(asked), node);
+      (command.is_idempotent && was_applied)) {
+    Defer(std::move(command), node);
     return;
   }
-  if (!requests.Withdraw(asked.request)) {
+  if (!requests.Withdraw(command.request)) {
     return;  // its deadline has passed
   }
   if (reply.refusal != 0) {
-    requests.Answer(asked.request, Refusal{.kind = static_cast<RefusalKind>(reply.refusal),
-                                           .leader = node.leader(),
-                                           .text = reply.text});
-  } else if (was_overtaken) {
-    requests.Refuse(asked.request, RefusalKind::kUnknown,
+    requests.Respond(command.request, Refusal{.kind = static_cast<RefusalKind>(reply.refusal),
+                                              .leader = node.leader(),
+                                              .text = reply.text});
+  } else if (was_applied) {
+    requests.Refuse(command.request, RefusalKind::kUnknown,
                     "the command was applied, but its result did not reach this member");
   } else {
-    requests.Accept(asked.request, asked.deadline, AwaitsEntry{reply.position});
+    requests.Accept(command.request, command.deadline, AwaitsEntry{reply.position});
   }
 }
 
 bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
-  if (seen_in_ != term) {
+  if (seen_term_ != term) {
     return false;
   }
   const std::pair key(from, command.number);
@@ -184,22 +187,22 @@ bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
   return true;
 }
 
-void Forwarding::Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node) {
-  messages_.push_back(node.MakeMessage(from, seen_in_, reply));
+void Forwarding::Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node) {
+  messages_.push_back(node.MakeMessage(from, seen_term_, reply));
 }
 
 void Forwarding::Hold(Received received, const raft::Node& node) {
-  held_bytes_ += BytesOf(received);
+  held_bytes_ += HeldBytesOf(received);
   held_.push_back(std::move(received));
   while (held_.size() > 1 && held_bytes_ > node.config().uncommitted_bytes_max) {
     const Received& oldest = held_.front();
-    Answer(oldest.from,
-           {.number = oldest.forward.number,
-            .position = {},
-            .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
-            .text = "too many writes wait for a checkpoint of the leader"},
-           node);
-    held_bytes_ -= BytesOf(oldest);
+    Respond(oldest.from,
+            {.number = oldest.forward.number,
+             .position = {},
+             .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
+             .text = "too many writes wait for a checkpoint of the leader"},
+            node);
+    held_bytes_ -= HeldBytesOf(oldest);
     held_.pop_front();
   }
 }

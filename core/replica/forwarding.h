@@ -43,22 +43,24 @@ class Forwarding {
   // Gives up on the commands in flight to `peer`, which may have been lost.
   void MessagesLost(NodeId peer, const raft::Node& node, Requests& requests);
   // After the leader refuses a connection, commands stay queued until it is heard from, so their outcome stays certain.
-  void LeaderRefuses(NodeId leader) { refusing_ = leader; }
-  void Heard(NodeId peer) { refusing_ = peer == refusing_ ? NodeId() : refusing_; }
+  void LeaderUnreachable(NodeId leader) { unreachable_leader_ = leader; }
+  void HeardFrom(NodeId peer) {
+    unreachable_leader_ = peer == unreachable_leader_ ? NodeId() : unreachable_leader_;
+  }
   struct Command {
     RequestId request;
     Instant deadline;
     Bytes command;
     bool waits_for_leader = false;
-    bool is_repeatable = false;  // executing it twice does no harm
+    bool is_idempotent = false;  // executing it twice does no harm
     Instant sent = {};
   };
   // If this node has become the leader, withdraws and returns the queued commands for it to propose.
-  std::vector<Command> TakeOwn(const raft::Node& node, Requests& requests);
+  std::vector<Command> TakeQueuedIfLeader(const raft::Node& node, Requests& requests);
 
   // Handles the leader's response. `applied` is the index of the last entry that was applied here.
-  void Learned(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
-               Requests& requests);
+  void HandleReply(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
+                   Requests& requests);
 
   // When Proceed() next has something to do without another input.
   Instant next_deadline() const { return late_.empty() ? Instant::Never() : late_until_; }
@@ -68,7 +70,7 @@ class Forwarding {
   // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is not a
   // duplicate.
   bool IsNew(NodeId from, const raft::Forward& command, Term term);
-  void Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
+  void Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
   struct Received {
     NodeId from;
@@ -84,38 +86,39 @@ class Forwarding {
   void AddTo(std::vector<raft::Message>& messages);
 
   std::size_t size() const {
-    return unsent_.size() + deferred_.size() + asked_.size() + late_.size();
+    return unsent_.size() + deferred_.size() + in_flight_.size() + late_.size();
   }
   std::size_t seen() const { return seen_.size(); }
   std::size_t held() const { return held_.size(); }
 
  private:
-  using Asked = std::map<std::uint64_t, Command>;  // by command number
+  using CommandsByNumber = std::map<std::uint64_t, Command>;  // by command number
 
-  void Remember(const raft::Node& node);
+  void UpdateSeenTerm(const raft::Node& node);
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
   // Queues the command for a retry after a delay, or with the next leader.
   void Defer(Command command, const raft::Node& node);
-  void GiveUp(Asked asked, const char* why, const raft::Node& node, Requests& requests);
+  void GiveUp(CommandsByNumber commands, const char* why, const raft::Node& node,
+              Requests& requests);
 
   std::uint64_t number_;
   std::deque<Command> unsent_;
   std::deque<Command> deferred_;
   Instant deferred_until_;
-  Asked asked_;
-  Asked late_;  // sent to a former leader, which may still respond
+  CommandsByNumber in_flight_;
+  CommandsByNumber late_;  // sent to a former leader, which may still respond
   Instant late_until_;
-  NodeId asked_of_;
-  Term asked_in_;
-  NodeId refusing_;
+  NodeId sent_to_;
+  Term sent_term_;
+  NodeId unreachable_leader_;
 
   // The (sender, number) of the commands received in seen_term_, for deduplication.
   std::set<std::pair<NodeId, std::uint64_t>> seen_;
   std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
   std::deque<Received> held_;
   std::uint64_t held_bytes_ = 0;
-  Term seen_in_;
-  Instant led_at_;
+  Term seen_term_;
+  Instant last_led_at_;
 
   std::vector<raft::Message> messages_;
 };

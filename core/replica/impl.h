@@ -70,28 +70,28 @@ class Replica::Impl {
   void Advance(Instant now) {
     node_.Advance(now);
     requests_.Expire(now);
-    LetTimePass(now);
+    TickIfDue(now);
     Maintain();
     TransferIfCheckpointStalls();
     const bool was_applying = is_applying();
     Proceed();
     if (was_applying) {
-      LetTimePass(now);  // an entry that has waited may have made a tick due
+      TickIfDue(now);  // an entry that has waited may have made a tick due
     }
   }
 
   void Receive(const raft::Message& message, Instant now) {
     node_.Receive(message, now);
-    digests_.NoteIfIdle(machine_, node_);
+    digests_.RecordIfIdle(machine_, node_);
     digests_.Receive(message, node_);
-    forwarding_.Heard(message.from);
+    forwarding_.HeardFrom(message.from);
     if (IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         if (forwarding_.IsNew(message.from, *forward, message.term)) {
-          ProposeFor({message.from, *forward}, now);
+          ProposeForwarded({message.from, *forward}, now);
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        forwarding_.Learned(*reply, node_, begun(), requests_);
+        forwarding_.HandleReply(*reply, node_, last_started(), requests_);
       }
     }
     Proceed();
@@ -100,7 +100,7 @@ class Replica::Impl {
   void ConnectionRefused(NodeId peer, Instant now) {
     node_.ConnectionRefused(peer, now);
     if (config_.raft.fast_failover && node_.leader() == peer) {
-      forwarding_.LeaderRefuses(peer);
+      forwarding_.LeaderUnreachable(peer);
     }
     Proceed();
   }
@@ -212,7 +212,7 @@ class Replica::Impl {
     const bool was_short = reserve_.is_short();
     const bool log_was_short = reserve_.log_is_short();
     disk_ = space;
-    checkpoints_.DiskHas(space);
+    checkpoints_.SetDiskSpace(space);
     reserve_.Measured(checkpoints_.WithoutBacklog(space),
                       node_.log().last_index().value - node_.log().base().index.value,
                       node_.log().bytes(), machine_.store().history().live_bytes(),
@@ -301,8 +301,8 @@ class Replica::Impl {
 
  private:
   // The values that are compared before and after an entry is applied.
-  struct Marks {
-    static Marks Of(const kv::Machine& machine) {
+  struct ApplyMarks {
+    static ApplyMarks Of(const kv::Machine& machine) {
       const kv::History& history = machine.store().history();
       return {history.compacted(), history.erased_bytes(),
               machine.store().kept_value_bytes() + machine.hosted().saved_bytes(),
@@ -317,7 +317,7 @@ class Replica::Impl {
   Index applied() const { return machine_.applied_index(); }
   // The last entry that has started to apply. No request can begin to wait for it or an earlier entry, because results
   // are built only if a request was waiting at the start.
-  Index begun() const { return machine_.is_applying() ? applied().Next() : applied(); }
+  Index last_started() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
@@ -387,9 +387,9 @@ class Replica::Impl {
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
   // Proposes a command that a follower has forwarded, and responds to the follower.
-  void ProposeFor(Forwarding::Received received, Instant now);
+  void ProposeForwarded(Forwarding::Received received, Instant now);
   // Proposes the commands that were queued for forwarding when this node became the leader.
-  void ProposeOwn();
+  void ProposeQueued();
 
   // ---- Processing after each input (impl_apply.cc)
 
@@ -408,14 +408,14 @@ class Replica::Impl {
   void Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
   void Maintain();
   void TransferIfCheckpointStalls();
-  void LetTimePass(Instant now);
+  void TickIfDue(Instant now);
   void Installed(kv::Machine machine, Instant now);
   // Must be called after machine_ is loaded or replaced.
   void ConfigureMachine();
 
   // A follower serves requests and watches from its applied state. While it has any, it requests the commit index
   // without waiting for the next heartbeat.
-  void AskForCommits(std::vector<raft::Message>& messages) const {
+  void RequestCommitNotices(std::vector<raft::Message>& messages) const {
     if (requests_.size() == 0 && watches_.size() == 0) {
       return;
     }
@@ -427,9 +427,9 @@ class Replica::Impl {
   }
 
   // A diverged node has only one effect: it reports the reason, once.
-  Effects TellDivergence() {
+  Effects ReportDivergence() {
     Effects effects;
-    if (!std::exchange(told_divergence_, true)) {
+    if (!std::exchange(reported_divergence_, true)) {
       effects.diverged = diverged_;
     }
     return effects;
@@ -443,7 +443,7 @@ class Replica::Impl {
 
   ValueLoads loads_;
   Applier applier_;
-  Marks before_entry_;
+  ApplyMarks before_entry_;
   Instant next_maintenance_ = config_.maintenance_interval == Duration()
                                   ? Instant::Never()
                                   : node_.now() + config_.maintenance_interval;
@@ -467,7 +467,7 @@ class Replica::Impl {
 
   std::optional<std::string> cannot_apply_;
   std::optional<std::string> diverged_;  // the reason, once this replica has diverged
-  bool told_divergence_ = false;
+  bool reported_divergence_ = false;
 
   Effects effects_;
 };

@@ -17,28 +17,28 @@ namespace lockstep {
 void Replica::Impl::Proceed() {
   administration_.Proceed(node_.now(), node_, requests_);
   forwarding_.Proceed(node_, requests_);
-  ProposeOwn();
+  ProposeQueued();
   Apply();
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
   ReleaseHeld();
-  reads_.AskAgain(node_, requests_);
-  reads_.Answer(machine_, clock_.Now(node_), requests_);
+  reads_.RetryLeaderless(node_, requests_);
+  reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   Resume();
   commit_notice_.Proceed(node_);
-  const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
-  const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
-  if (old && node_.role() == raft::Role::kLeader) {
+  const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
+  const std::optional<Revision> compact_to = retention_.Due(machine_, free_bytes, node_.now());
+  if (compact_to && node_.role() == raft::Role::kLeader) {
     // If the proposal is refused, Retention returns the revision again.
     const auto proposed =
-        node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
-                                                               ? kv::Credentials::Member()
-                                                               : kv::Credentials()),
+        node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, machine_.auth().is_enabled()
+                                                                      ? kv::Credentials::Member()
+                                                                      : kv::Credentials()),
                       node_.now());
     if (const auto* position = std::get_if<raft::LogPosition>(&proposed);
-        position != nullptr && retention_.IsEarly(*old)) {
+        position != nullptr && retention_.IsEarly(*compact_to)) {
       Emit(Event::Kind::kHistoryDropped, position->index,
-           "history before revision " + std::to_string(old->value) +
+           "history before revision " + std::to_string(compact_to->value) +
                " is compacted early: it takes " +
                std::to_string(machine_.store().history().past_bytes()) +
                " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
@@ -82,7 +82,7 @@ void Replica::Impl::ReleaseHeld() {
 void Replica::Impl::ReleaseForwards() {
   if (forwarding_.held() > 0) {
     for (Forwarding::Received& received : forwarding_.TakeHeld()) {
-      ProposeFor(std::move(received), node_.now());
+      ProposeForwarded(std::move(received), node_.now());
     }
   }
 }
@@ -114,8 +114,8 @@ void Replica::Impl::Apply() {
       if (!MayStart(node_.log().At(applied().Next()))) {
         break;
       }
-      reads_.Overtake({}, requests_);
-      before_entry_ = Marks::Of(machine_);
+      reads_.Preempt({}, requests_);
+      before_entry_ = ApplyMarks::Of(machine_);
     }
     if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
       break;
@@ -127,7 +127,7 @@ void Replica::Impl::Apply() {
   }
   machine_.ForgetExpected();
   checkpoints_.TakeKeyRows(machine_, config_.slice_units);
-  proposed_.ForgetUpTo(applied());
+  proposed_.EraseUpTo(applied());
   replay_.Applied(machine_);
 }
 
@@ -158,7 +158,7 @@ bool Replica::Impl::MayStart(const raft::Entry& entry) {
       return false;
     }
   }
-  return !reads_.HoldsBack(compact == nullptr ? Revision() : compact->revision, requests_);
+  return !reads_.BlocksApply(compact == nullptr ? Revision() : compact->revision, requests_);
 }
 
 bool Replica::Impl::CanApply() {
@@ -171,9 +171,9 @@ bool Replica::Impl::CanApply() {
 }
 
 void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
-  const Marks after = Marks::Of(machine_);
+  const ApplyMarks after = ApplyMarks::Of(machine_);
   if (after.compacted != before_entry_.compacted) {
-    reads_.Overtake(after.compacted, requests_);
+    reads_.Preempt(after.compacted, requests_);
   }
   // The next entries erase compacted versions, or change keys that a watch may no longer read.
   if (after.compacted != before_entry_.compacted || after.auth != before_entry_.auth) {
@@ -197,7 +197,7 @@ void Replica::Impl::Maintain() {
   }
 }
 
-void Replica::Impl::LetTimePass(Instant now) {
+void Replica::Impl::TickIfDue(Instant now) {
   if (now < clock_.NextTick(node_, machine_)) {
     return;
   }
@@ -227,7 +227,7 @@ void Replica::Impl::ConfigureMachine() {
 
 void Replica::Impl::Installed(kv::Machine machine, Instant now) {
   applier_.Abandon();
-  reads_.Overtake({kv::kUnlimited}, requests_);
+  reads_.Preempt({kv::kUnlimited}, requests_);
   machine_ = std::move(machine);
   ConfigureMachine();
   watches_.Installed(machine_);

@@ -17,7 +17,7 @@ namespace lockstep {
 namespace {
 
 // Returns an error message, or an empty string if the request is well-formed and within the limits.
-std::string Problem(const Request& request, const Limits& limits) {
+std::string ValidateRequest(const Request& request, const Limits& limits) {
   return std::visit(
       [&](const auto& body) {
         using T = std::decay_t<decltype(body)>;
@@ -68,7 +68,7 @@ kv::Command TakeCommand(Request& request) {
 void Replica::Impl::Submit(Request request, Instant now) {
   CORE_ASSERT(!requests_.Holds(request.id));
   node_.TimeIs(now);
-  std::string problem = Problem(request, config_.limits);
+  std::string problem = ValidateRequest(request, config_.limits);
   if (!problem.empty()) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
@@ -81,10 +81,10 @@ void Replica::Impl::Submit(Request request, Instant now) {
   } else if (node_.role() != raft::Role::kLeader && NeedsNewEntries(request) &&
              (node_.DiskStalls() ||
               (CheckpointStalls(now) && std::holds_alternative<kv::Transact>(request.body)))) {
-    requests_.Answer(request.id, Refusal{.kind = RefusalKind::kNotLeader,
-                                         .leader = node_.leader(),
-                                         .text = kDiskStalled,
-                                         .is_disk_stalled = true});
+    requests_.Respond(request.id, Refusal{.kind = RefusalKind::kNotLeader,
+                                          .leader = node_.leader(),
+                                          .text = kDiskStalled,
+                                          .is_disk_stalled = true});
   } else {
     Begin(std::move(request), now);
   }
@@ -108,7 +108,7 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
     }
     if (!conflict.empty()) {
       if (const auto denial = machine_.Authorize(request.credentials).Check(*read)) {
-        requests_.Answer(request.id, kv::CommandResult(*denial));
+        requests_.Respond(request.id, kv::CommandResult(*denial));
       } else {
         requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(conflict));
       }
@@ -134,7 +134,7 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
       request.credentials != kv::Credentials::Member() && !is_confirmed) {
     reads_.Confirm(std::move(request), node_, requests_);
   } else if (const auto denial = machine_.Authorize(request.credentials).RequireRoot()) {
-    requests_.Answer(request.id, kv::CommandResult(*denial));
+    requests_.Respond(request.id, kv::CommandResult(*denial));
   } else if (std::holds_alternative<TransferLeadership>(request.body)) {
     administration_.Transfer(request, now, node_, requests_);
   } else {
@@ -149,7 +149,7 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
           ? machine_.Authorize(request.credentials).Check(kv::ViewOf(command))
           : std::nullopt;
   if (denial && is_confirmed) {
-    requests_.Answer(request.id, kv::CommandResult(*denial));
+    requests_.Respond(request.id, kv::CommandResult(*denial));
     return;
   }
   if (denial) {
@@ -180,7 +180,7 @@ void Replica::Impl::Propose(const Request& request, const kv::Command& command, 
   const std::variant<raft::LogPosition, Refusal> proposed =
       Propose(command, request.credentials, now);
   if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
-    requests_.Answer(request.id, *refusal);
+    requests_.Respond(request.id, *refusal);
   } else {
     requests_.Accept(request.id, request.deadline,
                      AwaitsEntry{std::get<raft::LogPosition>(proposed)});
@@ -197,9 +197,9 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
     return NotLeader();
   }
   const auto* transact = std::get_if<kv::Transact>(&command);
-  if (const auto position = transact == nullptr
-                                ? std::nullopt
-                                : proposed_.Find(*transact, credentials, node_.log(), begun())) {
+  if (const auto position = transact == nullptr ? std::nullopt
+                                                : proposed_.Find(*transact, credentials,
+                                                                 node_.log(), last_started())) {
     return *position;
   }
   if (std::string conflict = transact == nullptr ? "" : ConflictWithMachine(*transact);
@@ -278,7 +278,7 @@ Refusal Replica::Impl::NotLeader() const {
           .text = "this node is not the leader"};
 }
 
-void Replica::Impl::ProposeFor(Forwarding::Received received, Instant now) {
+void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
@@ -298,17 +298,17 @@ void Replica::Impl::ProposeFor(Forwarding::Received received, Instant now) {
   } else {
     reply.position = std::get<raft::LogPosition>(proposed);
   }
-  forwarding_.Answer(received.from, reply, node_);
+  forwarding_.Respond(received.from, reply, node_);
 }
 
-void Replica::Impl::ProposeOwn() {
-  for (const Forwarding::Command& own : forwarding_.TakeOwn(node_, requests_)) {
-    Request request{.id = own.request,
-                    .deadline = own.deadline,
+void Replica::Impl::ProposeQueued() {
+  for (const Forwarding::Command& queued : forwarding_.TakeQueuedIfLeader(node_, requests_)) {
+    Request request{.id = queued.request,
+                    .deadline = queued.deadline,
                     .body = {},
                     .forwards = true,
-                    .waits_for_leader = own.waits_for_leader};
-    kv::Command command = *kv::DecodeCommand(own.command.view(), &request.credentials);
+                    .waits_for_leader = queued.waits_for_leader};
+    kv::Command command = *kv::DecodeCommand(queued.command.view(), &request.credentials);
     if (auto* const transact = std::get_if<kv::Transact>(&command); transact && BlocksWrites()) {
       request.body = std::move(*transact);
       held_.Hold(std::move(request), requests_);

@@ -29,27 +29,27 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
     return Instant::Never();
   }
   if (machine.store().history().is_sweeping()) {
-    return std::max(written_at_ + kSweepPause, try_again_);
+    return std::max(written_at_ + kSweepPause, retry_at_);
   }
   const std::optional<ClusterTime> expiry = machine.NextExpiry();
   const ClusterTime written = node.log().last_time();
   if (!expiry || *expiry <= written) {
     return Instant::Never();  // nothing expires, or the entry that does it is in the log
   }
-  constexpr std::uint64_t kLookAgain = kSessionTimeToLiveMax.ns;
+  constexpr std::uint64_t kWaitNsMax = kSessionTimeToLiveMax.ns;
   const Duration left = {
-      static_cast<std::int64_t>(std::min(expiry->value - written.value, kLookAgain))};
+      static_cast<std::int64_t>(std::min(expiry->value - written.value, kWaitNsMax))};
   expiry_at_ = written_at_ + left;
   // Ticks do not pile up behind an entry that is slow to commit.
   const bool is_idle = node.commit_index() == written_.index;
   const Duration pause = is_idle ? std::min(left, kTickInterval) : left;
-  return std::max({written_at_ + pause, next_end_, try_again_});
+  return std::max({written_at_ + pause, next_expiry_tick_, retry_at_});
 }
 
 ClusterTime LogClock::Now(const raft::Node& node) const {
   const bool is_new = written_ != node.log().last();
-  const Duration passed = is_new ? Duration() : std::max(node.now() - written_at_, Duration());
-  return {node.log().last_time().value + static_cast<std::uint64_t>(passed.ns)};
+  const Duration elapsed = is_new ? Duration() : std::max(node.now() - written_at_, Duration());
+  return {node.log().last_time().value + static_cast<std::uint64_t>(elapsed.ns)};
 }
 
 }  // namespace lockstep

@@ -22,11 +22,11 @@ class LogClock {
   // Records a tick. Ticks for expiries are at least a second apart, so that sessions that expire together share one.
   void Ticked(Instant now) {
     if (now >= expiry_at_) {
-      next_end_ = now + Seconds(1);
+      next_expiry_tick_ = now + Seconds(1);
     }
   }
   // Records that the tick's proposal was refused. It is retried after `pause`.
-  void Refused(Instant now, Duration pause) { try_again_ = now + pause; }
+  void Refused(Instant now, Duration pause) { retry_at_ = now + pause; }
 
   // Estimates cluster time: the timestamp of the last entry, plus the local time since NextTick() first saw it.
   ClusterTime Now(const raft::Node& node) const;
@@ -36,8 +36,8 @@ class LogClock {
   Instant written_at_;         // when NextTick() first saw that entry
   Instant expiry_at_;          // of the first session or lease, by the local clock
   // The earliest times for the next expiry tick, and for any tick.
-  Instant next_end_;
-  Instant try_again_;
+  Instant next_expiry_tick_;
+  Instant retry_at_;
 };
 
 }  // namespace lockstep

@@ -29,7 +29,7 @@ void ProposedCommands::Close(SessionId session) {
   }
 }
 
-void ProposedCommands::ForgetUpTo(Index applied) {
+void ProposedCommands::EraseUpTo(Index applied) {
   for (; !keys_.empty() && keys_.front().first <= applied; keys_.pop_front()) {
     const auto found = positions_.find(keys_.front().second);
     if (found != positions_.end() && found->second.position.index <= applied) {

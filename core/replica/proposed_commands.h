@@ -32,7 +32,7 @@ class ProposedCommands {
 
   // The session's close was proposed: a later retry must not get the result of an entry before it.
   void Close(SessionId session);
-  void ForgetUpTo(Index applied);
+  void EraseUpTo(Index applied);
 
   std::size_t size() const { return positions_.size() + keys_.size(); }
 

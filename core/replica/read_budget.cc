@@ -18,7 +18,7 @@ bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   if (bytes <= 2 * admitted_bytes && !(has_exclusive_ && IsExclusive(lane, bytes))) {
     Reserve(id, lane, bytes);
     admitted_.at(id).admitted_bytes = admitted_bytes;
-  } else if (HasRoomFor(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
+  } else if (Fits(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
     Reserve(id, lane, bytes);
   } else if (was_admitted) {
     waiting_[lane].push_front({id, bytes});
@@ -46,7 +46,7 @@ std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
       queue.pop_front();
     }
     std::optional<RequestId> admitted;
-    if (!queue.empty() && HasRoomFor(lane, queue.front().bytes)) {
+    if (!queue.empty() && Fits(lane, queue.front().bytes)) {
       admitted = queue.front().id;
       Reserve(*admitted, lane, queue.front().bytes);
       queue.pop_front();
@@ -88,7 +88,7 @@ std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
   return std::min(BytesOf({client, false}) + BytesOf({client, true}), half());
 }
 
-bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
+bool ReadBudget::Fits(const Lane& lane, std::uint64_t bytes) const {
   if (has_exclusive_ && IsExclusive(lane, bytes)) {
     return false;
   }

@@ -66,7 +66,7 @@ class ReadBudget {
   std::uint64_t BytesOf(const Lane& lane) const;
   // Bytes beyond a client's share do not count, so that they do not block other clients.
   std::uint64_t CountedBytesOf(std::uint64_t client) const;
-  bool HasRoomFor(const Lane& lane, std::uint64_t bytes) const;
+  bool Fits(const Lane& lane, std::uint64_t bytes) const;
   void Reserve(RequestId id, const Lane& lane, std::uint64_t bytes);
   std::uint64_t half() const { return (bytes_max_ + 1) / 2; }
 

@@ -17,8 +17,8 @@ Effects Replica::Impl::TakeEffects() {
   if (node_.role() != raft::Role::kLeader) {
     ReleaseForwards();  // a leader that is removed steps down in that call
   }
-  reads_.Learned(from_node, node_.leader(), requests_);
-  reads_.Answer(machine_, clock_.Now(node_), requests_);
+  reads_.HandleReadIndexes(from_node, node_.leader(), requests_);
+  reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   if (from_node.transfer_ended) {
     administration_.TransferEnded(*from_node.transfer_ended, requests_);
   }
@@ -30,7 +30,7 @@ Effects Replica::Impl::TakeEffects() {
     effects_.state_writes.emplace_back(ForgetParts{});
   }
   digests_.AddTo(from_node.messages, node_);
-  AskForCommits(from_node.messages);
+  RequestCommitNotices(from_node.messages);
   forwarding_.AddTo(from_node.messages);
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
@@ -49,7 +49,7 @@ Effects Replica::Impl::TakeEffects() {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
   }
   if (diverged_) {
-    return TellDivergence();
+    return ReportDivergence();
   }
   effects.write = std::move(from_node.write);
   effects.messages = std::move(from_node.messages);
@@ -69,7 +69,7 @@ Effects Replica::Impl::TakeEffects() {
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
   effects.deadline =
       std::min(effects.deadline, std::max(next_maintenance_, node_.now() + Duration{1}));
-  if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed() ||
+  if (administration_.must_proceed() || reads_.MustRetryLeaderless(node_) || reads_.has_resumed() ||
       has_more_work) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }

@@ -84,7 +84,7 @@ Requests::Waiters::iterator Requests::FindWaiter(Index index, RequestId request)
   return waiters_.end();
 }
 
-void Requests::ForgetCommand(Waiters::iterator waiter) {
+void Requests::RemoveIfCommand(Waiters::iterator waiter) {
   if (!waiter->is_command) {
     return;
   }
@@ -95,7 +95,7 @@ void Requests::ForgetCommand(Waiters::iterator waiter) {
   waiters_.erase(waiter);
 }
 
-void Requests::Answer(RequestId id, decltype(Reply::result) result, bool is_counted) {
+void Requests::Respond(RequestId id, decltype(Reply::result) result, bool is_counted) {
   if (const auto found = pending_.find(id); found != pending_.end()) {
     const raft::LogPosition* const position = PositionOf(found->second.awaited);
     const Index index = position == nullptr ? Index() : position->index;
@@ -114,13 +114,13 @@ void Requests::Answer(RequestId id, decltype(Reply::result) result, bool is_coun
 }
 
 void Requests::Refuse(RequestId id, RefusalKind kind, std::string text) {
-  Answer(id, Refusal{.kind = kind, .leader = {}, .text = std::move(text)});
+  Respond(id, Refusal{.kind = kind, .leader = {}, .text = std::move(text)});
 }
 
 void Requests::RefuseNotLeader(RequestId id, NodeId leader) {
-  Answer(id, Refusal{.kind = RefusalKind::kNotLeader,
-                     .leader = leader,
-                     .text = "this node is not the leader"});
+  Respond(id, Refusal{.kind = RefusalKind::kNotLeader,
+                      .leader = leader,
+                      .text = "this node is not the leader"});
 }
 
 bool Requests::Withdraw(RequestId id) {
@@ -148,7 +148,7 @@ void Requests::Expire(Instant now) {
   while (!deadlines_.empty() && deadlines_.begin()->at <= now) {
     const Deadline due = *deadlines_.begin();
     if (const auto waiter = FindWaiter(due.index, due.request); waiter != waiters_.end()) {
-      ForgetCommand(waiter);
+      RemoveIfCommand(waiter);
     }
     Refuse(due.request, RefusalKind::kUnknown, "the deadline passed");
   }
@@ -161,7 +161,7 @@ void Requests::Cancel(RequestId id) {
     if (waiter == waiters_.end()) {
       return;
     }
-    ForgetCommand(waiter);
+    RemoveIfCommand(waiter);
   }
   Refuse(id, RefusalKind::kUnknown, "the request timed out or was canceled");
 }
@@ -171,9 +171,9 @@ Instant Requests::next_deadline() const {
 }
 
 void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
-  while (Await(entry.index)) {
+  while (HasWaiterUpTo(entry.index)) {
     const Waiter waiter = waiters_.front();
-    ForgetCommand(waiters_.begin());
+    RemoveIfCommand(waiters_.begin());
     if (waiter.position.term != entry.term) {
       Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
     } else if (!waiter.is_command) {
@@ -181,11 +181,11 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
       await_leaving_joint_.insert(waiter.request);
     } else {
       CORE_ASSERT(result.has_value());
-      if (!Await(entry.index)) {  // the common case: no other waiter needs the result
-        Answer(waiter.request, *std::move(result));
+      if (!HasWaiterUpTo(entry.index)) {  // the common case: no other waiter needs the result
+        Respond(waiter.request, *std::move(result));
         return;
       }
-      Answer(waiter.request, *result);
+      Respond(waiter.request, *result);
     }
   }
 }
@@ -197,7 +197,7 @@ void Requests::TermApplied(Term term) {
   oldest_term_ = term;
   for (const Waiter& waiter : Waiters(waiters_)) {
     if (waiter.position.term < term) {
-      ForgetCommand(FindWaiter(waiter.position.index, waiter.request));
+      RemoveIfCommand(FindWaiter(waiter.position.index, waiter.request));
       Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
     }
   }
@@ -207,17 +207,17 @@ void Requests::MembershipApplied(const raft::MembershipAt& now) {
   while (!await_leaving_joint_.empty()) {
     const RequestId id = *await_leaving_joint_.begin();
     const Incarnation added = std::get<AwaitsMembership>(pending_.at(id).awaited).added;
-    Answer(id, MembershipChanged{.membership = now,
-                                 .added = added == Incarnation()
-                                              ? NodeId()
-                                              : raft::FindIncarnation(now.membership, added)});
+    Respond(id, MembershipChanged{.membership = now,
+                                  .added = added == Incarnation()
+                                               ? NodeId()
+                                               : raft::FindIncarnation(now.membership, added)});
   }
 }
 
 void Requests::SnapshotApplied(Index applied) {
-  while (Await(applied)) {
+  while (HasWaiterUpTo(applied)) {
     const RequestId request = waiters_.front().request;
-    ForgetCommand(waiters_.begin());
+    RemoveIfCommand(waiters_.begin());
     RefuseForSnapshot(request);
   }
   while (!await_leaving_joint_.empty()) {

@@ -47,7 +47,7 @@ struct AwaitsRead {
   std::uint64_t client = 0;
   Instant running_deadline = {};
   bool is_started = false;     // its index is applied
-  bool was_overtaken = false;  // an entry forced the read to restart
+  bool was_preempted = false;  // an entry forced the read to restart
   // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };
@@ -75,7 +75,7 @@ class Requests {
   std::size_t reads() const;
 
   // Queues the reply, and removes the request if it was accepted.
-  void Answer(RequestId id, decltype(Reply::result) result, bool is_counted = false);
+  void Respond(RequestId id, decltype(Reply::result) result, bool is_counted = false);
   void Refuse(RequestId id, RefusalKind kind, std::string text);
   void RefuseNotLeader(RequestId id, NodeId leader);
 
@@ -93,7 +93,7 @@ class Requests {
   Instant next_deadline() const;
 
   // Whether a request waits for the entry at `index`, or for one before.
-  bool Await(Index index) const {
+  bool HasWaiterUpTo(Index index) const {
     return !waiters_.empty() && waiters_.front().position.index <= index;
   }
   // Completes the commands that wait for `entry`, which was applied with `result`.
@@ -136,7 +136,7 @@ class Requests {
   // Returns waiters_.end() unless `request` waits for the entry at `index`.
   Waiters::iterator FindWaiter(Index index, RequestId request);
   // Removes the waiter if it is a command. Respond() removes all other requests.
-  void ForgetCommand(Waiters::iterator waiter);
+  void RemoveIfCommand(Waiters::iterator waiter);
   void RefuseForSnapshot(RequestId id);
 
   // Commands are frequent, and nearly always arrive and complete in log order.

@@ -6,11 +6,11 @@ namespace lockstep {
 namespace {
 
 constexpr std::int64_t kMarks = 100;
-constexpr Duration kPatience = Seconds(1);
+constexpr Duration kCompactionRetryTimeout = Seconds(1);
 
 }  // namespace
 
-std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t room,
+std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t free_bytes,
                                        Instant now) {
   const kv::History& history = machine.store().history();
   if (!history.keeps_history()) {
@@ -32,9 +32,10 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
     // As on the disk, history may use half of the free memory. Paginated reads could not finish without history.
     const std::uint64_t index_left =
         index_bytes_ - std::min<std::uint64_t>(index_bytes_, history.reserved_bytes());
-    if (room == 0) {
+    if (free_bytes == 0) {
       due = machine.revision();
-    } else if (history.past_bytes() > (bytes_ == 0 ? room / 2 : std::min(bytes_, room / 2)) ||
+    } else if (history.past_bytes() >
+                   (bytes_ == 0 ? free_bytes / 2 : std::min(bytes_, free_bytes / 2)) ||
                (index_left < index_bytes_ / 8 && history.past_bytes() > index_left / 2)) {
       // Compact the oldest quarter. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
@@ -42,12 +43,13 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
   }
   due = std::min(due, machine.revision());  // the deletes of the newest revision stay
   // The proposal may have been lost in a leader change.
-  const bool is_asked = asked_ > history.compacted() && now < asked_at_ + kPatience;
-  if (due <= history.compacted() || is_asked) {
+  const bool is_in_flight =
+      proposed_ > history.compacted() && now < proposed_at_ + kCompactionRetryTimeout;
+  if (due <= history.compacted() || is_in_flight) {
     return std::nullopt;
   }
-  asked_ = due;
-  asked_at_ = now;
+  proposed_ = due;
+  proposed_at_ = now;
   return due;
 }
 

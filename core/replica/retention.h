@@ -23,7 +23,7 @@ class Retention {
   // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
   // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
   // next leader knows the age of revisions.
-  std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t room, Instant now);
+  std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t free_bytes, Instant now);
 
   // Returns true if lack of space, rather than age, made Due() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
@@ -41,9 +41,9 @@ class Retention {
   std::uint64_t index_bytes_;
   // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;
-  Revision expired_;  // by age; it stays due until a leader has compacted it
-  Revision asked_;    // the last result of Due()
-  Instant asked_at_;
+  Revision expired_;   // by age; it stays due until a leader has compacted it
+  Revision proposed_;  // the last result of Due()
+  Instant proposed_at_;
 };
 
 }  // namespace lockstep

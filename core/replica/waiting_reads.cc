@@ -19,16 +19,16 @@ namespace {
 
 void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
   const AwaitsRead& awaited = *requests.FindRead(id);
-  const Read* const asked =
+  const Read* const read =
       awaited.resumes ? std::get_if<Read>(&awaited.resumes->body) : &awaited.read;
-  if (asked != nullptr && asked->consistency == Consistency::kSerializable) {
-    requests.Answer(id, Refusal{.kind = RefusalKind::kNotLeader,
-                                .leader = leader,
-                                .text = kStateUnconfirmed,
-                                .is_state_unconfirmed = true});
+  if (read != nullptr && read->consistency == Consistency::kSerializable) {
+    requests.Respond(id, Refusal{.kind = RefusalKind::kNotLeader,
+                                 .leader = leader,
+                                 .text = kStateUnconfirmed,
+                                 .is_state_unconfirmed = true});
     return;
   }
-  requests.Answer(
+  requests.Respond(
       id,
       Refusal{
           .kind = RefusalKind::kNotLeader,
@@ -37,7 +37,7 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
 }
 
 // At most this many long reads of a client run round-robin. The others wait, and hold little memory.
-constexpr std::size_t kLongReadsAtOnce = 8;
+constexpr std::size_t kConcurrentLongReads = 8;
 
 Revision OldestNeeded(const kv::Range& range, Revision oldest) {
   return range.revision == Revision() ? oldest : std::min(oldest, range.revision);
@@ -70,7 +70,7 @@ ReadBudget::Lane LaneOf(const AwaitsRead& awaited) {
           .is_get = read.range ? read.range->keys.end.empty() : read.keys.size() == 1};
 }
 
-Refusal TooLarge(std::string text) {
+Refusal ResponseTooLarge(std::string text) {
   return {.kind = RefusalKind::kInvalid,
           .leader = {},
           .text = std::move(text),
@@ -78,8 +78,8 @@ Refusal TooLarge(std::string text) {
 }
 
 // Fills `result` from the state, or returns an error.
-kv::Task<std::optional<kv::CommandError>> Carry(const Read& read, const kv::Machine& machine,
-                                                kv::Work& work, ReadResult* result) {
+kv::Task<std::optional<kv::CommandError>> ExecuteRead(const Read& read, const kv::Machine& machine,
+                                                      kv::Work& work, ReadResult* result) {
   const kv::Store& store = machine.store();
   std::optional<kv::CommandError> error;
   work.CountItem();
@@ -122,13 +122,13 @@ struct WaitingReads::Running {
           RequestId id)
       : work(loads, machine.store().history(), machine.revision(), limits, id) {}
 
-  bool IsOvertakenBy(Revision compacted) const { return !oldest || compacted > *oldest; }
+  bool IsPreemptedBy(Revision compacted) const { return !oldest || compacted > *oldest; }
 
   ValueLoads::Work work;
   ReadResult result;
   kv::Task<std::optional<kv::CommandError>> task;
   std::optional<Revision> oldest;  // OldestNeeded()
-  bool holds_back = false;         // an entry that would preempt the read must wait
+  bool blocks_apply = false;       // an entry that would preempt the read must wait
   bool has_paused = false;         // at the end of a slice
 };
 
@@ -159,26 +159,26 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
                      .credentials = std::move(request.credentials),
                      .client = request.client,
                      .running_deadline = request.running_deadline};
-  std::optional<Index> from;  // the read index, if it is known already
+  std::optional<Index> read_index;  // the read index, if it is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
       break;
     case Consistency::kLease:
-      from = node.LeaseReadIndex(now);
+      read_index = node.LeaseReadIndex(now);
       awaited.path = ReadPath::kLease;
       break;
     case Consistency::kSerializable:
-      from = applied;
+      read_index = applied;
       awaited.path = ReadPath::kLocal;
       break;
     case Consistency::kBoundedStaleness:
-      from = node.FreshIndex(awaited.read.max_age, now);
+      read_index = node.FreshIndex(awaited.read.max_age, now);
       awaited.path = ReadPath::kLocal;
       break;
   }
   requests.Accept(request.id, request.deadline, std::move(awaited));
-  if (from) {
-    confirmed_.emplace(*from, request.id);
+  if (read_index) {
+    confirmed_.emplace(*read_index, request.id);
   } else if (!node.Read(request.id, now)) {
     LostLeader(request.id, node.leader(), requests);
   }
@@ -216,18 +216,19 @@ void WaitingReads::LostLeader(RequestId id, NodeId leader, Requests& requests) {
   }
 }
 
-void WaitingReads::AskAgain(raft::Node& node, const Requests& requests) {
-  if (MustAskAgain(node) || leaderless_.size() > 2 * requests.size()) {
+void WaitingReads::RetryLeaderless(raft::Node& node, const Requests& requests) {
+  if (MustRetryLeaderless(node) || leaderless_.size() > 2 * requests.size()) {
     std::erase_if(leaderless_,
                   [&](RequestId id) { return !requests.Holds(id) || node.Read(id, node.now()); });
   }
 }
 
-bool WaitingReads::MustAskAgain(const raft::Node& node) const {
+bool WaitingReads::MustRetryLeaderless(const raft::Node& node) const {
   return !leaderless_.empty() && node.leader() != NodeId() && !node.expelled();
 }
 
-void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests) {
+void WaitingReads::HandleReadIndexes(const raft::NodeEffects& from_node, NodeId leader,
+                                     Requests& requests) {
   for (const RequestId request : from_node.refused_reads) {
     if (requests.Holds(request)) {
       LostLeader(request, leader, requests);
@@ -245,14 +246,14 @@ void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Re
 
 void WaitingReads::ValuesRead(RequestId id, const Requests& requests) {
   if (!requests.Holds(id)) {
-    Take(id);
+    TakeRunning(id);
     budget_.Release(id);
   } else if (!running_.at(id)->work.is_loading()) {
     ready_.push_back(id);
   }
 }
 
-void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests& requests) {
+void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests) {
   if (!machine.is_applying() && !between_entries_.empty()) {
     ready_.insert(ready_.begin(), between_entries_.begin(), between_entries_.end());
     between_entries_.clear();
@@ -298,42 +299,42 @@ kv::Effort WaitingReads::RenewSlices() {
   return effort += long_slice_.Renew();
 }
 
-bool WaitingReads::HoldsBack(Revision compacts_to, const Requests& requests) const {
+bool WaitingReads::BlocksApply(Revision compacts_to, const Requests& requests) const {
   if (without_history_ == 0 && compacts_to == Revision()) {
     return false;
   }
   return std::any_of(running_.begin(), running_.end(), [&](const auto& each) {
-    return each.second->holds_back && each.second->IsOvertakenBy(compacts_to) &&
+    return each.second->blocks_apply && each.second->IsPreemptedBy(compacts_to) &&
            requests.Holds(each.first);
   });
 }
 
-void WaitingReads::Overtake(Revision compacted, Requests& requests) {
+void WaitingReads::Preempt(Revision compacted, Requests& requests) {
   if (without_history_ == 0 && compacted == Revision()) {
     return;
   }
-  std::set<RequestId> overtaken;
+  std::set<RequestId> preempted;
   for (const auto& [id, running] : running_) {
-    if (running->IsOvertakenBy(compacted)) {
-      overtaken.insert(id);
+    if (running->IsPreemptedBy(compacted)) {
+      preempted.insert(id);
     }
   }
-  const auto is_overtaken = [&overtaken](RequestId id) { return overtaken.contains(id); };
-  std::erase_if(ready_, is_overtaken);
+  const auto is_preempted = [&preempted](RequestId id) { return preempted.contains(id); };
+  std::erase_if(ready_, is_preempted);
   for (auto& [client, queue] : long_) {
-    std::erase_if(queue, is_overtaken);
+    std::erase_if(queue, is_preempted);
   }
   std::erase_if(long_, [](const auto& each) { return each.second.empty(); });
-  for (const RequestId id : overtaken) {
-    Take(id);
+  for (const RequestId id : preempted) {
+    TakeRunning(id);
     ready_.push_back(id);
     if (AwaitsRead* const awaited = requests.FindRead(id)) {
-      awaited->was_overtaken = true;
+      awaited->was_preempted = true;
     }
   }
 }
 
-std::unique_ptr<WaitingReads::Running> WaitingReads::Take(RequestId id) {
+std::unique_ptr<WaitingReads::Running> WaitingReads::TakeRunning(RequestId id) {
   auto found = running_.extract(id);
   if (found.empty()) {
     return nullptr;
@@ -344,7 +345,7 @@ std::unique_ptr<WaitingReads::Running> WaitingReads::Take(RequestId id) {
 
 void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime now,
                          Requests& requests, Slice& slice) {
-  std::unique_ptr<Running> running = Take(id);
+  std::unique_ptr<Running> running = TakeRunning(id);
   AwaitsRead* const awaited = requests.FindRead(id);
   if (awaited == nullptr) {
     budget_.Release(id);
@@ -368,7 +369,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     }
     running = std::make_unique<Running>(loads_, machine, limits_, id);
     running->oldest = oldest;
-    running->holds_back = awaited->was_overtaken;
+    running->blocks_apply = awaited->was_preempted;
     running->result.revision = machine.revision();
     running->result.path = awaited->path;
     if (awaited->read.auth && awaited->read.auth->kind == kv::AuthQuery::Kind::kRequireUser) {
@@ -376,13 +377,14 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
       running->result.auth.names.emplace_back(
           machine.Authorize(awaited->credentials).sender().name);
     }
-    running->task = Carry(awaited->read, machine, running->work, &running->result);
+    running->task = ExecuteRead(awaited->read, machine, running->work, &running->result);
   }
   running->result.now = now;
-  const bool goes_on = Admit(id, *awaited, *running, machine.store().history().bytes(), requests);
+  const bool is_admitted =
+      Admit(id, *awaited, *running, machine.store().history().bytes(), requests);
   slice.Use(running->work.TakeEffort());
-  if (goes_on) {
-    Settle(id, *awaited, std::move(running), requests);
+  if (is_admitted) {
+    FinishOrQueue(id, *awaited, std::move(running), requests);
   }
 }
 
@@ -402,8 +404,8 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
                              work.memory_bytes() > awaited.read.memory_bytes_max;
     if (work.bytes() > bytes_max || needs_pages) {
       Finish(id,
-             TooLarge("the request returns or sorts more than " + std::to_string(bytes_max) +
-                      " bytes: use a limit or a smaller range"),
+             ResponseTooLarge("the request returns or sorts more than " +
+                              std::to_string(bytes_max) + " bytes: use a limit or a smaller range"),
              requests);
       return false;
     }
@@ -413,9 +415,9 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
     if (read_and_index_bytes_max_ != 0 && memory > left &&
         budget_.IsExclusive(LaneOf(awaited), memory)) {
       Finish(id,
-             TooLarge("the request needs " + std::to_string(memory) +
-                      " bytes for what it returns or sorts, but memory-bytes-max leaves " +
-                      std::to_string(left) + ": read it in pages, in key order"),
+             ResponseTooLarge("the request needs " + std::to_string(memory) +
+                              " bytes for what it returns or sorts, but memory-bytes-max leaves " +
+                              std::to_string(left) + ": read it in pages, in key order"),
              requests);
       return false;
     }
@@ -430,15 +432,15 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
   return true;
 }
 
-void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
-                          Requests& requests) {
+void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
+                                 std::unique_ptr<Running> running, Requests& requests) {
   if (!running->task.is_done()) {
     if (running->work.is_loading()) {
       running->work.RequestValues();
     } else {
       std::deque<RequestId>& queue = long_[awaited.client];
       const std::size_t turn =
-          std::exchange(running->has_paused, true) ? kLongReadsAtOnce - 1 : queue.size();
+          std::exchange(running->has_paused, true) ? kConcurrentLongReads - 1 : queue.size();
       queue.insert(queue.begin() + static_cast<std::ptrdiff_t>(std::min(turn, queue.size())), id);
     }
     requests.Extend(id, awaited.running_deadline);
@@ -448,13 +450,13 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
     Finish(id, kv::CommandResult(*error), requests);
   } else if (const std::uint64_t bytes = running->work.bytes(); bytes > response_bytes_max_) {
     Finish(id,
-           TooLarge("the response would have " + std::to_string(bytes) + " bytes; the limit is " +
-                    std::to_string(response_bytes_max_)),
+           ResponseTooLarge("the response would have " + std::to_string(bytes) +
+                            " bytes; the limit is " + std::to_string(response_bytes_max_)),
            requests);
   } else if (budget_.Admit(id, LaneOf(awaited), MemoryOf(awaited.read, running->work))) {
     budget_.Shrink(id, MemoryOf(awaited.read, running->work));
     if (awaited.client != 0 && budget_.Holds(id)) {
-      requests.Answer(id, std::move(running->result), /*is_counted=*/true);
+      requests.Respond(id, std::move(running->result), /*is_counted=*/true);
     } else {
       Finish(id, std::move(running->result), requests);
     }
@@ -463,7 +465,7 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
 
 void WaitingReads::Finish(RequestId id, decltype(Reply::result) result, Requests& requests) {
   budget_.Release(id);
-  requests.Answer(id, std::move(result));
+  requests.Respond(id, std::move(result));
 }
 
 }  // namespace lockstep

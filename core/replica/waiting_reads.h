@@ -47,24 +47,24 @@ class WaitingReads {
   bool has_resumed() const { return !resumed_.empty(); }
 
   // Handles the ReadIndex results in the node's effects.
-  void Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
+  void HandleReadIndexes(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
 
   // Retries the reads that wait for a leader, if there is one now.
-  void AskAgain(raft::Node& node, const Requests& requests);
-  bool MustAskAgain(const raft::Node& node) const;
+  void RetryLeaderless(raft::Node& node, const Requests& requests);
+  bool MustRetryLeaderless(const raft::Node& node) const;
 
   // Serves the reads whose index is applied. `now` is the estimated cluster time.
-  void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
+  void ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests);
   // Returns true if ServeReady() would make progress in the next slice.
   bool HasWork(const kv::Machine& machine) const;
   kv::Effort RenewSlices();
 
   bool has_running() const { return !running_.empty(); }
   // Returns true if the next entry must wait for a read. `compacts_to` is 0 unless the entry is a compaction.
-  bool HoldsBack(Revision compacts_to, const Requests& requests) const;
+  bool BlocksApply(Revision compacts_to, const Requests& requests) const;
   // Restarts the reads whose data is removed. Call it with 0 before each entry, with the compacted revision after each
   // compaction, and with the maximum revision before the machine is replaced.
-  void Overtake(Revision compacted, Requests& requests);
+  void Preempt(Revision compacted, Requests& requests);
 
   // Records that some of the read's values were loaded. ServeReady() must follow.
   void ValuesRead(RequestId id, const Requests& requests);
@@ -90,10 +90,10 @@ class WaitingReads {
   // The memory that a read takes until its client has the response.
   std::uint64_t MemoryOf(const Read& read, const kv::Work& work) const;
   // Responds if the read is complete, and otherwise queues it for its values or its next slice.
-  void Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
-              Requests& requests);
+  void FinishOrQueue(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
+                     Requests& requests);
   // Removes the read from running_. Returns null if it is not there.
-  std::unique_ptr<Running> Take(RequestId id);
+  std::unique_ptr<Running> TakeRunning(RequestId id);
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
   std::uint64_t response_bytes_max_;

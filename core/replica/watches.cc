@@ -15,14 +15,14 @@ namespace {
 using kv::Version;
 using kv::Versions;
 
-constexpr std::uint64_t kAnswerBytes = 64;
+constexpr std::uint64_t kResponseOverheadBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
 
-bool IsOfInterest(const Version& change, const CreateWatch& asked) {
-  return !(change.is_delete() ? asked.without_deletes : asked.without_puts);
+bool PassesEventFilter(const Version& change, const CreateWatch& request) {
+  return !(change.is_delete() ? request.without_deletes : request.without_puts);
 }
 
-bool IsIn(std::string_view key, const kv::KeyRange& keys) {
+bool IsInRange(std::string_view key, const kv::KeyRange& keys) {
   if (keys.end.empty()) {
     return key == keys.key;
   }
@@ -38,7 +38,7 @@ const Version* PreviousOf(const Version& change, const kv::History& history, boo
 class FirstChanges {
  public:
   // Must be called for all changes of a key in a revision, in their order.
-  void Note(const Version& change) {
+  void Record(const Version& change) {
     if (IsRepeated(change)) {
       firsts_.try_emplace({change.revision(), change.key->key()}, change.older);
     }
@@ -85,16 +85,16 @@ std::shared_ptr<const WatchEvent> EventOf(const Version& change, const Version* 
   return event;
 }
 
-std::uint64_t PayloadOf(const Version& change, const Version* before) {
+std::uint64_t EventBytesOf(const Version& change, const Version* before) {
   const std::uint64_t key_bytes = change.key->key().size();
-  return kAnswerBytes + key_bytes + change.value_size() +
+  return kResponseOverheadBytes + key_bytes + change.value_size() +
          (before == nullptr ? 0 : key_bytes + before->value_size());
 }
 
 }  // namespace
 
 // The events for one response of one watch.
-struct Watches::News {
+struct Watches::EventBatch {
   Revision first;
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
@@ -125,20 +125,20 @@ Watches::Watches(Duration progress_interval, const WatchLimits& limits,
       limits_(limits),
       work_limits_(work_limits),
       loads_(loads),
-      live_slice_(work_limits.slice),
-      behind_slice_(work_limits.slice) {}
+      synced_slice_(work_limits.slice),
+      unsynced_slice_(work_limits.slice) {}
 
 Watches::~Watches() = default;
 
 kv::Effort Watches::RenewSlices() {
-  kv::Effort effort = live_slice_.Renew();
-  return effort += behind_slice_.Renew();
+  kv::Effort effort = synced_slice_.Renew();
+  return effort += unsynced_slice_.Renew();
 }
 
-void Watches::Say(Stream& stream, decltype(WatchResponse::said) said, std::uint64_t payload) {
-  const std::uint64_t bytes = kAnswerBytes + payload;
-  stream.on_the_way += bytes;
-  answers_.push_back({.stream = stream.id, .said = std::move(said), .bytes = bytes});
+void Watches::Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t payload) {
+  const std::uint64_t bytes = kResponseOverheadBytes + payload;
+  stream.unread_bytes += bytes;
+  responses_.push_back({.stream = stream.id, .said = std::move(body), .bytes = bytes});
 }
 
 // ---- Requests
@@ -157,7 +157,7 @@ void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::M
       awaiting_progress_.push_back(id);
     }
   } else {
-    TellProgress(stream, machine.revision());
+    SendProgressIfSynced(stream, machine.revision());
   }
 }
 
@@ -182,7 +182,7 @@ void Watches::Release(const kv::Machine& machine, Instant now) {
 void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine,
                      Instant now) {
   const auto refuse = [&](WatchRefused::Reason reason) {
-    Say(stream, WatchRefused{reason, machine.revision()});
+    Send(stream, WatchRefused{reason, machine.revision()});
   };
   // The checks are in etcd's order.
   if (static_cast<std::int64_t>(request.start.value) < 0) {  // as the client sent it
@@ -191,7 +191,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   const kv::KeyRange& keys = request.keys;
   const kv::Authorizer authorizer = machine.Authorize(request.credentials);
   if (const std::optional<kv::CommandError> denial = authorizer.CheckRead(keys.key, keys.end)) {
-    return Say(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
+    return Send(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
   }
   if (!keys.end.empty() && keys.end != kv::kNoEnd && keys.end <= keys.key) {
     return refuse(WatchRefused::Reason::kEmptyRange);
@@ -205,10 +205,10 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   auto watch = std::make_unique<Watch>();
   watch->number = ++last_number_;
   watch->stream = &stream;
-  watch->asked = request;
+  watch->request = request;
   // A watch outlives its token, for as long as its user has the permission.
   if (const std::string_view user = authorizer.sender().name; !user.empty()) {
-    watch->asked.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
+    watch->request.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
   }
   watch->id = request.id;
   if (request.id == 0) {
@@ -217,29 +217,29 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     }
     watch->id = stream.next_id++;
   }
-  watch->told_at = now;
-  Watch& made = *watch;
-  stream.watches.emplace(made.id, &made);
-  watches_.emplace(made.number, std::move(watch));
-  Say(stream, WatchCreated{made.id, machine.revision()});
+  watch->last_response_at = now;
+  Watch& created = *watch;
+  stream.watches.emplace(created.id, &created);
+  watches_.emplace(created.number, std::move(watch));
+  Send(stream, WatchCreated{created.id, machine.revision()});
   if (request.tells_progress) {
     next_progress_ = std::min(next_progress_, now + progress_interval_);
   }
 
   const Revision next = request.start == Revision() ? machine.revision().Next() : request.start;
-  made.resumes = next;
+  created.resume_revision = next;
   if (next > machine.revision() && keeps_history_) {
-    made.next = next;
-    AddToIndex(made);
+    created.next = next;
+    AddToIndex(created);
   } else {
-    FallBehind(made, next);
+    MarkUnsynced(created, next);
   }
 }
 
 void Watches::Cancel(Stream& stream, WatchId id) {
   const auto found = stream.watches.find(id);
   if (found != stream.watches.end()) {
-    Say(stream, WatchCanceled{id, told_, {}});
+    Send(stream, WatchCanceled{id, synced_revision_, {}});
     Erase(*found->second);
   }
 }
@@ -247,36 +247,36 @@ void Watches::Cancel(Stream& stream, WatchId id) {
 void Watches::CancelDenied(const kv::Machine& machine) {
   for (auto each = watches_.begin(); each != watches_.end();) {
     Watch& watch = *(each++)->second;
-    const auto& [key, end] = watch.asked.keys;
-    const auto denial = machine.Authorize(watch.asked.credentials).CheckRead(key, end);
-    if (denial && watch.state != Watch::State::kForgotten) {
-      Say(*watch.stream, WatchCanceled{watch.id, told_, {}, denial});
+    const auto& [key, end] = watch.request.keys;
+    const auto denial = machine.Authorize(watch.request.credentials).CheckRead(key, end);
+    if (denial && watch.state != Watch::State::kCompacted) {
+      Send(*watch.stream, WatchCanceled{watch.id, synced_revision_, {}, denial});
       Erase(watch);
     }
   }
 }
 
 void Watches::Erase(Watch& watch) {
-  if (watch.state == Watch::State::kLive) {
+  if (watch.state == Watch::State::kSynced) {
     RemoveFromIndex(watch);
   }
-  if (reading_ != nullptr && reading_->watch == &watch) {
-    reading_.reset();
+  if (catch_up_ != nullptr && catch_up_->watch == &watch) {
+    catch_up_.reset();
   }
   awaiting_values_.erase(watch.number);
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
 }
 
-void Watches::TellProgress(Stream& stream, Revision revision) {
-  const bool is_true =
+void Watches::SendProgressIfSynced(Stream& stream, Revision revision) {
+  const bool all_synced =
       !stream.watches.empty() &&
       std::all_of(stream.watches.begin(), stream.watches.end(), [&](const auto& each) {
         const Watch& watch = *each.second;
-        return watch.state == Watch::State::kLive && watch.next <= revision.Next();
+        return watch.state == Watch::State::kSynced && watch.next <= revision.Next();
       });
-  if (is_true) {
-    Say(stream, WatchProgress{std::nullopt, revision});
+  if (all_synced) {
+    Send(stream, WatchProgress{std::nullopt, revision});
   }
 }
 
@@ -286,16 +286,16 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
     return;
   }
   Stream& stream = found->second;
-  stream.on_the_way -= std::min(bytes, stream.on_the_way);
-  if (stream.on_the_way < limits_.unread_bytes_max) {
+  stream.unread_bytes -= std::min(bytes, stream.unread_bytes);
+  if (stream.unread_bytes < limits_.unread_bytes_max) {
     // Writes do not wait for a watch whose slow client has left it far behind.
     for (const std::uint64_t number : stream.waiting) {
       if (awaiting_values_.contains(number) &&
-          watches_.at(number)->next.value + limits_.versions_at_once < told_.value) {
+          watches_.at(number)->next.value + limits_.versions_at_once < synced_revision_.value) {
         awaiting_values_.erase(number);
       }
     }
-    behind_.insert(behind_.end(), stream.waiting.begin(), stream.waiting.end());
+    unsynced_.insert(unsynced_.end(), stream.waiting.begin(), stream.waiting.end());
     stream.waiting.clear();
     ReleaseLarge(stream);
   }
@@ -317,7 +317,7 @@ void Watches::End(WatchStreamId id) {
 void Watches::ReleaseLarge(Stream& stream) {
   if (stream.large_bytes != 0) {
     large_bytes_ -= std::exchange(stream.large_bytes, 0);
-    behind_.insert(behind_.end(), awaiting_memory_.begin(), awaiting_memory_.end());
+    unsynced_.insert(unsynced_.end(), awaiting_memory_.begin(), awaiting_memory_.end());
     awaiting_memory_.clear();
   }
 }
@@ -325,9 +325,9 @@ void Watches::ReleaseLarge(Stream& stream) {
 // ---- Events
 
 void Watches::AddToIndex(Watch& watch) {
-  watch.state = Watch::State::kLive;
+  watch.state = Watch::State::kSynced;
   awaiting_values_.erase(watch.number);
-  const kv::KeyRange& keys = watch.asked.keys;
+  const kv::KeyRange& keys = watch.request.keys;
   if (keys.end.empty()) {
     by_key_.emplace(std::pair(keys.key, watch.number), &watch);
   } else {
@@ -336,7 +336,7 @@ void Watches::AddToIndex(Watch& watch) {
 }
 
 void Watches::RemoveFromIndex(Watch& watch) {
-  const kv::KeyRange& keys = watch.asked.keys;
+  const kv::KeyRange& keys = watch.request.keys;
   if (keys.end.empty()) {
     by_key_.erase(std::pair(keys.key, watch.number));
   } else {
@@ -345,33 +345,33 @@ void Watches::RemoveFromIndex(Watch& watch) {
 }
 
 // REQUIRES: the watch is not in the index.
-void Watches::FallBehind(Watch& watch, Revision next) {
-  watch.state = Watch::State::kBehind;
+void Watches::MarkUnsynced(Watch& watch, Revision next) {
+  watch.state = Watch::State::kUnsynced;
   watch.next = next;
-  behind_.push_back(watch.number);
+  unsynced_.push_back(watch.number);
 }
 
 void Watches::Installed(const kv::Machine& machine) {
   fan_out_.reset();
-  AbandonReading();
-  if (machine.revision() <= told_) {
+  AbortCatchUp();
+  if (machine.revision() <= synced_revision_) {
     return;
   }
   for (const auto& [number, watch] : watches_) {
-    if (watch->state == Watch::State::kLive) {
+    if (watch->state == Watch::State::kSynced) {
       RemoveFromIndex(*watch);
-      FallBehind(*watch, std::max(watch->next, told_.Next()));
+      MarkUnsynced(*watch, std::max(watch->next, synced_revision_.Next()));
     }
   }
-  told_ = machine.revision();
+  synced_revision_ = machine.revision();
 }
 
 void Watches::Proceed(const kv::Machine& machine, Instant now) {
   keeps_history_ = machine.store().history().keeps_history();
   // Compaction is about to remove versions that the catch-up refers to.
-  if (reading_ != nullptr && machine.store().history().compacted() != compacted_ &&
-      machine.store().history().compacted() >= reading_->watch->next) {
-    AbandonReading();
+  if (catch_up_ != nullptr && machine.store().history().compacted() != compacted_ &&
+      machine.store().history().compacted() >= catch_up_->watch->next) {
+    AbortCatchUp();
   }
   if (!FanOut(machine, now)) {
     return;
@@ -380,61 +380,61 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
     CancelDenied(machine);
   }
   if (keeps_history_) {
-    ReadOn(machine, now);
+    CatchUp(machine, now);
   }
   if (const Revision compacted = machine.store().history().compacted();
       std::exchange(compacted_, compacted) != compacted && next_progress_ != Instant::Never()) {
     next_progress_ = std::min(next_progress_, std::max(progress_not_before_, now));
   }
   if (now >= next_progress_) {
-    TellOfSilence(now);
+    SendPeriodicProgress(now);
   }
 }
 
 bool Watches::FanOut(const kv::Machine& machine, Instant now) {
   if (fan_out_ != nullptr) {
-    if (live_slice_.left() > 0) {
+    if (synced_slice_.left() > 0) {
       fan_out_->now = now;
-      fan_out_->work.Resume(live_slice_.left());
+      fan_out_->work.Resume(synced_slice_.left());
     }
-  } else if (machine.revision() > told_ && (!by_key_.empty() || !by_range_.empty())) {
-    fan_out_ = std::make_unique<Job>(loads_, machine, work_limits_, live_slice_, now);
-    fan_out_->task = TellLive(machine.store().history(), *fan_out_);
+  } else if (machine.revision() > synced_revision_ && (!by_key_.empty() || !by_range_.empty())) {
+    fan_out_ = std::make_unique<Job>(loads_, machine, work_limits_, synced_slice_, now);
+    fan_out_->task = NotifySynced(machine.store().history(), *fan_out_);
   }
   if (fan_out_ != nullptr) {
-    live_slice_.Use(fan_out_->work.TakeEffort());
+    synced_slice_.Use(fan_out_->work.TakeEffort());
     if (!fan_out_->task.is_done()) {
       return false;
     }
     std::exchange(fan_out_, nullptr)->task.Take();
   }
-  told_ = std::max(told_, machine.revision());
+  synced_revision_ = std::max(synced_revision_, machine.revision());
   for (const WatchStreamId id : std::exchange(awaiting_progress_, {})) {
     const auto found = streams_.find(id);
     for (; found != streams_.end() && found->second.progress_requests > 0;
          --found->second.progress_requests) {
-      TellProgress(found->second, machine.revision());
+      SendProgressIfSynced(found->second, machine.revision());
     }
   }
   return true;
 }
 
 // Watches may be created and canceled during a pause, so the task keeps only their numbers.
-kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
+kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
   kv::Work& work = job.work;
-  std::map<std::uint64_t, News> news;  // by watch number
-  std::vector<std::uint64_t> concerned;
+  std::map<std::uint64_t, EventBatch> batches;  // by watch number
+  std::vector<std::uint64_t> matching;
   std::uint64_t pointer_bytes = 0;  // all watches share the events, but each has its own list
-  for (const Version* change = history.ChangeFrom({told_.Next(), 0});
+  for (const Version* change = history.ChangeFrom({synced_revision_.Next(), 0});
        change != nullptr && change->revision() <= work.revision();
        change = Versions::Next(change)) {
     co_await work.Pause();
     work.CountItem();
-    job.firsts.Note(*change);
-    concerned.clear();
+    job.firsts.Record(*change);
+    matching.clear();
     const auto add = [&](const Watch* watch) {
-      if (change->revision() >= watch->next && IsOfInterest(*change, watch->asked)) {
-        concerned.push_back(watch->number);
+      if (change->revision() >= watch->next && PassesEventFilter(*change, watch->request)) {
+        matching.push_back(watch->number);
       }
     };
     const std::string_view key = change->key->key();
@@ -448,100 +448,101 @@ kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
 
     std::shared_ptr<const WatchEvent> plain;
     std::shared_ptr<const WatchEvent> with_previous;
-    for (const std::uint64_t number : concerned) {
+    for (const std::uint64_t number : matching) {
       co_await work.Pause();
       work.CountItem();
       const auto watch = watches_.find(number);
       if (watch == watches_.end()) {
         continue;
       }
-      const bool wants_previous = watch->second->asked.with_previous;
-      News& found = news.try_emplace(number, News{change->revision(), {}}).first->second;
+      const bool wants_previous = watch->second->request.with_previous;
+      EventBatch& batch =
+          batches.try_emplace(number, EventBatch{change->revision(), {}}).first->second;
       const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
-      found.lacks_values = found.lacks_values || MissingBytesOf(*change, before) > 0;
-      found.falls_behind =
-          found.falls_behind || found.lacks_values ||
-          (found.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
-          watch->second->stream->on_the_way >= limits_.unread_bytes_max;
-      if (!found.falls_behind) {
+      batch.lacks_values = batch.lacks_values || MissingBytesOf(*change, before) > 0;
+      batch.falls_behind =
+          batch.falls_behind || batch.lacks_values ||
+          (batch.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
+          watch->second->stream->unread_bytes >= limits_.unread_bytes_max;
+      if (!batch.falls_behind) {
         auto& event = wants_previous ? with_previous : plain;
         if (event == nullptr) {
           event = EventOf(*change, before, work);
         }
-        found.events.push_back(event);
+        batch.events.push_back(event);
         pointer_bytes += sizeof(event);
-        found.payload += PayloadOf(*change, before);
+        batch.payload += EventBytesOf(*change, before);
       }
     }
   }
-  for (; !news.empty(); news.erase(news.begin())) {
+  for (; !batches.empty(); batches.erase(batches.begin())) {
     co_await work.Pause();
     work.CountItem();
-    if (const auto watch = watches_.find(news.begin()->first); watch != watches_.end()) {
-      Tell(*watch->second, news.begin()->second, job);
+    if (const auto watch = watches_.find(batches.begin()->first); watch != watches_.end()) {
+      SendEvents(*watch->second, batches.begin()->second, job);
     }
   }
   co_return {};
 }
 
-void Watches::Tell(Watch& watch, News& news, const Job& job) {
-  if (news.lacks_values) {
+void Watches::SendEvents(Watch& watch, EventBatch& batch, const Job& job) {
+  if (batch.lacks_values) {
     awaiting_values_.insert(watch.number);
   }
-  if (news.falls_behind || watch.stream->on_the_way >= limits_.unread_bytes_max) {
+  if (batch.falls_behind || watch.stream->unread_bytes >= limits_.unread_bytes_max) {
     RemoveFromIndex(watch);
-    FallBehind(watch, news.first);
+    MarkUnsynced(watch, batch.first);
     return;
   }
-  watch.told_at = job.now;
+  watch.last_response_at = job.now;
   watch.next = job.work.revision().Next();  // a snapshot may cancel the rest of the fan-out
-  watch.resumes = news.events.back()->key_value.mod_revision.Next();
-  Say(*watch.stream, WatchEvents{watch.id, job.work.revision(), std::move(news.events)},
-      news.payload);
+  watch.resume_revision = batch.events.back()->key_value.mod_revision.Next();
+  Send(*watch.stream, WatchEvents{watch.id, job.work.revision(), std::move(batch.events)},
+       batch.payload);
 }
 
-void Watches::ReadOn(const kv::Machine& machine, Instant now) {
-  for (std::size_t left = behind_.size() + 1; behind_slice_.left() > 0;) {
-    if (reading_ != nullptr) {
-      if (reading_->work.is_loading()) {
+void Watches::CatchUp(const kv::Machine& machine, Instant now) {
+  for (std::size_t left = unsynced_.size() + 1; unsynced_slice_.left() > 0;) {
+    if (catch_up_ != nullptr) {
+      if (catch_up_->work.is_loading()) {
         return;
       }
-      reading_->now = now;
-      reading_->work.Resume(behind_slice_.left());
-    } else if (Watch* const watch = left-- > 0 ? NextBehind() : nullptr) {
-      reading_ = std::make_unique<Job>(loads_, machine, work_limits_, behind_slice_, now);
-      reading_->watch = watch;
-      reading_->task = ReadOn(*watch, machine, *reading_);
+      catch_up_->now = now;
+      catch_up_->work.Resume(unsynced_slice_.left());
+    } else if (Watch* const watch = left-- > 0 ? NextUnsynced() : nullptr) {
+      catch_up_ = std::make_unique<Job>(loads_, machine, work_limits_, unsynced_slice_, now);
+      catch_up_->watch = watch;
+      catch_up_->task = CatchUp(*watch, machine, *catch_up_);
     } else {
       return;
     }
-    behind_slice_.Use(reading_->work.TakeEffort());
-    if (!reading_->task.is_done()) {
-      reading_->work.RequestValues();
+    unsynced_slice_.Use(catch_up_->work.TakeEffort());
+    if (!catch_up_->task.is_done()) {
+      catch_up_->work.RequestValues();
       return;
     }
-    reading_->task.Take();
-    if (reading_->awaits_memory && large_bytes_ >= limits_.large_bytes_max) {
+    catch_up_->task.Take();
+    if (catch_up_->awaits_memory && large_bytes_ >= limits_.large_bytes_max) {
       // Other clients block this watch, and must not block writes through it.
-      awaiting_values_.erase(reading_->watch->number);
-      awaiting_memory_.push_back(reading_->watch->number);
-    } else if (reading_->watch->state == Watch::State::kBehind) {
-      behind_.push_back(reading_->watch->number);
+      awaiting_values_.erase(catch_up_->watch->number);
+      awaiting_memory_.push_back(catch_up_->watch->number);
+    } else if (catch_up_->watch->state == Watch::State::kUnsynced) {
+      unsynced_.push_back(catch_up_->watch->number);
     }
-    reading_.reset();
+    catch_up_.reset();
   }
 }
 
-Watches::Watch* Watches::NextBehind() {
-  while (!behind_.empty()) {
-    const std::uint64_t number = behind_.front();
-    behind_.pop_front();
+Watches::Watch* Watches::NextUnsynced() {
+  while (!unsynced_.empty()) {
+    const std::uint64_t number = unsynced_.front();
+    unsynced_.pop_front();
     const auto found = watches_.find(number);
-    if (found == watches_.end() || found->second->state != Watch::State::kBehind) {
+    if (found == watches_.end() || found->second->state != Watch::State::kUnsynced) {
       continue;  // canceled since
     }
     Watch& watch = *found->second;
-    if (watch.stream->on_the_way < limits_.unread_bytes_max) {
+    if (watch.stream->unread_bytes < limits_.unread_bytes_max) {
       return &watch;
     }
     watch.stream->waiting.push_back(number);
@@ -549,23 +550,21 @@ Watches::Watch* Watches::NextBehind() {
   return nullptr;
 }
 
-void Watches::AbandonReading() {
-  if (reading_ != nullptr) {
-    behind_.push_front(reading_->watch->number);
-    reading_.reset();
+void Watches::AbortCatchUp() {
+  if (catch_up_ != nullptr) {
+    unsynced_.push_front(catch_up_->watch->number);
+    catch_up_.reset();
   }
 }
 
 kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job& job,
                             std::vector<const Version*>* changes) const {
-  const kv::KeyRange& keys = watch.asked.keys;
+  const kv::KeyRange& keys = watch.request.keys;
   const std::optional<std::vector<const Version*>> of_key =
       keys.end.empty() ? history.ChangesOf(keys.key, watch.next, limits_.versions_at_once)
                        : std::nullopt;
-  std::size_t looked_at = 0;
-  const auto next_of_key = [&] {
-    return looked_at < of_key->size() ? (*of_key)[looked_at] : nullptr;
-  };
+  std::size_t scanned = 0;
+  const auto next_of_key = [&] { return scanned < of_key->size() ? (*of_key)[scanned] : nullptr; };
   job.next = std::max(watch.next, job.work.revision().Next());
   const Version* change = of_key                  ? next_of_key()
                           : watch.next < job.next ? history.ChangeFrom({watch.next, 0})
@@ -574,9 +573,8 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
   std::size_t earlier_changes = 0;  // in revisions before `last`
   std::uint64_t missing = 0;        // bytes to load for revision `last`
   for (Revision last; change != nullptr && change->revision() <= job.work.revision();) {
-    const bool is_enough =
-        looked_at >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
-    if (is_enough && change->revision() != last) {
+    const bool is_full = scanned >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
+    if (is_full && change->revision() != last) {
       job.next = change->revision();
       break;
     }
@@ -586,13 +584,13 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
       earlier_changes = changes->size();
       missing = 0;
     }
-    ++looked_at;
-    job.firsts.Note(*change);
-    if (IsIn(change->key->key(), keys) && IsOfInterest(*change, watch.asked)) {
+    ++scanned;
+    job.firsts.Record(*change);
+    if (IsInRange(change->key->key(), keys) && PassesEventFilter(*change, watch.request)) {
       const Version* const before =
-          PreviousOf(job.firsts.Of(*change), history, watch.asked.with_previous);
+          PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
       changes->push_back(change);
-      payload += PayloadOf(*change, before);
+      payload += EventBytesOf(*change, before);
       missing += MissingBytesOf(*change, before);
     }
     job.awaits_memory = payload > limits_.large_bytes && large_bytes_ >= limits_.large_bytes_max;
@@ -606,48 +604,48 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
   co_return {};
 }
 
-kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
+kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) {
   const kv::History& history = machine.store().history();
   kv::Work& work = job.work;
   work.CountItem();
   if (watch.next < history.compacted()) {
-    Forget(watch, machine.revision(), history.compacted());
+    CancelCompacted(watch, machine.revision(), history.compacted());
     co_return {};
   }
   std::vector<const Version*> changes;
   co_await Collect(watch, history, job, &changes);
   if (job.next == watch.next && job.next <= work.revision() && !job.awaits_memory) {
-    Forget(watch, machine.revision(),
-           job.next.Next());  // too many values to load
+    CancelCompacted(watch, machine.revision(),
+                    job.next.Next());  // too many values to load
     co_return {};
   }
-  News news;
-  news.events.reserve(changes.size());
+  EventBatch batch;
+  batch.events.reserve(changes.size());
   for (const Version* change : changes) {
     co_await work.Pause();
     work.CountItem();
     const Version* const before =
-        PreviousOf(job.firsts.Of(*change), history, watch.asked.with_previous);
-    news.events.push_back(EventOf(*change, before, work));
-    news.payload += PayloadOf(*change, before);
+        PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
+    batch.events.push_back(EventOf(*change, before, work));
+    batch.payload += EventBytesOf(*change, before);
   }
   co_await work.Load();
-  if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
+  if (watch.stream->unread_bytes >= limits_.unread_bytes_max) {
     co_return {};  // other watches of the stream have filled it meanwhile
   }
   watch.next = job.next;
-  if (!news.events.empty()) {
-    watch.told_at = job.now;
-    watch.resumes = news.events.back()->key_value.mod_revision.Next();
+  if (!batch.events.empty()) {
+    watch.last_response_at = job.now;
+    watch.resume_revision = batch.events.back()->key_value.mod_revision.Next();
     // Later revisions may have more events.
-    const Revision told = std::min(watch.next.Previous(), machine.revision());
-    if (news.payload > limits_.large_bytes) {
+    const Revision sent_up_to = std::min(watch.next.Previous(), machine.revision());
+    if (batch.payload > limits_.large_bytes) {
       const std::uint64_t share = limits_.large_bytes_max / 2 + 1;
-      const std::uint64_t counted = std::min(news.payload, share - watch.stream->large_bytes);
+      const std::uint64_t counted = std::min(batch.payload, share - watch.stream->large_bytes);
       watch.stream->large_bytes += counted;
       large_bytes_ += counted;
     }
-    Say(*watch.stream, WatchEvents{watch.id, told, std::move(news.events)}, news.payload);
+    Send(*watch.stream, WatchEvents{watch.id, sent_up_to, std::move(batch.events)}, batch.payload);
   }
   if (watch.next > machine.revision()) {
     AddToIndex(watch);
@@ -655,28 +653,29 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
   co_return {};
 }
 
-void Watches::Forget(Watch& watch, Revision revision, Revision compacted) {
-  watch.state = Watch::State::kForgotten;
+void Watches::CancelCompacted(Watch& watch, Revision revision, Revision compacted) {
+  watch.state = Watch::State::kCompacted;
   awaiting_values_.erase(watch.number);
-  Say(*watch.stream, WatchCanceled{watch.id, revision, compacted});
+  Send(*watch.stream, WatchCanceled{watch.id, revision, compacted});
 }
 
-void Watches::TellOfSilence(Instant now) {
+void Watches::SendPeriodicProgress(Instant now) {
   next_progress_ = Instant::Never();
   for (const auto& [number, watch] : watches_) {
-    if (!watch->asked.tells_progress) {
+    if (!watch->request.tells_progress) {
       continue;
     }
-    if (now >= watch->told_at + progress_interval_ || watch->resumes < compacted_) {
-      if (watch->state == Watch::State::kLive && watch->next <= told_.Next()) {
-        Say(*watch->stream, WatchProgress{watch->id, told_});
-        watch->resumes = told_.Next();
-      } else if (watch->state == Watch::State::kBehind && watch->resumes < compacted_) {
+    if (now >= watch->last_response_at + progress_interval_ ||
+        watch->resume_revision < compacted_) {
+      if (watch->state == Watch::State::kSynced && watch->next <= synced_revision_.Next()) {
+        Send(*watch->stream, WatchProgress{watch->id, synced_revision_});
+        watch->resume_revision = synced_revision_.Next();
+      } else if (watch->state == Watch::State::kUnsynced && watch->resume_revision < compacted_) {
         next_progress_ = now;  // it may have caught up by the next time
       }
-      watch->told_at = now;
+      watch->last_response_at = now;
     }
-    next_progress_ = std::min(next_progress_, watch->told_at + progress_interval_);
+    next_progress_ = std::min(next_progress_, watch->last_response_at + progress_interval_);
   }
   // Limit the rate of scans: with many watches, one would always be due.
   progress_not_before_ = now + std::min(progress_interval_, Seconds(1));
@@ -687,7 +686,7 @@ std::optional<Revision> Watches::AwaitedRevision() const {
   std::optional<Revision> first;
   for (const std::uint64_t number : awaiting_values_) {
     const Watch& watch = *watches_.at(number);
-    if (watch.stream->on_the_way < limits_.unread_bytes_max) {
+    if (watch.stream->unread_bytes < limits_.unread_bytes_max) {
       first = std::min(first.value_or(watch.next), watch.next);
     }
   }
@@ -695,9 +694,9 @@ std::optional<Revision> Watches::AwaitedRevision() const {
 }
 
 Instant Watches::next_deadline() const {
-  const bool can_read_on =
-      keeps_history_ && (reading_ == nullptr ? !behind_.empty() : !reading_->work.is_loading());
-  return is_fanning_out() || can_read_on ? Instant{0} : next_progress_;
+  const bool can_catch_up =
+      keeps_history_ && (catch_up_ == nullptr ? !unsynced_.empty() : !catch_up_->work.is_loading());
+  return is_fanning_out() || can_catch_up ? Instant{0} : next_progress_;
 }
 
 }  // namespace lockstep

@@ -63,7 +63,7 @@ class Watches {
   // Returns when Proceed() next has work without an input: immediately if a watch can catch up.
   Instant next_deadline() const;
 
-  std::vector<WatchResponse> TakeResponses() { return std::exchange(answers_, {}); }
+  std::vector<WatchResponse> TakeResponses() { return std::exchange(responses_, {}); }
   std::size_t size() const { return watches_.size(); }
   std::size_t stream_count() const { return streams_.size() + held_.size(); }
 
@@ -73,15 +73,15 @@ class Watches {
     std::uint64_t number = 0;  // unique across streams
     Stream* stream = nullptr;
     WatchId id = 0;
-    CreateWatch asked;
+    CreateWatch request;
     enum class State : std::uint8_t {
-      kLive,      // has sent all events up to synced_revision_
-      kBehind,    // must read the history from `next` on
-      kForgotten  // the history it needs is compacted
-    } state = State::kLive;
-    Revision next;     // the first revision that is left to send
-    Revision resumes;  // where the client would resume
-    Instant told_at;
+      kSynced,    // has sent all events up to synced_revision_
+      kUnsynced,  // must read the history from `next` on
+      kCompacted  // the history it needs is compacted
+    } state = State::kSynced;
+    Revision next;             // the first revision that is left to send
+    Revision resume_revision;  // where the client would resume
+    Instant last_response_at;
   };
   struct Stream {
     WatchStreamId id;
@@ -89,49 +89,49 @@ class Watches {
     WatchId next_id = 0;
     std::uint64_t large_bytes = 0;        // its part of large_bytes_
     std::uint64_t progress_requests = 0;  // deferred until the fan-out ends
-    std::uint64_t on_the_way = 0;         // sent, but not yet delivered
+    std::uint64_t unread_bytes = 0;       // sent, but not yet delivered
     std::vector<std::uint64_t> waiting;   // unsynced watches that wait for capacity
   };
-  struct News;
+  struct EventBatch;
   struct Job;
 
   void Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine, Instant now);
   void Cancel(Stream& stream, WatchId id);
   void CancelDenied(const kv::Machine& machine);
   void Erase(Watch& watch);
-  void TellProgress(Stream& stream, Revision revision);
+  void SendProgressIfSynced(Stream& stream, Revision revision);
 
   void ReleaseLarge(Stream& stream);
   void AddToIndex(Watch& watch);
   void RemoveFromIndex(Watch& watch);
-  void FallBehind(Watch& watch, Revision next);
+  void MarkUnsynced(Watch& watch, Revision next);
 
   // Returns false if the fan-out has paused.
   bool FanOut(const kv::Machine& machine, Instant now);
-  kv::Task<> TellLive(const kv::History& history, Job& job);
-  void Tell(Watch& watch, News& news, const Job& job);
-  void ReadOn(const kv::Machine& machine, Instant now);
+  kv::Task<> NotifySynced(const kv::History& history, Job& job);
+  void SendEvents(Watch& watch, EventBatch& batch, const Job& job);
+  void CatchUp(const kv::Machine& machine, Instant now);
   // Dequeues the next unsynced watch whose stream has capacity. Returns null if there is none.
-  Watch* NextBehind();
+  Watch* NextUnsynced();
   // Collects the changes for one response, in whole revisions from `watch.next` on. Sets `job.next`.
   kv::Task<> Collect(const Watch& watch, const kv::History& history, Job& job,
                      std::vector<const kv::Version*>* changes) const;
-  kv::Task<> ReadOn(Watch& watch, const kv::Machine& machine, Job& job);
+  kv::Task<> CatchUp(Watch& watch, const kv::Machine& machine, Job& job);
   // Cancels the catch-up in progress, and requeues its watch.
-  void AbandonReading();
-  void Forget(Watch& watch, Revision revision, Revision compacted);
-  void TellOfSilence(Instant now);
+  void AbortCatchUp();
+  void CancelCompacted(Watch& watch, Revision revision, Revision compacted);
+  void SendPeriodicProgress(Instant now);
 
-  void Say(Stream& stream, decltype(WatchResponse::said) said, std::uint64_t payload = 0);
+  void Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t payload = 0);
 
   Duration progress_interval_;
   WatchLimits limits_;
   kv::Work::Limits work_limits_;
   ValueLoads* loads_;
-  Slice live_slice_;
-  Slice behind_slice_;
+  Slice synced_slice_;
+  Slice unsynced_slice_;
   std::unique_ptr<Job> fan_out_;
-  std::unique_ptr<Job> reading_;  // serves one unsynced watch
+  std::unique_ptr<Job> catch_up_;  // serves one unsynced watch
   std::vector<WatchStreamId> awaiting_progress_;
   std::uint64_t large_bytes_ = 0;               // see WatchLimits::large_bytes_max
   std::vector<std::uint64_t> awaiting_memory_;  // watches that wait for large_bytes_ to fall
@@ -144,16 +144,16 @@ class Watches {
   // The synced watches, by key and by range.
   std::map<std::pair<std::string, std::uint64_t>, Watch*, std::less<>> by_key_;
   kv::RangeIndex<Watch> by_range_;
-  Revision told_;  // all synced watches have sent the events up to here
+  Revision synced_revision_;  // all synced watches have sent the events up to here
 
   // While the store keeps no history, all watches stay unsynced and get no events.
   bool keeps_history_ = false;
-  std::deque<std::uint64_t> behind_;  // watches that can catch up, round-robin
+  std::deque<std::uint64_t> unsynced_;  // watches that can catch up, round-robin
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
   kv::AuthRow auth_;  // the auth state at the last permission check
-  std::vector<WatchResponse> answers_;
+  std::vector<WatchResponse> responses_;
 };
 
 }  // namespace lockstep

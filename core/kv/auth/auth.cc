@@ -30,7 +30,7 @@ bool IsValid(const Permission& permission) {
 
 // A user or role grows with each grant, and is stored in one row.
 template <class Named>
-bool HasRoomFor(const Named& row, std::size_t bytes) {
+bool CanGrowBy(const Named& row, std::size_t bytes) {
   return ToRow(row).content.size() + bytes <= kCommandBytesMax;
 }
 
@@ -112,8 +112,8 @@ const UserRow* Auth::FindUser(std::string_view name) const {
 
 bool Auth::Permits(std::string_view name, Permission::Type type, std::string_view key,
                    std::string_view end) const {
-  auto keys = keys_.find(name);
-  if (keys == keys_.end()) {
+  auto keys = permission_cache_.find(name);
+  if (keys == permission_cache_.end()) {
     const UserRow* const user = FindUser(name);
     if (user == nullptr) return false;
     std::vector<KeyRange> readable;
@@ -126,7 +126,7 @@ bool Auth::Permits(std::string_view name, Permission::Type type, std::string_vie
         if (each.type != Permission::Type::kRead) writable.push_back({each.key, each.end});
       }
     }
-    keys = keys_.emplace(user->name, Keys{KeySet(readable), KeySet(writable)}).first;
+    keys = permission_cache_.emplace(user->name, Keys{KeySet(readable), KeySet(writable)}).first;
   }
   return (type == Permission::Type::kRead ? keys->second.readable : keys->second.writable)
       .Covers(key, end);
@@ -150,7 +150,7 @@ std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index)
                          .password_revision = state_.revision + 1};
       if (!users_.emplace(user.name, user).second) return CommandError::kUserExists;
       rows_.Put(ToRow(user));
-      Commit();
+      BumpRevision();
       return std::nullopt;
     }
     case Action::kAddRole: {
@@ -158,7 +158,7 @@ std::optional<CommandError> Auth::Execute(const AuthChange& change, Index index)
       const RoleRow role{.number = index, .name = change.role};
       if (!roles_.emplace(role.name, role).second) return CommandError::kRoleExists;
       rows_.Put(ToRow(role));
-      Commit();
+      BumpRevision();
       return std::nullopt;
     }
     case Action::kDeleteRole:
@@ -183,14 +183,14 @@ std::optional<CommandError> Auth::Enable() {
 void Auth::Disable() {
   if (!std::exchange(state_.is_enabled, false)) return;
   while (!tokens_.empty()) RemoveToken(tokens_.begin()->first);
-  Commit();
+  BumpRevision();
 }
 
 std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
-  const bool ends_root =
+  const bool removes_root =
       change.user == kRoot && (change.action == Action::kDeleteUser ||
                                (change.action == Action::kRevokeRole && change.role == kRoot));
-  if (ends_root && is_enabled()) return CommandError::kInvalidAuthChange;
+  if (removes_root && is_enabled()) return CommandError::kInvalidAuthChange;
   const auto found = users_.find(change.user);
   if (found == users_.end()) return CommandError::kUserNotFound;
   UserRow& user = found->second;
@@ -200,7 +200,7 @@ std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
     RemoveTokensOf(user.name);
     rows_.Erase(RowIdOf(Table::kUsers, user.number.value));
     users_.erase(found);
-    Commit();
+    BumpRevision();
     return std::nullopt;
   }
   if (change.action == Action::kChangePassword) {
@@ -210,14 +210,14 @@ std::optional<CommandError> Auth::ChangeUser(const AuthChange& change) {
   } else if (change.action == Action::kGrantRole) {
     if (change.role != kRoot && !roles_.contains(change.role)) return CommandError::kRoleNotFound;
     if (has_role) return std::nullopt;
-    if (!HasRoomFor(user, change.role.size())) return CommandError::kInvalidAuthChange;
+    if (!CanGrowBy(user, change.role.size())) return CommandError::kInvalidAuthChange;
     user.roles.insert(role, change.role);
   } else {
     if (!has_role) return CommandError::kRoleNotGranted;
     user.roles.erase(role);
   }
   rows_.Put(ToRow(user));
-  Commit();
+  BumpRevision();
   return std::nullopt;
 }
 
@@ -236,7 +236,7 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
     }
     rows_.Erase(RowIdOf(Table::kRoles, role.number.value));
     roles_.erase(found);
-    Commit();
+    BumpRevision();
     return std::nullopt;
   }
   std::vector<Permission>& all = role.permissions;
@@ -248,7 +248,7 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
   } else if (std::any_of(all.begin(), all.end(), has_range)) {
     std::replace_if(all.begin(), all.end(), has_range,
                     permission);  // etcd's files may have duplicates
-  } else if (HasRoomFor(role, permission.key.size() + permission.end.size())) {
+  } else if (CanGrowBy(role, permission.key.size() + permission.end.size())) {
     all.insert(std::find_if(all.begin(), all.end(),
                             [&](const Permission& each) { return each.key > permission.key; }),
                permission);
@@ -256,14 +256,14 @@ std::optional<CommandError> Auth::ChangeRole(const AuthChange& change) {
     return CommandError::kInvalidAuthChange;
   }
   rows_.Put(ToRow(role));
-  Commit();
+  BumpRevision();
   return std::nullopt;
 }
 
-void Auth::Commit() {
+void Auth::BumpRevision() {
   ++state_.revision;
   rows_.Put(ToRow(state_));
-  keys_.clear();
+  permission_cache_.clear();
 }
 
 std::optional<CommandError> Auth::Read(const AuthQuery& query, AuthInfo* info) const {

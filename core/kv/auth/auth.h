@@ -86,7 +86,7 @@ class Auth {
   std::optional<CommandError> ChangeUser(const AuthChange& change);
   std::optional<CommandError> ChangeRole(const AuthChange& change);
   // Increments the auth revision, and invalidates the permission cache.
-  void Commit();
+  void BumpRevision();
 
   void AddToken(TokenRow token);
   void RemoveToken(Index number);
@@ -99,7 +99,7 @@ class Auth {
   std::set<std::pair<ClusterTime, Index>> expiries_;  // one for each token
   std::map<Alarm, Index> alarms_;
   SmallRows rows_;
-  mutable ByName<Keys> keys_;  // by user; filled on demand
+  mutable ByName<Keys> permission_cache_;  // by user; filled on demand
 };
 
 }  // namespace lockstep::kv

@@ -12,13 +12,13 @@
 namespace lockstep::kv {
 namespace {
 
-bool Read(CanonicalReader in, AuthRow& state) {
+bool ParseContent(CanonicalReader in, AuthRow& state) {
   if (!in.Flag(format::AuthContent::kIsEnabledFieldNumber, state.is_enabled)) return false;
   state.revision = in.Number(format::AuthContent::kRevisionFieldNumber);
   return in.Done();
 }
 
-bool Read(CanonicalReader in, UserRow& user) {
+bool ParseContent(CanonicalReader in, UserRow& user) {
   using Fields = format::UserContent;
   user.name = in.Bytes(Fields::kNameFieldNumber);
   user.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
@@ -29,7 +29,7 @@ bool Read(CanonicalReader in, UserRow& user) {
                                          std::greater_equal<>()) == user.roles.end();
 }
 
-bool Read(CanonicalReader in, Permission& permission) {
+bool ParseContent(CanonicalReader in, Permission& permission) {
   using Fields = format::RoleContent::Permission;
   permission.key = in.Bytes(Fields::kKeyFieldNumber);
   permission.end = in.Bytes(Fields::kEndFieldNumber);
@@ -38,15 +38,15 @@ bool Read(CanonicalReader in, Permission& permission) {
          in.Done();
 }
 
-bool Read(CanonicalReader in, RoleRow& role) {
+bool ParseContent(CanonicalReader in, RoleRow& role) {
   role.name = in.Bytes(format::RoleContent::kNameFieldNumber);
   while (const auto bytes = in.Present(format::RoleContent::kPermissionsFieldNumber)) {
-    if (!Read(CanonicalReader(*bytes), role.permissions.emplace_back())) return false;
+    if (!ParseContent(CanonicalReader(*bytes), role.permissions.emplace_back())) return false;
   }
   return in.Done();
 }
 
-bool Read(CanonicalReader in, TokenRow& token) {
+bool ParseContent(CanonicalReader in, TokenRow& token) {
   using Fields = format::TokenContent;
   token.user = in.Bytes(Fields::kUserFieldNumber);
   token.digest = in.Bytes(Fields::kDigestFieldNumber);
@@ -55,7 +55,7 @@ bool Read(CanonicalReader in, TokenRow& token) {
   return in.Done();
 }
 
-bool Read(CanonicalReader in, AlarmRow& row) {
+bool ParseContent(CanonicalReader in, AlarmRow& row) {
   row.alarm.member = {in.Number(format::AlarmContent::kMemberFieldNumber)};
   return in.OneOf(format::AlarmContent::kTypeFieldNumber, Alarm::Type::kNoSpace,
                   Alarm::Type::kCorrupt, row.alarm.type) &&
@@ -63,10 +63,10 @@ bool Read(CanonicalReader in, AlarmRow& row) {
 }
 
 template <class Numbered>
-bool Append(const Row& row, std::vector<Numbered>& rows) {
+bool ParseNumberedRow(const Row& row, std::vector<Numbered>& rows) {
   Numbered& added = rows.emplace_back();
   added.number = {row.id & kRowNumberMax};
-  return Read(CanonicalReader(row.content), added);
+  return ParseContent(CanonicalReader(row.content), added);
 }
 
 }  // namespace
@@ -141,15 +141,15 @@ bool ReadAuthRow(const Row& row, AuthRows& rows) {
   switch (TableOf(row.id)) {
     case Table::kAuth:
       return row.id == RowIdOf(Table::kAuth, 1) &&
-             Read(CanonicalReader(row.content), rows.state.emplace());
+             ParseContent(CanonicalReader(row.content), rows.state.emplace());
     case Table::kUsers:
-      return Append(row, rows.users);
+      return ParseNumberedRow(row, rows.users);
     case Table::kRoles:
-      return Append(row, rows.roles);
+      return ParseNumberedRow(row, rows.roles);
     case Table::kTokens:
-      return Append(row, rows.tokens);
+      return ParseNumberedRow(row, rows.tokens);
     case Table::kAlarms:
-      return Append(row, rows.alarms);
+      return ParseNumberedRow(row, rows.alarms);
     default:
       return false;
   }

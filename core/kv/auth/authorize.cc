@@ -49,10 +49,10 @@ Denial Authorizer::Check(Permission::Type type, LeaseId lease) const {
 
 Denial Authorizer::Check(const OperationView& operation, const TransactionView& whole) const {
   using Kind = OperationView::Kind;
-  if (operation.kind == Kind::kNested) return Check(whole.nested[operation.more]);
+  if (operation.kind == Kind::kNested) return Check(whole.nested[operation.index]);
   if (operation.kind == Kind::kGet) return Check(kRead, operation.key, {});
   if (operation.kind == Kind::kRange) {
-    const KeyRange& keys = whole.ranges[operation.more].keys;
+    const KeyRange& keys = whole.ranges[operation.index].keys;
     return Check(kRead, keys.key, keys.end);
   }
   Denial denial = Check(kWrite, operation.key, operation.end);
@@ -89,11 +89,11 @@ Denial Authorizer::Check(const CommandView& command) const {
   }
   if (const auto* revoke = std::get_if<RevokeLease>(&command)) return Check(kWrite, revoke->lease);
   if (const auto* renew = std::get_if<RenewLease>(&command)) return Check(kWrite, renew->lease);
-  const bool is_for_all = std::holds_alternative<OpenSession>(command) ||
-                          std::holds_alternative<CloseSession>(command) ||
-                          std::holds_alternative<GrantLease>(command) ||
-                          std::holds_alternative<RenewToken>(command);
-  return is_for_all ? RequireUser() : RequireRoot();
+  const bool is_unprivileged = std::holds_alternative<OpenSession>(command) ||
+                               std::holds_alternative<CloseSession>(command) ||
+                               std::holds_alternative<GrantLease>(command) ||
+                               std::holds_alternative<RenewToken>(command);
+  return is_unprivileged ? RequireUser() : RequireRoot();
 }
 
 Denial Authorizer::Check(const AuthQuery& query) const {

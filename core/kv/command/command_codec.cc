@@ -308,7 +308,7 @@ bool IsComparison(std::uint64_t number) {
   return number >= format::COMPARISON_EQUAL && number <= format::COMPARISON_GREATER;
 }
 
-bool Read(CanonicalReader in, ConditionView& condition) {
+bool Parse(CanonicalReader in, ConditionView& condition) {
   using Fields = format::Condition;
   condition.key = in.Bytes(Fields::kKeyFieldNumber);
   const std::uint64_t target = in.Number(Fields::kTargetFieldNumber);
@@ -322,7 +322,7 @@ bool Read(CanonicalReader in, ConditionView& condition) {
   return in.Done();
 }
 
-bool ReadPut(CanonicalReader in, OperationView& put) {
+bool ParsePut(CanonicalReader in, OperationView& put) {
   using Fields = format::Put;
   put.key = in.Bytes(Fields::kKeyFieldNumber);
   put.value = in.Bytes(Fields::kValueFieldNumber);
@@ -333,7 +333,7 @@ bool ReadPut(CanonicalReader in, OperationView& put) {
          in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
 }
 
-bool Read(CanonicalReader in, Range& range) {
+bool Parse(CanonicalReader in, Range& range) {
   using Fields = format::Range;
   range.keys.key = in.Bytes(Fields::kKeyFieldNumber);
   range.keys.end = in.Bytes(Fields::kEndFieldNumber);
@@ -355,24 +355,24 @@ bool Read(CanonicalReader in, Range& range) {
          in.Flag(Fields::kCountOnlyFieldNumber, range.count_only) && in.Done();
 }
 
-bool ReadDeleteRange(CanonicalReader in, OperationView& removal) {
+bool ParseDeleteRange(CanonicalReader in, OperationView& removal) {
   using Fields = format::DeleteRange;
   removal.key = in.Bytes(Fields::kKeyFieldNumber);
   removal.end = in.Bytes(Fields::kEndFieldNumber);
   return in.Flag(Fields::kWithoutPreviousFieldNumber, removal.without_previous) && in.Done();
 }
 
-bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth);
+bool ParseNested(CanonicalReader in, TransactionView& transaction, int depth);
 
 // `whole` is the transaction that contains the operation, and `depth` is its nesting level.
-bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, int depth) {
+bool Parse(CanonicalReader in, OperationView& operation, TransactionView& whole, int depth) {
   using Fields = format::Operation;
   using Kind = OperationView::Kind;
   if (const auto get = in.Present(Fields::kGetKeyFieldNumber)) {
     operation = {.kind = Kind::kGet, .key = *get};
   } else if (const auto put = in.Present(Fields::kPutFieldNumber)) {
     operation.kind = Kind::kPut;
-    if (!ReadPut(CanonicalReader(*put), operation)) return false;
+    if (!ParsePut(CanonicalReader(*put), operation)) return false;
     whole.is_plain &=
         operation.lease == LeaseId() && !operation.keeps_value && !operation.keeps_lease;
   } else if (const auto deleted = in.Present(Fields::kDeleteKeyFieldNumber)) {
@@ -380,16 +380,16 @@ bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, 
   } else {
     whole.is_plain = false;
     if (const auto range = in.Present(Fields::kRangeFieldNumber)) {
-      operation = {.kind = Kind::kRange, .more = whole.ranges.size()};
-      if (!Read(CanonicalReader(*range), whole.ranges.emplace_back())) return false;
+      operation = {.kind = Kind::kRange, .index = whole.ranges.size()};
+      if (!Parse(CanonicalReader(*range), whole.ranges.emplace_back())) return false;
     } else if (const auto range_removal = in.Present(Fields::kDeleteRangeFieldNumber)) {
       operation.kind = Kind::kDeleteRange;
-      if (!ReadDeleteRange(CanonicalReader(*range_removal), operation)) return false;
+      if (!ParseDeleteRange(CanonicalReader(*range_removal), operation)) return false;
     } else if (const auto nested = in.Present(Fields::kNestedFieldNumber)) {
-      operation = {.kind = Kind::kNested, .more = whole.nested.size()};
+      operation = {.kind = Kind::kNested, .index = whole.nested.size()};
       if (depth == kCommandNestingMax) return false;
       TransactionView inner;
-      if (!ReadNested(CanonicalReader(*nested), inner, depth + 1)) return false;
+      if (!ParseNested(CanonicalReader(*nested), inner, depth + 1)) return false;
       whole.nested.push_back(std::move(inner));
     } else {
       return false;
@@ -398,94 +398,95 @@ bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, 
   return in.Done();
 }
 
-bool ReadConditions(CanonicalReader& in, unsigned field, TransactionView& transaction) {
+bool ParseConditions(CanonicalReader& in, unsigned field, TransactionView& transaction) {
   auto& conditions = transaction.conditions;
   while (const auto bytes = in.Present(field)) {
     if (conditions.size() == kCommandOperationsMax) return false;
-    if (!Read(CanonicalReader(*bytes), conditions.emplace_back())) return false;
+    if (!Parse(CanonicalReader(*bytes), conditions.emplace_back())) return false;
   }
   return true;
 }
 
 template <class Operations>
-bool ReadOperations(CanonicalReader& in, unsigned field, Operations& operations,
-                    TransactionView& transaction, int depth) {
+bool ParseOperations(CanonicalReader& in, unsigned field, Operations& operations,
+                     TransactionView& transaction, int depth) {
   while (const auto bytes = in.Present(field)) {
     if (operations.size() == kCommandOperationsMax) return false;
-    if (!Read(CanonicalReader(*bytes), operations.emplace_back(), transaction, depth)) return false;
+    if (!Parse(CanonicalReader(*bytes), operations.emplace_back(), transaction, depth))
+      return false;
   }
   return true;
 }
 
-bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth) {
+bool ParseNested(CanonicalReader in, TransactionView& transaction, int depth) {
   using Fields = format::Nested;
-  return ReadConditions(in, Fields::kConditionsFieldNumber, transaction) &&
-         ReadOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, depth) &&
-         ReadOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
-                        depth) &&
+  return ParseConditions(in, Fields::kConditionsFieldNumber, transaction) &&
+         ParseOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, depth) &&
+         ParseOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
+                         depth) &&
          in.Done();
 }
 
-bool Read(CanonicalReader in, InvocationView& invocation) {
+bool Parse(CanonicalReader in, InvocationView& invocation) {
   invocation.machine = in.Bytes(format::Invocation::kMachineFieldNumber);
   invocation.input = in.Bytes(format::Invocation::kInputFieldNumber);
   return in.Done();
 }
 
-bool Read(CanonicalReader in, TransactView& transact) {
+bool Parse(CanonicalReader in, TransactView& transact) {
   using Fields = format::Transact;
   transact.session = SessionId{in.Number(Fields::kSessionFieldNumber)};
   transact.sequence = in.Number(Fields::kSequenceFieldNumber);
   transact.acknowledged = in.Number(Fields::kAcknowledgedFieldNumber);
   if (const auto invocation = in.Present(Fields::kInvocationFieldNumber)) {
-    return Read(CanonicalReader(*invocation), transact.invocation.emplace()) && in.Done();
+    return Parse(CanonicalReader(*invocation), transact.invocation.emplace()) && in.Done();
   }
   TransactionView& transaction = transact.transaction;
-  return ReadConditions(in, Fields::kConditionsFieldNumber, transaction) &&
-         ReadOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, 0) &&
-         ReadOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction, 0) &&
+  return ParseConditions(in, Fields::kConditionsFieldNumber, transaction) &&
+         ParseOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, 0) &&
+         ParseOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
+                         0) &&
          in.Done();
 }
 
-bool Read(CanonicalReader in, Compact& compact) {
+bool Parse(CanonicalReader in, Compact& compact) {
   compact.revision = {in.Number(format::Compact::kRevisionFieldNumber)};
   return in.Flag(format::Compact::kAdvancesFieldNumber, compact.advances) && in.Done();
 }
 
-bool Read(CanonicalReader in, GrantLease& grant) {
+bool Parse(CanonicalReader in, GrantLease& grant) {
   grant.lease = {in.Number(format::GrantLease::kLeaseFieldNumber)};
   const std::uint64_t time_to_live = in.Number(format::GrantLease::kTimeToLiveNsFieldNumber);
   grant.time_to_live = {static_cast<std::int64_t>(time_to_live)};
   return in.Done();
 }
 
-bool Read(CanonicalReader in, RevokeLease& revoke) {
+bool Parse(CanonicalReader in, RevokeLease& revoke) {
   revoke.lease = {in.Number(format::RevokeLease::kLeaseFieldNumber)};
   return in.Done();
 }
 
-bool Read(CanonicalReader in, RenewLease& renew) {
+bool Parse(CanonicalReader in, RenewLease& renew) {
   renew.lease = {in.Number(format::RenewLease::kLeaseFieldNumber)};
   return in.Done();
 }
 
-bool Read(CanonicalReader in, OpenSession& open_session) {
+bool Parse(CanonicalReader in, OpenSession& open_session) {
   const std::uint64_t time_to_live = in.Number(format::OpenSession::kTimeToLiveNsFieldNumber);
   open_session.time_to_live = Duration{static_cast<std::int64_t>(time_to_live)};
   open_session.owner = in.Bytes(format::OpenSession::kOwnerFieldNumber);
   return in.Done();
 }
 
-bool Read(CanonicalReader in, CloseSession& close_session) {
+bool Parse(CanonicalReader in, CloseSession& close_session) {
   close_session.session = SessionId{in.Number(format::CloseSession::kSessionFieldNumber)};
   return in.Done();
 }
 
-bool Read(CanonicalReader in, AuthChange& change) {
+bool Parse(CanonicalReader in, AuthChange& change) {
   using Fields = format::AuthChange;
-  using Action = AuthChange::Action;
-  if (!in.OneOf(Fields::kActionFieldNumber, Action::kEnable, Action::kRevokePermission,
-                change.action))
+  if (!in.OneOf(Fields::kActionFieldNumber, AuthChange::Action::kEnable,
+                AuthChange::Action::kRevokePermission, change.action))
     return false;
   change.user = in.Bytes(Fields::kUserFieldNumber);
   change.role = in.Bytes(Fields::kRoleFieldNumber);
@@ -498,7 +499,7 @@ bool Read(CanonicalReader in, AuthChange& change) {
          in.Done();
 }
 
-bool Read(CanonicalReader in, LogIn& log_in) {
+bool Parse(CanonicalReader in, LogIn& log_in) {
   using Fields = format::LogIn;
   log_in.user = in.Bytes(Fields::kUserFieldNumber);
   log_in.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
@@ -507,7 +508,7 @@ bool Read(CanonicalReader in, LogIn& log_in) {
   return in.Done();
 }
 
-bool Read(CanonicalReader in, SetAlarm& set) {
+bool Parse(CanonicalReader in, SetAlarm& set) {
   using Fields = format::SetAlarm;
   set.alarm.member = {in.Number(Fields::kMemberFieldNumber)};
   return in.OneOf(Fields::kTypeFieldNumber, Alarm::Type::kNoSpace, Alarm::Type::kCorrupt,
@@ -515,51 +516,51 @@ bool Read(CanonicalReader in, SetAlarm& set) {
          in.Flag(Fields::kIsActiveFieldNumber, set.is_active) && in.Done();
 }
 
-bool Read(CanonicalReader in, Credentials& credentials) {
+bool Parse(CanonicalReader in, Credentials& credentials) {
   using Fields = format::Credentials;
-  using Proof = Credentials::Proof;
-  if (!in.OneOf(Fields::kProofFieldNumber, Proof::kMember, Proof::kInvalid, credentials.proof))
+  if (!in.OneOf(Fields::kProofFieldNumber, Credentials::Proof::kMember,
+                Credentials::Proof::kInvalid, credentials.proof))
     return false;
   credentials.name = in.Bytes(Fields::kNameFieldNumber);
   credentials.number = in.Number(Fields::kNumberFieldNumber);
   return in.Done();
 }
 
-bool Read(CanonicalReader in, CommandView& command, Credentials& credentials) {
+bool Parse(CanonicalReader in, CommandView& command, Credentials& credentials) {
   using Fields = format::Command;
   const std::uint64_t version = in.Number(Fields::kVersionFieldNumber);
-  bool read = false;
+  bool is_valid = false;
   if (const auto open_session = in.Present(Fields::kOpenSessionFieldNumber)) {
-    read = Read(CanonicalReader(*open_session), command.emplace<OpenSession>());
+    is_valid = Parse(CanonicalReader(*open_session), command.emplace<OpenSession>());
   } else if (const auto transact = in.Present(Fields::kTransactFieldNumber)) {
-    read = Read(CanonicalReader(*transact), command.emplace<TransactView>());
+    is_valid = Parse(CanonicalReader(*transact), command.emplace<TransactView>());
   } else if (const auto close_session = in.Present(Fields::kCloseSessionFieldNumber)) {
-    read = Read(CanonicalReader(*close_session), command.emplace<CloseSession>());
+    is_valid = Parse(CanonicalReader(*close_session), command.emplace<CloseSession>());
   } else if (const auto compact = in.Present(Fields::kCompactFieldNumber)) {
-    read = Read(CanonicalReader(*compact), command.emplace<Compact>());
+    is_valid = Parse(CanonicalReader(*compact), command.emplace<Compact>());
   } else if (const auto grant = in.Present(Fields::kGrantLeaseFieldNumber)) {
-    read = Read(CanonicalReader(*grant), command.emplace<GrantLease>());
+    is_valid = Parse(CanonicalReader(*grant), command.emplace<GrantLease>());
   } else if (const auto revoke = in.Present(Fields::kRevokeLeaseFieldNumber)) {
-    read = Read(CanonicalReader(*revoke), command.emplace<RevokeLease>());
+    is_valid = Parse(CanonicalReader(*revoke), command.emplace<RevokeLease>());
   } else if (const auto renew = in.Present(Fields::kRenewLeaseFieldNumber)) {
-    read = Read(CanonicalReader(*renew), command.emplace<RenewLease>());
+    is_valid = Parse(CanonicalReader(*renew), command.emplace<RenewLease>());
   } else if (const auto change = in.Present(Fields::kAuthChangeFieldNumber)) {
-    read = Read(CanonicalReader(*change), command.emplace<AuthChange>());
+    is_valid = Parse(CanonicalReader(*change), command.emplace<AuthChange>());
   } else if (const auto log_in = in.Present(Fields::kLogInFieldNumber)) {
-    read = Read(CanonicalReader(*log_in), command.emplace<LogIn>());
+    is_valid = Parse(CanonicalReader(*log_in), command.emplace<LogIn>());
   } else if (const auto renew_token = in.Present(Fields::kRenewTokenFieldNumber)) {
     command.emplace<RenewToken>();
-    read = renew_token->empty();
+    is_valid = renew_token->empty();
   } else if (const auto alarm = in.Present(Fields::kSetAlarmFieldNumber)) {
-    read = Read(CanonicalReader(*alarm), command.emplace<SetAlarm>());
+    is_valid = Parse(CanonicalReader(*alarm), command.emplace<SetAlarm>());
   }
-  const auto shown = in.Present(Fields::kCredentialsFieldNumber);
-  if (shown) {
-    read = read && Read(CanonicalReader(*shown), credentials);
+  const auto credential_bytes = in.Present(Fields::kCredentialsFieldNumber);
+  if (credential_bytes) {
+    is_valid = is_valid && Parse(CanonicalReader(*credential_bytes), credentials);
   } else if (credentials.proof != Credentials::Proof::kNone) {
     credentials = {};
   }
-  return read && in.Done() && version == VersionOfEntry(command, shown.has_value());
+  return is_valid && in.Done() && version == VersionOfEntry(command, credential_bytes.has_value());
 }
 
 // ---- Conversions between commands and views
@@ -576,11 +577,11 @@ Operation ToOperation(const OperationView& view, const TransactionView& whole) {
     case OperationView::Kind::kDelete:
       return Delete{std::string(view.key)};
     case OperationView::Kind::kRange:
-      return whole.ranges[view.more];
+      return whole.ranges[view.index];
     case OperationView::Kind::kDeleteRange:
       return DeleteRange{{std::string(view.key), std::string(view.end)}, view.without_previous};
     case OperationView::Kind::kNested:
-      return Nested{{ToTransaction(whole.nested[view.more])}};
+      return Nested{{ToTransaction(whole.nested[view.index])}};
   }
   CORE_ASSERT(false);
 }
@@ -638,7 +639,7 @@ OperationView OperationViewOf(const Operation& operation, TransactionView& whole
   whole.is_plain = false;
   if (const auto* range = std::get_if<Range>(&operation)) {
     whole.ranges.push_back(*range);
-    return {.kind = Kind::kRange, .more = whole.ranges.size() - 1};
+    return {.kind = Kind::kRange, .index = whole.ranges.size() - 1};
   }
   if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
     return {.kind = Kind::kDeleteRange,
@@ -647,16 +648,16 @@ OperationView OperationViewOf(const Operation& operation, TransactionView& whole
             .end = removal->keys.end};
   }
   whole.nested.emplace_back(std::get<Nested>(operation).transaction.front());
-  return {.kind = Kind::kNested, .more = whole.nested.size() - 1};
+  return {.kind = Kind::kNested, .index = whole.nested.size() - 1};
 }
 
-bool Puts(const TransactionView& transaction) {
+bool HasPut(const TransactionView& transaction) {
   const auto is_put = [](const OperationView& each) {
     return each.kind == OperationView::Kind::kPut;
   };
   return std::any_of(transaction.then.begin(), transaction.then.end(), is_put) ||
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_put) ||
-         std::any_of(transaction.nested.begin(), transaction.nested.end(), Puts);
+         std::any_of(transaction.nested.begin(), transaction.nested.end(), HasPut);
 }
 
 }  // namespace
@@ -668,8 +669,8 @@ Bytes EncodeCommand(const Command& command, const Credentials& credentials) {
   ByteCount size;
   CommandWriter<ByteCount>(&size).Write(command, credentials);
   return Bytes::Make(size.size(), [&](char* to) {
-    Cursor cursor(to);
-    CommandWriter<Cursor>(&cursor).Write(command, credentials);
+    BufferOutput cursor(to);
+    CommandWriter<BufferOutput>(&cursor).Write(command, credentials);
     CORE_ASSERT(cursor.next() == to + size.size());
   });
 }
@@ -677,7 +678,7 @@ Bytes EncodeCommand(const Command& command, const Credentials& credentials) {
 bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials) {
   Credentials ignored;
   return bytes.size() <= kCommandBytesMax &&
-         Read(CanonicalReader(bytes), view, credentials == nullptr ? ignored : *credentials);
+         Parse(CanonicalReader(bytes), view, credentials == nullptr ? ignored : *credentials);
 }
 
 std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials) {
@@ -699,7 +700,7 @@ bool CanWrite(const TransactionView& transaction) {
   using Kind = OperationView::Kind;
   const auto writes = [&transaction](const OperationView& operation) {
     return operation.kind == Kind::kNested
-               ? CanWrite(transaction.nested[operation.more])
+               ? CanWrite(transaction.nested[operation.index])
                : operation.kind != Kind::kGet && operation.kind != Kind::kRange;
   };
   return std::any_of(transaction.then.begin(), transaction.then.end(), writes) ||
@@ -733,7 +734,8 @@ CommandView ViewOf(const Command& command) {
 bool AddsData(const CommandView& command) {
   const auto* transact = std::get_if<TransactView>(&command);
   return std::holds_alternative<GrantLease>(command) ||
-         (transact != nullptr && (transact->invocation.has_value() || Puts(transact->transaction)));
+         (transact != nullptr &&
+          (transact->invocation.has_value() || HasPut(transact->transaction)));
 }
 
 }  // namespace lockstep::kv

@@ -35,7 +35,7 @@ struct OperationView {
   std::string_view value;
   LeaseId lease;
   std::string_view end;    // for kDeleteRange
-  std::size_t more = 0;    // into TransactionView::ranges or ::nested
+  std::size_t index = 0;   // into TransactionView::ranges or ::nested
   std::uint64_t hash = 0;  // the key's hash, set by Store::Expect()
 };
 

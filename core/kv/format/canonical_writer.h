@@ -58,9 +58,9 @@ class CanonicalWriterTo {
 using CanonicalWriter = CanonicalWriterTo<std::string>;
 
 // An output that writes to a preallocated buffer, without bounds checks.
-class Cursor {
+class BufferOutput {
  public:
-  explicit Cursor(char* next) : next_(next) {}
+  explicit BufferOutput(char* next) : next_(next) {}
   void push_back(char byte) { *next_++ = byte; }
   void append(std::string_view bytes) { next_ = std::copy(bytes.begin(), bytes.end(), next_); }
   const char* next() const { return next_; }

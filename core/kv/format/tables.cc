@@ -135,9 +135,9 @@ std::optional<KeyRowView> ReadKeyRow(const RowView& row) {
   if (carry > std::min<std::uint64_t>(row.id, kSubMax) >> kRowSubBits) return std::nullopt;
   key.id = KeyRowIdOf(row.id, static_cast<std::uint32_t>(carry));
   // A tombstone must have no other field than the key.
-  const bool is_whole = key.version != 0 || (key.create_revision == Revision() &&
+  const bool is_valid = key.version != 0 || (key.create_revision == Revision() &&
                                              key.value.empty() && key.lease == LeaseId());
-  return in.Done() && is_whole ? std::optional(key) : std::nullopt;
+  return in.Done() && is_valid ? std::optional(key) : std::nullopt;
 }
 
 Row ToRow(const SessionRow& row) {
@@ -168,11 +168,11 @@ std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error) {
   // Nearly all rows are key rows.
   contents.keys.reserve(rows.size());
   for (Row& row : rows) {
-    bool is_read = false;
+    bool is_decoded = false;
     if (row.id < kKeyRowsEnd) {
       const std::optional<KeyRowView> key = ReadKeyRow({row.id, row.content});
-      is_read = key.has_value();
-      if (is_read) {
+      is_decoded = key.has_value();
+      if (is_decoded) {
         contents.keys.push_back({key->id,
                                  {.key = std::string(key->key),
                                   .value = Bytes::Copy(key->value),
@@ -182,9 +182,9 @@ std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error) {
                                   .lease = key->lease}});
       }
     } else {
-      is_read = ReadOther(row, contents);
+      is_decoded = ReadOther(row, contents);
     }
-    if (!is_read) {
+    if (!is_decoded) {
       *error = "row " + std::to_string(row.id) + " cannot be decoded";
       return std::nullopt;
     }

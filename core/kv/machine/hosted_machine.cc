@@ -57,7 +57,7 @@ void HostedMachine::SetType(const StateMachineType* type) {
 bool HostedMachine::IsWrittenBy(const TransactionView& transaction) const {
   const auto writes = [&](const OperationView& operation) {
     using Kind = OperationView::Kind;
-    if (operation.kind == Kind::kNested) return IsWrittenBy(transaction.nested[operation.more]);
+    if (operation.kind == Kind::kNested) return IsWrittenBy(transaction.nested[operation.index]);
     if (operation.kind == Kind::kGet || operation.kind == Kind::kRange) return false;
     return Overlaps(operation, rows_.key, rows_.end) ||
            Overlaps(operation, kMarkerPrefix, kMarkersEnd);

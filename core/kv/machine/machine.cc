@@ -138,7 +138,7 @@ const TransactionView* Machine::TransactionAhead(std::size_t entries) {
 
 // Most entries are one put, and need not pay for a summary.
 bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
-  if (store_.leases().Due(time).has_value()) return true;
+  if (store_.leases().FirstExpired(time).has_value()) return true;
   if (command == nullptr) return false;
   const auto* transact = std::get_if<TransactView>(command);
   if (transact == nullptr) return std::holds_alternative<RevokeLease>(*command);
@@ -185,7 +185,7 @@ Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool
   // Before the command: whether its session has ended is a matter of the log alone.
   sessions_.EndExpired(time_);
   auth_.ExpireTokens(time_);
-  if (store_.leases().Due(time_).has_value()) {
+  if (store_.leases().FirstExpired(time_).has_value()) {
     const Revision before_expiry = store_.revision();
     co_await store_.EndLeases(time_, work);
     if (audit != nullptr) {
@@ -310,7 +310,7 @@ Image Machine::ToImage(std::uint64_t after) const {
   Image image{summary(), membership_, store_.history().Rows(after)};
   const Contents others{.keys = {},
                         .sessions = sessions_.Rows(),
-                        .history = store_.history().Kept(),
+                        .history = store_.history().ToHistoryRow(),
                         .leases = store_.leases().Rows()};
   for (Row& row : ToRows(others)) image.rows.push_back(std::move(row));
   auth_.rows().AddTo(image.rows);

@@ -20,20 +20,20 @@ void RevokeJwts(AuthRows& auth) {
   for (UserRow& user : auth.users) user.password_revision = auth.state->revision;
 }
 
-Image SuccessorOf(const Image& old, Succession next) {
-  CORE_ASSERT(next.revision >= old.summary.revision);
+Image SuccessorOf(const Image& old, RecoveryTarget target) {
+  CORE_ASSERT(target.revision >= old.summary.revision);
   std::string error;
   std::optional<Contents> contents = ReadRows(old.rows, &error);
   CORE_ASSERT(contents.has_value());
-  const std::uint64_t left_out =
+  const std::uint64_t omitted_digest =
       old.summary.digest - DigestOf(old.summary, old.membership, *contents);
   contents->sessions.clear();
   contents->auth.tokens.clear();
   contents->auth.alarms.clear();
   RevokeJwts(contents->auth);
-  const std::uint64_t skipped = next.revision.value - old.summary.revision.value;
+  const std::uint64_t skipped = target.revision.value - old.summary.revision.value;
   const auto move = [&](Revision& revision) {
-    revision.value += revision > next.certain ? skipped : 0;
+    revision.value += revision > target.certain ? skipped : 0;
   };
   for (KeyRow& row : contents->keys) {
     move(row.id.revision);
@@ -42,14 +42,14 @@ Image SuccessorOf(const Image& old, Succession next) {
   }
   // Clients may have seen revisions that are lost. A read or watch from there must fail as compacted
   // instead of returning another history. Data of release 0.1 gets its first history row here.
-  contents->history = HistoryRow{.compacted = next.revision, .sweep = 1};
+  contents->history = HistoryRow{.compacted = target.revision, .sweep = 1};
   // Renewals may be lost too, and no lease may expire before its holder expects it.
   for (LeaseRow& lease : contents->leases) lease.renewed = old.summary.time;
   Summary summary = old.summary;
-  summary.applied_index = next.begins_at;
-  summary.revision = next.revision;
-  Image image = MakeImage(summary, {next.begins_at, std::move(next.membership)}, *contents);
-  image.summary.digest += left_out;
+  summary.applied_index = target.begins_at;
+  summary.revision = target.revision;
+  Image image = MakeImage(summary, {target.begins_at, std::move(target.membership)}, *contents);
+  image.summary.digest += omitted_digest;
   return image;
 }
 

@@ -10,7 +10,7 @@
 
 namespace lockstep::kv {
 
-struct Succession {
+struct RecoveryTarget {
   Index begins_at;              // the new applied index; above all of the old cluster
   Revision revision;            // the new revision; above all of the old cluster
   Revision certain;             // rows up to this revision keep their revisions
@@ -22,10 +22,10 @@ struct Succession {
 void RevokeJwts(AuthRows& auth);
 
 // Returns `old` without its sessions, tokens and alarms, with all history compacted and each lease's TTL reset.
-// Revisions after `next.certain` may have had other contents on other members, so they are shifted by as much as the
-// store's revision. Rows up to `next.certain` that `old` omits (Machine::ToImage()) stay in the digest.
-// REQUIRES: `old` is well-formed; next.revision >= old.summary.revision.
-Image SuccessorOf(const Image& old, Succession next);
+// Revisions after `target.certain` may have had other contents on other members, so they are shifted by as much as the
+// store's revision. Rows up to `target.certain` that `old` omits (Machine::ToImage()) stay in the digest.
+// REQUIRES: `old` is well-formed; target.revision >= old.summary.revision.
+Image SuccessorOf(const Image& old, RecoveryTarget target);
 
 }  // namespace lockstep::kv
 

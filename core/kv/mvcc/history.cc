@@ -13,16 +13,16 @@ namespace lockstep::kv {
 namespace {
 
 // Returns true if the version creates or deletes its key.
-bool IsTurn(const Version& version) { return version.version() <= 1; }
+bool ChangesKeyCount(const Version& version) { return version.version() <= 1; }
 
-auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) {
-  return std::partition_point(turns.begin(), turns.end(), [revision](const Version* turn) {
-    return turn->revision() <= revision;
+auto FirstChangeAfter(const std::deque<const Version*>& changes, Revision revision) {
+  return std::partition_point(changes.begin(), changes.end(), [revision](const Version* change) {
+    return change->revision() <= revision;
   });
 }
 
 // Returns why `row` cannot follow `before`, or null if it can. `before` is null if the previous version is unknown.
-const char* Contradiction(const KeyRowView& row, const Version* before) {
+const char* ValidateKeyRow(const KeyRowView& row, const Version* before) {
   if (row.version == 0) {
     return before != nullptr && before->is_delete() ? "deletes a key that does not exist" : nullptr;
   }
@@ -38,49 +38,49 @@ const char* Contradiction(const KeyRowView& row, const Version* before) {
 }
 
 // Reads a few rows ahead, and prefetches their index entries into the CPU cache.
-class RowsAhead {
+class RowPrefetcher {
  public:
-  RowsAhead(const History& history, const NextRow& next) : history_(history), next_(next) {}
+  RowPrefetcher(const History& history, const NextRow& next) : history_(history), next_(next) {}
 
   const RowView* Next() {
-    while (!has_ended_ && read_ < given_ + kRows) {
+    while (!at_end_ && read_ < returned_ + kRows) {
       const RowView* const row = next_();
-      has_ended_ = row == nullptr;
-      if (!has_ended_) Keep(*row);
+      at_end_ = row == nullptr;
+      if (!at_end_) Push(*row);
     }
-    if (given_ == read_) return nullptr;
-    history_.ExpectKey(At(given_ + kRows / 2).hash);
-    history_.ExpectVersion(At(given_ + kRows / 4).hash);
-    const Kept& kept = At(given_++);
-    view_ = kept.row;
-    view_.content = kept.content;
+    if (returned_ == read_) return nullptr;
+    history_.PrefetchKey(At(returned_ + kRows / 2).hash);
+    history_.PrefetchVersion(At(returned_ + kRows / 4).hash);
+    const BufferedRow& slot = At(returned_++);
+    view_ = slot.row;
+    view_.content = slot.content;
     return &view_;
   }
 
  private:
   static constexpr std::uint64_t kRows = 16;
-  struct Kept {
+  struct BufferedRow {
     RowView row;
     std::string content;
     std::uint64_t hash = 0;
   };
 
-  Kept& At(std::uint64_t number) { return kept_[number % (kRows + 1)]; }
-  void Keep(const RowView& row) {
-    Kept& kept = At(read_++);
-    kept.row = row;
-    kept.content.assign(row.content);
+  BufferedRow& At(std::uint64_t number) { return buffer_[number % (kRows + 1)]; }
+  void Push(const RowView& row) {
+    BufferedRow& slot = At(read_++);
+    slot.row = row;
+    slot.content.assign(row.content);
     const std::optional<KeyRowView> read = ReadKeyRow(row);
-    kept.hash = read.has_value() ? History::HashOf(read->key) : 0;
-    history_.Expect(kept.hash);
+    slot.hash = read.has_value() ? History::HashOf(read->key) : 0;
+    history_.PrefetchBucket(slot.hash);
   }
 
   const History& history_;
   const NextRow& next_;
-  std::array<Kept, kRows + 1> kept_;  // the extra slot holds the row returned last
+  std::array<BufferedRow, kRows + 1> buffer_;  // the extra slot holds the row returned last
   std::uint64_t read_ = 0;
-  std::uint64_t given_ = 0;
-  bool has_ended_ = false;
+  std::uint64_t returned_ = 0;
+  bool at_end_ = false;
   RowView view_;
 };
 
@@ -100,13 +100,13 @@ History& History::operator=(History&& other) noexcept {
   compacted_ = other.compacted_;
   sweep_ = other.sweep_;
   sweep_at_ = std::exchange(other.sweep_at_, nullptr);
-  turns_ = std::exchange(other.turns_, {});
-  compacted_turns_ = other.compacted_turns_;
+  count_changes_ = std::exchange(other.count_changes_, {});
+  compacted_count_changes_ = other.compacted_count_changes_;
   last_change_ = other.last_change_;
   moves_ = other.moves_;
   appended_ = other.appended_;
   live_bytes_ = other.live_bytes_;
-  live_name_bytes_ = other.live_name_bytes_;
+  live_key_bytes_ = other.live_key_bytes_;
   past_bytes_ = other.past_bytes_;
   erased_bytes_ = other.erased_bytes_;
   last_carry_ = other.last_carry_;
@@ -127,7 +127,7 @@ History::~History() {
 
 // ---- Changes
 
-const Version* History::Put(const Place& at, const RowId& id, std::string_view value,
+const Version* History::Put(const HashedKey& at, const RowId& id, std::string_view value,
                             const Bytes* source, LeaseId lease) {
   Key* key = const_cast<Key*>(FindKey(at));
   KeyRowView row{.id = id,
@@ -138,10 +138,10 @@ const Version* History::Put(const Place& at, const RowId& id, std::string_view v
                  .value = value};
   if (key == nullptr) {
     key = MakeKey(at.key);
-    const Version* const made = Append(key, row, source);
+    const Version* const created = Append(key, row, source);
     index_.Insert(key);
     tree_.Insert(key, true);
-    return made;
+    return created;
   }
   Version* const before = key->newest;
   if (before->is_delete()) {
@@ -155,12 +155,12 @@ const Version* History::Put(const Place& at, const RowId& id, std::string_view v
   return put;
 }
 
-void History::Delete(const Place& at, const RowId& id) {
+void History::Delete(const HashedKey& at, const RowId& id) {
   Key* const key = const_cast<Key*>(FindKey(at));
   CORE_ASSERT(key != nullptr && !key->newest->is_delete());
   if (!keeps_history_) {
     Erase(key->newest);
-    Forget(key);
+    EraseKey(key);
     return;
   }
   tree_.SetLiving(at.key, false);
@@ -176,7 +176,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
                                const RowView* stored) {
   if (key->newest != nullptr && !key->newest->is_delete()) {
     live_bytes_ -= key->newest->bytes();
-    live_name_bytes_ -= key->key().size();
+    live_key_bytes_ -= key->key().size();
     past_bytes_ += key->newest->bytes();
   }
   Version* const added = versions_.Append(key, row.id, row.create_revision, row.version, row.lease);
@@ -191,9 +191,9 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
   last_change_ = row.id.revision;
   appended_ += stored == nullptr ? 1 : 0;
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
-  live_name_bytes_ += added->is_delete() ? 0 : key->key().size();
+  live_key_bytes_ += added->is_delete() ? 0 : key->key().size();
   if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
-  if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
+  if (keeps_history_ && ChangesKeyCount(*added)) count_changes_.push_back(added);
   if (added->is_shortcut()) shortcuts_.insert({key->key(), row.id.revision, added->row_id()});
   return added;
 }
@@ -204,7 +204,7 @@ void History::Erase(Version* version) {
   if (id <= delta_id_) removed_.push_back(id);
   const bool is_past = version->newer != nullptr || version->is_delete();
   (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
-  live_name_bytes_ -= is_past ? 0 : version->key->key().size();
+  live_key_bytes_ -= is_past ? 0 : version->key->key().size();
   if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
   erased_bytes_ += version->bytes();
   moves_ += keeps_history_ ? 0 : 1;
@@ -213,7 +213,7 @@ void History::Erase(Version* version) {
   versions_.Erase(version);
 }
 
-void History::Forget(Key* key) {
+void History::EraseKey(Key* key) {
   tree_.Erase(key->key());
   index_.Erase(key);
   key_bytes_ -= kKeyOverheadBytes + key->key().size();
@@ -229,12 +229,12 @@ void History::KeepHistory(Revision revision) {
 void History::Compact(Revision revision) {
   CORE_ASSERT(keeps_history_ && revision > compacted_);
   // Resume where the last sweep stopped, or at the previous compacted revision, whose versions it had to keep.
-  sweep_ = sweep_ == 0 ? KeptFrom() : std::min(sweep_, KeptFrom());
+  sweep_ = sweep_ == 0 ? NextSweepStart() : std::min(sweep_, NextSweepStart());
   sweep_at_ = nullptr;
   compacted_ = revision;
-  const auto kept = FirstTurnAfter(turns_, revision);
-  compacted_turns_ += static_cast<std::uint64_t>(kept - turns_.cbegin());
-  turns_.erase(turns_.cbegin(), kept);
+  const auto kept = FirstChangeAfter(count_changes_, revision);
+  compacted_count_changes_ += static_cast<std::uint64_t>(kept - count_changes_.cbegin());
+  count_changes_.erase(count_changes_.cbegin(), kept);
 }
 
 // Versions are visited in ID order, so a visited version has at most one predecessor left. Changes at the compacted
@@ -255,20 +255,20 @@ std::size_t History::Sweep(std::size_t versions) {
     if (sweep_ == 0) sweep_at_ = nullptr;
   }
   const std::size_t bytes = versions_.bytes();
-  moves_ += versions_.Tidy(SettledBefore()) ? 1U : 0U;
+  moves_ += versions_.Defragment(MovableBefore()) ? 1U : 0U;
   // A released segment was mostly empty.
   const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
   return versions_max - versions + freed / sizeof(Version) / 4;
 }
 
-std::uint64_t History::SettledBefore() const {
+std::uint64_t History::MovableBefore() const {
   // History may begin with the revision of the last delta, whose rows must keep their order.
   if (!keeps_history_) return delta_id_ >> kRowSubBits << kRowSubBits;
-  return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
+  return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, NextSweepStart()) : NextSweepStart());
 }
 
 // Returns the first row ID that the next compaction must visit. IDs start at 1.
-std::uint64_t History::KeptFrom() const {
+std::uint64_t History::NextSweepStart() const {
   return std::max(RowIdOf({compacted_, 0}), std::uint64_t{1});
 }
 
@@ -281,17 +281,17 @@ void History::SweepAt(Version* version) {
   if (!version->is_delete() || version->revision() == compacted_) return;
   Key* const key = version->key;
   Erase(version);
-  if (key->newest == nullptr) Forget(key);
+  if (key->newest == nullptr) EraseKey(key);
 }
 
 // ---- Reading
 
-const Key* History::FindKey(const Place& at) const {
+const Key* History::FindKey(const HashedKey& at) const {
   Key* const* const found = at.hash == 0 ? index_.Find(at.key) : index_.Find(at.key, at.hash);
   return found == nullptr ? nullptr : *found;
 }
 
-const Version* History::Find(const Place& at) const {
+const Version* History::Find(const HashedKey& at) const {
   const Key* const key = FindKey(at);
   return key == nullptr || key->newest->is_delete() ? nullptr : key->newest;
 }
@@ -319,17 +319,18 @@ const Version* History::OlderAt(const Version& later, Revision revision, Work& w
 
 Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work& work) const {
   if (keys.end.empty()) return FindAt(keys.key, revision) == nullptr ? 0U : 1U;
-  const bool is_endless = keys.end == kNoEnd;
-  if (!is_endless && keys.end <= keys.key) return 0U;
+  const bool is_unbounded = keys.end == kNoEnd;
+  if (!is_unbounded && keys.end <= keys.key) return 0U;
   const std::uint64_t now = tree_.CountLiving(
-      keys.key, is_endless ? std::nullopt : std::optional<std::string_view>(keys.end));
+      keys.key, is_unbounded ? std::nullopt : std::optional<std::string_view>(keys.end));
   if (revision == Revision() || revision >= last_change_) return now;
   return CountPast(keys, revision, now, work);
 }
 
 Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                        Work& work) const {
-  const auto later = static_cast<std::uint64_t>(turns_.cend() - FirstTurnAfter(turns_, revision));
+  const auto later = static_cast<std::uint64_t>(count_changes_.cend() -
+                                                FirstChangeAfter(count_changes_, revision));
   std::uint64_t count = 0;
   if (later > now) {
     const auto add = [&count](const Version&) { return ++count > 0; };
@@ -337,16 +338,16 @@ Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, 
     co_return count;
   }
   count = now;
-  const bool is_endless = keys.end == kNoEnd;
+  const bool is_unbounded = keys.end == kNoEnd;
   // Changes that are made during a pause are not in `now`.
-  const std::uint64_t end = compacted_turns_ + turns_.size();
+  const std::uint64_t end = compacted_count_changes_ + count_changes_.size();
   for (std::uint64_t next = end - later; next < end; ++next) {
     co_await work.Pause();
     work.CountItem();
-    const Version* const turn = turns_[next - compacted_turns_];
-    const std::string_view key = turn->key->key();
-    if (key < keys.key || (!is_endless && key >= keys.end)) continue;
-    count += turn->is_delete() ? 1 : -std::uint64_t{1};
+    const Version* const change = count_changes_[next - compacted_count_changes_];
+    const std::string_view key = change->key->key();
+    if (key < keys.key || (!is_unbounded && key >= keys.end)) continue;
+    count += change->is_delete() ? 1 : -std::uint64_t{1};
   }
   co_return count;
 }
@@ -404,9 +405,9 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   }
   history.index_.Reserve(rows);
   std::vector<std::pair<Key*, bool>> keys;
-  bool is_read = true;
+  bool is_valid = true;
   std::uint64_t last_id = 0;
-  RowsAhead ahead(history, next);
+  RowPrefetcher ahead(history, next);
   while (const RowView* const row = ahead.Next()) {
     const std::optional<KeyRowView> read = ReadKeyRow(*row);
     if (!read.has_value()) {
@@ -420,27 +421,28 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
       last_id = row->id;
       continue;
     }
-    is_read = false;
+    is_valid = false;
     break;
   }
-  if (is_read &&
+  if (is_valid &&
       (history.compacted_ > revision || history.sweep_ > history.LastIdOf(history.compacted_) ||
        history.erased_carry_ >> kRowSubBits > revision.value + kRowSubMax)) {
     *error = "the compacted revision is above the current revision";
-    is_read = false;
+    is_valid = false;
   }
-  while (!history.turns_.empty() && history.turns_.front()->revision() <= history.compacted_) {
-    history.turns_.pop_front();
+  while (!history.count_changes_.empty() &&
+         history.count_changes_.front()->revision() <= history.compacted_) {
+    history.count_changes_.pop_front();
   }
 
-  for (auto& [key, is_living] : keys) is_living = !key->newest->is_delete();
+  for (auto& [key, is_live] : keys) is_live = !key->newest->is_delete();
   // A merge sort needs fewer comparisons, and starts with keys that are adjacent in memory.
   std::stable_sort(keys.begin(), keys.end(),
                    [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
   history.tree_.Build(keys);
   history.delta_id_ = history.LastIdOf(revision);
   history.cache_.Stored(history.delta_id_);
-  return is_read ? std::optional(std::move(history)) : std::nullopt;
+  return is_valid ? std::optional(std::move(history)) : std::nullopt;
 }
 
 // Returns an error message, or null on success. Appends a new key to `keys`.
@@ -449,7 +451,7 @@ const char* History::Load(const KeyRowView& row, const RowView& stored, Revision
   if (row.id.revision > revision) return "is newer than the state's revision";
   const Key* const found = FindKey({row.key});
   if (found != nullptr && !keeps_history_) return "has the key of another row";
-  if (const char* const why = Contradiction(row, found == nullptr ? nullptr : found->newest)) {
+  if (const char* const why = ValidateKeyRow(row, found == nullptr ? nullptr : found->newest)) {
     return why;
   }
   if (row.version == 0 && !keeps_history_) return "is a tombstone, but no history is kept";
@@ -479,7 +481,7 @@ std::vector<Row> History::Rows(std::uint64_t after) const {
   return rows;
 }
 
-std::optional<HistoryRow> History::Kept() const {
+std::optional<HistoryRow> History::ToHistoryRow() const {
   return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_, erased_carry_})
                         : std::nullopt;
 }

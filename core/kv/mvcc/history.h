@@ -55,15 +55,15 @@ class History {
   // Returns the ID for the first change of a new revision.
   RowId FirstIdOf(Revision revision) const { return FirstFreeId(revision, last_carry_); }
 
-  struct Place {
+  struct HashedKey {
     std::string_view key;
     std::uint64_t hash = 0;  // HashOf(key), or 0 if it is not known
   };
   // Creates the key if it does not exist. If `source` is not null, `value` points into it and shares its memory.
-  const Version* Put(const Place& at, const RowId& id, std::string_view value, const Bytes* source,
-                     LeaseId lease);
+  const Version* Put(const HashedKey& at, const RowId& id, std::string_view value,
+                     const Bytes* source, LeaseId lease);
   // REQUIRES: the key exists.
-  void Delete(const Place& at, const RowId& id);
+  void Delete(const HashedKey& at, const RowId& id);
 
   // Marks the history before `revision` for removal by Sweep(). REQUIRES: keeps_history(); revision > compacted().
   void Compact(Revision revision);
@@ -75,8 +75,8 @@ class History {
   // ---- Reading. Returned pointers are valid until the next change or Sweep().
 
   // Returns the key's current version, or null if the key does not exist.
-  const Version* Find(std::string_view key) const { return Find(Place{key}); }
-  const Version* Find(const Place& at) const;
+  const Version* Find(std::string_view key) const { return Find(HashedKey{key}); }
+  const Version* Find(const HashedKey& at) const;
   // Like Find(), as of `revision`; 0 means the current revision.
   const Version* FindAt(std::string_view key, Revision revision) const;
   // Like FindAt(), without the lookup. Visits at most 2 * kVersionsPerShortcut versions.
@@ -126,7 +126,7 @@ class History {
   // The IDs of stored rows that were erased since the last delta, in any order.
   const std::vector<std::uint64_t>& removed() const { return removed_; }
   // Returns nullopt if no history is kept.
-  std::optional<HistoryRow> Kept() const;
+  std::optional<HistoryRow> ToHistoryRow() const;
   // Appends the changes since the last call, or since construction. `revision` is the current revision.
   void TakeDelta(Revision revision, Delta& delta);
   // Like TakeDelta(), but may be called in the middle of a revision.
@@ -141,7 +141,7 @@ class History {
   // bytes(), plus the memory needed to delete all keys in one entry: a tombstone and a checkpoint row for each.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
-    return bytes() + kDeleteBytes * size() + live_name_bytes_;
+    return bytes() + kDeleteBytes * size() + live_key_bytes_;
   }
   // The cache is not replicated state, so readers may add loaded values to it.
   ValueCache& cache() const { return cache_; }
@@ -158,11 +158,11 @@ class History {
 
   // CPU prefetch hints for a key that is about to change. Call them in this order: each reads the memory that the
   // previous one prefetched.
-  void Expect(std::uint64_t hash) const { index_.FetchBucket(hash); }
-  void ExpectKey(std::uint64_t hash) const {
+  void PrefetchBucket(std::uint64_t hash) const { index_.PrefetchBucket(hash); }
+  void PrefetchKey(std::uint64_t hash) const {
     if (Key* const* const key = index_.Guess(hash)) Prefetch(*key, sizeof(Key) + kKeyBytesFetched);
   }
-  void ExpectVersion(std::uint64_t hash) const {
+  void PrefetchVersion(std::uint64_t hash) const {
     if (Key* const* const key = index_.Guess(hash)) Prefetch((*key)->newest, sizeof(Version));
   }
   static std::uint64_t HashOf(std::string_view key);
@@ -190,18 +190,18 @@ class History {
   // `now` is the range's current number of keys.
   Task<std::uint64_t> CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                 Work& work) const;
-  const Key* FindKey(const Place& at) const;
+  const Key* FindKey(const HashedKey& at) const;
   Key* MakeKey(std::string_view bytes);
   // `stored` is the row that the version is loaded from, if any.
   const Version* Append(Key* key, const KeyRowView& row, const Bytes* source,
                         const RowView* stored = nullptr);
   void Erase(Version* version);
   // REQUIRES: the key has no versions.
-  void Forget(Key* key);
+  void EraseKey(Key* key);
   void SweepAt(Version* version);
   // Returns the ID below which versions need not stay in ID order.
-  std::uint64_t SettledBefore() const;
-  std::uint64_t KeptFrom() const;
+  std::uint64_t MovableBefore() const;
+  std::uint64_t NextSweepStart() const;
   // No row of this revision or an earlier one has a higher ID.
   std::uint64_t LastIdOf(Revision revision) const;
   const char* Load(const KeyRowView& row, const RowView& stored, Revision revision,
@@ -219,12 +219,12 @@ class History {
   std::uint64_t sweep_ = 0;      // HistoryRow::sweep
   Version* sweep_at_ = nullptr;  // the version at sweep_, if it was looked up
   // The key creations and deletions after compacted_, in order. CountPast() undoes them.
-  std::deque<const Version*> turns_;
-  std::uint64_t compacted_turns_ = 0;  // elements removed from the front
+  std::deque<const Version*> count_changes_;
+  std::uint64_t compacted_count_changes_ = 0;  // elements removed from the front
   Revision last_change_;
   std::uint64_t moves_ = 0;
   std::uint64_t live_bytes_ = 0;
-  std::size_t live_name_bytes_ = 0;
+  std::size_t live_key_bytes_ = 0;
   std::uint64_t past_bytes_ = 0;
   std::uint64_t erased_bytes_ = 0;
   std::uint64_t last_carry_ = 0;    // the highest ID that a row with a carry has ever had
@@ -243,11 +243,11 @@ Task<> History::Walk(std::string_view key, std::string_view end, Revision revisi
     if (const Version* const version = FindAt(key, revision)) visit(*version);
     co_return {};
   }
-  const bool is_endless = end == kNoEnd;
+  const bool is_unbounded = end == kNoEnd;
   std::string next;
   for (auto at = tree_.From(key); !at.AtEnd();) {
     const Key* const found = at.entry();
-    if (!is_endless && found->key() >= end) break;
+    if (!is_unbounded && found->key() >= end) break;
     if (work.is_out_of_time()) {
       next = found->key();
       co_await work.Pause();

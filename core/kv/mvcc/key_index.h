@@ -22,30 +22,30 @@
 namespace lockstep::kv {
 
 // `RowPtr` is a pointer-like type; a row's key() must not move while it is indexed. `Hash` maps keys to 64 bits.
-template <class Place, class Hash>
+template <class RowPtr, class Hash>
 class KeyIndex {
  public:
   // Returns the row of `key`, or null. The pointer is valid until the next change.
-  const Place* Find(std::string_view key) const { return Find(key, Hash()(key)); }
-  const Place* Find(std::string_view key, std::uint64_t hash) const {
+  const RowPtr* Find(std::string_view key) const { return Find(key, Hash()(key)); }
+  const RowPtr* Find(std::string_view key, std::uint64_t hash) const {
     if (buckets_ == 0) return nullptr;
-    const Bucket& bucket = At(NumberOf(hash));
+    const Bucket& bucket = At(BucketOf(hash));
     for (std::size_t i = 0; i < bucket.size; ++i) {
       if (bucket.tags[i] == TagOf(hash) && bucket.rows[i]->key() == key) return &bucket.rows[i];
     }
-    if (!bucket.has_more) return nullptr;
-    const auto found = others_.find({Reversed(hash), key});
-    return found == others_.end() ? nullptr : &found->second;
+    if (!bucket.has_overflow) return nullptr;
+    const auto found = overflow_.find({Reversed(hash), key});
+    return found == overflow_.end() ? nullptr : &found->second;
   }
 
   // Prefetches the bucket that Find() will read.
-  void FetchBucket(std::uint64_t hash) const {
-    if (buckets_ != 0) Prefetch(&At(NumberOf(hash)), sizeof(Bucket));
+  void PrefetchBucket(std::uint64_t hash) const {
+    if (buckets_ != 0) Prefetch(&At(BucketOf(hash)), sizeof(Bucket));
   }
   // Returns the row that probably has this hash, or null. Reads only the bucket.
-  const Place* Guess(std::uint64_t hash) const {
+  const RowPtr* Guess(std::uint64_t hash) const {
     if (buckets_ == 0) return nullptr;
-    const Bucket& bucket = At(NumberOf(hash));
+    const Bucket& bucket = At(BucketOf(hash));
     for (std::size_t i = 0; i < bucket.size; ++i) {
       if (bucket.tags[i] == TagOf(hash)) return &bucket.rows[i];
     }
@@ -58,29 +58,29 @@ class KeyIndex {
   }
 
   // REQUIRES: there is no row with this key.
-  void Insert(Place row) {
+  void Insert(RowPtr row) {
     if (size_ >= buckets_ * kRowsAverage) Grow();
     size_ += 1;
     const std::uint64_t hash = Hash()(row->key());
-    Bucket& bucket = At(NumberOf(hash));
+    Bucket& bucket = At(BucketOf(hash));
     if (!bucket.Add(hash, row)) {
-      others_.emplace(Other(Reversed(hash), row->key()), row);
-      bucket.has_more = true;
+      overflow_.emplace(OverflowKey(Reversed(hash), row->key()), row);
+      bucket.has_overflow = true;
     }
   }
 
   // REQUIRES: the row is in the index.
-  void Erase(Place row) {
+  void Erase(RowPtr row) {
     size_ -= 1;
     const std::uint64_t hash = Hash()(row->key());
-    Bucket& bucket = At(NumberOf(hash));
+    Bucket& bucket = At(BucketOf(hash));
     for (std::size_t i = 0; i < bucket.size; ++i) {
       if (bucket.rows[i] == row) {
         bucket.Remove(i);
         return;
       }
     }
-    others_.erase({Reversed(hash), row->key()});
+    overflow_.erase({Reversed(hash), row->key()});
   }
 
  private:
@@ -88,7 +88,7 @@ class KeyIndex {
   struct alignas(64) Bucket {
     static constexpr std::size_t kRowsMax = 7;
 
-    bool Add(std::uint64_t hash, Place row) {
+    bool Add(std::uint64_t hash, RowPtr row) {
       if (size == kRowsMax) return false;
       tags[size] = TagOf(hash);
       rows[size] = row;
@@ -102,16 +102,16 @@ class KeyIndex {
     }
 
     std::uint8_t size : 7 = 0;
-    bool has_more : 1 = false;  // others_ may have rows of this bucket
+    bool has_overflow : 1 = false;  // overflow_ may have rows of this bucket
     std::array<std::uint8_t, kRowsMax> tags{};
-    std::array<Place, kRowsMax> rows{};
+    std::array<RowPtr, kRowsMax> rows{};
   };
   // Buckets that are not split yet hold up to twice the average.
   static constexpr std::size_t kRowsAverage = 2;
   static constexpr std::size_t kChunk = 64;
   using Chunk = std::array<Bucket, kChunk>;
   // The bit-reversed hash, and the key. A bucket's rows share the low bits of their hashes, so they sort together.
-  using Other = std::pair<std::uint64_t, std::string_view>;
+  using OverflowKey = std::pair<std::uint64_t, std::string_view>;
 
   static std::uint8_t TagOf(std::uint64_t hash) { return static_cast<std::uint8_t>(hash >> 56); }
 
@@ -128,7 +128,7 @@ class KeyIndex {
   }
 
   // Returns the bucket number: the low bits of the hash, or one bit fewer if that bucket does not exist yet.
-  std::size_t NumberOf(std::uint64_t hash) const {
+  std::size_t BucketOf(std::uint64_t hash) const {
     const std::uint64_t mask = std::bit_ceil(buckets_) - 1;
     const std::uint64_t number = hash & mask;
     return number < buckets_ ? number : number & mask >> 1;
@@ -140,37 +140,37 @@ class KeyIndex {
     if (added % kChunk == 0) chunks_.push_back(std::make_unique<Chunk>());
     buckets_ += 1;
     if (added == 0) return;
-    const std::size_t divided = added - std::bit_floor(added);
-    Bucket& from = At(divided);
+    const std::size_t split = added - std::bit_floor(added);
+    Bucket& from = At(split);
     for (std::size_t i = from.size; i-- > 0;) {
       const std::uint64_t hash = Hash()(from.rows[i]->key());
-      if (NumberOf(hash) != added) continue;
+      if (BucketOf(hash) != added) continue;
       At(added).Add(hash, from.rows[i]);
       from.Remove(i);
     }
-    if (!from.has_more) return;
-    TakeBack(divided);
-    TakeBack(added);
+    if (!from.has_overflow) return;
+    DrainOverflow(split);
+    DrainOverflow(added);
   }
 
   // Moves the bucket's rows back from overflow_ until the bucket is full.
-  void TakeBack(std::size_t number) {
+  void DrainOverflow(std::size_t number) {
     Bucket& bucket = At(number);
-    bucket.has_more = false;
-    auto next = others_.lower_bound({Reversed(number), {}});
-    while (next != others_.end() && NumberOf(Reversed(next->first.first)) == number) {
+    bucket.has_overflow = false;
+    auto next = overflow_.lower_bound({Reversed(number), {}});
+    while (next != overflow_.end() && BucketOf(Reversed(next->first.first)) == number) {
       if (!bucket.Add(Reversed(next->first.first), next->second)) {
-        bucket.has_more = true;
+        bucket.has_overflow = true;
         return;
       }
-      next = others_.erase(next);
+      next = overflow_.erase(next);
     }
   }
 
   std::size_t size_ = 0;
   std::size_t buckets_ = 0;
   std::vector<std::unique_ptr<Chunk>> chunks_;
-  std::map<Other, Place> others_;  // rows whose buckets are full
+  std::map<OverflowKey, RowPtr> overflow_;  // rows whose buckets are full
 };
 
 }  // namespace lockstep::kv

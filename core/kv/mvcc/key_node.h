@@ -47,12 +47,12 @@ inline KeyBit Difference(std::string_view a, std::string_view b) {
 }
 
 // The position of a key in a node, or its insertion point.
-struct KeyPlace {
+struct KeyPosition {
   std::size_t at;  // the lower bound
   bool found;
   // If the key is not found: the first bit in which it differs from each neighbor, or kNoBit without that neighbor.
   KeyBit before = kNoBit;
-  KeyBit behind = kNoBit;
+  KeyBit after = kNoBit;
 };
 
 // The base of leaves and inner nodes.
@@ -61,7 +61,7 @@ struct KeyNode {
   static constexpr std::size_t kWidth = 64;
 
   // REQUIRES: entries[at] is the first entry that shares the longest prefix with `key`.
-  KeyPlace FindNear(std::size_t at, std::string_view key) const {
+  KeyPosition FindNear(std::size_t at, std::string_view key) const {
     const KeyBit bit = Difference(entries[at]->key(), key);
     if (bit == kNoBit) return {at, true};
     if (bit == kFarBit) return FindFar(at, key);
@@ -74,13 +74,13 @@ struct KeyNode {
     return {at, false, bit, BitAt(at)};
   }
 
-  void AddKey(const KeyPlace& place, Entry* entry) {
-    MakeGap(entries, place.at);
-    MakeGap(bits, place.at);
-    entries[place.at] = entry;
-    bits[place.at] = place.before;
+  void AddKey(const KeyPosition& position, Entry* entry) {
+    MakeGap(entries, position.at);
+    MakeGap(bits, position.at);
+    entries[position.at] = entry;
+    bits[position.at] = position.before;
     size += 1;
-    if (place.at + 1 < size) bits[place.at + 1] = place.behind;
+    if (position.at + 1 < size) bits[position.at + 1] = position.after;
   }
   void RemoveKey(std::size_t at) {
     if (at + 1 < size) bits[at + 1] = std::min(bits[at], bits[at + 1]);
@@ -122,7 +122,7 @@ struct KeyNode {
 
  private:
   // Searches linearly among keys that share their first kBytesNumbered bytes.
-  KeyPlace FindFar(std::size_t at, std::string_view key) const {
+  KeyPosition FindFar(std::size_t at, std::string_view key) const {
     do {
       const int order = entries[at]->key().compare(key);
       if (order == 0) return {at, true};
@@ -134,20 +134,20 @@ struct KeyNode {
 };
 
 // The number of entries in a subtree or range, and how many of them are live.
-struct KeyTally {
-  KeyTally& operator+=(const KeyTally& other) {
+struct KeyCounts {
+  KeyCounts& operator+=(const KeyCounts& other) {
     entries += other.entries;
-    living += other.living;
+    live += other.live;
     return *this;
   }
-  KeyTally& operator-=(const KeyTally& other) {
+  KeyCounts& operator-=(const KeyCounts& other) {
     entries -= other.entries;
-    living -= other.living;
+    live -= other.live;
     return *this;
   }
 
   std::size_t entries = 0;
-  std::size_t living = 0;
+  std::size_t live = 0;
 };
 
 template <class Entry>
@@ -167,7 +167,7 @@ struct KeyLeaf : KeyNode<Entry> {
   KeyLeaf& operator=(const KeyLeaf&) = delete;
 
   // `above` is the first bit in which `key` differs from the leaf's first key, if known and if `key` is greater.
-  KeyPlace Find(std::string_view key, KeyBit above) const {
+  KeyPosition Find(std::string_view key, KeyBit above) const {
     if (this->size == 0) return {0, false};
     std::size_t nearest = 0;
     std::size_t i = 1;
@@ -192,38 +192,38 @@ struct KeyLeaf : KeyNode<Entry> {
     return this->FindNear(nearest, key);
   }
 
-  bool Lives(std::size_t at) const { return (living >> at & 1) != 0; }
+  bool IsLive(std::size_t at) const { return (live >> at & 1) != 0; }
   // Returns the live bits of the entries before `at`.
-  std::uint64_t LivingBelow(std::size_t at) const {
-    return at == kWidth ? living : living & ((std::uint64_t{1} << at) - 1);
+  std::uint64_t LiveBitsBelow(std::size_t at) const {
+    return at == kWidth ? live : live & ((std::uint64_t{1} << at) - 1);
   }
 
   // Counts the entries before `at`.
-  KeyTally Below(std::size_t at) const {
-    return {std::min(at, this->size), static_cast<std::size_t>(std::popcount(LivingBelow(at)))};
+  KeyCounts CountBelow(std::size_t at) const {
+    return {std::min(at, this->size), static_cast<std::size_t>(std::popcount(LiveBitsBelow(at)))};
   }
 
-  void Add(const KeyPlace& place, Entry* entry, bool lives) {
-    const std::uint64_t below = LivingBelow(place.at);
-    living = below | (living ^ below) << 1 | std::uint64_t{lives} << place.at;
-    this->AddKey(place, entry);
+  void Add(const KeyPosition& position, Entry* entry, bool is_live) {
+    const std::uint64_t below = LiveBitsBelow(position.at);
+    live = below | (live ^ below) << 1 | std::uint64_t{is_live} << position.at;
+    this->AddKey(position, entry);
   }
-  void Append(Entry* entry, bool lives) {
-    living |= std::uint64_t{lives} << this->size;
+  void Append(Entry* entry, bool is_live) {
+    live |= std::uint64_t{is_live} << this->size;
     this->AppendKey(entry);
   }
   void Remove(std::size_t at) {
-    living = LivingBelow(at) | living >> at >> 1 << at;
+    live = LiveBitsBelow(at) | live >> at >> 1 << at;
     this->RemoveKey(at);
   }
   // As MoveKeys().
   void Move(std::size_t from, KeyLeaf& to) {
-    to.living |= living >> from << to.size;
-    living = LivingBelow(from);
+    to.live |= live >> from << to.size;
+    live = LiveBitsBelow(from);
     this->MoveKeys(from, to);
   }
 
-  std::uint64_t living = 0;  // a bit for each entry
+  std::uint64_t live = 0;  // a bit for each entry
   KeyLeaf* previous;
   KeyLeaf* next;
 };
@@ -234,7 +234,7 @@ struct KeyInner : KeyNode<Entry> {
   using Node = KeyNode<Entry>;
   using Node::kWidth;
 
-  KeyPlace Find(std::string_view key) const {
+  KeyPosition Find(std::string_view key) const {
     if (this->size == 0) return {0, false};
     const std::string_view numbered = key.substr(0, kBytesNumbered);
     std::size_t nearest = 0;
@@ -247,51 +247,52 @@ struct KeyInner : KeyNode<Entry> {
   }
 
   // Counts the entries under the children before `at`.
-  KeyTally Below(std::size_t at) const {
-    KeyTally sum;
-    for (std::size_t i = 0; i < std::min(at, this->size); ++i) sum += tallies[i];
+  KeyCounts CountBelow(std::size_t at) const {
+    KeyCounts sum;
+    for (std::size_t i = 0; i < std::min(at, this->size); ++i) sum += child_counts[i];
     return sum;
   }
 
-  void Add(Node* child, const KeyTally& tally) {
-    const KeyPlace place = Find(child->entries[0]->key());
-    this->MakeGap(children, place.at);
-    this->MakeGap(tallies, place.at);
-    children[place.at] = child;
-    tallies[place.at] = tally;
-    this->AddKey(place, child->entries[0]);
-    Fork();
+  void Add(Node* child, const KeyCounts& counts) {
+    const KeyPosition position = Find(child->entries[0]->key());
+    this->MakeGap(children, position.at);
+    this->MakeGap(child_counts, position.at);
+    children[position.at] = child;
+    child_counts[position.at] = counts;
+    this->AddKey(position, child->entries[0]);
+    RebuildForks();
   }
-  void Append(Node* child, const KeyTally& tally) {
+  void Append(Node* child, const KeyCounts& counts) {
     children[this->size] = child;
-    tallies[this->size] = tally;
+    child_counts[this->size] = counts;
     this->AppendKey(child->entries[0]);
-    Fork();
+    RebuildForks();
   }
   void Remove(std::size_t at) {
     this->CloseGap(children, at);
-    this->CloseGap(tallies, at);
+    this->CloseGap(child_counts, at);
     this->RemoveKey(at);
-    Fork();
+    RebuildForks();
   }
   // As MoveKeys().
   void Move(std::size_t from, KeyInner& to) {
     std::copy(&children[from], children.data() + this->size, to.children.data() + to.size);
-    std::copy(&tallies[from], tallies.data() + this->size, to.tallies.data() + to.size);
+    std::copy(&child_counts[from], child_counts.data() + this->size,
+              to.child_counts.data() + to.size);
     this->MoveKeys(from, to);
-    Fork();
-    to.Fork();
+    RebuildForks();
+    to.RebuildForks();
   }
   // Records that the child at `at` has a new first entry.
-  void Rename(std::size_t at, Entry* first) {
+  void SetFirstEntry(std::size_t at, Entry* first) {
     this->RemoveKey(at);
-    Fork();
+    RebuildForks();
     this->AddKey(Find(first->key()), first);
-    Fork();
+    RebuildForks();
   }
 
   // Must be called after each change of the keys.
-  void Fork() {
+  void RebuildForks() {
     std::array<std::uint8_t, kWidth> open;  // a stack of the forks on the rightmost path
     std::size_t depth = 0;
     for (std::size_t i = 0; i < this->size; ++i) {
@@ -311,7 +312,7 @@ struct KeyInner : KeyNode<Entry> {
   };
   std::array<Next, kWidth> forks{};
   std::array<Node*, kWidth> children{};
-  std::array<KeyTally, kWidth> tallies{};
+  std::array<KeyCounts, kWidth> child_counts{};
 };
 
 }  // namespace lockstep::kv

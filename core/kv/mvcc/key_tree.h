@@ -29,7 +29,7 @@ class KeyTree {
   using Node = KeyNode<Entry>;
   using Leaf = KeyLeaf<Entry>;
   using Inner = KeyInner<Entry>;
-  using Tally = KeyTally;
+  using Counts = KeyCounts;
 
  public:
   // An iterator. Insert(), Erase() and Build() invalidate it; SetLive() does not.
@@ -39,19 +39,19 @@ class KeyTree {
 
     // REQUIRES, for all functions below: !AtEnd().
     Entry* entry() const { return leaf_->entries[at_]; }
-    bool lives() const { return leaf_->Lives(at_); }
+    bool lives() const { return leaf_->IsLive(at_); }
     void Next() {
       at_ += 1;
       if (at_ == leaf_->size) *this = Cursor(leaf_->next, 0);
     }
     // Advances to the next live entry, skipping up to 64 others per step.
     void NextLiving() {
-      std::uint64_t rest = leaf_->living >> at_ >> 1;
+      std::uint64_t rest = leaf_->live >> at_ >> 1;
       at_ += 1;
       while (rest == 0) {
         *this = Cursor(leaf_->next, 0);
         if (AtEnd()) return;
-        rest = leaf_->living;
+        rest = leaf_->live;
       }
       at_ += static_cast<std::size_t>(std::countr_zero(rest));
     }
@@ -77,15 +77,15 @@ class KeyTree {
   }
 
   std::size_t size() const { return total_.entries; }
-  std::size_t living() const { return total_.living; }
+  std::size_t living() const { return total_.live; }
 
   // The memory of the tree, without its entries.
   std::size_t bytes() const { return leaves_ * sizeof(Leaf) + inners_ * sizeof(Inner); }
 
   // REQUIRES: the key is not in the tree.
-  void Insert(Entry* entry, bool lives) {
+  void Insert(Entry* entry, bool is_live) {
     const std::string_view key = entry->key();
-    const Tally added{1, std::size_t{lives}};
+    const Counts added{1, std::size_t{is_live}};
     if (root_ == nullptr) root_ = NewLeaf(nullptr);
     if (root_->size == kWidth) {
       Inner* const root = NewInner();
@@ -97,20 +97,20 @@ class KeyTree {
     KeyBit above = kNoBit;
     for (std::size_t level = height_; level > 0; --level) {
       Inner& inner = *static_cast<Inner*>(node);
-      KeyPlace place = inner.Find(key);
-      if (place.at == 0) inner.Rename(0, entry);
-      if (inner.children[ChildAt(place)]->size == kWidth) {
-        MakeRoom(inner, ChildAt(place), level - 1, key);
-        place = inner.Find(key);
+      KeyPosition position = inner.Find(key);
+      if (position.at == 0) inner.SetFirstEntry(0, entry);
+      if (inner.children[ChildAt(position)]->size == kWidth) {
+        SplitOrRedistribute(inner, ChildAt(position), level - 1, key);
+        position = inner.Find(key);
       }
-      inner.tallies[ChildAt(place)] += added;
-      node = inner.children[ChildAt(place)];
-      above = place.before;
+      inner.child_counts[ChildAt(position)] += added;
+      node = inner.children[ChildAt(position)];
+      above = position.before;
     }
     Leaf& leaf = *static_cast<Leaf*>(node);
-    const KeyPlace place = leaf.Find(key, above);
-    CORE_ASSERT(!place.found);
-    leaf.Add(place, entry, lives);
+    const KeyPosition position = leaf.Find(key, above);
+    CORE_ASSERT(!position.found);
+    leaf.Add(position, entry, is_live);
     total_ += added;
   }
 
@@ -118,12 +118,12 @@ class KeyTree {
   void Erase(std::string_view key) {
     Path path;
     const auto [leaf, at] = Locate(key, path);
-    const Tally erased{1, std::size_t{leaf->Lives(at)}};
+    const Counts erased{1, std::size_t{leaf->IsLive(at)}};
     leaf->Remove(at);
     total_ -= erased;
     for (std::size_t level = 0; level < height_; ++level) {
-      path[level].inner->tallies[path[level].child] -= erased;
-      Mend(*path[level].inner, path[level].child, level);
+      path[level].inner->child_counts[path[level].child] -= erased;
+      Rebalance(*path[level].inner, path[level].child, level);
     }
     while (height_ > 0 && root_->size == 1) {
       Node* const child = static_cast<Inner*>(root_)->children[0];
@@ -138,31 +138,31 @@ class KeyTree {
   }
 
   // REQUIRES: the key is in the tree.
-  void SetLiving(std::string_view key, bool lives) {
+  void SetLiving(std::string_view key, bool is_live) {
     Path path;
     const auto [leaf, at] = Locate(key, path);
-    if (leaf->Lives(at) == lives) return;
-    leaf->living ^= std::uint64_t{1} << at;
-    const auto count = [lives](Tally& tally) { lives ? ++tally.living : --tally.living; };
+    if (leaf->IsLive(at) == is_live) return;
+    leaf->live ^= std::uint64_t{1} << at;
+    const auto count = [is_live](Counts& counts) { is_live ? ++counts.live : --counts.live; };
     count(total_);
     for (std::size_t level = 0; level < height_; ++level) {
-      count(path[level].inner->tallies[path[level].child]);
+      count(path[level].inner->child_counts[path[level].child]);
     }
   }
 
   // These count all entries, or the live ones, in [begin, end), in logarithmic time. Nullopt means no upper bound.
   std::size_t Count(std::string_view begin, std::optional<std::string_view> end) const {
-    return Between(begin, end).entries;
+    return CountBetween(begin, end).entries;
   }
   std::size_t CountLiving(std::string_view begin, std::optional<std::string_view> end) const {
-    return Between(begin, end).living;
+    return CountBetween(begin, end).live;
   }
 
   // Returns a cursor at the lower bound of `key`.
   Cursor From(std::string_view key) const {
     if (root_ == nullptr) return Cursor(nullptr, 0);
-    const auto [leaf, place] = Descend(key, [](const Step&) {});
-    return place.at < leaf->size ? Cursor(leaf, place.at) : Cursor(leaf->next, 0);
+    const auto [leaf, position] = Descend(key, [](const Step&) {});
+    return position.at < leaf->size ? Cursor(leaf, position.at) : Cursor(leaf->next, 0);
   }
 
   // Bulk-loads pairs of (Entry*, bool is_live). It is faster than Insert(), and fills the leaves.
@@ -172,29 +172,29 @@ class KeyTree {
     CORE_ASSERT(root_ == nullptr);
     std::vector<Node*> nodes;  // of one level
     Leaf* last = nullptr;
-    for (const auto& [entry, lives] : entries) {
+    for (const auto& [entry, is_live] : entries) {
       if (last == nullptr || last->size == kWidth) nodes.push_back(last = NewLeaf(last));
-      last->Append(entry, lives);
+      last->Append(entry, is_live);
     }
     if (nodes.empty()) return;
     for (; nodes.size() > 1; ++height_) {
       std::vector<Node*> above;
       for (Node* const node : nodes) {
         if (above.empty() || above.back()->size == kWidth) above.push_back(NewInner());
-        static_cast<Inner*>(above.back())->Append(node, TallyOf(*node, height_));
+        static_cast<Inner*>(above.back())->Append(node, CountsOf(*node, height_));
       }
       nodes = std::move(above);
     }
     root_ = nodes.front();
-    total_ = TallyOf(*root_, height_);
+    total_ = CountsOf(*root_, height_);
   }
 
  private:
   static constexpr std::size_t kWidth = Node::kWidth;
   // Siblings are merged if they have at most this many entries together.
-  static constexpr std::size_t kJoined = 48;
+  static constexpr std::size_t kMergeSizeMax = 48;
   // A full node moves entries to a sibling that has at most this many.
-  static constexpr std::size_t kRoomy = 52;
+  static constexpr std::size_t kSiblingSizeMax = 52;
   // kMergeSizeMax keeps the average fan-out at 24 or more, except at the edges of a level.
   static constexpr std::size_t kLevelsMax = 16;
 
@@ -207,8 +207,8 @@ class KeyTree {
   using Path = std::array<Step, kLevelsMax>;
 
   // Returns the index of the only child that can contain the key.
-  static std::size_t ChildAt(const KeyPlace& place) {
-    return place.found || place.at == 0 ? place.at : place.at - 1;
+  static std::size_t ChildAt(const KeyPosition& position) {
+    return position.found || position.at == 0 ? position.at : position.at - 1;
   }
 
   Leaf* NewLeaf(Leaf* left) {
@@ -236,9 +236,9 @@ class KeyTree {
     Delete(node, level);
   }
 
-  static Tally TallyOf(const Node& node, std::size_t level) {
-    return level == 0 ? static_cast<const Leaf&>(node).Below(kWidth)
-                      : static_cast<const Inner&>(node).Below(kWidth);
+  static Counts CountsOf(const Node& node, std::size_t level) {
+    return level == 0 ? static_cast<const Leaf&>(node).CountBelow(kWidth)
+                      : static_cast<const Inner&>(node).CountBelow(kWidth);
   }
   static void Move(Node& node, std::size_t from, Node& to, std::size_t level) {
     if (level == 0) {
@@ -254,55 +254,57 @@ class KeyTree {
     Node* const added =
         level == 0 ? static_cast<Node*>(NewLeaf(static_cast<Leaf*>(node))) : NewInner();
     Move(*node, from, *added, level);
-    const Tally moved = TallyOf(*added, level);
-    parent.tallies[child] -= moved;
+    const Counts moved = CountsOf(*added, level);
+    parent.child_counts[child] -= moved;
     parent.Add(added, moved);
   }
   // Merges the child's right sibling into the child.
-  void Join(Inner& parent, std::size_t child, std::size_t level) {
+  void Merge(Inner& parent, std::size_t child, std::size_t level) {
     Node* const next = parent.children[child + 1];
     Move(*next, 0, *parent.children[child], level);
-    parent.tallies[child] += parent.tallies[child + 1];
+    parent.child_counts[child] += parent.child_counts[child + 1];
     parent.Remove(child + 1);
     Delete(next, level);
   }
 
   // Moves entries out of a full child, so that `key` fits. REQUIRES: `parent` is not full.
-  void MakeRoom(Inner& parent, std::size_t child, std::size_t level, std::string_view key) {
+  void SplitOrRedistribute(Inner& parent, std::size_t child, std::size_t level,
+                           std::string_view key) {
     // Returns how many entries to move so that the child and this sibling are balanced.
-    const auto room = [&](std::size_t other) {
-      if (other >= parent.size || parent.children[other]->size > kRoomy) return std::size_t{0};
+    const auto movable = [&](std::size_t other) {
+      if (other >= parent.size || parent.children[other]->size > kSiblingSizeMax)
+        return std::size_t{0};
       return (kWidth - parent.children[other]->size) / 2;
     };
     if (Last()->key() < key) {
       // Keep nodes full when keys are inserted in ascending order.
       Split(parent, child, kWidth - 1, level);
-    } else if (const std::size_t to_next = room(child + 1); to_next > 0) {
+    } else if (const std::size_t to_next = movable(child + 1); to_next > 0) {
       Split(parent, child, kWidth - to_next, level);
-      Join(parent, child + 1, level);
-    } else if (const std::size_t to_previous = room(child - 1); to_previous > 0) {
+      Merge(parent, child + 1, level);
+    } else if (const std::size_t to_previous = movable(child - 1); to_previous > 0) {
       Split(parent, child, to_previous, level);
-      Join(parent, child - 1, level);
+      Merge(parent, child - 1, level);
     } else {
       Split(parent, child, kWidth / 2, level);
     }
   }
 
   // Updates `parent`, and merges small siblings, after an erasure in the child.
-  void Mend(Inner& parent, std::size_t child, std::size_t level) {
+  void Rebalance(Inner& parent, std::size_t child, std::size_t level) {
     Node* const node = parent.children[child];
     if (node->size == 0) {
       parent.Remove(child);
       Delete(node, level);
       return;
     }
-    if (parent.entries[child] != node->entries[0]) parent.Rename(child, node->entries[0]);
+    if (parent.entries[child] != node->entries[0]) parent.SetFirstEntry(child, node->entries[0]);
     const auto fits = [&](std::size_t other) {
-      return other < parent.size && node->size + parent.children[other]->size <= kJoined;
+      return other < parent.size && node->size + parent.children[other]->size <= kMergeSizeMax;
     };
-    if (node->size >= kJoined) return;
-    if (fits(child + 1)) Join(parent, child, level);
-    if (child > 0 && fits(child - 1)) Join(parent, child - 1, level);
+    if (node->size >= kMergeSizeMax) return;
+    if (fits(child + 1)) Merge(parent, child, level);
+    if (child > 0 && fits(child - 1)) Merge(parent, child - 1, level);
   }
 
   Entry* Last() const {
@@ -315,16 +317,16 @@ class KeyTree {
 
   // Returns the leaf and the position for `key`. Calls `visit` with each Step, starting at the root.
   // REQUIRES: the tree is not empty.
-  template <class Passed>
-  std::pair<Leaf*, KeyPlace> Descend(std::string_view key, const Passed& passed) const {
+  template <class Visit>
+  std::pair<Leaf*, KeyPosition> Descend(std::string_view key, const Visit& visit) const {
     Node* node = root_;
     KeyBit above = kNoBit;
     for (std::size_t level = height_; level > 0; --level) {
       Inner* const inner = static_cast<Inner*>(node);
-      const KeyPlace place = inner->Find(key);
-      passed(Step{inner, ChildAt(place)});
-      node = inner->children[ChildAt(place)];
-      above = place.before;
+      const KeyPosition position = inner->Find(key);
+      visit(Step{inner, ChildAt(position)});
+      node = inner->children[ChildAt(position)];
+      above = position.before;
     }
     Leaf* const leaf = static_cast<Leaf*>(node);
     return {leaf, leaf->Find(key, above)};
@@ -334,22 +336,22 @@ class KeyTree {
   std::pair<Leaf*, std::size_t> Locate(std::string_view key, Path& path) const {
     CORE_ASSERT(root_ != nullptr);
     std::size_t level = height_;
-    const auto [leaf, place] = Descend(key, [&](const Step& step) { path[--level] = step; });
-    CORE_ASSERT(place.found);
-    return {leaf, place.at};
+    const auto [leaf, position] = Descend(key, [&](const Step& step) { path[--level] = step; });
+    CORE_ASSERT(position.found);
+    return {leaf, position.at};
   }
 
-  Tally Below(std::string_view key) const {
+  Counts CountBelow(std::string_view key) const {
     if (root_ == nullptr) return {};
-    Tally sum;
-    const auto [leaf, place] =
-        Descend(key, [&](const Step& step) { sum += step.inner->Below(step.child); });
-    return sum += leaf->Below(place.at);
+    Counts sum;
+    const auto [leaf, position] =
+        Descend(key, [&](const Step& step) { sum += step.inner->CountBelow(step.child); });
+    return sum += leaf->CountBelow(position.at);
   }
-  Tally Between(std::string_view begin, std::optional<std::string_view> end) const {
+  Counts CountBetween(std::string_view begin, std::optional<std::string_view> end) const {
     if (end.has_value() && *end <= begin) return {};
-    Tally between = end.has_value() ? Below(*end) : total_;
-    return between -= Below(begin);
+    Counts between = end.has_value() ? CountBelow(*end) : total_;
+    return between -= CountBelow(begin);
   }
 
   void Swap(KeyTree& other) {
@@ -362,7 +364,7 @@ class KeyTree {
 
   Node* root_ = nullptr;
   std::size_t height_ = 0;  // levels above the leaves
-  Tally total_;
+  Counts total_;
   std::size_t leaves_ = 0;
   std::size_t inners_ = 0;
 };

@@ -14,7 +14,7 @@ namespace {
 // Clients treat lease IDs as signed.
 constexpr std::uint64_t kLeaseIdMax = std::numeric_limits<std::int64_t>::max();
 
-bool IsBefore(const LeaseRow& a, const LeaseRow& b) { return a.number < b.number; }
+bool HasLowerNumber(const LeaseRow& a, const LeaseRow& b) { return a.number < b.number; }
 
 }  // namespace
 
@@ -92,7 +92,7 @@ void Leases::MarkChanged(LeaseId lease) {
   if (!std::exchange(leases_.at(lease).is_changed, true)) changed_.push_back(lease);
 }
 
-void Leases::End(LeaseId lease) {
+void Leases::Erase(LeaseId lease) {
   const auto found = leases_.find(lease);
   CORE_ASSERT(found != leases_.end() && found->second.keys.empty());
   const LeaseRow& row = found->second.row;
@@ -108,7 +108,7 @@ void Leases::Detach(LeaseId lease, std::string_view key) { leases_.at(lease).key
 
 const Leases::Keys& Leases::KeysOf(LeaseId lease) const { return leases_.at(lease).keys; }
 
-std::optional<LeaseId> Leases::Due(ClusterTime now) const {
+std::optional<LeaseId> Leases::FirstExpired(ClusterTime now) const {
   const bool is_due = !expiries_.empty() && expiries_.begin()->at <= now;
   return is_due ? std::optional(expiries_.begin()->lease) : std::nullopt;
 }
@@ -151,7 +151,7 @@ std::vector<LeaseRow> Leases::Rows() const {
   std::vector<LeaseRow> rows;
   rows.reserve(leases_.size());
   for (const auto& [id, lease] : leases_) rows.push_back(lease.row);
-  std::sort(rows.begin(), rows.end(), IsBefore);
+  std::sort(rows.begin(), rows.end(), HasLowerNumber);
   return rows;
 }
 
@@ -167,7 +167,7 @@ void Leases::TakeDelta(Index last, Delta& delta) {
     if (found == leases_.end() || !std::exchange(found->second.is_changed, false)) continue;
     rows.push_back(found->second.row);
   }
-  std::sort(rows.begin(), rows.end(), IsBefore);
+  std::sort(rows.begin(), rows.end(), HasLowerNumber);
   for (const LeaseRow& row : rows) {
     (row.number > delta_number_ ? delta.added : delta.changed).push_back(ToRow(row));
   }

@@ -44,7 +44,7 @@ class Leases {
   // Resets the TTL. Returns false if the lease does not exist.
   bool Renew(LeaseId lease, ClusterTime now);
   // REQUIRES: the lease exists, and has no keys.
-  void End(LeaseId lease);
+  void Erase(LeaseId lease);
 
   // The bytes of a key must not move while it is attached. REQUIRES: the lease exists.
   void Attach(LeaseId lease, std::string_view key);
@@ -52,7 +52,7 @@ class Leases {
   const Keys& KeysOf(LeaseId lease) const;
 
   // Returns the lease that expired first, if any has expired at `now`.
-  std::optional<LeaseId> Due(ClusterTime now) const;
+  std::optional<LeaseId> FirstExpired(ClusterTime now) const;
   std::optional<ClusterTime> NextExpiry() const;
 
   // Appends the lease to `to`, if it exists. REQUIRES, also for List(): no lease changes while the task is paused.

@@ -12,7 +12,7 @@ bool SortsTooMany(const Store& store, const TransactionView& transaction, std::u
                   Work& work) {
   for (const Range& range : transaction.ranges) {
     if (range.target != SortTarget::kValue || range.count_only || store.Refuses(range)) continue;
-    const bool sorts_all = range.limit == 0 || NeedsAll(range);
+    const bool sorts_all = range.limit == 0 || NeedsFullScan(range);
     std::uint64_t keys = 0;
     std::uint64_t bytes = 0;
     const Task<> walk = store.history().Walk(range.keys.key, range.keys.end, range.revision, work,
@@ -33,7 +33,8 @@ void PrefetchValues(const Store& store, const TransactionView& transaction, bool
                     Work& work) {
   using Kind = OperationView::Kind;
   const auto prefetch = [&](std::string_view key) {
-    if (const Version* const version = store.history().Find(key)) work.Want(*version, nullptr);
+    if (const Version* const version = store.history().Find(key))
+      work.FetchValue(*version, nullptr);
   };
   bool succeeds = true;
   for (const ConditionView& condition : transaction.conditions) {
@@ -43,7 +44,7 @@ void PrefetchValues(const Store& store, const TransactionView& transaction, bool
   }
   for (const OperationView& operation : succeeds ? transaction.then : transaction.otherwise) {
     if (operation.kind == Kind::kRange) {
-      const Range& range = transaction.ranges[operation.more];
+      const Range& range = transaction.ranges[operation.index];
       if (wants_results && range.keys.end.empty() && !range.keys_only && !range.count_only) {
         prefetch(range.keys.key);
       }

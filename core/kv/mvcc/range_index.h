@@ -50,7 +50,7 @@ class RangeIndex {
     std::uint64_t number = 0;
     std::uint64_t priority = 0;
     Owner* owner = nullptr;
-    std::string_view last_end;  // in this subtree; kNoEnd is the highest
+    std::string_view max_end;  // in this subtree; kNoEnd is the highest
     std::unique_ptr<Node> left;
     std::unique_ptr<Node> right;
   };
@@ -59,13 +59,13 @@ class RangeIndex {
   static bool IsBefore(std::string_view key, std::uint64_t number, const Node& node) {
     return std::pair(key, number) < std::pair(std::string_view(node.range.key), node.number);
   }
-  static std::string_view Later(std::string_view a, std::string_view b) {
+  static std::string_view MaxEnd(std::string_view a, std::string_view b) {
     return a == kNoEnd || b == kNoEnd ? kNoEnd : std::max(a, b);
   }
   static void Update(Node& node) {
-    node.last_end = node.range.end;
-    if (node.left != nullptr) node.last_end = Later(node.last_end, node.left->last_end);
-    if (node.right != nullptr) node.last_end = Later(node.last_end, node.right->last_end);
+    node.max_end = node.range.end;
+    if (node.left != nullptr) node.max_end = MaxEnd(node.max_end, node.left->max_end);
+    if (node.right != nullptr) node.max_end = MaxEnd(node.max_end, node.right->max_end);
   }
 
   static void Insert(Link& at, Link node) {
@@ -77,19 +77,19 @@ class RangeIndex {
     Link& child = goes_left ? at->left : at->right;
     Insert(child, std::move(node));
     if (child->priority > at->priority) {
-      Lift(at, goes_left);
+      RotateUp(at, goes_left);
     } else {
       Update(*at);
     }
   }
 
   // Rotates a child into the position of its parent.
-  static void Lift(Link& at, bool is_left) {
+  static void RotateUp(Link& at, bool is_left) {
     Link child = std::move(is_left ? at->left : at->right);
-    Link& handed_over = is_left ? child->right : child->left;
-    (is_left ? at->left : at->right) = std::move(handed_over);
+    Link& inner_subtree = is_left ? child->right : child->left;
+    (is_left ? at->left : at->right) = std::move(inner_subtree);
     Update(*at);
-    handed_over = std::move(at);
+    inner_subtree = std::move(at);
     at = std::move(child);
     Update(*at);
   }
@@ -118,7 +118,7 @@ class RangeIndex {
 
   template <class Visit>
   static void ForEach(const Node* node, std::string_view key, const Visit& visit) {
-    if (node == nullptr || (node->last_end != kNoEnd && node->last_end <= key)) return;
+    if (node == nullptr || (node->max_end != kNoEnd && node->max_end <= key)) return;
     ForEach(node->left.get(), key, visit);
     if (node->range.key > key) return;
     if (node->range.end == kNoEnd || node->range.end > key) visit(node->owner);

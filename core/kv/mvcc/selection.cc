@@ -14,7 +14,7 @@ bool IsWithin(Revision revision, Revision min, Revision max) {
   return revision >= min && (max == Revision() || revision <= max);
 }
 
-bool Passes(const Version& version, const Range& range) {
+bool PassesFilters(const Version& version, const Range& range) {
   return IsWithin(version.revision(), range.mod_revision_min, range.mod_revision_max) &&
          IsWithin(version.create_revision(), range.create_revision_min, range.create_revision_max);
 }
@@ -23,7 +23,7 @@ Revision RevisionOf(const Range& range, const Work& work) {
   return range.revision == Revision() ? work.revision() : range.revision;
 }
 
-std::uint64_t BytesOf(const Version& version, const Range& range) {
+std::uint64_t ResponseBytesOf(const Version& version, const Range& range) {
   return version.key->key().size() + (range.keys_only ? 0 : version.value_size());
 }
 
@@ -44,7 +44,7 @@ Task<> Sort(const History& history, std::vector<const Key*>& keys, const Range& 
     for (const Key* key : keys) {
       co_await work.Pause();
       work.CountItem();
-      work.Want(*history.VersionAt(*key, revision, work), &values.emplace_back());
+      work.FetchValue(*history.VersionAt(*key, revision, work), &values.emplace_back());
     }
     co_await work.Load();
   }
@@ -83,12 +83,12 @@ Task<> SelectMany(const History& history, const Range& range, Work& work, RangeR
     result->count = co_await history.Count(range.keys, RevisionOf(range, work), work);
     co_return {};
   }
-  const Choice choice = co_await Choose(history, range, work);
-  result->count = choice.count;
-  result->more = choice.more;
-  co_await work.Reserve(choice.bytes, choice.keys.size());
-  result->found.reserve(choice.keys.size());
-  for (const Key* key : choice.keys) {
+  const Selection selection = co_await SelectKeys(history, range, work);
+  result->count = selection.count;
+  result->more = selection.more;
+  co_await work.Reserve(selection.bytes, selection.keys.size());
+  result->found.reserve(selection.keys.size());
+  for (const Key* key : selection.keys) {
     co_await work.Pause();
     work.CountItem();
     work.Fill(*history.VersionAt(*key, RevisionOf(range, work), work),
@@ -99,7 +99,7 @@ Task<> SelectMany(const History& history, const Range& range, Work& work, RangeR
 
 }  // namespace
 
-bool NeedsAll(const Range& range) {
+bool NeedsFullScan(const Range& range) {
   const bool has_bounds =
       range.mod_revision_min != Revision() || range.mod_revision_max != Revision() ||
       range.create_revision_min != Revision() || range.create_revision_max != Revision();
@@ -107,24 +107,25 @@ bool NeedsAll(const Range& range) {
 }
 
 // As in etcd, a range with a sort target but no sort order is truncated to its limit before it is sorted.
-Task<Choice> Choose(const History& history, const Range& range, Work& work) {
+Task<Selection> SelectKeys(const History& history, const Range& range, Work& work) {
   const Revision revision = RevisionOf(range, work);
   const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;
-  const bool needs_all = range.limit == 0 || (NeedsAll(range) && !is_by_key);
-  Choice choice;
-  choice.count = co_await history.Count(range.keys, revision, work);
-  std::vector<const Key*>& keys = choice.keys;
-  const std::uint64_t keys_max = needs_all ? choice.count : std::min(choice.count, range.limit) + 1;
+  const bool needs_all = range.limit == 0 || (NeedsFullScan(range) && !is_by_key);
+  Selection selection;
+  selection.count = co_await history.Count(range.keys, revision, work);
+  std::vector<const Key*>& keys = selection.keys;
+  const std::uint64_t keys_max =
+      needs_all ? selection.count : std::min(selection.count, range.limit) + 1;
   constexpr std::uint64_t kChosenKeyBytes = 8;
   co_await work.Reserve(keys_max * kChosenKeyBytes);
   keys.reserve(keys_max);
   std::uint64_t value_bytes = 0;
   const auto choose = [&](const Version& version) {
-    if (!Passes(version, range)) return true;
+    if (!PassesFilters(version, range)) return true;
     keys.push_back(version.key);
     value_bytes += version.value_size();
     const bool is_returned = range.limit == 0 || keys.size() <= range.limit;
-    choice.bytes += is_returned ? BytesOf(version, range) : 0;
+    selection.bytes += is_returned ? ResponseBytesOf(version, range) : 0;
     return needs_all || is_returned;
   };
   co_await history.Walk(range.keys.key, range.keys.end, revision, work, choose);
@@ -137,26 +138,26 @@ Task<Choice> Choose(const History& history, const Range& range, Work& work) {
   } else if (!is_by_key) {
     std::reverse(keys.begin(), keys.end());
   }
-  choice.more = range.limit != 0 && keys.size() > range.limit;
-  if (choice.more) keys.resize(range.limit);
-  if (choice.more && !is_by_key) {
-    choice.bytes = 0;
+  selection.more = range.limit != 0 && keys.size() > range.limit;
+  if (selection.more) keys.resize(range.limit);
+  if (selection.more && !is_by_key) {
+    selection.bytes = 0;
     for (const Key* key : keys) {
       co_await work.Pause();
       work.CountItem();
-      choice.bytes += BytesOf(*history.VersionAt(*key, revision, work), range);
+      selection.bytes += ResponseBytesOf(*history.VersionAt(*key, revision, work), range);
     }
   }
   work.Release(keys_max * kChosenKeyBytes);
-  co_return std::move(choice);
+  co_return std::move(selection);
 }
 
 Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result) {
   if (!range.keys.end.empty()) return SelectMany(history, range, work, result);
   const Version* const version = history.FindAt(range.keys.key, RevisionOf(range, work));
   result->count = version == nullptr ? 0 : 1;
-  if (version != nullptr && !range.count_only && Passes(*version, range)) {
-    work.Hold(BytesOf(*version, range));
+  if (version != nullptr && !range.count_only && PassesFilters(*version, range)) {
+    work.Hold(ResponseBytesOf(*version, range));
     work.Fill(*version, &result->found.emplace_back(), !range.keys_only);
   }
   return Done();

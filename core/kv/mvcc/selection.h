@@ -14,9 +14,9 @@
 namespace lockstep::kv {
 
 // Returns true if the range has a filter or a sort order, so that its limit alone does not bound the scan.
-bool NeedsAll(const Range& range);
+bool NeedsFullScan(const Range& range);
 
-struct Choice {
+struct Selection {
   // In the order of the response. Unlike its versions, a key does not move while the task pauses.
   std::vector<const Key*> keys;
   std::uint64_t bytes = 0;  // of the keys and values in the response
@@ -25,7 +25,7 @@ struct Choice {
 };
 
 // Both read at the range's revision, or at that of `work` if the range has none. REQUIRES: the revision is readable.
-Task<Choice> Choose(const History& history, const Range& range, Work& work);
+Task<Selection> SelectKeys(const History& history, const Range& range, Work& work);
 // `result` has its values after Work::Load().
 Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result);
 

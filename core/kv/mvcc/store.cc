@@ -116,16 +116,16 @@ std::optional<Store> Store::FromRows(const Summary& summary, std::size_t keys, c
 void Store::Expect(TransactionView& transaction) const {
   for (OperationView& operation : transaction.then) {
     operation.hash = History::HashOf(operation.key);
-    history_.Expect(operation.hash);
+    history_.PrefetchBucket(operation.hash);
   }
 }
 
 void Store::ExpectKeys(const TransactionView& transaction) const {
-  for (const OperationView& operation : transaction.then) history_.ExpectKey(operation.hash);
+  for (const OperationView& operation : transaction.then) history_.PrefetchKey(operation.hash);
 }
 
 void Store::ExpectVersions(const TransactionView& transaction) const {
-  for (const OperationView& operation : transaction.then) history_.ExpectVersion(operation.hash);
+  for (const OperationView& operation : transaction.then) history_.PrefetchVersion(operation.hash);
 }
 
 // ---- Whether a transaction can be executed, and which way it takes
@@ -143,7 +143,7 @@ Task<> Store::AddPath(const TransactionView& transaction, Path& path, Work& work
   for (const OperationView& operation : holds ? transaction.then : transaction.otherwise) {
     if (operation.kind == OperationView::Kind::kNested) {
       co_await work.Pause();
-      co_await AddPath(transaction.nested[operation.more], path, work);
+      co_await AddPath(transaction.nested[operation.index], path, work);
     }
   }
   co_return {};
@@ -177,7 +177,7 @@ Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const 
       work.SpendBytes(condition.value.size());
       holds = Compare(&version, condition, rules);
     } else if (work.missing_bytes() / kLoadsAtOnce < work.load_bytes() || loaded.empty()) {
-      work.Want(version, &loaded.emplace_back());
+      work.FetchValue(version, &loaded.emplace_back());
     } else {
       next = version.key->key();
     }
@@ -205,9 +205,9 @@ std::optional<CommandError> Store::Refuses(const TransactionView& transaction,
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
     std::optional<CommandError> error;
     if (operation.kind == Kind::kNested) {
-      error = Refuses(transaction.nested[operation.more], path, now);
+      error = Refuses(transaction.nested[operation.index], path, now);
     } else if (operation.kind == Kind::kRange) {
-      error = Refuses(transaction.ranges[operation.more], now);
+      error = Refuses(transaction.ranges[operation.index], now);
     } else if (operation.lease != LeaseId() && !leases_.Holds(operation.lease)) {
       error = CommandError::kLeaseNotFound;
     } else if ((operation.keeps_value || operation.keeps_lease) &&
@@ -265,12 +265,12 @@ Task<> Store::AddReplySize(const TransactionView& transaction, Path::const_itera
     work.Spend(1);
     if (operation.kind == Kind::kNested) {
       co_await work.Pause();
-      co_await AddReplySize(transaction.nested[operation.more], path, size, work);
+      co_await AddReplySize(transaction.nested[operation.index], path, size, work);
       continue;
     }
     if (operation.kind == Kind::kRange || operation.kind == Kind::kDeleteRange) {
       if (operation.without_previous) continue;
-      const Range range = operation.kind == Kind::kRange ? transaction.ranges[operation.more]
+      const Range range = operation.kind == Kind::kRange ? transaction.ranges[operation.index]
                                                          : Range{RangeOf(operation)};
       Task<std::uint64_t> measuring =
           size.selects ? SelectedSizeOf(range, size, work) : SizeOf(range, work);
@@ -294,7 +294,7 @@ Task<> Store::AddReplySize(const TransactionView& transaction, Path::const_itera
 // At least what a range would give before the transaction.
 Task<std::uint64_t> Store::SizeOf(const Range& range, Work& work) const {
   if (range.count_only) co_return 0;
-  std::uint64_t left = range.limit == 0 || NeedsAll(range) ? kUnlimited : range.limit;
+  std::uint64_t left = range.limit == 0 || NeedsFullScan(range) ? kUnlimited : range.limit;
   std::uint64_t bytes = 0;
   const auto add = [&](const Version& version) {
     bytes += version.key->key().size() + (range.keys_only ? 0 : version.value_size());
@@ -309,8 +309,8 @@ Task<std::uint64_t> Store::SizeOf(const Range& range, Work& work) const {
 Task<std::uint64_t> Store::SelectedSizeOf(const Range& range, const ReplySize& before,
                                           Work& work) const {
   if (range.count_only) co_return 0;
-  const Choice choice = co_await Choose(history_, range, work);
-  std::uint64_t bytes = choice.bytes;
+  const Selection selection = co_await SelectKeys(history_, range, work);
+  std::uint64_t bytes = selection.bytes;
   const auto& [first, end] = range.keys;
   for (auto named = before.values.lower_bound(first); named != before.values.end(); ++named) {
     const auto& [key, value_bytes] = *named;
@@ -389,7 +389,7 @@ Task<> Store::Execute(const OperationView& operation, const TransactionView& tra
       break;
     }
     case OperationView::Kind::kDelete: {
-      const History::Place at{operation.key, operation.hash};
+      const History::HashedKey at{operation.key, operation.hash};
       const Version* const found = history_.Find(at);
       DeleteResult* const removal = result == nullptr ? nullptr : &result->emplace<DeleteResult>();
       if (found == nullptr) break;
@@ -400,14 +400,14 @@ Task<> Store::Execute(const OperationView& operation, const TransactionView& tra
     }
     case OperationView::Kind::kRange:
       if (result == nullptr) break;
-      return Select(history_, transaction.ranges[operation.more], work,
+      return Select(history_, transaction.ranges[operation.index], work,
                     &result->emplace<RangeResult>());
     case OperationView::Kind::kDeleteRange:
       return DeleteRange(operation, execution,
                          result == nullptr ? nullptr : &result->emplace<DeleteRangeResult>());
     case OperationView::Kind::kNested:
       return ExecuteBranch(
-          transaction.nested[operation.more], execution,
+          transaction.nested[operation.index], execution,
           result == nullptr ? nullptr : &result->emplace<NestedResult>().result.emplace_back(),
           result != nullptr);
   }
@@ -416,7 +416,7 @@ Task<> Store::Execute(const OperationView& operation, const TransactionView& tra
 
 Task<> Store::PutKeptValue(const OperationView& put, Execution& execution, PutResult* result) {
   Bytes value;
-  execution.work.Want(*history_.Find(put.key), &value);
+  execution.work.FetchValue(*history_.Find(put.key), &value);
   co_await execution.work.Load();
   kept_value_bytes_ += value.size();
   Put(put, value.view(), &value, execution, result);
@@ -425,7 +425,7 @@ Task<> Store::PutKeptValue(const OperationView& put, Execution& execution, PutRe
 
 void Store::Put(const OperationView& put, std::string_view value, const Bytes* source,
                 Execution& execution, PutResult* result) {
-  const History::Place at{put.key, put.hash};
+  const History::HashedKey at{put.key, put.hash};
   const bool needs_before = result != nullptr || leases_.size() > 0 || put.keeps_lease;
   const Version* const before = needs_before ? history_.Find(at) : nullptr;
   if (result != nullptr && before != nullptr) {
@@ -442,7 +442,7 @@ void Store::Put(const OperationView& put, std::string_view value, const Bytes* s
   if (lease != LeaseId()) leases_.Attach(lease, now->key->key());
 }
 
-void Store::Delete(const Version& version, const History::Place& at, Changes& changes) {
+void Store::Delete(const Version& version, const History::HashedKey& at, Changes& changes) {
   if (const LeaseId lease = version.lease(); lease != LeaseId()) {
     leases_.Detach(lease, version.key->key());
   }
@@ -511,7 +511,7 @@ CommandResult Store::Execute(const RenewLease& command, ClusterTime now) {
 }
 
 Task<> Store::EndLeases(ClusterTime now, Work& work) {
-  while (const std::optional<LeaseId> lease = leases_.Due(now)) {
+  while (const std::optional<LeaseId> lease = leases_.FirstExpired(now)) {
     co_await work.Pause();
     work.CountItem();
     co_await End(*lease, work);
@@ -529,7 +529,7 @@ Task<> Store::End(LeaseId lease, Work& work) {
     Delete(*history_.Find(key), {key}, changes);
   }
   if (changes.count > 0) revision_ = changes.revision;
-  leases_.End(lease);
+  leases_.Erase(lease);
   co_return {};
 }
 
@@ -574,7 +574,7 @@ Task<std::optional<CommandError>> Store::Read(const TransactionView& transaction
 // ---- Rows
 
 void Store::TakeOthersDelta(Index last, Delta& delta) {
-  const std::optional<HistoryRow> history = history_.Kept();
+  const std::optional<HistoryRow> history = history_.ToHistoryRow();
   if (history.has_value() && history != stored_history_) {
     (stored_history_.has_value() ? delta.changed : delta.added).push_back(ToRow(*history));
     stored_history_ = history;
@@ -583,7 +583,7 @@ void Store::TakeOthersDelta(Index last, Delta& delta) {
 }
 
 std::uint64_t Store::digest() const {
-  const std::optional<HistoryRow> history = history_.Kept();
+  const std::optional<HistoryRow> history = history_.ToHistoryRow();
   return history_.digest() + leases_.digest() + (history.has_value() ? DigestOf(*history) : 0);
 }
 

@@ -164,7 +164,7 @@ class Store {
            Execution& execution, PutResult* result);
   Task<> PutKeptValue(const OperationView& put, Execution& execution, PutResult* result);
   Task<> DeleteRange(const OperationView& removal, Execution& execution, DeleteRangeResult* result);
-  void Delete(const Version& version, const History::Place& at, Changes& changes);
+  void Delete(const Version& version, const History::HashedKey& at, Changes& changes);
   Task<> End(LeaseId lease, Work& work);
 
   std::uint32_t rules_ = 1;

@@ -21,7 +21,7 @@ void ValueCache::AddAbsent(Version* version, std::size_t size) {
 void ValueCache::Restore(const Version& version, Bytes value) {
   CORE_ASSERT(!version.has_value() && value.size() == version.value_size());
   --absent_;
-  Keep({const_cast<Version*>(&version), std::move(value)});
+  AddStored({const_cast<Version*>(&version), std::move(value)});
 }
 
 void ValueCache::Remove(Version* version) {
@@ -34,7 +34,7 @@ void ValueCache::Remove(Version* version) {
   }
 }
 
-void ValueCache::Keep(CachedValue value) {
+void ValueCache::AddStored(CachedValue value) {
   value.is_stored = true;
   bytes_ += kOverheadBytes + value.value.size();
   CachedValue& kept = stored_.emplace_back(std::move(value));
@@ -48,7 +48,7 @@ void ValueCache::Trim(std::uint64_t bytes_max) {
     CachedValue& first = unstored_.front();
     if (first.owner != nullptr) {
       if (first.owner->row_id() > stored_id_) break;
-      Keep(std::move(first));
+      AddStored(std::move(first));
     }
     unstored_.pop_front();
   }
@@ -58,7 +58,7 @@ void ValueCache::Trim(std::uint64_t bytes_max) {
     bytes_ -= kOverheadBytes + first.value.size();
     if (first.owner == nullptr) continue;
     if (std::exchange(first.was_read, false)) {
-      Keep(std::move(first));
+      AddStored(std::move(first));
     } else {
       first.owner->SetAbsent(first.value.size());
       ++absent_;

@@ -48,7 +48,7 @@ class ValueCache {
   bool has_all() const { return absent_ == 0; }
 
  private:
-  void Keep(CachedValue value);
+  void AddStored(CachedValue value);
 
   // Versions point to the elements: a deque never moves them.
   std::deque<CachedValue> unstored_;

@@ -16,7 +16,7 @@ constexpr std::size_t kWord = 8;
 constexpr std::size_t kMarkBytes = 4096;
 
 // A segment with a smaller share of live bytes is worth defragmenting.
-constexpr std::size_t kWorthKeepingPercent = 60;
+constexpr std::size_t kSparsePercent = 60;
 
 }  // namespace
 
@@ -40,7 +40,7 @@ LeaseId Version::lease() const {
 
 std::uint32_t Version::carry() const {
   std::uint32_t stored = 0;
-  std::memcpy(&stored, reinterpret_cast<const char*>(this) + room() - kWord, sizeof(stored));
+  std::memcpy(&stored, reinterpret_cast<const char*>(this) + slot_bytes() - kWord, sizeof(stored));
   return stored;
 }
 
@@ -92,18 +92,18 @@ struct Versions::Segment {
   std::uint64_t last_id = 0;
   std::uint32_t size = 0;                // bytes
   std::uint32_t used = sizeof(Segment);  // bytes
-  std::uint32_t living = 0;              // bytes of versions that are not erased
+  std::uint32_t live_bytes = 0;          // bytes of versions that are not erased
   bool is_ordered = false;
   bool is_sparse = false;  // it is in sparse_
   // If is_ordered: the offset, in words, of one version per kMarkBytes.
   std::uint16_t mark_count = 0;
   std::array<std::uint16_t, kSegmentBytes / kMarkBytes + 1> marks{};
 
-  Version* At(std::size_t place) {
-    return reinterpret_cast<Version*>(reinterpret_cast<char*>(this) + place);
+  Version* At(std::size_t offset) {
+    return reinterpret_cast<Version*>(reinterpret_cast<char*>(this) + offset);
   }
   // Returns an offset before which all versions have lower IDs. Erased versions keep their IDs.
-  std::size_t PlaceBefore(std::uint64_t row_id) {
+  std::size_t OffsetBefore(std::uint64_t row_id) {
     const auto after = std::partition_point(
         marks.begin(), marks.begin() + mark_count,
         [&](std::uint16_t mark) { return At(mark * kWord)->row_id() <= row_id; });
@@ -114,14 +114,14 @@ struct Versions::Segment {
 
 Versions::Segment* Versions::SegmentOf(const Version* version) {
   const char* const at = reinterpret_cast<const char*>(version);
-  return reinterpret_cast<Segment*>(const_cast<char*>(at - version->place_ * kWord));
+  return reinterpret_cast<Segment*>(const_cast<char*>(at - version->offset_ * kWord));
 }
 
 Versions& Versions::operator=(Versions&& other) noexcept {
   if (this == &other) return *this;
   FreeAll();
   ordered_ = std::exchange(other.ordered_, {});
-  settled_ = std::exchange(other.settled_, {});
+  moved_ = std::exchange(other.moved_, {});
   by_first_id_ = std::exchange(other.by_first_id_, {});
   sparse_ = std::exchange(other.sparse_, {});
   last_number_ = other.last_number_;
@@ -133,7 +133,7 @@ Versions& Versions::operator=(Versions&& other) noexcept {
 Versions::~Versions() { FreeAll(); }
 
 void Versions::FreeAll() {
-  for (const List& list : {ordered_, settled_}) {
+  for (const List& list : {ordered_, moved_}) {
     for (Segment* segment = list.first; segment != nullptr;) {
       Segment::Release(std::exchange(segment, segment->next));
     }
@@ -145,31 +145,31 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
   const std::uint64_t row_id = RowIdOf(id);
   const std::uint32_t carry = CarryOf(id);
   CORE_ASSERT(ordered_.last == nullptr || row_id > ordered_.last->last_id);
-  Version shape;
-  shape.row_id_ = row_id;
-  shape.create_revision_ = create_revision.value;
-  shape.version_ = version;
-  shape.has_lease_ = lease == LeaseId() ? 0 : 1;
-  shape.has_carry_ = carry == 0 ? 0 : 1;
-  if (key->newest != nullptr) shape.ordinal_ = (key->newest->ordinal_ + 1U) % kVersionsPerShortcut;
+  Version header;
+  header.row_id_ = row_id;
+  header.create_revision_ = create_revision.value;
+  header.version_ = version;
+  header.has_lease_ = lease == LeaseId() ? 0 : 1;
+  header.has_carry_ = carry == 0 ? 0 : 1;
+  if (key->newest != nullptr) header.ordinal_ = (key->newest->ordinal_ + 1U) % kVersionsPerShortcut;
 
-  Version* const to = Room(ordered_, shape.room());
+  Version* const to = Allocate(ordered_, header.slot_bytes());
   Segment* const segment = ordered_.last;
   if (segment->first_id == 0) {
     segment->first_id = row_id;
     by_first_id_.emplace_hint(by_first_id_.end(), row_id, segment);
   }
   segment->last_id = row_id;
-  if (to->place_ * kWord >= segment->mark_count * kMarkBytes) {
-    segment->marks[segment->mark_count++] = static_cast<std::uint16_t>(to->place_);
+  if (to->offset_ * kWord >= segment->mark_count * kMarkBytes) {
+    segment->marks[segment->mark_count++] = static_cast<std::uint16_t>(to->offset_);
   }
 
-  shape.place_ = to->place_;
-  new (to) Version(shape);
+  header.offset_ = to->offset_;
+  new (to) Version(header);
   if (lease != LeaseId())
     std::memcpy(static_cast<void*>(to + 1), &lease.value, sizeof(lease.value));
   if (carry != 0) {
-    std::memcpy(reinterpret_cast<char*>(to) + to->room() - kWord, &carry, sizeof(carry));
+    std::memcpy(reinterpret_cast<char*>(to) + to->slot_bytes() - kWord, &carry, sizeof(carry));
   }
   to->key = key;
   to->older = key->newest;
@@ -183,8 +183,8 @@ void Versions::Erase(Version* version) {
   if (version->older != nullptr) version->older->newer = version->newer;
   version->key = nullptr;
   Segment* const segment = SegmentOf(version);
-  segment->living -= static_cast<std::uint32_t>(version->room());
-  if (segment != ordered_.last && segment != settled_.last) Closed(segment);
+  segment->live_bytes -= static_cast<std::uint32_t>(version->slot_bytes());
+  if (segment != ordered_.last && segment != moved_.last) ReclaimIfSparse(segment);
 }
 
 void Versions::SetSegmentBytes(std::size_t bytes) {
@@ -194,8 +194,8 @@ void Versions::SetSegmentBytes(std::size_t bytes) {
 
 std::size_t Versions::bytes() const {
   std::size_t bytes = bytes_;
-  for (const List* const list : {&ordered_, &settled_}) {
-    if (list->last != nullptr) bytes -= list->last->size - list->last->living;
+  for (const List* const list : {&ordered_, &moved_}) {
+    if (list->last != nullptr) bytes -= list->last->size - list->last->live_bytes;
   }
   return bytes;
 }
@@ -205,9 +205,9 @@ Version* Versions::First(std::uint64_t row_id) {
   Segment* segment = after == by_first_id_.begin() ? ordered_.first : std::prev(after)->second;
   for (; segment != nullptr; segment = segment->next) {
     if (segment->last_id < row_id) continue;
-    Version* version = LivingFrom(segment, segment->PlaceBefore(row_id));
+    Version* version = FirstLiveFrom(segment, segment->OffsetBefore(row_id));
     while (version != nullptr && version->row_id_ < row_id) {
-      version = LivingFrom(segment, version->place_ * kWord + version->room());
+      version = FirstLiveFrom(segment, version->offset_ * kWord + version->slot_bytes());
     }
     if (version != nullptr) return version;
   }
@@ -216,26 +216,26 @@ Version* Versions::First(std::uint64_t row_id) {
 
 Version* Versions::Next(Version* version) {
   Segment* segment = SegmentOf(version);
-  Version* next = LivingFrom(segment, version->place_ * kWord + version->room());
+  Version* next = FirstLiveFrom(segment, version->offset_ * kWord + version->slot_bytes());
   while (next == nullptr) {
     segment = segment->next;
     if (segment == nullptr) return nullptr;
-    next = LivingFrom(segment, sizeof(Segment));
+    next = FirstLiveFrom(segment, sizeof(Segment));
   }
   return next;
 }
 
 // Returns the first version at or after `offset` that is not erased.
-Version* Versions::LivingFrom(Segment* segment, std::size_t place) {
-  while (place < segment->used) {
-    Version* const version = segment->At(place);
+Version* Versions::FirstLiveFrom(Segment* segment, std::size_t offset) {
+  while (offset < segment->used) {
+    Version* const version = segment->At(offset);
     if (version->key != nullptr) return version;
-    place += version->room();
+    offset += version->slot_bytes();
   }
   return nullptr;
 }
 
-Version* Versions::Room(List& list, std::size_t bytes) {
+Version* Versions::Allocate(List& list, std::size_t bytes) {
   Segment* segment = list.last;
   if (segment == nullptr ||
       segment->used + bytes > std::min<std::size_t>(segment->size, segment_bytes_)) {
@@ -247,27 +247,27 @@ Version* Versions::Room(List& list, std::size_t bytes) {
     segment->previous = full;
     (full == nullptr ? list.first : full->next) = segment;
     list.last = segment;
-    if (full != nullptr) Closed(full);
+    if (full != nullptr) ReclaimIfSparse(full);
   }
-  Version* const room = new (segment->At(segment->used)) Version();
-  room->place_ = segment->used / kWord;
+  Version* const slot = new (segment->At(segment->used)) Version();
+  slot->offset_ = segment->used / kWord;
   segment->used += static_cast<std::uint32_t>(bytes);
-  segment->living += static_cast<std::uint32_t>(bytes);
-  return room;
+  segment->live_bytes += static_cast<std::uint32_t>(bytes);
+  return slot;
 }
 
 // Frees a closed segment if it is empty, or queues it for Defragment() if it is sparse.
-void Versions::Closed(Segment* segment) {
-  if (segment->living == 0) {
+void Versions::ReclaimIfSparse(Segment* segment) {
+  if (segment->live_bytes == 0) {
     Free(segment);
-  } else if (!segment->is_sparse && segment->living * 100 < segment->used * kWorthKeepingPercent) {
+  } else if (!segment->is_sparse && segment->live_bytes * 100 < segment->used * kSparsePercent) {
     segment->is_sparse = true;
     sparse_.emplace(segment->sparse(), segment);
   }
 }
 
 void Versions::Free(Segment* segment) {
-  List& list = segment->is_ordered ? ordered_ : settled_;
+  List& list = segment->is_ordered ? ordered_ : moved_;
   (segment->previous == nullptr ? list.first : segment->previous->next) = segment->next;
   (segment->next == nullptr ? list.last : segment->next->previous) = segment->previous;
   if (segment->is_ordered) by_first_id_.erase(segment->first_id);
@@ -276,12 +276,12 @@ void Versions::Free(Segment* segment) {
   Segment::Release(segment);
 }
 
-bool Versions::Tidy(std::uint64_t row_id) {
+bool Versions::Defragment(std::uint64_t row_id) {
   if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return false;
   Segment* const segment = sparse_.begin()->second;
-  for (std::size_t place = sizeof(Segment); place < segment->used;) {
-    Version* const version = segment->At(place);
-    place += version->room();
+  for (std::size_t offset = sizeof(Segment); offset < segment->used;) {
+    Version* const version = segment->At(offset);
+    offset += version->slot_bytes();
     if (version->key != nullptr) Move(version);
   }
   Free(segment);
@@ -289,10 +289,10 @@ bool Versions::Tidy(std::uint64_t row_id) {
 }
 
 void Versions::Move(Version* from) {
-  Version* const to = Room(settled_, from->room());
-  const std::uint64_t place = to->place_;
+  Version* const to = Allocate(moved_, from->slot_bytes());
+  const std::uint64_t offset = to->offset_;
   new (to) Version(*from);
-  to->place_ = place & 0x7fff;
+  to->offset_ = offset & 0x7fff;
   std::memcpy(static_cast<void*>(to + 1), from + 1, from->extra_bytes());
   if (CachedValue* const cached = to->cached()) cached->owner = to;
   (to->newer == nullptr ? to->key->newest : to->newer->older) = to;

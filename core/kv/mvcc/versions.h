@@ -22,7 +22,7 @@ namespace lockstep::kv {
 
 class Version;
 
-// Of this many consecutive versions of a key, one is indexed by revision.
+// Every Nth version of a key is indexed by revision, which bounds the cost of reading an old revision.
 inline constexpr std::uint64_t kVersionsPerShortcut = 32;
 
 // A key that has versions. Its bytes follow it in memory; it never moves.
@@ -69,7 +69,7 @@ class Version {
   KeyRowView view() const;
   KeyValue ToKeyValue(bool with_value = true) const;
   // The size that counts towards the quota, without the key.
-  std::size_t bytes() const { return room() + value_size(); }
+  std::size_t bytes() const { return slot_bytes() + value_size(); }
 
  private:
   friend class Versions;
@@ -87,14 +87,14 @@ class Version {
   std::size_t extra_bytes() const {
     return (has_lease_ != 0 ? 8U : 0U) + (has_carry_ != 0 ? 8U : 0U);
   }
-  std::uint32_t carry() const;                                          // REQUIRES: has_carry_
-  std::size_t room() const { return sizeof(Version) + extra_bytes(); }  // in its segment
+  std::uint32_t carry() const;  // REQUIRES: has_carry_
+  std::size_t slot_bytes() const { return sizeof(Version) + extra_bytes(); }  // in its segment
 
   // A CachedValue*, null for an empty value; or, with the lowest bit set, twice the size of an absent one.
   std::uintptr_t value_ = 0;
   std::uint64_t row_id_ = 0;
   std::uint64_t create_revision_ : 47 = 0;
-  std::uint64_t place_ : 15 = 0;  // from the start of the segment, in 8-byte words
+  std::uint64_t offset_ : 15 = 0;  // from the start of the segment, in 8-byte words
   std::uint64_t has_lease_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
   std::uint64_t has_carry_ : 1 = 0;
@@ -133,7 +133,7 @@ class Versions {
 
   // Frees one sparse segment, or returns false if there is none. May move versions whose IDs are below `row_id`, which
   // First() and Next() then no longer find.
-  bool Tidy(std::uint64_t row_id);
+  bool Defragment(std::uint64_t row_id);
 
   // The allocated memory. Open segments count only with their live versions, so that a small store reports a small
   // size.
@@ -149,16 +149,16 @@ class Versions {
   using Sparse = std::pair<std::uint64_t, std::uint64_t>;
 
   static Segment* SegmentOf(const Version* version);
-  static Version* LivingFrom(Segment* segment, std::size_t place);
+  static Version* FirstLiveFrom(Segment* segment, std::size_t offset);
   // Allocates `bytes` at the end of the list.
-  Version* Room(List& list, std::size_t bytes);
+  Version* Allocate(List& list, std::size_t bytes);
   void Move(Version* from);
-  void Closed(Segment* segment);
+  void ReclaimIfSparse(Segment* segment);
   void Free(Segment* segment);
   void FreeAll();
 
   List ordered_;                                   // versions in the order of their IDs
-  List settled_;                                   // versions that Defragment() has moved
+  List moved_;                                     // versions that Defragment() has moved
   std::map<std::uint64_t, Segment*> by_first_id_;  // of ordered_
   std::map<Sparse, Segment*> sparse_;
   std::uint64_t last_number_ = 0;

@@ -8,7 +8,7 @@
 
 namespace lockstep::kv {
 
-void Work::Want(const Version& version, Bytes* to) {
+void Work::FetchValue(const Version& version, Bytes* to) {
   if (!version.has_value()) {
     missing_.insert({version.row_id(), {&version, history_.moves(), version.value_size(), to}});
     missing_bytes_ += version.value_size();
@@ -20,7 +20,7 @@ void Work::Want(const Version& version, Bytes* to) {
 
 void Work::Fill(const Version& version, KeyValue* to, bool with_value) {
   *to = version.ToKeyValue(/*with_value=*/false);
-  if (with_value) Want(version, &to->value);
+  if (with_value) FetchValue(version, &to->value);
 }
 
 void Work::Resume(std::uint64_t slice) {

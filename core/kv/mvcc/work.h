@@ -82,7 +82,7 @@ class Work {
 
   // Sets `*to` to the version's value: immediately if it is cached, and otherwise by the end of Load(). `*to` must not
   // move until then. With a null `to`, the value is only cached.
-  void Want(const Version& version, Bytes* to);
+  void FetchValue(const Version& version, Bytes* to);
   // Like FetchValue(), for a whole KeyValue.
   void Fill(const Version& version, KeyValue* to, bool with_value = true);
   Suspension Load() { return {this, missing_.empty() ? State::kRunning : State::kLoading}; }
