@@ -32,6 +32,37 @@ static_assert(static_cast<int>(Comparison::kNotEqual) == format::COMPARISON_NOT_
 static_assert(static_cast<int>(Comparison::kLess) == format::COMPARISON_LESS);
 static_assert(static_cast<int>(Comparison::kGreater) == format::COMPARISON_GREATER);
 
+// Allocates nothing: the view of a range or a nested transaction has only its kind.
+inline OperationView ShallowViewOf(const Operation& operation) {
+  using Kind = OperationView::Kind;
+  if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};
+  if (const auto* removal = std::get_if<Delete>(&operation)) {
+    return {.kind = Kind::kDelete, .key = removal->key};
+  }
+  if (const auto* put = std::get_if<Put>(&operation)) {
+    return {.kind = Kind::kPut,
+            .without_previous = put->without_previous,
+            .keeps_value = put->keeps_value,
+            .keeps_lease = put->keeps_lease,
+            .key = put->key,
+            .value = put->value,
+            .lease = put->lease};
+  }
+  if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
+    return {.kind = Kind::kDeleteRange,
+            .without_previous = removal->without_previous,
+            .key = removal->keys.key,
+            .end = removal->keys.end};
+  }
+  return {.kind = std::holds_alternative<Range>(operation) ? Kind::kRange : Kind::kNested};
+}
+
+// See TransactionView::is_plain.
+bool IsPlain(const OperationView& operation) {
+  return operation.kind <= OperationView::Kind::kDelete && !operation.keeps_value &&
+         !operation.keeps_lease && operation.lease == LeaseId();
+}
+
 // Each overload returns the lowest cluster version that supports its argument.
 
 std::uint32_t VersionOfBody(const OpenSession& open) { return open.owner.empty() ? 1 : 2; }
@@ -47,19 +78,11 @@ std::uint32_t VersionOfBody(const LogIn&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
 
-std::uint32_t VersionOf(const OperationView& operation) {
-  const bool is_new = operation.kind > OperationView::Kind::kDelete || operation.keeps_value ||
-                      operation.keeps_lease || operation.lease != LeaseId();
-  return is_new ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
+std::uint32_t VersionOfOperation(const OperationView& operation) {
+  return !IsPlain(operation) ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
 }
-std::uint32_t VersionOf(const Operation& operation) {
-  if (const auto* put = std::get_if<Put>(&operation)) {
-    const bool is_new = put->keeps_value || put->keeps_lease || put->lease != LeaseId();
-    return is_new ? raft::kRulesWithHistory : put->without_previous ? 2 : 1;
-  }
-  const bool is_old =
-      std::holds_alternative<Get>(operation) || std::holds_alternative<Delete>(operation);
-  return is_old ? 1 : raft::kRulesWithHistory;
+std::uint32_t VersionOfOperation(const Operation& operation) {
+  return VersionOfOperation(ShallowViewOf(operation));
 }
 
 template <class AnyTransact>
@@ -72,7 +95,8 @@ std::uint32_t VersionOfBody(const AnyTransact& transact) {
     if (is_new) version = raft::kRulesWithHistory;
   }
   for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (const auto& operation : *branch) version = std::max(version, VersionOf(operation));
+    for (const auto& operation : *branch)
+      version = std::max(version, VersionOfOperation(operation));
   }
   return version;
 }
@@ -373,28 +397,24 @@ bool Parse(CanonicalReader in, OperationView& operation, TransactionView& whole,
   } else if (const auto put = in.Present(Fields::kPutFieldNumber)) {
     operation.kind = Kind::kPut;
     if (!ParsePut(CanonicalReader(*put), operation)) return false;
-    whole.is_plain &=
-        operation.lease == LeaseId() && !operation.keeps_value && !operation.keeps_lease;
   } else if (const auto deleted = in.Present(Fields::kDeleteKeyFieldNumber)) {
     operation = {.kind = Kind::kDelete, .key = *deleted};
+  } else if (const auto range = in.Present(Fields::kRangeFieldNumber)) {
+    operation = {.kind = Kind::kRange, .index = whole.ranges.size()};
+    if (!Parse(CanonicalReader(*range), whole.ranges.emplace_back())) return false;
+  } else if (const auto range_removal = in.Present(Fields::kDeleteRangeFieldNumber)) {
+    operation.kind = Kind::kDeleteRange;
+    if (!ParseDeleteRange(CanonicalReader(*range_removal), operation)) return false;
+  } else if (const auto nested = in.Present(Fields::kNestedFieldNumber)) {
+    operation = {.kind = Kind::kNested, .index = whole.nested.size()};
+    if (depth == kCommandNestingMax) return false;
+    TransactionView inner;
+    if (!ParseNested(CanonicalReader(*nested), inner, depth + 1)) return false;
+    whole.nested.push_back(std::move(inner));
   } else {
-    whole.is_plain = false;
-    if (const auto range = in.Present(Fields::kRangeFieldNumber)) {
-      operation = {.kind = Kind::kRange, .index = whole.ranges.size()};
-      if (!Parse(CanonicalReader(*range), whole.ranges.emplace_back())) return false;
-    } else if (const auto range_removal = in.Present(Fields::kDeleteRangeFieldNumber)) {
-      operation.kind = Kind::kDeleteRange;
-      if (!ParseDeleteRange(CanonicalReader(*range_removal), operation)) return false;
-    } else if (const auto nested = in.Present(Fields::kNestedFieldNumber)) {
-      operation = {.kind = Kind::kNested, .index = whole.nested.size()};
-      if (depth == kCommandNestingMax) return false;
-      TransactionView inner;
-      if (!ParseNested(CanonicalReader(*nested), inner, depth + 1)) return false;
-      whole.nested.push_back(std::move(inner));
-    } else {
-      return false;
-    }
+    return false;
   }
+  whole.is_plain &= IsPlain(operation);
   return in.Done();
 }
 
@@ -621,34 +641,16 @@ Command ToCommand(const CommandView& view) {
 
 // Appends a range or a nested transaction to `whole`, since an OperationView holds only its index.
 OperationView OperationViewOf(const Operation& operation, TransactionView& whole) {
-  using Kind = OperationView::Kind;
-  if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};
-  if (const auto* removal = std::get_if<Delete>(&operation)) {
-    return {.kind = Kind::kDelete, .key = removal->key};
-  }
-  if (const auto* put = std::get_if<Put>(&operation)) {
-    whole.is_plain &= VersionOf(operation) < raft::kRulesWithHistory;
-    return {.kind = Kind::kPut,
-            .without_previous = put->without_previous,
-            .keeps_value = put->keeps_value,
-            .keeps_lease = put->keeps_lease,
-            .key = put->key,
-            .value = put->value,
-            .lease = put->lease};
-  }
-  whole.is_plain = false;
+  OperationView view = ShallowViewOf(operation);
+  whole.is_plain &= IsPlain(view);
   if (const auto* range = std::get_if<Range>(&operation)) {
+    view.index = whole.ranges.size();
     whole.ranges.push_back(*range);
-    return {.kind = Kind::kRange, .index = whole.ranges.size() - 1};
+  } else if (const auto* nested = std::get_if<Nested>(&operation)) {
+    view.index = whole.nested.size();
+    whole.nested.emplace_back(nested->transaction.front());
   }
-  if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
-    return {.kind = Kind::kDeleteRange,
-            .without_previous = removal->without_previous,
-            .key = removal->keys.key,
-            .end = removal->keys.end};
-  }
-  whole.nested.emplace_back(std::get<Nested>(operation).transaction.front());
-  return {.kind = Kind::kNested, .index = whole.nested.size() - 1};
+  return view;
 }
 
 bool HasPut(const TransactionView& transaction) {
