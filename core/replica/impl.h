@@ -27,7 +27,6 @@
 #include "core/replica/replay.h"
 #include "core/replica/requests.h"
 #include "core/replica/retention.h"
-#include "core/replica/status.h"
 #include "core/replica/value_loads.h"
 #include "core/replica/waiting_reads.h"
 #include "core/replica/watches.h"
@@ -249,34 +248,7 @@ class Replica::Impl {
 
   Effects TakeEffects();
 
-  Status GetStatus(Instant now) const {
-    Status status = StatusOf(node_, now);
-    status.checkpoint_index = checkpoints_.stored();
-    status.summary = machine_.summary();
-    status.keys = machine_.key_count();
-    status.sessions = machine_.session_count();
-    status.pending_requests = requests_.size();
-    status.pending_reads = requests_.reads();
-    status.short_of_space = reserve_.is_short();
-    status.disk = disk_;
-    status.room_left = reserve_.left();
-    status.alarms = machine_.auth().alarms();
-    status.data_bytes = machine_.store().history().live_bytes();
-    status.index_bytes = IndexBytes();
-    status.cache_bytes = machine_.cache().bytes();
-    status.loaded_values = loads_.loaded_values();
-    status.is_replaying = !replay_.is_done();
-    status.is_disk_stalled = node_.DiskStalls();
-    status.is_checkpoint_stalled = CheckpointStalls(now);
-    if (node_.ConflictsWithLeader()) {
-      status.inconsistency = "this member's log contradicts that of its leader";
-    } else if (digests_.disputed() != Index()) {
-      status.inconsistency = "the members' digests differ at index " +
-                             std::to_string(digests_.disputed().value) +
-                             ", and none has a majority";
-    }
-    return status;
-  }
+  Status GetStatus(Instant now) const;
 
   Sizes GetSizes() const {
     Sizes sizes = node_.GetSizes();

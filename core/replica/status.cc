@@ -1,6 +1,8 @@
-#include "core/replica/status.h"
+// Builds the Status of a replica.
 
-#include <utility>
+#include <string>
+
+#include "core/replica/impl.h"
 
 namespace lockstep {
 namespace {
@@ -34,8 +36,6 @@ PeerStatus StatusOf(NodeId id, const raft::Progress& progress, const raft::Node&
   return peer;
 }
 
-}  // namespace
-
 Status StatusOf(const raft::Node& node, Instant now) {
   Status status;
   status.cluster = node.config().cluster;
@@ -56,6 +56,36 @@ Status StatusOf(const raft::Node& node, Instant now) {
     if (const raft::Progress* const progress = node.progress(id)) {
       status.peers.push_back(StatusOf(id, *progress, node, now));
     }
+  }
+  return status;
+}
+
+}  // namespace
+
+Status Replica::Impl::GetStatus(Instant now) const {
+  Status status = StatusOf(node_, now);
+  status.checkpoint_index = checkpoints_.stored();
+  status.summary = machine_.summary();
+  status.keys = machine_.key_count();
+  status.sessions = machine_.session_count();
+  status.pending_requests = requests_.size();
+  status.pending_reads = requests_.reads();
+  status.short_of_space = reserve_.is_short();
+  status.disk = disk_;
+  status.room_left = reserve_.left();
+  status.alarms = machine_.auth().alarms();
+  status.data_bytes = machine_.store().history().live_bytes();
+  status.index_bytes = IndexBytes();
+  status.cache_bytes = machine_.cache().bytes();
+  status.loaded_values = loads_.loaded_values();
+  status.is_replaying = !replay_.is_done();
+  status.is_disk_stalled = node_.DiskStalls();
+  status.is_checkpoint_stalled = CheckpointStalls(now);
+  if (node_.ConflictsWithLeader()) {
+    status.inconsistency = "this member's log contradicts that of its leader";
+  } else if (digests_.disputed() != Index()) {
+    status.inconsistency = "the members' digests differ at index " +
+                           std::to_string(digests_.disputed().value) + ", and none has a majority";
   }
   return status;
 }

@@ -24,7 +24,6 @@
 #include "core/kv/format/tables.h"
 #include "core/kv/mvcc/key_index.h"
 #include "core/kv/mvcc/key_tree.h"
-#include "core/kv/mvcc/prefetch.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/versions.h"
 #include "core/kv/mvcc/work.h"

@@ -17,9 +17,15 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/mvcc/prefetch.h"
-
 namespace lockstep::kv {
+
+// A CPU cache hint. It reads nothing, so `bytes` may reach beyond the object. REQUIRES: 0 < bytes <= 64.
+inline void Prefetch(const void* begin, std::size_t bytes) {
+  __builtin_prefetch(begin);
+  __builtin_prefetch(static_cast<const char*>(begin) + bytes - 1);
+  // Otherwise gcc treats the function as free of effects, and drops its calls.
+  asm volatile("");
+}
 
 // `RowPtr` is a pointer-like type; a row's key() must not move while it is indexed. `Hash` maps keys to 64 bits.
 template <class RowPtr, class Hash>
