@@ -1,4 +1,4 @@
-// What you write to test your own code in the simulator: a workload and its invariants (docs/develop/library.md).
+// The interfaces for testing your own code in the simulator: a workload and its invariants (docs/develop/library.md).
 
 #ifndef LOCKSTEP_SIM_APPLICATION_H_
 #define LOCKSTEP_SIM_APPLICATION_H_
@@ -22,24 +22,24 @@ struct ClientOptions;
 
 namespace lockstep::sim {
 
-// Ends the run with a failure unless `holds`. `property` is the same for all failures of one kind, and `text` says
-// what was expected and what was observed. It throws an exception, which your code must not catch.
+// Fails the run unless `holds`, by throwing an exception that your code must not catch. `property` is the same for all
+// failures of one kind, and `text` says what was expected and what was observed.
 void Require(bool holds, const std::string& property, const std::string& text);
 
-// What an action runs on: one task of a simulated client process. Faults pause that process, cut it off, or kill it.
-// A kill unwinds the task from the call in which it waits.
+// The context of an action: one task of a simulated client process. Faults pause, partition or kill that process. A
+// kill unwinds the task from the call in which it is blocked.
 class Actor {
  public:
   virtual ~Actor() = default;
 
-  // The client of this process, which its tasks share. client().environment() has the clock, and starts tasks.
+  // Returns the client that the tasks of this process share. client().environment() has the clock, and starts tasks.
   virtual net::Client& client() = 0;
-  // Of the process, from 0.
+  // Returns the index of this process, from 0.
   virtual std::uint64_t client_id() const = 0;
-  // How often that process was killed and started again.
+  // Returns how often this process was killed and restarted.
   virtual std::uint64_t restarts() const = 0;
 
-  // A random number below `bound`. The plan decides it, and shrinking keeps it. REQUIRES: bound > 0.
+  // Returns a random number below `bound`. It depends only on the plan, and survives shrinking. REQUIRES: bound > 0.
   virtual std::uint64_t Choose(std::uint64_t bound) = 0;
   virtual void Sleep(Duration duration) = 0;
   // Adds an event to the trace. The report of a failure shows the latest ones.
@@ -53,19 +53,19 @@ class Committed {
 
   virtual Revision revision() const = 0;
   virtual std::optional<kv::KeyValue> Get(const std::string& key) const = 0;
-  // In key order.
+  // The result is sorted by key.
   virtual std::vector<kv::KeyValue> WithPrefix(const std::string& prefix) const = 0;
-  // An instance that was loaded from the rows. REQUIRES: the application has a state machine.
+  // Returns an instance loaded from this revision's rows. REQUIRES: the application has a state machine.
   virtual const StateMachine& machine() const = 0;
 };
 
-// Each run has a new one. Its members outlive all client processes, so they can record what those did. They may also
-// keep a process's lease, lock or watcher between its actions, which is of no more use once Actor::restarts() changes.
+// Each run creates one Workload. It outlives all client processes, so it can record what they did. It may also keep a
+// process's lease, lock or watcher between actions; these become unusable when Actor::restarts() changes.
 class Workload {
  public:
   virtual ~Workload() = default;
 
-  // Actions run concurrently, also those of one process. Only one runs at a time, until it waits.
+  // Actions interleave, even within one process. Scheduling is cooperative: an action runs until it blocks.
   virtual void Perform(std::string_view action, Actor& actor) = 0;
   // Called for each revision that changes a key, as soon as it is committed.
   virtual void CheckState(const Committed& /*data*/) {}
@@ -76,7 +76,7 @@ class Workload {
 
 struct ApplicationAction {
   std::string name;
-  double per_second = 1;  // on average, over all clients; seeds draw from a quarter to twice of it
+  double per_second = 1;  // mean rate over all clients; each seed scales it by 1/4 to 2
 };
 
 // Names are 1 to 64 lowercase letters, digits, '-' and '_'.
@@ -88,9 +88,9 @@ struct Application {
   std::optional<StateMachineType> state_machine = {};
   // Changes the default options of each client, other than its endpoints.
   std::function<void(net::ClientOptions&)> configure_client = nullptr;
-  // An action fails the run if it has not returned so long after its start and the end of the faults.
+  // The run fails if an action is still running this long after both its start and the end of the faults.
   Duration action_timeout = Seconds(300);
-  // Otherwise the run fails if a command or query is invalid: it names another state machine, exceeds a limit, or
+  // If false, the run fails when a command or query is invalid: it names another state machine, exceeds a limit, or
   // makes the state machine throw.
   bool expects_rejections = false;
 };

@@ -20,7 +20,7 @@ inline testing::AssertionResult AsAssertion(const std::optional<std::string>& fa
                              : testing::AssertionSuccess();
 }
 
-// The message of a failure is the shrunk plan.
+// Runs the seeds of `options`. On failure, the message contains the shrunk plan.
 inline testing::AssertionResult Survives(const Application& application,
                                          const ChaosOptions& options = {}) {
   return AsAssertion(FindFailure(application, options));

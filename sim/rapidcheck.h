@@ -38,7 +38,7 @@ inline rc::Gen<GeneratedPlan> AnyPlan(const Application& application) {
   return rc::gen::construct<GeneratedPlan>(rc::gen::shrink(plans, smaller));
 }
 
-// To be called inside a property.
+// REQUIRES: called inside a RapidCheck property.
 inline void AssertSurvivesAnyPlan(const Application& application) {
   const GeneratedPlan plan = *AnyPlan(application);
   if (const std::optional<std::string> failure = ReplayPlan(application, plan.text)) {

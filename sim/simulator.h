@@ -1,7 +1,7 @@
 // Runs an Application in the simulator: as a program, or from a test (docs/develop/library.md).
 //
-// A process can have one run at a time. Shrinking forks, so it must have no other thread then. The functions for
-// tests throw std::invalid_argument for an application or a plan that is not valid.
+// A process can execute only one run at a time, and must be single-threaded while it shrinks, which forks.
+// The functions for tests throw std::invalid_argument for an invalid application or plan.
 
 #ifndef LOCKSTEP_SIM_SIMULATOR_H_
 #define LOCKSTEP_SIM_SIMULATOR_H_
@@ -28,13 +28,13 @@ struct ChaosOptions {
   std::string page = {};  // the file for the HTML report of a failure; empty: none
 };
 
-// Each returns the report of a failure, which is itself a plan: the verdict is in its comments.
+// These return nullopt on success. Otherwise they return the failing plan, with the verdict in its comments.
 std::optional<std::string> FindFailure(const Application& application, const ChaosOptions& options);
 std::optional<std::string> ReplayPlan(const Application& application, const std::string& plan);
 std::optional<std::string> ReplayPlanFile(const Application& application, const std::string& path);
 
 std::string PlanOfSeed(const Application& application, std::uint64_t seed);
-// Some plans with fewer faults or operations, the smallest first.
+// Returns variants of `plan` with fewer faults or operations, the smallest first.
 std::vector<std::string> SmallerPlans(const Application& application, const std::string& plan);
 
 }  // namespace lockstep::sim

@@ -1,6 +1,5 @@
-// The command line of lockstep-sim and of the simulators of applications, and its commands. Every
-// function that returns an int returns an ExitCode (sim/hunt/hunt.h). `program` is how the user
-// calls this one.
+// The commands of lockstep-sim and of the simulators built for applications. Every int result is an ExitCode
+// (sim/hunt/hunt.h). `program` is the name by which the user invoked this executable.
 
 #ifndef LOCKSTEP_SIM_CLI_COMMANDS_H_
 #define LOCKSTEP_SIM_CLI_COMMANDS_H_
@@ -29,12 +28,12 @@ struct UsageError : std::runtime_error {
 };
 
 struct PlanSource {
-  std::optional<std::uint64_t> seed;  // one of these two is set
+  std::optional<std::uint64_t> seed;  // exactly one of `seed` and `file` is set
   std::optional<std::string> file;    // sim/plan/format/text.h
-  Budget budget = Budget::kWithin;    // of the seed's plan
+  Budget budget = Budget::kWithin;    // applies only to `seed`
   const Application* application = nullptr;
 };
-// Throws UsageError if the file holds no plan.
+// Throws UsageError if the file cannot be read or parsed.
 Plan LoadPlan(const PlanSource& source);
 
 struct RunCommand {
@@ -42,21 +41,20 @@ struct RunCommand {
   bool trace = false;
   bool show_plan = false;
   bool double_check = false;
-  std::optional<std::string> history_file;  // to write the history to
+  std::optional<std::string> history_file;  // output path of the client history
   std::optional<std::string> trace_json;    // file for the trace as JSON lines; "-" is stdout
-  std::optional<std::string> html;          // file for the story of the run, as a page
+  std::optional<std::string> html;          // output path of the HTML report
   std::optional<std::uint64_t> stop_at;
 };
-// Prints what the run was and what it did.
+// Runs one plan, and prints its summary and verdict.
 int Run(const RunCommand& command, const std::string& program);
 
 struct BenchmarkCommand {
   std::uint64_t seed = 1;
   std::int64_t operations_per_second = 20;
-  std::int64_t seconds = 3000;  // simulated, at least
+  std::int64_t seconds = 3000;  // minimum simulated time
 };
-// Measures how fast five-node clusters are simulated with the faults and settings that hunts draw:
-// plan after plan, from `seed` on, one after the other.
+// Measures the simulation speed for five-node clusters. Runs one generated plan after another, starting at `seed`.
 int Benchmark(const BenchmarkCommand& command);
 
 struct ShrinkCommand {
@@ -64,11 +62,10 @@ struct ShrinkCommand {
   unsigned jobs = 1;
   Duration time = Seconds(120);
   bool double_check = false;            // the failure is that two runs differ
-  std::optional<std::string> out_file;  // for the plan; else it is printed
+  std::optional<std::string> out_file;  // default: standard output
   bool json = false;                    // prints the result as one JSON object instead
 };
-// Progress goes to the standard error. Clean if a plan was found that fails; a usage error if the
-// plan given does not.
+// Reports progress on standard error. Returns kExitClean with the shrunk plan; throws UsageError if the plan passes.
 int ShrinkAndTell(const ShrinkCommand& command, const std::string& program);
 
 namespace explore {
@@ -76,15 +73,14 @@ namespace explore {
 struct ExploreCommand {
   std::vector<std::string> scopes;  // empty: all
   bool list = false;                // prints the scopes and their bounds
-  // Each replaces one of the scopes' own bounds; that of nodes only suits scopes that begin with
-  // nodes that never ran.
+  // Each replaces one bound of every scope. Overriding the node count suits only scopes that start with fresh nodes.
   std::vector<std::function<void(Bounds&)>> overrides;
-  std::string override_flags;              // the same as text, each after a space
-  std::uint64_t states = 200'000'000;      // of one scope
-  std::uint64_t memory_megabytes = 8'192;  // of the process
-  std::optional<Duration> time;            // of one processor, for each scope
+  std::string override_flags;              // `overrides` as flags, each after a space
+  std::uint64_t states = 200'000'000;      // limit per scope
+  std::uint64_t memory_megabytes = 8'192;  // limit for the process
+  std::optional<Duration> time;            // CPU time limit per scope
 };
-// Prints what was explored, and the shortest way to the first guarantee that was found broken.
+// Prints statistics, and the shortest sequence of steps to the first violation.
 int Explore(const ExploreCommand& command, const std::string& program);
 
 }  // namespace explore

@@ -1,4 +1,4 @@
-// `lockstep-sim explore`: every history of a small world.
+// `lockstep-sim explore`: exhaustive search of the executions of a small cluster.
 
 #include <sys/resource.h>
 #include <unistd.h>
@@ -21,7 +21,7 @@ namespace {
 
 struct Usage {
   Duration processor;
-  std::uint64_t megabytes = 0;  // at the most, so far
+  std::uint64_t megabytes = 0;  // peak resident size
 };
 
 Usage UsageNow() {
@@ -58,7 +58,7 @@ std::string Words(const Bounds& bounds) {
                                           : ", any number of steps");
 }
 
-// The scopes that the command names, with its bounds.
+// Returns the scopes that the command selects, with its overrides applied.
 std::vector<Scope> Chosen(const ExploreCommand& command) {
   std::vector<std::string> names;
   std::vector<Scope> chosen;
@@ -106,7 +106,7 @@ class Explorer {
  public:
   Explorer(const ExploreCommand& command, const Scope& scope) : command_(command), scope_(scope) {}
 
-  // Nullopt if a guarantee was found broken.
+  // Returns nullopt if a property is violated.
   std::optional<SearchProgress> Run(const std::string& program) {
     absl::PrintF("%-11s %s\n  bounds    %s\n", scope_.name, scope_.what, Words(scope_.bounds));
     std::fflush(stdout);

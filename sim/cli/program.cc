@@ -35,7 +35,7 @@ constexpr char kFooter[] =
     "  130  interrupted\n"
     "docs/simulator/usage.md explains the output.";
 
-// "90", "90s", "10m" or "1h30m"; nullopt if `text` is empty. An error begins with `prefix`.
+// Parses "90", "90s", "10m" or "1h30m". Returns nullopt if `text` is empty. Error messages begin with `prefix`.
 std::optional<Duration> ParseTime(const std::string& text, const std::string& prefix = "") {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
   if (!text.empty() && (!time || time->ns <= 0)) {
@@ -54,8 +54,8 @@ CLI::Validator Positive() {
           "POSITIVE"};
 }
 
-// Memory that a run gives back is kept for the next: else a third of the time goes to the operating
-// system, which takes back and clears the pages of every database that is closed and opened again.
+// Keeps freed memory for the next run. Otherwise a third of the time goes to the kernel, which reclaims and zeroes the
+// pages of every database that is reopened.
 void KeepFreedMemory() {
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
   mallopt(M_MMAP_THRESHOLD, 1 << 25);
@@ -77,7 +77,7 @@ void RequirePlan(const std::string& command, const PlanSource& source) {
 int Main(int argc, char** argv, const Application* application) {
   const std::string program = ShellWord(argv[0]);
   storage::TakeStandardDescriptors();
-  google::protobuf::SetLogHandler(nullptr);  // damaged messages are part of the simulation
+  google::protobuf::SetLogHandler(nullptr);  // corrupt messages are part of the simulation
   CLI::App app(
       application == nullptr
           ? "Runs Lockstep clusters in a deterministic simulation with injected faults, and checks "
@@ -241,7 +241,7 @@ int Main(int argc, char** argv, const Application* application) {
       app.add_subcommand("plan-format", "Print the reference of the plan format, as Markdown");
 
   run.plan.application = hunt.application = shrink.plan.application = application;
-  if (application != nullptr) {  // these are about the store itself
+  if (application != nullptr) {  // these commands test only the store itself
     for (CLI::App* command : {check_app, benchmark_app, explore_app}) {
       command->disabled()->group("");
     }

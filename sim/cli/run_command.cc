@@ -46,7 +46,7 @@ void PrintPlanInBrief(const Plan& plan) {
                late == 0 ? "" : absl::StrFormat("; %d later ones are ignored", late));
 }
 
-// What a run that has passed says about progress.
+// Describes whether a passing run has checked liveness.
 std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
   const SimTime begin = LivenessLoadBegins(plan.settings);
   if (plan.operations.empty() || plan.operations.back().at < begin) {
@@ -91,7 +91,7 @@ void PrintProbes(const ProbeCounts& probes) {
   absl::PrintF("reached     %s\n", reached.empty() ? "no rare state" : reached);
 }
 
-// A file to write to, or standard output; says so if it cannot be opened or was not written.
+// An output file, or standard output for "-". Open() and Close() print an error and return false on failure.
 class OutputFile {
  public:
   OutputFile() = default;
@@ -144,7 +144,7 @@ Plan LoadPlan(const PlanSource& source) {
 int Run(const RunCommand& command, const std::string& program) {
   const bool has_application = command.plan.application != nullptr;
   if (has_application) {
-    std::setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);  // its code may crash
+    std::setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);  // application code may crash
   }
   const Plan plan = LoadPlan(command.plan);
   if (command.show_plan) {

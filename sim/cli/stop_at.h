@@ -1,4 +1,4 @@
-// `run --stop-at`: stops the process for a debugger, on the stack that makes an event.
+// Implements `run --stop-at`: stops the process for a debugger, in the call stack that emits a trace event.
 
 #ifndef LOCKSTEP_SIM_CLI_STOP_AT_H_
 #define LOCKSTEP_SIM_CLI_STOP_AT_H_
@@ -11,10 +11,10 @@ namespace lockstep::sim {
 
 class StopAt final : public story::Listener {
  public:
-  // Events count from 1, as in the page and in verdicts.
+  // Events count from 1, as in the HTML report and in verdicts.
   explicit StopAt(std::uint64_t event) : event_(event) {}
 
-  // Raises SIGTRAP under a debugger. Otherwise it raises SIGSTOP, so that one can attach.
+  // Raises SIGTRAP under a debugger. Otherwise raises SIGSTOP, so that a debugger can attach.
   void Hear(const story::Event& event) override;
 
   std::uint64_t events() const { return events_; }

@@ -8,7 +8,7 @@ namespace {
 
 using Copies = std::map<std::uint64_t, std::shared_ptr<Inode>>;
 
-// An inode may be both in a directory and in changes at risk: it stays one inode.
+// An inode that is both in a directory and in unsynced changes is copied only once.
 std::shared_ptr<Inode> CopyOf(const std::shared_ptr<Inode>& inode, Copies* copies) {
   if (inode == nullptr) {
     return nullptr;
@@ -144,7 +144,7 @@ IoResult DirectoryTree::Rename(std::string_view from, std::string_view to) {
 }
 
 void DirectoryTree::Sync(const Inode& directory) {
-  // A rename takes the earlier changes of its other directory with it.
+  // Syncing a rename also syncs the earlier changes of its other directory.
   std::set<std::uint64_t> synced = {directory.number};
   for (std::size_t i = changes_.size(); i-- > 0;) {
     const std::vector<std::uint64_t> touched = changes_[i].Directories();
@@ -165,7 +165,7 @@ void DirectoryTree::SyncName(std::string_view path) {
 }
 
 void DirectoryTree::Settle(Random& random, CrashMode mode) {
-  // How many more changes each directory keeps.
+  // The number of changes that each directory has yet to keep.
   std::map<std::uint64_t, std::uint64_t> kept = {{root_->number, 0}};
   for (const Change& change : changes_) {
     for (const std::uint64_t directory : change.Directories()) {

@@ -29,7 +29,7 @@ struct ByteSpan {
   std::uint64_t end = 0;
 
   bool empty() const { return begin >= end; }
-  // The smallest that has both.
+  // Returns the smallest span that covers both.
   friend ByteSpan operator|(ByteSpan a, ByteSpan b) {
     return {std::min(a.begin, b.begin), std::max(a.end, b.end)};
   }
@@ -40,37 +40,36 @@ struct Inode {
   std::uint64_t number = 0;  // in order of creation
   bool is_directory = false;
   bool is_mount_point = false;
-  // These three are durable at once.
+  // Changes to these three fields are durable immediately.
   server::FileOwner owner;
   std::uint32_t mode = 0644;
-  std::int64_t modified = 0;  // rises with each write to the disk
+  std::int64_t modified = 0;  // logical time; increases with each write to the disk
 
-  std::map<std::string, std::shared_ptr<Inode>, std::less<>> entries;  // of a directory
+  std::map<std::string, std::shared_ptr<Inode>, std::less<>> entries;  // only for a directory
 
   FileImage image;
-  // Where the bytes lie that were written since the last sync, and those that the last sync and the
-  // one before it covered.
+  // The bytes written since the last sync, and those covered by the last sync and by the sync before it.
   ByteSpan unsynced;
   ByteSpan last_synced;
   ByteSpan earlier_synced;
 
-  std::weak_ptr<Sharing> sharing;  // alive while it is open
+  std::weak_ptr<Sharing> sharing;  // alive while the file is open
   bool is_locked = false;          // by FileHandle::TryLock()
 };
 
-// "a/b" for "a/b/c", and "" for "c".
+// Returns "a/b" for "a/b/c", and "" for "c".
 std::string_view DirectoryOf(std::string_view path);
 
 class DirectoryTree {
  public:
   DirectoryTree();
 
-  // Null if there is none.
+  // Returns null if `path` does not exist.
   std::shared_ptr<Inode> Find(std::string_view path) const;
-  // The files below the root, each with its path, which begins with '/'. Sorted within each directory.
+  // Returns all files with their absolute paths, sorted within each directory.
   std::vector<std::pair<std::string, Inode*>> Files() const;
 
-  // Errors are those of the system calls.
+  // These fail in the same cases as the corresponding system calls.
   IoResult Add(std::string_view path, std::shared_ptr<Inode> inode);
   IoResult Remove(std::string_view path);
   IoResult Rename(std::string_view from, std::string_view to);
@@ -78,15 +77,15 @@ class DirectoryTree {
   void Sync(const Inode& directory);
   // Makes the creation and deletion of this one name durable.
   void SyncName(std::string_view path);
-  // A power cut: decides which changes are kept, and makes the outcome durable.
+  // Simulates a power cut: decides which unsynced changes survive, and makes the outcome durable.
   void Settle(Random& random, CrashMode mode);
 
-  // A copy with the same changes at risk, and nothing open or locked.
+  // Returns a deep copy with the same unsynced changes, and no file open or locked.
   DirectoryTree Clone() const;
 
  private:
   struct Entry {
-    std::shared_ptr<Inode> directory;  // null: there is no such place
+    std::shared_ptr<Inode> directory;  // null if the parent does not exist
     std::string name;
   };
   // A creation has no `from`, and a deletion has no `to`.
@@ -94,16 +93,16 @@ class DirectoryTree {
     Entry from;
     Entry to;
     std::shared_ptr<Inode> inode;
-    std::shared_ptr<Inode> replaced;  // what was at `to`
+    std::shared_ptr<Inode> replaced;  // the inode previously at `to`
 
-    std::vector<std::uint64_t> Directories() const;  // their numbers
+    std::vector<std::uint64_t> Directories() const;  // inode numbers
   };
 
   Entry Locate(std::string_view path) const;
   void Apply(Change change);
 
   std::shared_ptr<Inode> root_;
-  std::vector<Change> changes_;  // that are not durable, in order
+  std::vector<Change> changes_;  // unsynced, oldest first
 };
 
 }  // namespace lockstep::sim

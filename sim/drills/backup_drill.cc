@@ -1,4 +1,4 @@
-// The directory of scheduled backups (server/node/backup/backup_directory.h), shared by two members, through
+// Tests scheduled backups (server/node/backup/backup_directory.h) in a directory that two members share, under
 // interruptions, corruption and wrong clocks.
 
 #include <algorithm>
@@ -30,7 +30,7 @@ constexpr int kBackupAttempts = 12;
 constexpr char kBackedUpValue[] = "the value that is backed up";
 constexpr char kOwnBackupSuffix[] = "-000000000000000a.snapshot";
 constexpr char kPartOfRemovedNode[] = "backups/lockstep-000000000000000a-9.part";
-// Of another cluster, of a third member, and of the operator.
+// These files belong to another cluster, a third member and the operator.
 constexpr const char* kForeignFiles[] = {
     "backups/lockstep-19700101T000000.000Z-r1-000000000000000b.snapshot",
     "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
@@ -64,7 +64,7 @@ class BackupDrill : public DrillMachine {
  private:
   using Names = std::set<std::string>;
 
-  // Only the expired backups make space for the next one.
+  // The next backup fits only if expired ones are deleted first.
   void LowerRetentionOnFullDisk() {
     const Names before = Backups();
     if (std::count_if(before.begin(), before.end(),
@@ -145,7 +145,7 @@ class BackupDrill : public DrillMachine {
     return directory->Add(now_, raft::MembershipOf({{1}, {2}, {3}}), write);
   }
 
-  // Members verify a file once, so they restart.
+  // Also restarts the members, because they verify each file only once.
   void RotNewest() {
     if (const Names names = Backups(); !names.empty() && rotten_.insert(*names.rbegin()).second) {
       std::string bytes = disk().Content("backups/" + *names.rbegin());

@@ -48,7 +48,7 @@ class MemoryFile final : public File {
   std::string bytes_;
 };
 
-// The bytes of a database that holds these.
+// Serializes `buckets` as a bbolt database.
 inline std::string BytesOf(const Buckets& buckets) {
   std::string pages;
   const auto append = [&pages](std::string_view more) {
@@ -72,7 +72,7 @@ inline absl::StatusOr<Reader> ReaderOf(std::string_view bytes) {
   return Reader::Take(std::make_unique<MemoryFile>(bytes), "database");
 }
 
-// What a database holds, or what is wrong with it.
+// Parses a bbolt database.
 inline absl::StatusOr<Buckets> Read(std::string_view bytes) {
   const absl::StatusOr<Reader> reader = ReaderOf(bytes);
   if (!reader.ok()) {

@@ -1,6 +1,6 @@
-// A clean stop and the next start (server/node/datadir/clean_stop.h), with a copy of a running node's disk. With the
-// record, the node serves what it had applied without a leader; it never serves less, and no record counts twice or
-// for a log that has changed.
+// Tests a clean stop and the next start (server/node/datadir/clean_stop.h) on a copy of a running node's disk. With the
+// clean-stop record, the node needs no leader to serve the state that it had applied. It never serves an older state,
+// and never uses a record twice or after the log has changed.
 
 #include <cstdint>
 #include <optional>
@@ -64,7 +64,7 @@ class CleanStopDrill : public DrillMachine {
   }
 
  private:
-  // Nullopt if the files are corrupt.
+  // Returns nullopt if the files are corrupt.
   std::optional<server::OpenedFiles> Open() {
     auto opened = OpenFiles({before_.cluster, before_.id});
     if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
@@ -76,7 +76,7 @@ class CleanStopDrill : public DrillMachine {
     return std::get<server::OpenedFiles>(std::move(opened));
   }
 
-  // The replica gets no message, and its time stands still.
+  // The replica receives no messages, and its clock does not advance.
   void CheckReplica(server::OpenedFiles& files, bool is_recorded) {
     const raft::DurableState& log = files.stored.log;
     const Index applied = before_.summary.applied_index;
@@ -120,7 +120,7 @@ class CleanStopDrill : public DrillMachine {
     }
   }
 
-  // Release 0.2 leaves the record in place, and goes on with the log.
+  // Release 0.2 leaves the record in place and keeps writing to the log.
   void CheckStaleRecord(const std::string& record) {
     if (std::optional<server::OpenedFiles> files = Open()) {
       raft::Write write;

@@ -1,5 +1,5 @@
-// Corruption and operator mistakes, many of each, on a copy of a stopped node's disk. A start is refused
-// and changes no database, or it finds the node's identity and data unchanged.
+// Applies corruption and operator mistakes to copies of a stopped node's disk. Each start must either be refused
+// without changing a database, or find the node's identity and data unchanged.
 
 #include <algorithm>
 #include <cstddef>
@@ -31,8 +31,8 @@ namespace {
 
 constexpr int kRounds = 8;
 constexpr char kEntries[] = "log.db-entries";
-constexpr std::size_t kBlockBytes = 512;  // of that file
-// Without the write-ahead logs, whose ends may be lost unnoticed (docs/fault-model.md).
+constexpr std::size_t kBlockBytes = 512;  // block size of kEntries
+// Excludes the write-ahead logs, whose tails may be lost undetected (docs/fault-model.md).
 constexpr const char* kFiles[] = {"log.db", "state.db", kEntries, "state.db-blocks"};
 
 std::vector<std::string> ContentsOf(const Disk& disk) {
@@ -61,7 +61,7 @@ class CorruptionDrill : public DrillMachine {
     StartAfterDivergence();
     if (absl::StatusOr<storage::NodeFiles> files = LockFiles("", identity_);
         files.ok() && random().Chance(1, 2)) {
-      // For the first release it refuses most clusters.
+      // A downgrade to release 0.1 is refused for most clusters.
       storage::LowerNodeFiles(*std::move(files),
                               random().Chance(1, 2) ? storage::Release::k01 : storage::Release::k02)
           .IgnoreError();
@@ -79,7 +79,7 @@ class CorruptionDrill : public DrillMachine {
   }
 
  private:
-  // Most bytes are zeros that mean nothing, so this mostly picks another one.
+  // Prefers nonzero bytes, because most zeros are unused space.
   void FlipBit(std::string& bytes, std::size_t within) {
     std::size_t at = random().Below(std::min(within, bytes.size()));
     for (int tries = random().Chance(1, 4) ? 0 : 200; tries > 0 && bytes[at] == '\0'; --tries) {
@@ -88,7 +88,7 @@ class CorruptionDrill : public DrillMachine {
     FlipRandomBit(bytes[at]);
   }
 
-  // The rest of the log is consistent then, so this is the corruption that most resembles a torn write.
+  // Leaves the rest of the log consistent, so this is the corruption that most resembles a torn write.
   std::string CorruptLogTail(Disk& disk) {
     std::string bytes = disk.Content(kEntries);
     const std::size_t size = bytes.size();
@@ -102,7 +102,7 @@ class CorruptionDrill : public DrillMachine {
     return std::string("the ") + kKinds[kind] + " of the log from byte " + std::to_string(kept);
   }
 
-  // Returns what it has done.
+  // Returns a description of the corruption.
   std::string Corrupt(Disk& disk) {
     if (disk.Exists(kEntries) && disk.Content(kEntries).size() > kBlockBytes &&
         random().Chance(1, 3)) {
@@ -159,7 +159,7 @@ class CorruptionDrill : public DrillMachine {
     }
   }
 
-  // What no checksum on the disk shows: it was wrong when it was written.
+  // Simulates data that was already wrong when it was written, which disk checksums cannot detect.
   void StartOnCorruptData() {
     StoredState stored = stored_;
     std::vector<kv::Row>& rows = stored.image.rows;
@@ -241,7 +241,7 @@ class CorruptionDrill : public DrillMachine {
     }
   }
 
-  // Its files are intact, so only a marker keeps it from starting.
+  // A diverged node's files are intact, so only a marker keeps it from starting.
   void StartAfterDivergence() {
     const std::unique_ptr<DrillMachine> fork = Fork();
     fork->Check(server::MarkDiverged(fork->files(), "/", "other data"));
@@ -254,7 +254,7 @@ class CorruptionDrill : public DrillMachine {
 
   const SimNode& node_;
   const storage::Identity identity_;
-  StoredState stored_;  // of the intact files
+  StoredState stored_;  // loaded from the intact files
 };
 
 }  // namespace

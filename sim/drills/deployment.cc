@@ -17,7 +17,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr char kDeploymentKey[] = "k";
-constexpr Duration kStepTime = Milliseconds(1);  // of a message
+constexpr Duration kStepTime = Milliseconds(1);
 constexpr Duration kRedialInterval = Milliseconds(500);
 constexpr Duration kRestartDelay = Seconds(2);
 
@@ -172,7 +172,7 @@ std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& p
   }
   DeployedNode* const to = found->second.get();
   const raft::Config& own = config().raft;
-  if (!to->has_replica()) {  // it bootstraps
+  if (!to->has_replica()) {  // the peer is bootstrapping
     machine_.process().Start([this, address, own] {
       const std::string header =
           net::DescribeSender(own.cluster, {own.id, addresses().peer.ToString()});

@@ -1,5 +1,6 @@
-// A small world for a drill that needs running nodes: machines at addresses, a reliable network, and a client. It has
-// its own time, and no effect on the simulated cluster. A drill is a script whose waits and calls run the world.
+// A private cluster for drills (self-contained tests of operator procedures) that need running nodes. It has machines,
+// a reliable network, a client and its own virtual time, which advances while the drill waits or calls. It does not
+// affect the main simulated cluster.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
 #define LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
@@ -56,7 +57,7 @@ class DeployedNode final : private Machine::Owner {
   server::FileSystem& files() { return machine_.files; }
   bool has_replica() const { return machine_.serves(); }
   bool is_claimed() const { return has_replica() && directory().is_claimed(); }
-  // Why a process has last exited by itself since Start().
+  // Returns why a process last exited without being killed; nullopt if none has since Start().
   const std::optional<server::StartFailure>& last_exit() const { return last_exit_; }
   // REQUIRES, for both: has_replica().
   const Replica& replica() const { return machine_.services().driver().replica(); }
@@ -66,7 +67,7 @@ class DeployedNode final : private Machine::Owner {
   struct Link {
     DeployedNode* to = nullptr;
     std::uint64_t process = 0;  // its machine's life() when the link was opened
-    bool is_member = false;     // it has the expected incarnation
+    bool is_member = false;     // `to` has the expected incarnation
 
     bool is_open() const { return to->machine_.life() == process; }
   };
@@ -102,7 +103,7 @@ class Deployment {
   Deployment(const Deployment&) = delete;
   Deployment& operator=(const Deployment&) = delete;
 
-  // Machine `number` of a site, such as a Kubernetes namespace. It is created with an empty volume.
+  // Returns machine `number` of a site, such as a Kubernetes namespace. Creates it on first use, with an empty volume.
   DeployedNode& Node(std::size_t number, std::size_t site = 0);
 
   // The flags of the Helm chart with this number of replicas.
@@ -114,7 +115,7 @@ class Deployment {
   // Evaluates `condition` twice a second. False if it does not hold within `timeout`.
   bool Await(Duration timeout, absl::FunctionRef<bool()> condition);
 
-  // Calls as root, and with a short deadline unless `call` has one.
+  // Sends a request as root and waits for the response. Uses a short deadline unless `call` has one.
   template <class Response>
   absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
                                 const google::protobuf::MessageLite& request,
@@ -156,7 +157,7 @@ class Deployment {
   [[noreturn]] void Fail(Property property, const Pieces&... what) const {
     throw Violation(property, absl::StrCat("in a drill (", steps_, "), ", what...));
   }
-  // For what must succeed.
+  // Throws Violation unless `status` is OK.
   void Check(const absl::Status& status) const;
 
   net::Environment& environment() { return client_; }

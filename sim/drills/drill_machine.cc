@@ -26,7 +26,7 @@ enum class Interruption : std::uint8_t {
 constexpr OperationKinds kNameChanges = {OperationKind::kCreate, OperationKind::kRename,
                                          OperationKind::kDelete, OperationKind::kSyncDirectory};
 
-// Lets `how` strike the n-th operation from now that it applies to.
+// Injects `how` at the n-th applicable disk operation from now.
 void Strike(Disk& disk, Interruption how, std::uint64_t nth, bool evicts) {
   switch (how) {
     case Interruption::kPowerCut:
@@ -165,7 +165,7 @@ void DrillMachine::Disarm() {
 }
 
 void DrillMachine::EndProcess() {
-  // After a kill or an error, the power may go as well.
+  // A power cut may follow a kill or an error.
   if (disk_->crashed() || (was_interrupted_ && random_.Chance(1, 4))) {
     CutPower(random_.Chance(1, 3) ? CrashMode::kDropAll : CrashMode::kRandom);
   } else {
@@ -197,7 +197,7 @@ bool DrillMachine::RunUntilDone(const char* name, std::uint64_t steps,
       return true;
     }
     if (!was_interrupted_) {
-      // An earlier attempt was complete but for its report. The start makes it durable.
+      // An earlier attempt completed without reporting success. The start makes its work durable.
       if (!absl::IsFailedPrecondition(status) || !Start(flags)) {
         Fail(name, " failed without an interruption: ", status.ToString());
       }

@@ -1,5 +1,5 @@
-// The machine on which an operator runs offline commands and starts a node: a private disk, no network, and no
-// effect on the simulated cluster. The drills that need one derive from it.
+// The base class of drills (self-contained tests of operator procedures) that run offline commands and start a node. It
+// has a private disk and no network, and does not affect the simulated cluster.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
 #define LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
@@ -46,10 +46,10 @@ class NullLog final : public server::EventLog {
                     std::vector<server::Field>) override {}
 };
 
-// Who runs nodes. Commands may also be run by root, which is FileOwner().
+// The user that nodes run as. Commands may also run as root, which is FileOwner().
 inline constexpr server::FileOwner kServiceUser{.user = 1000, .group = 1000};
 
-// The flags of node `id` of a cluster whose members are given.
+// Returns the flags of node `id` in a cluster with a static member list.
 server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster_name, NodeId id);
 
 DrillFailure FailureOf(Property property);
@@ -60,13 +60,13 @@ class DrillMachine : private net::Environment {
  public:
   // A node that has opened its files.
   struct Started {
-    server::Settings settings;  // with the identity that it has found
+    server::Settings settings;  // includes the identity read from disk
     server::OpenedFiles files;
 
-    kv::Machine* data() const { return files.stored.machine.get(); }  // null if it is empty
+    kv::Machine* data() const { return files.stored.machine.get(); }  // null if empty
   };
 
-  // The disk becomes honest and gets unlimited space. Machines that exist at the same time need different names.
+  // Makes the disk honor syncs and gives it unlimited space. Machines that coexist need different names.
   DrillMachine(std::unique_ptr<Disk> disk, Random random, DrillFailure failure,
                std::string name = "drill");
 
@@ -76,25 +76,25 @@ class DrillMachine : private net::Environment {
   Random& random() { return random_; }
   void SetUnixTime(Duration time) { seconds_ = time.ns / Seconds(1).ns; }
 
-  // Empty if `directory` cannot be listed.
+  // Returns an empty list if `directory` cannot be read.
   std::vector<std::string> NamesIn(const std::filesystem::path& directory);
   void FlipRandomBit(char& byte) { byte = static_cast<char>(byte ^ 1 << random_.Below(8)); }
 
-  // A copy, for a look that must leave no trace.
+  // Returns a copy of this machine, for checks that must not change the original.
   std::unique_ptr<DrillMachine> Fork();
   // REQUIRES: no file is open.
   void CutPower(CrashMode mode);
 
-  // Lets a power cut, a kill, an I/O error or a full disk strike the next RunCommand() or Start(): shortly after one of its
-  // first `steps` changes of names, drawn uniformly. `steps` should exceed the number that it makes.
+  // Injects a power cut, a kill, an I/O error or a full disk into the next RunCommand() or Start(), shortly after a
+  // random one of its first `steps` directory operations. `steps` should exceed the number that it performs.
   void Interrupt(std::uint64_t steps);
-  // Whether the last RunCommand() or Start() was struck.
+  // Whether an injected fault hit the last RunCommand() or Start().
   bool was_interrupted() const { return was_interrupted_; }
 
-  // Runs a command as a process of its own. Aborted if the process was killed.
+  // Runs `command` as a separate process. Returns Aborted if the process was killed.
   absl::Status RunCommand(absl::FunctionRef<absl::Status()> command);
-  // Repeats a command that writes the files of the node with `flags`, and interrupts up to two attempts. Returns
-  // whether it has reported its success: an interrupted attempt may have done all the work.
+  // Retries a command that writes the files of the node with `flags`, and interrupts up to two attempts. Returns false
+  // if an interrupted attempt completed the work, so that no attempt reported success.
   bool RunUntilDone(const char* name, std::uint64_t steps, const server::Settings& flags,
                     absl::FunctionRef<absl::Status()> command,
                     absl::FunctionRef<void()> after_interruption);
@@ -104,21 +104,21 @@ class DrillMachine : private net::Environment {
                                                const storage::Identity& identity);
   absl::StatusOr<storage::NodeFiles> LockFiles(const std::string& directory,
                                                const storage::Identity& identity);
-  // The last step of a start, on the root directory.
+  // Opens the node's files in the root directory, as the last step of a start does.
   std::variant<server::OpenedFiles, server::StartFailure> OpenFiles(
       const storage::Identity& identity);
 
-  // Starts a node as lockstepd does, up to its open files. It does not repair itself.
+  // Starts a node as lockstepd does, with repair disabled, until its files are open. Returns nullopt on failure.
   std::optional<Started> Start(server::Settings settings);
   Started StartOrFail(const char* who, const server::Settings& settings);
-  // For a start that may have to be refused: tries it with the first stat() failing, then with the second, and so on,
-  // until one reaches the databases or has no error.
+  // Calls Start() with the first stat() failing, then the second, and so on, until a start reaches the databases or
+  // meets no injected error. This tests that an I/O error cannot bypass a refusal.
   std::optional<Started> StartWithEachStatFailing(const server::Settings& settings);
-  // Of the last Start(): why it failed, and whether it got as far as the databases.
+  // These return why the last Start() failed, and whether it tried to open the databases.
   const std::string& refusal() const { return refusal_; }
   bool reached_databases() const { return reached_databases_; }
 
-  // So that a drill can read them. Does nothing for an empty node.
+  // Loads all values into memory, so that a drill can read them. Does nothing for an empty node.
   void LoadValues(Started& node) const;
   // Runs the replica of a cluster's only voter. It compacts only on request.
   StandaloneNode Lead(Started node, const Settings& settings);
@@ -128,14 +128,14 @@ class DrillMachine : private net::Environment {
   [[noreturn]] void Fail(const Pieces&... why) const {
     throw failure_(absl::StrCat(why...));
   }
-  // For what must succeed.
+  // Throws Violation unless the argument is OK.
   void Check(const absl::Status& status) const;
   template <class T>
   T Check(absl::StatusOr<T> result) const {
     Check(result.status());
     return *std::move(result);
   }
-  // The lease must be as `expected` says, with its full TTL ahead of it.
+  // Throws Violation unless the lease equals `expected` and has its full TTL remaining.
   void CheckLease(const char* name, const kv::Machine& data, kv::LeaseInfo expected) const;
 
  private:

@@ -1,5 +1,5 @@
-// Drills run offline commands and starts on machines of their own, while the cluster goes on. Each is described in its
-// file.
+// A drill is a self-contained test of an operator procedure, such as a restore. It runs on private machines and does
+// not affect the simulated cluster. Every function throws Violation if a check fails.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILLS_H_
 #define LOCKSTEP_SIM_DRILLS_DRILLS_H_
@@ -20,46 +20,46 @@
 
 namespace lockstep::sim {
 
-// Throws Violation if a backup is named before it is intact and durable, is deleted too early or too late, or is
-// written when it is not due, or not when it is.
+// Checks that scheduled backups are written exactly when due, get their final name only once intact and durable, and
+// are deleted neither too early nor too late.
 void RehearseBackupRotation(Random random);
 
-// Returns whether a record was used. Throws Violation if anything is wrong. REQUIRES: node.running().
+// Stops and restarts a copy of `node`. Returns whether the start used a clean-stop record. REQUIRES: node.running().
 bool RehearseCleanStop(const SimNode& node, const Judge& judge, Random random);
 
-// False if the node's files are unusable already. Throws Violation. REQUIRES: node.running().
+// Starts corrupted copies of `node`. Returns false if its files are already unusable. REQUIRES: node.running().
 bool RehearseCorruption(const SimNode& node, const Judge& judge, Random random);
 
-// Needs nothing of the simulated cluster. Throws Violation if anything is wrong.
+// Deletes, restores and moves etcd's member/ directory and wal-dir between starts.
 void RehearseMemberDirectory(Random random);
 
-// `disk` is that of the node `identity`, and stays as it is. Returns whether there was something to recover: not on
-// a disk that is corrupt. Throws Violation if anything is wrong.
+// Recovers a cluster from a copy of `disk`, which belongs to node `identity`. Returns false if there is nothing to
+// recover, as on a corrupt disk.
 bool RehearseRecovery(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                       const Judge& judge, Random random);
 
-// Throws Violation.
+// Checks that members deny anonymous clients while they replay their logs.
 void RehearseAnonymousReplay(Random random);
 
-// A snapshot file of what the state.db on `disk` holds, written from a copy of the disk, perhaps with an I/O error
-// at first. Nullopt if the files are missing or corrupt.
+// Exports state.db from a copy of `disk`, possibly after an injected I/O error. Returns the snapshot file, or nullopt
+// if the node's files are missing or corrupt.
 std::optional<std::string> RehearseBackup(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random);
 
-// Restores `snapshot`, a file as the Snapshot RPC streams it, with drawn options and interruptions. Throws Violation
-// unless the result is the committed state at the snapshot's index, with a revision of `at_least`. Returns false, and
-// does nothing, in a run whose faults void that promise.
+// Restores `snapshot`, the output of the Snapshot RPC, with random options and interruptions. The result must be the
+// committed state at the snapshot's index, at revision `at_least` or later. Returns false, and does nothing, if the
+// run's faults void that guarantee.
 bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,
                      const Judge& judge, Random random);
 
-// `intact` is what the files on `disk` amount to; they stay as they are. Throws Violation.
+// Flips a bit in a copy of `disk` and runs `recover --salvage`. `intact` is the state that `disk` holds.
 void RehearseSalvage(const storage::Identity& identity, const Disk& disk,
                      server::RecoverOptions options, const kv::Image& intact, Random random);
 
-// Throws Violation.
+// Checks that state.db respects the reserve of a nearly full disk, and frees space after deletes.
 void RehearseFullDisk(Random random);
 
-// Throws Violation.
+// Copies, loses, corrupts and restores the volumes of a running cluster.
 void RehearseVolumeAccidents(Random random, ProbeCounts& probes);
 
 }  // namespace lockstep::sim

@@ -1,7 +1,7 @@
-// What etcd's operators do to member/ (server/node/datadir/member_directory.h): they delete it, replace it with a
-// restore, and put it back, also while a start is unfinished. Each start must follow the table in that header, and no
-// data that the node has had may be deleted. They also change, lose and move wal-dir (wal_directory.h): the log must
-// follow it, and never go back.
+// Tests what etcd's operators do to member/ (server/node/datadir/member_directory.h): they delete it, replace it with a
+// restore, and put it back, even after an interrupted start. Each start must follow the table in that header, and must
+// never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that setting, and
+// never roll back.
 
 #include <algorithm>
 #include <cstddef>
@@ -41,7 +41,7 @@ constexpr char kLink[] = "/data/member-link";
 constexpr char kMembers[] = "/data/members";
 constexpr char kOldRestore[] = "/old-restore";
 
-// For DrillMachine::Interrupt().
+// Arguments of DrillMachine::Interrupt().
 constexpr std::uint64_t kRelinkSteps = 20;
 constexpr std::uint64_t kMoveLogSteps = 30;
 constexpr std::uint64_t kNewDataSteps = 85;
@@ -68,7 +68,7 @@ class WalWriter {
     Add(type, data);
   }
 
-  // With preallocated space.
+  // Returns the file, padded as if preallocated.
   std::string Finish() const { return bytes_ + std::string(100, '\0'); }
 
  private:
@@ -83,9 +83,8 @@ struct EtcdRestore {
   static constexpr char kKey[] = "snapshot";
 
   std::uint64_t cluster = 0;
-  std::vector<std::string>
-      hosts;  // the members' names, the local one last; their peer URLs are http://HOST:2380
-  std::string value;  // of kKey, the only key
+  std::vector<std::string> hosts;  // member names, local one last; peer URLs are http://HOST:2380
+  std::string value;               // value of kKey, the only key
 
   std::string Database() const {
     namespace records = server::etcd_files;
@@ -146,7 +145,7 @@ Dataset DatasetOf(const storage::Identity& identity, Incarnation incarnation,
 }
 
 struct ExpectEmpty {};
-// With which data the node is to start: none, a dataset by its number, or a restore's.
+// The data that the node must start with: none, an index into datasets_, or a restore.
 using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
 
 class MemberDirectoryDrill : public DrillMachine {
@@ -258,7 +257,7 @@ class MemberDirectoryDrill : public DrillMachine {
     StartUntilDone(current_, kMoveLogSteps);
   }
 
-  // False if the node has refused to start, with a good reason.
+  // Returns false if the node correctly refused to start.
   bool ChangeMember() {
     if (changes_wal_dir_ && random().Chance(1, 4)) {
       DrawWalDirectory();
@@ -350,7 +349,7 @@ class MemberDirectoryDrill : public DrillMachine {
     ExpectRefusal();
   }
 
-  // It leaves out the first comment.
+  // Release 0.2 omits the file's first comment.
   void WriteMembersAsOlderRelease() {
     std::string body(server::Unseal(disk().Content(kMembers)).value_or(""));
     const std::size_t comment = body.find('#');
@@ -371,7 +370,7 @@ class MemberDirectoryDrill : public DrillMachine {
   }
 
   void ExpectRefusal() {
-    CutPower(CrashMode::kKeepAll);  // so that no later one changes the list
+    CutPower(CrashMode::kKeepAll);  // so that no later power cut changes the list
     const std::vector<std::string> before = disk().List();
     StartWithEachStatFailing(flags_);
     if (reached_databases() || disk().List() != before) {
@@ -380,7 +379,7 @@ class MemberDirectoryDrill : public DrillMachine {
     }
   }
 
-  // False if it was interrupted.
+  // Returns false if the start was interrupted.
   bool TryStart(const Expected& expected) {
     {
       std::optional<Started> node = Start(flags_);
@@ -402,7 +401,7 @@ class MemberDirectoryDrill : public DrillMachine {
     return true;
   }
 
-  // Sets current_.
+  // Checks that the node started with the expected data, and sets current_.
   void Recognize(const Started& node, const Expected& expected) {
     const StoredState& stored = node.files.stored;
     const Dataset found = DatasetOf({node.settings.cluster_id(), node.settings.node_id},
@@ -463,7 +462,7 @@ class MemberDirectoryDrill : public DrillMachine {
     }
   }
 
-  // What a running node does to its files.
+  // Writes to the files as a running node would.
   void Write(Started& node) {
     Dataset& dataset = datasets_[current_];
     dataset.term = dataset.term.Next();
@@ -534,7 +533,7 @@ class MemberDirectoryDrill : public DrillMachine {
   server::Settings flags_;
   std::vector<Dataset> datasets_;
   std::size_t current_ = 0;
-  std::vector<std::string> notes_;  // files of the operator's beside data that is set aside
+  std::vector<std::string> notes_;  // the operator's files in replaced-* directories
 };
 
 }  // namespace

@@ -1,8 +1,7 @@
-// What operators do when a majority is lost for good (server/node/datadir/recover.h), done with a copy
-// of one node's disk while the cluster goes on. The command is interrupted and repeated; the old files must
-// survive, and what comes out must hold what the node had, and get on by itself.
-// Clients of the old cluster live on, and were told more than this node knows: no number that was
-// given to them may stand for anything else.
+// Tests recovery from the permanent loss of a quorum (server/node/datadir/recover.h) on a copy of one node's disk. The
+// command is interrupted and retried. The old files must survive, and the new cluster must hold the node's data and
+// make progress. Clients of the old cluster may have seen more than this node has, so the new cluster must not reuse
+// any revision or session ID that they know.
 
 #include <algorithm>
 #include <cstdint>
@@ -57,7 +56,7 @@ class RecoveryDrill : public DrillMachine {
         judge_(judge),
         salvage_random_(random.Child(2)),
         flags_(FlagsOf(kDirectory, kNewCluster, node_)) {
-    CutPower(CrashMode::kRandom);  // the files are those of a machine that is gone
+    CutPower(CrashMode::kRandom);  // the files come from a failed machine
   }
 
   bool Run() {
@@ -82,7 +81,7 @@ class RecoveryDrill : public DrillMachine {
     }
     if (!old.ok()) {
       const std::string why = old.status().ToString();
-      // There are none yet; or they are damaged, and that has a cause.
+      // The files do not exist yet, or an injected fault has corrupted them.
       if (absl::IsFailedPrecondition(old.status()) || disk().Explains(why) ||
           judge_.HasSeenAlteredData()) {
         return false;
@@ -104,7 +103,7 @@ class RecoveryDrill : public DrillMachine {
  private:
   static std::string PathOf(const std::string& name) { return absl::StrCat(kDirectory, "/", name); }
 
-  // Into a directory that holds nothing else.
+  // Moves the databases into an empty directory.
   void MoveDatabases() {
     disk().SetUser(kServiceUser);
     Check(server::MakeDirectories(files(), kDirectory));
@@ -116,7 +115,7 @@ class RecoveryDrill : public DrillMachine {
     }
   }
 
-  // The other files that a node may have. Draws how it is started, and who recovers it.
+  // Writes the files that a node may have beside its databases. Picks its flags and the user who runs the recovery.
   void WriteNotes() {
     const auto write = [this](const char* name, const std::string& text) {
       disk().Replace(PathOf(name), text);
@@ -273,8 +272,7 @@ class RecoveryDrill : public DrillMachine {
     }
   }
 
-  // The new cluster of one holds what the old files amount to, elects its only voter, and commits. Clients
-  // of the old one go on with it.
+  // The new single-node cluster must hold the old data, elect its only voter, commit, and handle the old clients.
   void CheckNewCluster(Started started) {
     StandaloneNode node = Lead(std::move(started), settings_);
     const Replica& replica = node.replica();
@@ -311,7 +309,7 @@ class RecoveryDrill : public DrillMachine {
     }
   }
 
-  // Nobody reads or resumes a watch at a revision that the old cluster may have used differently.
+  // Reads and watches must fail at any revision that the old cluster may have used differently.
   void CheckOldHistory(StandaloneNode* node) const {
     const Revision newest = std::max(old_.revision, judge_.reference().revision());
     for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
@@ -382,7 +380,7 @@ class RecoveryDrill : public DrillMachine {
       const std::optional<kv::Machine> before = kv::Machine::FromImage(old_.image);
       judge_.exactly_once().Applied(node_, Index(), *before);
     }
-    // A revision that clients were told of stands for what they saw at it.
+    // A revision that clients have seen must keep its meaning.
     const Reference& reference = judge_.reference();
     for (const auto& [key, key_value] : old_keys_) {
       const kv::KeyValue found = *machine.Find(key);
@@ -400,12 +398,12 @@ class RecoveryDrill : public DrillMachine {
     }
   }
 
-  // What the node holds need not be what was committed.
+  // Whether the run's faults allow the node's data to differ from the committed data.
   bool IsBeyondBelief() {
     return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk().may_have_forgotten();
   }
 
-  // Clients that were told of all that the old cluster has ever committed, whichever node had it.
+  // Acts as clients that have seen everything the old cluster committed, on any node.
   void LiveOn(StandaloneNode* node) {
     const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
@@ -436,8 +434,8 @@ class RecoveryDrill : public DrillMachine {
     }
   }
 
-  // What clients may still be trying to get done in sessions of the old cluster: what it has done
-  // lately, which this node need not know of, and in each session a command that it never got.
+  // Returns the commands that clients may still retry in their old sessions: recently committed ones, which this node
+  // may lack, and for each session one that the old cluster never received.
   std::vector<kv::Command> UnderWay() const {
     std::vector<kv::Command> commands;
     std::set<SessionId> sessions;
@@ -475,13 +473,13 @@ class RecoveryDrill : public DrillMachine {
   const Settings& settings_;
   const Judge& judge_;
   Random salvage_random_;
-  server::Settings flags_;                        // of the recovered node
-  std::map<std::string, std::string> old_files_;  // their contents, by name
+  server::Settings flags_;                        // for the recovered node
+  std::map<std::string, std::string> old_files_;  // contents by file name
   storage::LastState old_;
   kv::Contents old_contents_;
-  std::map<std::string, kv::KeyValue> old_keys_;  // that are not deleted
-  Index ends_at_;                                 // what the old files hold
-  bool has_gap_ = false;                          // their log begins after their state ends
+  std::map<std::string, kv::KeyValue> old_keys_;  // excludes deleted keys
+  Index ends_at_;                                 // last index in the old files
+  bool has_gap_ = false;                          // the old log begins after the old state ends
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Backup and restore (server/node/datadir/restore.h), on a machine of their own while the cluster goes on.
+// Tests backup and restore (server/node/datadir/restore.h).
 
 #include <algorithm>
 #include <cstddef>
@@ -190,7 +190,7 @@ class RestoreDrill : public DrillMachine {
                   {absl::StatusCode::kDataLoss, absl::StatusCode::kFailedPrecondition});
   }
 
-  // Without the hash, not all corruption can be found. What is restored must start.
+  // Without the hash, some corruption is undetectable. If the restore succeeds, the node must start.
   void OfferUncheckedFile() {
     constexpr std::size_t kPageBytes = server::bolt::Writer::kPageBytes;
     std::string file = snapshot_.substr(0, snapshot_.size() - server::Sha256::kBytes);
@@ -237,7 +237,7 @@ class RestoreDrill : public DrillMachine {
     const std::filesystem::path marker = options_.data_dir / "restored.new";
     const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
     std::optional<Started> node = fork->StartWithEachStatFailing(flags_);
-    // A power cut between two starts may take a marker that was not synced yet, and so the only trace.
+    // A power cut between two starts may lose an unsynced marker, the only sign of the restore.
     const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
                                 written->empty() && !server::MayExist(fork->files(), marker);
     if (!node || (has_lost_trace && node->data() == nullptr)) {
@@ -254,7 +254,7 @@ class RestoreDrill : public DrillMachine {
     return model_.store().keeps_history() ? std::max(model_.store().compacted(), Revision{1})
                                           : model_.revision();
   }
-  // Of the data that is restored.
+  // Returns the revision of the restored data, before any bump.
   Revision DataRevision() const {
     return options_.revision == Revision() ? model_.revision() : options_.revision;
   }
@@ -263,7 +263,7 @@ class RestoreDrill : public DrillMachine {
                                        : Revision{model_.revision().value + options_.bump_revision};
   }
 
-  // Each has its keys, and its whole TTL, which etcd's format rounds up to seconds.
+  // Each lease keeps its keys and gets its full TTL, which etcd's format rounds up to seconds.
   std::map<LeaseId, kv::LeaseInfo> ExpectedLeases() const {
     std::map<LeaseId, kv::LeaseInfo> leases;
     for (const auto& [id, lease] : model_.store().leases()) {
@@ -364,7 +364,7 @@ class RestoreDrill : public DrillMachine {
            ", but must have the auth state that was committed at index ",
            model_.last_index().value);
     }
-    // The old cluster went on after the snapshot, and may have changed users since this drill began.
+    // The old cluster kept running after the snapshot, and may have changed users since this drill began.
     constexpr std::uint64_t kLaterChanges = 1000;
     const std::uint64_t issued = judge_.reference().auth().revision + kLaterChanges;
     for (const auto& [name, user] : expected.users) {
@@ -389,7 +389,7 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  // Each change that can be watched, in order.
+  // Compares every change after the compaction revision with the model, in order.
   void CheckHistory(const kv::Machine& data) const {
     const Revision compacted = std::min(ExpectedCompaction(), DataRevision());
     std::string error;
@@ -420,8 +420,8 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  // Members refuse each other unless their origins are equal. That must depend on the data, and not on the member
-  // or on the file's other bytes.
+  // Members reject each other unless their origins (cluster UUIDs) are equal. The origin must depend only on the data,
+  // not on the member or on the file's other bytes.
   void CompareOrigins(server::bolt::Buckets buckets, Origin origin) {
     const bool differs = random().Chance(1, 2);
     buckets[etcd_files::kMembersBucket]["a member"] = "of the old cluster";
@@ -480,7 +480,7 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
   DrillMachine machine(disk.Clone(), random, FailureOf("backup"));
   const absl::StatusOr<storage::NodeStore> store = machine.OpenStore("", identity);
   if (!store.ok() || disk.may_have_forgotten()) {
-    return std::nullopt;  // the node's own starts are judged
+    return std::nullopt;  // the node's own starts check this case
   }
   const auto step_bytes = static_cast<std::size_t>(Pick(machine.random(), {1, 10'000, 1 << 20}));
   if (machine.random().Chance(1, 2)) {
@@ -503,7 +503,7 @@ bool RehearseRestore(const std::string& snapshot, Revision at_least, const Setti
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;
   }
-  // A script calls this within an event of the cluster, whose buggify points would make the restored node step down.
+  // Scripts call this within a cluster event, whose buggify points would make the restored node step down.
   const absl::Cleanup resume = [outer = std::exchange(current_buggifier, nullptr)] {
     current_buggifier = outer;
   };

@@ -1,5 +1,5 @@
-// `lockstepctl recover --salvage` on a copy of a node's files with a flipped bit. Each key is intact or listed, users
-// and leases are unchanged, and nothing is lost without the flag.
+// Tests `lockstepctl recover --salvage` on a copy of a node's files with a flipped bit. Each key must be intact or
+// reported as lost, users and leases must be unchanged, and nothing may be lost without the flag.
 
 #include <algorithm>
 #include <cstddef>
@@ -79,7 +79,7 @@ class SalvageDrill : public DrillMachine {
   }
 
  private:
-  // The beginnings of the compressed values: the rest may be on other pages.
+  // Returns a prefix of each compressed block of values. The rest may be on other pages.
   std::vector<std::string> ValueBlocks() {
     const auto connection = Check(storage::Connection::Open(state_path_, files().vfs(),
                                                             storage::Connection::Mode::kExisting));
@@ -93,7 +93,7 @@ class SalvageDrill : public DrillMachine {
     return blocks;
   }
 
-  // In a block of values, near the header of a page that has one, or anywhere. Returns whether it is the first.
+  // Flips a bit in a block of values, near the header of its page, or anywhere. Returns true in the first case.
   bool FlipBit() {
     const std::vector<std::string> blocks = ValueBlocks();
     std::string bytes = disk().Content(state_path_);
@@ -147,7 +147,7 @@ class SalvageDrill : public DrillMachine {
 
   using Keys = std::map<std::string, std::optional<kv::KeyValue>>;
 
-  // Without their revisions, which a recovery may raise.
+  // Clears the revisions, which a recovery may raise.
   static Keys KeysOf(const kv::Contents& contents) {
     Keys keys;
     for (const kv::KeyRow& row : contents.keys) {

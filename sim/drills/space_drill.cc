@@ -1,5 +1,5 @@
-// Deletes, puts and maintenance of state.db on a nearly full disk, mostly while a backup's reader pins the write-ahead
-// log. A node that accepts puts only above its reserve never fills the disk, and gets the deleted data's space back.
+// Tests deletes, puts and maintenance of state.db on a nearly full disk, mostly while a backup's reader pins the
+// write-ahead log. A node that respects its reserve must never fill the disk, and must reclaim deleted space.
 
 #include <cstdint>
 #include <memory>
@@ -77,7 +77,7 @@ class SpaceDrill : public DrillMachine {
     Apply(kv::PutTransaction(absl::StrCat(keys_++), std::move(value)));
   }
 
-  // Either whole blocks, so that the end of the file can move; or most of each block, so that all are sparse.
+  // Deletes either whole blocks, so that the file can shrink, or most of each block, so that all are sparse.
   void DeleteMost(MeasuredStore& store) {
     for (std::uint64_t key = 0; key < kSpaceKeys; ++key) {
       if (is_scattered_ ? key % 5 != 0 : key < kSpaceKeys / 5 * 4) {

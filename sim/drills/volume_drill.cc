@@ -222,10 +222,10 @@ class VolumeDrill : public Deployment {
     }
   }
 
-  // As a restore of volume snapshots into another namespace does.
+  // Starts copies of volumes, as when volume snapshots are restored into another namespace.
   bool StartCopies() {
     const Subset copies = DrawSavedSubset();
-    // With auto-move, an intact copy of a member that is down cannot be told from a move.
+    // With auto-move, an intact copy of a stopped member is indistinguishable from a moved member.
     const bool stops_all = random_.Chance(1, 2);
     const bool are_corrupt = stops_all && Flags(0).auto_move;
     Note("start ", are_corrupt ? "corrupt " : "", "copies of {", absl::StrJoin(copies, " "), "}",
@@ -265,16 +265,16 @@ class VolumeDrill : public Deployment {
       EmptyDataDirectory(i);
       Node(i).Restart();
     }
-    // Whether they can find any sign of their cluster, before it reaches them.
+    // Determine whether the emptied nodes can find any sign of their cluster before it contacts them.
     const bool has_survivor = lost.size() < size_;
-    // With etcd's flags a node only asks those in its list, and does not wait for connections.
+    // With etcd's flags a node contacts only the listed peers, and does not wait for connections.
     const std::size_t known = uses_chart_ ? size_ : std::min(listed_, size_);
     const bool knows_survivor =
         static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
     const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
     if (others_are_down) {
       if (may_bootstrap && random_.Chance(1, 2)) {
-        // They return during the bootstrap.
+        // The other nodes return during the bootstrap.
         RunFor(Milliseconds(random_.Between(0, 3000)));
       } else {
         Observe(lost, may_bootstrap);
@@ -318,7 +318,7 @@ class VolumeDrill : public Deployment {
     }
   }
 
-  // The operator prefers the second cluster. Nodes without a leader cannot keep it down once they are stopped.
+  // The operator keeps the second cluster. The first one's leaderless nodes must not block it once they are stopped.
   void CheckResumesWithoutSurvivors(const Subset& lost) {
     const std::size_t first = *lost.begin();
     if (!Node(first).is_claimed()) {
@@ -341,7 +341,7 @@ class VolumeDrill : public Deployment {
     RunFor(Seconds(3));  // the others elect a leader first, if they can
     Restart(reverted);
     Observe(reverted, /*may_bootstrap=*/false);
-    // A majority that has forgotten its votes may repeat a term. Only digests reveal that.
+    // A majority that has lost its votes may repeat a term. Only digests reveal that.
     CheckOneCluster(reverted, /*grace=*/LeavesQuorum(reverted) ? Duration() : Seconds(10));
     // The volume of a smaller cluster may elect a leader of its own, and then needs an operator.
     return uses_chart_ && LeavesQuorum(reverted) && saved_.size() >= size_ &&
@@ -490,7 +490,7 @@ class VolumeDrill : public Deployment {
     }
   }
 
-  // What holds at all times.
+  // Checks the invariants that hold at all times.
   void CheckIntact(const Subset& harmed) {
     for (std::size_t i = 0; i < size_; ++i) {
       const std::optional<server::StartFailure>& exit = Node(i).last_exit();
@@ -589,17 +589,17 @@ class VolumeDrill : public Deployment {
   const bool is_chart_of_release_03_;  // without auto-move off and join
   const bool has_backups_;
   std::size_t size_;
-  std::size_t listed_;  // machines in the flags
+  std::size_t listed_;  // number of machines in the flags
   std::uint64_t writes_ = 0;
-  std::string value_;  // of the last write
+  std::string value_;  // last value written
   Volumes saved_;
-  std::vector<DeployedNode*> copies_;  // that run
+  std::vector<DeployedNode*> copies_;  // currently running
 };
 
 }  // namespace
 
 void RehearseVolumeAccidents(Random random, ProbeCounts& probes) {
-  // A deployment costs a twentieth of a seed, and some sequences of accidents occur in one of 200.
+  // A deployment costs a twentieth of a run, and some sequences of accidents occur only once in 200 deployments.
   constexpr std::uint64_t kDeployments = 10;
   for (std::uint64_t i = 0; i < kDeployments; ++i) {
     VolumeDrill(i == 0 ? random : random.Child(i + 1), probes).Run();

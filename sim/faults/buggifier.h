@@ -1,4 +1,4 @@
-// Decides when the product's Buggify() points fire.
+// Decides when Buggify() points fire. Each point forces the product onto a rare but legal code path.
 
 #ifndef LOCKSTEP_SIM_FAULTS_BUGGIFIER_H_
 #define LOCKSTEP_SIM_FAULTS_BUGGIFIER_H_

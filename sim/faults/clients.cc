@@ -1,4 +1,4 @@
-// Faults of clients, and of the way between them and the nodes.
+// Faults of clients and of their connections to the nodes.
 
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"

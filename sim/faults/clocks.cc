@@ -1,4 +1,4 @@
-// Faults of clocks: they jump, stand still, run at another rate and even step back.
+// Clock faults: jumps, stalls, drift and backward steps.
 
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"

@@ -1,5 +1,4 @@
-// Faults of disks, and of what is read from them. A node whose disk fails stops, and is started
-// again after `lasts`.
+// Disk faults and corruption. A node whose disk fails stops, and is restarted after Fault::lasts.
 
 #include <algorithm>
 #include <cstddef>
@@ -83,8 +82,8 @@ void GiveRoom(Strike& strike) {
   strike.node().PollDiskSpace();
 }
 
-// Whether a node may be started anew: all that may ever vote will refuse other files under its id,
-// and with those before it is a minority of the first members, who would be a cluster of their own.
+// Whether node `id` may restart empty under its old ID. All other nodes must know its incarnation, so that they reject
+// it. Such nodes must also stay a minority of the initial members, or they would form a separate cluster.
 bool MayStartAnew(const Targets& targets, NodeId id) {
   const Nodes& nodes = targets.nodes;
   const auto others = std::count_if(nodes.begin(), nodes.end(),
@@ -95,7 +94,7 @@ bool MayStartAnew(const Targets& targets, NodeId id) {
          });
 }
 
-// Whether the cluster is bootstrapped for good, and lists the node at its address.
+// Whether the bootstrap is committed, and the cluster lists the node at its current address.
 bool MayAutoJoin(const Targets& targets, const SimNode& node) {
   const Settings& settings = targets.plan.settings;
   return settings.repair != 0 && settings.upgrade == 0 && settings.bootstrap != kBootstrapAsEtcd &&
@@ -234,8 +233,8 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .amount = {"kib", 0, kMany,
                   [](Random& random, const Settings& settings) {
-                    // Write-ahead logs grow to several MiB: of the reserve some use up all, some only
-                    // begin to.
+                    // Write-ahead logs grow to several MiB. Some of these sizes exhaust the reserve, others barely
+                    // touch it.
                     return settings.disk_reserve_bytes / 1024 * Pick(random, {1, 3, 4, 5}) / 4;
                   }},
        .harms_node = true,
@@ -287,7 +286,7 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .amount = {"bit", 0, kMany,
                   [](Random& random, const Settings&) {
-                    return random.Between(0, 20 * 8 * 4096 - 1);  // of twenty to 160 pages
+                    return random.Between(0, 20 * 8 * 4096 - 1);  // 20 to 160 pages
                   }},
        .harms_node = true,
        .corrupts_files = true,

@@ -1,5 +1,4 @@
-// What operators do offline, on a machine of their own (sim/drills). With the plan's seed, `amount` seeds all that a
-// drill draws.
+// Faults that run a drill (sim/drills/drills.h). The plan's seed and `amount` seed the drill's random choices.
 
 #include "sim/drills/drills.h"
 

@@ -1,6 +1,5 @@
-// All kinds of faults, a row for each: its name, which fields of a Fault it uses and within which
-// bounds, how seeds draw it, how it begins and how it ends. A new kind is a FaultKind and a row in the
-// file of its subject.
+// The table of fault kinds. Each row gives the name, the fields of Fault that the kind uses, how plans generate it, and
+// how it begins and ends. To add a kind, add a FaultKind and a row in the file of its subject.
 
 #ifndef LOCKSTEP_SIM_FAULTS_FAULTS_H_
 #define LOCKSTEP_SIM_FAULTS_FAULTS_H_
@@ -23,7 +22,7 @@ struct FaultRow {
   const char* name;  // in plans
   const char* help;  // for docs/simulator/plans.md
 
-  // ---- The fields of a Fault that it uses
+  // ---- The fields of Fault that this kind uses
 
   bool node = false;
   bool client = false;
@@ -31,38 +30,37 @@ struct FaultRow {
   bool group = false;
   bool lasts = false;
   struct Amount {
-    const char* name = nullptr;  // null if the fault has no number
+    const char* name = nullptr;  // null if Fault::amount is unused
     std::int64_t min = 0;
     std::int64_t max = 0;
-    std::int64_t (*draw)(Random& random, const Settings& settings) = nullptr;  // for seeds
+    std::int64_t (*draw)(Random& random, const Settings& settings) = nullptr;
   } amount = {};
 
-  // ---- What it may do to the cluster
+  // ---- Impact on the cluster
 
-  // It strikes the machine of `node`; else it strikes links, or nobody.
+  // The fault affects the machine of `node`, not just its links.
   bool harms_node = false;
-  // A node may be lost for good by it, and is not the one that leads.
+  // The node may be lost permanently. Generated plans never use kCurrentLeader for such a fault.
   bool corrupts_files = false;
-  // The cluster need not live through it (docs/fault-model.md).
+  // The cluster need not survive the fault (docs/fault-model.md).
   bool is_beyond_model = false;
 
-  // ---- How seeds draw it
+  // ---- Plan generation
 
-  // Not by itself: it makes sense only together with others (plan/draw.cc, plan/scenarios.h).
+  // The fault is generated only together with others (sim/plan/generate), never on its own schedule.
   bool in_company = false;
-  // It works on a machine of its own (sim/drills), and costs as much as many starts.
+  // The fault runs a test on a private machine (sim/drills), and costs as much as many node starts.
   bool is_drill = false;
 
-  // ---- What it does
+  // ---- Behavior
 
   void (*begin)(Strike& strike) = nullptr;
-  // Does its turn, which `begin` or the turn before has asked for (Strike::TurnAfter).
+  // Called when the delay of ActiveFault::TickAfter() has passed.
   void (*turn)(Strike& strike) = nullptr;
-  // Null if it ends by itself: `lasts` of a crash or a stop is how long the node stays down.
+  // Null if there is nothing to undo. For a crash or a stop, Fault::lasts is the node's downtime.
   void (*end)(Strike& strike) = nullptr;
 };
 
-// The kinds of one subject.
 std::vector<FaultRow> ProcessFaults();
 std::vector<FaultRow> NetworkFaults();
 std::vector<FaultRow> ClockFaults();
@@ -72,11 +70,11 @@ std::vector<FaultRow> ClientFaults();
 std::vector<FaultRow> OperatorFaults();
 std::vector<FaultRow> DrillFaults();
 
-// All of them, in the order of FaultKind.
+// Returns all rows, in the order of FaultKind.
 const std::vector<FaultRow>& FaultRows();
 const FaultRow& RowOf(FaultKind kind);
 
-// One line, as in a plan.
+// Formats the fault as in a plan, without its time.
 std::string Describe(const Fault& fault);
 
 // Whether a fault of the plan may corrupt or remove a node's files.

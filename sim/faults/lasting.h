@@ -1,4 +1,4 @@
-// Faults that last through the liveness phase (`for=forever`), and the nodes that they affect.
+// The nodes affected by faults that last through the liveness phase (`for=forever`).
 
 #ifndef LOCKSTEP_SIM_FAULTS_LASTING_H_
 #define LOCKSTEP_SIM_FAULTS_LASTING_H_
@@ -15,14 +15,14 @@ namespace lockstep::sim {
 bool MayLast(FaultKind kind);
 
 struct LastingFaults {
-  // `node` is the one that the fault has struck, if it strikes one. REQUIRES: MayLast(fault.kind).
+  // `node` is the fault's target, if it has one. REQUIRES: MayLast(fault.kind).
   void Add(const Fault& fault, NodeId node, std::size_t node_count);
   bool empty() const { return unhealthy.empty() && slowest_disk == Duration(); }
 
-  std::set<NodeId> unhealthy;  // have a fault, or a link with one: clients do not call them
-  std::set<NodeId> outside;    // of those, the ones without which the others must be a quorum
-  std::set<NodeId> failed;     // of those, the ones that cannot lead
-  Duration slowest_disk;       // what `slow-disk` adds to a write
+  std::set<NodeId> unhealthy;  // faulty, or on a faulty link; clients avoid these nodes
+  std::set<NodeId> outside;    // subset of `unhealthy` that does not count toward a quorum
+  std::set<NodeId> failed;     // subset of `outside` that cannot lead
+  Duration slowest_disk;       // largest delay that `slow-disk` adds to a write
 };
 
 }  // namespace lockstep::sim

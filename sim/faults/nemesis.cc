@@ -81,7 +81,7 @@ std::size_t Nemesis::Begin(const Fault& fault) {
   if (row.node) {
     strike.id = fault.node == kCurrentLeader ? LeaderOf(targets_.nodes) : NodeId{fault.node};
     if (strike.id == NodeId()) {
-      strike.ended = true;  // nobody leads
+      strike.ended = true;  // there is no leader
       return number;
     }
   }
@@ -141,14 +141,14 @@ void Nemesis::Heal() {
     }
   }
   targets_.network.MakePerfect();
-  CrashWhatIsDue();  // work that waited for the end of a pause may have met an armed power cut
+  CrashWhatIsDue();  // work delayed by a pause may have hit an armed power cut
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
     node->DisarmCrashes();
     node->MakePerfect();
     node->clock().CatchUp(targets_.scheduler.now());
     node->machine().ClockChanged();
     if (node->running() && node->has_altered_data()) {
-      // Without new entries nobody compares, and whom it sends its data would never be content.
+      // Without new entries no digests are compared, and followers would reject its snapshots forever.
       Crash(*node, {});
     }
   }
@@ -174,7 +174,7 @@ void Nemesis::EndLastingFaults() {
     End(strike.number);
     if (strike.fault.kind == FaultKind::kDiskStall) {
       strike.node().MakePerfect();
-      CrashIfRunning(strike.node(), {});  // its writes in flight never complete
+      CrashIfRunning(strike.node(), {});  // its in-flight writes never complete
     }
   }
   CrashWhatIsDue();
@@ -230,7 +230,7 @@ bool Nemesis::IsToBeUpgraded(const SimNode& node) const {
          });
 }
 
-// Operators take their time: until then the cluster does without the node.
+// An upgrade takes three election timeouts, during which the cluster runs without the node.
 void Nemesis::Upgrade(SimNode& node) {
   const SimTime later =
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
@@ -244,7 +244,7 @@ void Nemesis::Upgrade(SimNode& node) {
 }
 
 void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
-  // A supervisor does not start a process that stops at once again and again without a pause.
+  // A supervisor backs off before it restarts a process that has exited.
   const Duration pause = Microseconds(targets_.plan.settings.election_timeout_us / 10 + 1);
   const Duration down = node.stops_by_itself() ? std::max(downtime, pause) : downtime;
   (node.*how)();

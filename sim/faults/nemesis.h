@@ -1,5 +1,5 @@
-// What strikes a world, and what puts it right again: begins and ends faults as their rows say
-// (sim/faults), cuts the power of nodes and starts them again, as a supervisor does.
+// The fault injector. Begins and ends faults as their rows in faults.h specify, crashes nodes, and restarts them as a
+// supervisor would.
 
 #ifndef LOCKSTEP_SIM_FAULTS_NEMESIS_H_
 #define LOCKSTEP_SIM_FAULTS_NEMESIS_H_
@@ -30,12 +30,12 @@
 
 namespace lockstep::sim {
 
-// The running node that leads, of several that think so the one of the latest term; 0 if none.
+// Returns the running leader with the highest term, or 0 if there is none.
 NodeId LeaderOf(const Nodes& nodes);
 
 class Users;
 
-// What faults strike, and where they leave their marks.
+// The components of the simulation that faults act on.
 struct Targets {
   const Plan& plan;
   Nodes& nodes;
@@ -50,74 +50,74 @@ struct Targets {
 
 class Nemesis;
 
-// A fault that has begun. It stays where it is until the run ends.
+// A fault that has begun. Its address is stable until the run ends.
 struct Strike {
   SimTime now() const { return at.scheduler.now(); }
   // Fault::amount, as a number or in microseconds.
   std::uint64_t Count() const { return static_cast<std::uint64_t>(fault.amount); }
   Duration Time() const { return Microseconds(fault.amount); }
 
-  // ---- Of the node that it strikes. REQUIRES: it strikes one.
+  // ---- These three require that the fault targets a node.
 
   SimNode& node() const { return *at.nodes[id.value - 1]; }
-  // Crashes it if it runs. It starts again after Fault::lasts.
+  // Crashes the node if it has a process, and restarts it after Fault::lasts.
   void Crash(void (SimNode::*how)() = &SimNode::Crash) const;
-  // It does so for so long when it next crashes or stops.
+  // Sets how long the node stays down when it next crashes or stops.
   void StaysDownFor(Duration downtime) const;
 
-  // Lets FaultRow::turn be called after so long, if the fault has not ended then.
+  // Schedules a call of FaultRow::tick after `delay`, unless the fault has ended by then.
   void TurnAfter(Duration delay) const;
 
   Nemesis& nemesis;
   const Targets& at;
   const Fault fault;
-  const std::size_t number;  // counts the faults of the run
-  NodeId id{};               // of the node that it strikes, 0 if none
+  const std::size_t number;  // index among the run's faults
+  NodeId id{};               // target node, or 0
   bool ended = false;
-  std::vector<std::pair<NodeId, NodeId>> cuts{};  // that it has made in the network
+  std::vector<std::pair<NodeId, NodeId>> cuts{};  // links that this fault has cut
   struct DiskCopy {
     std::unique_ptr<Disk> disk;
-    std::uint32_t life = 0;  // of the node
+    std::uint32_t life = 0;
     raft::HardState hard_state;
     Index last_index;
   };
-  DiskCopy copy{};  // that it has taken of the node's disk
+  DiskCopy copy{};  // taken by `revert-disk`
 };
 
 class Nemesis {
  public:
-  // REQUIRES: everything named outlives this.
+  // REQUIRES: all referenced objects outlive this.
   Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& story,
           FaultFreePeriod& fault_free);
 
-  // Lets a fault begin now, whatever its own time says. Returns the number to end it with.
-  // REQUIRES: what sim::Validate() says of a fault.
+  // Begins `fault` now, regardless of Fault::at. Returns the number to pass to End().
+  // REQUIRES: the fault passes sim::Validate().
   std::size_t Begin(const Fault& fault);
-  // Ends it, if it has not ended and has an end.
+  // Does nothing if the fault has already ended.
   void End(std::size_t number);
 
   // Handles kFaultEnd, kFaultTurn and kRestart events.
   void Handle(const Event& event);
 
-  // Crashes the nodes whose power went during the last event, or that stop by themselves, and
-  // upgrades those that their leader's operator is told to. To be called after each event.
+  // Crashes the nodes that lost power or exited during the last event, and upgrades those that a leader reports as
+  // outdated. Must be called after each event.
   void CrashWhatIsDue();
 
-  // Ends all faults but the lasting ones, makes links and disks perfect, and starts what can be started.
+  // Ends all faults except the lasting ones, makes links and disks reliable, and starts every node that can start.
   void Heal();
-  // Those that Heal() has left.
+  // Returns the faults that Heal() left in place.
   const LastingFaults& lasting() const { return lasting_; }
   void EndLastingFaults();
-  // Begins those again that EndLastingFaults() has ended.
+  // Undoes EndLastingFaults().
   void RepeatLastingFaults();
 
-  // The faults that struck somebody, in order.
+  // Returns the kinds of all faults that have begun, in order, except those that found no target.
   std::vector<FaultKind> Begun() const;
 
-  // The node starts again after `downtime`.
+  // The node restarts after `downtime`.
   void Crash(SimNode& node, Duration downtime, void (SimNode::*how)() = &SimNode::Crash);
   void CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*how)() = &SimNode::Crash);
-  // How long the node stays down when it next crashes or stops by itself.
+  // The time that the node stays down when it next crashes or exits.
   Duration& downtime(NodeId id) { return downtime_[id.value - 1]; }
 
  private:
@@ -136,7 +136,7 @@ class Nemesis {
   FaultFreePeriod& fault_free_;
 
   std::vector<Duration> downtime_;
-  std::map<NodeId, SimTime> upgrades_;  // that operators have planned
+  std::map<NodeId, SimTime> upgrades_;  // when each pending upgrade is due
   std::deque<Strike> strikes_;
   LastingFaults lasting_;
   bool healed_ = false;

@@ -31,8 +31,7 @@ void CutLink(Strike& strike) {
   Cut(strike, NodeId{strike.fault.peer}, strike.id);
 }
 
-// Cuts what the nodes in `group` send to the others, and, if `both_ways`, what they are sent.
-// Returns how many nodes are in it.
+// Cuts the links from `group` to all other nodes, and the reverse links if `both_ways`. Returns the group's size.
 std::size_t CutGroup(Strike& strike, std::uint64_t group, bool both_ways) {
   const Nodes& nodes = strike.at.nodes;
   const auto is_inside = [group](std::size_t index) { return (group >> index & 1) != 0; };
@@ -68,7 +67,7 @@ void Isolate(Strike& strike) {
   }
 }
 
-// The link goes down or comes up.
+// Toggles the link.
 void Flap(Strike& strike) {
   if (strike.cuts.empty()) {
     CutLink(strike);

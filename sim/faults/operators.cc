@@ -1,5 +1,4 @@
-// What operators do: ask the cluster for other members or another leader (world/operator.h), and
-// try machines by themselves.
+// Operator actions: membership changes, leadership transfers (sim/workload/operator.h), and standalone runs.
 
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"

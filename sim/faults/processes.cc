@@ -1,4 +1,4 @@
-// Faults of processes: power cuts at every moment, and standing still.
+// Process faults: crashes, graceful stops and pauses.
 
 #include <cstddef>
 
@@ -9,7 +9,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Each node takes its own time to start, the last one all of it.
+// Restarts are staggered; the last node restarts after Fault::lasts.
 void CrashAll(Strike& strike) {
   const Nodes& nodes = strike.at.nodes;
   const auto count = static_cast<std::int64_t>(nodes.size());

@@ -24,7 +24,7 @@ bool IsIdleFollower(const SimNode& node) {
          node.replica().node().role() == Role::kFollower;
 }
 
-// No vote is forgotten, and no entry that another member could lack.
+// Whether reverting now loses no vote, and no entry that another member could lack.
 bool MayForget(const Strike& strike) {
   const raft::Node& raft = strike.node().replica().node();
   const Index last = raft.log().last_index();

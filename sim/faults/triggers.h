@@ -1,4 +1,4 @@
-// Faults that wait for a probe, so that they meet states which are short or come once.
+// Delays faults until a probe (a counter of a rare state) fires, so that they hit brief or one-time states.
 
 #ifndef LOCKSTEP_SIM_FAULTS_TRIGGERS_H_
 #define LOCKSTEP_SIM_FAULTS_TRIGGERS_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::sim {
 
-// Listens to all nodes, to know which of them counts a probe.
+// Listens to all nodes, to know which one fired a probe.
 class Triggers : public NodeListener {
  public:
   // REQUIRES: `probes` outlives this.
@@ -22,7 +22,7 @@ class Triggers : public NodeListener {
   // REQUIRES: the fault has a trigger.
   void Arm(const Fault& fault) { armed_.push_back({fault, probes_.Of(*fault.trigger)}); }
 
-  // The faults whose probes were counted since they were armed. To be called after each event.
+  // Removes and returns the faults whose probes have fired since Arm(). Must be called after each event.
   std::vector<Fault> TakeDue();
 
   void BeforeInput(const SimNode& node, Instant local) override;
@@ -31,12 +31,12 @@ class Triggers : public NodeListener {
  private:
   struct Armed {
     Fault fault;
-    std::uint64_t count = 0;  // of its probe then
+    std::uint64_t count = 0;  // the probe's count at Arm()
   };
 
   ProbeCounts& probes_;
   std::vector<Armed> armed_;
-  NodeId active_;  // in this event; 0 if none was
+  NodeId active_;  // the node that ran in this event, or 0
 };
 
 }  // namespace lockstep::sim

@@ -92,7 +92,7 @@ void VisitArguments(Line& line, Model model, Op& operation) {
   }
 }
 
-// The same for its result. False if the action has none.
+// Visits the fields of the operation's result. Returns false if the action has none.
 template <class Line, class Op>
 bool VisitResult(Line& line, Op& operation) {
   switch (operation.action) {
@@ -188,7 +188,7 @@ class Writer {
   OrderedJson line_;
 };
 
-// What is wrong with a line. Thrown and caught within this file.
+// A parse error. Thrown and caught within this file.
 struct LineError {
   std::string what;
 };
@@ -198,7 +198,7 @@ template <class... Args>
   throw LineError{absl::StrFormat(format, args...)};
 }
 
-// One JSON object, field by field. Fields that nobody asked for are an error.
+// Reads one JSON object, field by field. CheckAllRead() rejects unexpected fields.
 class Reader {
  public:
   Reader(const Json& line, bool escaped) : line_(line), escaped_(escaped) {
@@ -217,7 +217,7 @@ class Reader {
       Refuse("%d fields, but this operation has %d", line_.size(), asked_);
   }
 
-  // No key or value, and so never escaped.
+  // Reads a string that is neither a key nor a value, and so is never escaped.
   std::string PlainText(const char* name) {
     const Json& json = Get(name);
     if (!json.is_string()) Refuse("field \"%s\" is not a string", name);
@@ -247,7 +247,7 @@ class Reader {
 
   // `what` names `json` in errors.
   void Read(const Json& json, const char* what, std::int64_t& integer) const {
-    // Some languages write every number with a point.
+    // Some languages write every number with a decimal point.
     constexpr double kExactBelow = 9'007'199'254'740'992;  // 2^53
     bool fits = json.is_number_integer();
     if (json.is_number_float()) {
@@ -377,7 +377,7 @@ Operation ReadOperation(const Json& line, const Header& header) {
   return operation;
 }
 
-// A line without its end. False at the end of the file.
+// Reads a line without its newline. Returns false at the end of the file.
 bool ReadLine(std::istream& in, std::size_t bytes_max, std::string& line) {
   line.clear();
   std::streambuf& buffer = *in.rdbuf();
@@ -389,7 +389,7 @@ bool ReadLine(std::istream& in, std::size_t bytes_max, std::string& line) {
   return !line.empty();
 }
 
-// Carriage returns and other blanks at the end of a line are nothing to JSON.
+// JSON ignores carriage returns and other trailing whitespace.
 bool IsBlank(const std::string& line) {
   return line.find_first_not_of(" \t\r") == std::string::npos;
 }
@@ -417,7 +417,7 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
     if (header.operations > limits.operations_max) {
       Refuse("%d operations, more than %d", header.operations, limits.operations_max);
     }
-    std::vector<std::size_t> lines;  // of the operations
+    std::vector<std::size_t> lines;  // line number of each operation
     while (true) {
       bytes += line.size() + 1;
       ++line_number;
@@ -450,7 +450,7 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
 absl::StatusOr<History> ReadHistoryFile(const std::string& path, std::optional<Model> model,
                                         const FileLimits& limits) {
   std::ifstream in(path, std::ios::binary);
-  // Opening a folder succeeds; reading it is what fails.
+  // Opening a directory succeeds; only reading it fails.
   if (!in || (in.peek(), in.bad())) {
     return absl::NotFoundError(absl::StrFormat("%s: %s", path, std::strerror(errno)));
   }

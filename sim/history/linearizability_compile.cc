@@ -35,11 +35,11 @@ class Problem::Compiler {
   }
 
  private:
-  // What the steps of a transaction have done to one key so far.
+  // The effect of a transaction's steps so far on one key.
   struct Written {
-    bool set = false;  // to `value`; else the key is as before the transaction
+    bool set = false;  // whether the key was overwritten with `value`
     ValueView value;
-    std::vector<std::string_view> appended;  // after that
+    std::vector<std::string_view> appended;  // since the last overwrite
   };
 
   Slot SlotOf(std::string_view key) const { return slots_.find(key)->second; }
@@ -126,7 +126,7 @@ class Problem::Compiler {
     return forms;
   }
 
-  // An unknown one that does not match changes nothing, as if it had never happened.
+  // A compare-and-set of unknown outcome is assumed to match: a mismatch is the same as never executing.
   void CompileCas(const Operation& operation, Form& form) {
     const Slot slot = SlotOf(operation.key);
     const bool matched = operation.outcome == Outcome::kUnknown || operation.succeeded;
@@ -161,7 +161,7 @@ class Problem::Compiler {
     }
   }
 
-  // What the transaction itself wrote is known; the rest of the result is a condition on the state.
+  // The transaction's own writes are known; the rest of the result is a condition on the state.
   void CompileRead(Slot slot, const StepResult& result, const Written* written, Form& form) {
     if (result.kind == StepResult::Kind::kNoClaim) return;
     ValueView seen = ViewOf(result.value);
@@ -195,7 +195,7 @@ class Problem::Compiler {
       const Slot slot = SlotOf(condition.key);
       const bool equal = condition.kind == Condition::Kind::kEqual;
       Require(held ? form : negated, slot, ViewOf(condition.value), equal == held);
-      // A key that is not there is not different from a value, nor equal to it.
+      // An absent key is neither equal nor unequal to a value.
       if (!equal && condition.value) Require(held ? form : negated, slot, kAbsent, !held);
     }
     form.any = negated.guards;
@@ -239,7 +239,7 @@ class Problem::Compiler {
   Problem& problem_;
   std::deque<KeyValues>& values_;
   absl::flat_hash_map<std::string_view, Slot> slots_;
-  bool mentioning_ = true;  // the first of two passes: values are mentioned, and have no ids yet
+  bool mentioning_ = true;  // first of two passes: values are collected and have no IDs yet
   absl::flat_hash_map<std::vector<std::uint32_t>, Sort> sort_ids_;
   std::vector<std::uint32_t> sort_words_;
 };

@@ -8,8 +8,8 @@
 namespace lockstep::sim::history {
 namespace {
 
-// Calls visit(key) for every key that the operation may read or write; for a transaction without
-// keys with the empty one, so that it belongs somewhere: it may still contradict itself.
+// Calls visit(key) for every key that the operation may read or write. A transaction without keys gets the empty key,
+// so that it belongs to a group: it may still contradict itself.
 template <class Visit>
 void VisitKeys(const Operation& operation, const Visit& visit) {
   if (!IsTransaction(operation)) {
@@ -160,10 +160,10 @@ void Problem::OrderDemands() {
   }
 }
 
-// An unknown operation is of use only as long as a value that it leaves behind is still missed:
-// by a demand, or by another unknown operation that is of use itself.
+// An unknown operation is useful only while a value that it writes may still be needed, either by a required operation
+// or by another useful unknown one.
 void Problem::DropUseless() {
-  // One more than the last turn at which the value, or any change of the key, may be missed; or 0.
+  // One more than the last turn at which the value, or any change of the key, may be needed; or 0.
   std::vector<std::vector<Turn>> value_until(values_.size());
   std::vector<Turn> change_until(values_.size());
   for (Slot slot = 0; slot < values_.size(); ++slot) {

@@ -27,7 +27,7 @@ bool Writes(const Operation& operation, const std::string& key, const Value& val
   return operation.key == key && (!value || operation.value == value);
 }
 
-// What the operation saw in keys, or expected there. REQUIRES: its outcome is kOk.
+// Returns the values that the operation read or expected. REQUIRES: its outcome is kOk.
 std::vector<KeyAndValue> ReadsOf(const Operation& operation) {
   if (!IsTransaction(operation)) {
     return {

@@ -33,7 +33,7 @@ class Search {
       if (visit) visit(Order());
       return Verdict::kLinearizable;
     }
-    // A value that is needed and that nothing brings must be there from the start.
+    // A needed value that no operation writes must be the initial value.
     const std::vector<bool> holds = problem_.InitialFacts();
     for (Fact fact = 0; fact < holds.size(); ++fact) {
       if (needing_[fact] > 0 && bringing_[fact] == 0 && !holds[fact]) return Verdict::kIllegal;
@@ -69,8 +69,8 @@ class Search {
  private:
   using Op = Problem::Op;
   using Turn = Problem::Turn;
-  using Kind = std::uint32_t;   // of unknown operations, an index of kinds_
-  using Place = std::uint32_t;  // of a required operation under way, in bit sets
+  using Kind = std::uint32_t;   // index into kinds_
+  using Place = std::uint32_t;  // bit position of an in-flight required operation
   using Word = std::uint64_t;
 
   // A configuration on the stack, and how far its successors have been tried. Its bit sets lie in
@@ -84,10 +84,10 @@ class Search {
   // Unknown operations of one sort.
   struct UnknownKind {
     std::vector<Op> members;  // in the order of their calls
-    Turn callable = 0;        // of the first
+    Turn callable = 0;        // turn at which the first member is callable
     Turn last = 0;
     std::uint32_t available = 0;  // members callable at this turn
-    std::uint32_t used = 0;       // the first so many of them
+    std::uint32_t used = 0;       // number of leading members already ordered
   };
 
   static bool Test(const std::vector<Word>& bits, Place place) {
@@ -120,7 +120,7 @@ class Search {
     return kind.used < kind.available && turn_ <= kind.last;
   }
 
-  // The places of operations under way at the same turn differ; the lowest free one is taken.
+  // Gives each required operation the lowest place that no concurrent one occupies.
   void AssignPlaces() {
     const auto& operations = problem_.operations();
     const auto& demands = problem_.demands();
@@ -132,7 +132,7 @@ class Search {
       entering_[operations[op].callable].push_back(op);
       ++required_of_sort_[operations[op].sort];
     }
-    std::vector<Place> free;  // the lowest last
+    std::vector<Place> free;  // in descending order
     Place places = 0;
     for (Turn turn = 0; turn < demands.size(); ++turn) {
       for (const Op op : entering_[turn]) {
@@ -186,7 +186,7 @@ class Search {
     Clear(changers_, places_[op]);
   }
 
-  // Marks what can take effect from this turn on.
+  // Marks the operations that can take effect from this turn on.
   void EnterOperations() {
     for (const Op op : entering_[turn_]) Occupy(op);
     for (const Kind kind : entering_kinds_[turn_]) ++kinds_[kind].available;
@@ -197,7 +197,7 @@ class Search {
     for (const Kind kind : entering_kinds_[turn_]) --kinds_[kind].available;
   }
 
-  // The demand is met: its operation is no longer under way.
+  // Called when the demand is met, so that its operation is no longer in flight.
   void NextTurn() {
     Vacate(demand());
     Clear(in_order_, places_[demand()]);
@@ -209,7 +209,7 @@ class Search {
     }
   }
 
-  // Undoes NextTurn(), but for the order.
+  // Undoes NextTurn(), except for changes to the order.
   void PreviousTurn() {
     if (!Done()) LeaveOperations();
     --turn_;
@@ -229,7 +229,7 @@ class Search {
     for (const Fact fact : facts.needed) --needing_[fact];
   }
 
-  // Undoes PutInOrder() of the last operation, but for in_order_.
+  // Undoes the last PutInOrder(), except for in_order_.
   void TakeBack() {
     const Op op = order_.back();
     const Problem::Entry& entry = problem_.operations()[op];
@@ -254,7 +254,7 @@ class Search {
     while (!Done() && Test(in_order_, places_[demand()])) NextTurn();
   }
 
-  // Whether a fact that held in `before` is lost for good, and still needed.
+  // Whether a fact that held in `before` is permanently lost but still needed.
   bool Doomed(Problem::State before) const {
     bool doomed = false;
     problem_.VisitLost(before, state_, [&](Fact fact) {
@@ -263,7 +263,7 @@ class Search {
     return doomed;
   }
 
-  // Remembers the configuration, unless one that could do as much is remembered.
+  // Returns true if an earlier configuration subsumes this one. Otherwise records this one.
   bool EnteredBefore() {
     row_.clear();
     row_.push_back(turn_);
@@ -287,7 +287,7 @@ class Search {
     while (*link != 0) {
       ++steps_;
       const std::uint32_t* counts = used_.data() + *link;
-      bool fewer = true;  // or equal: all of them
+      bool fewer = true;  // or equal, for every kind
       bool more = true;
       for (std::size_t i = 0; i < used_now_.size(); ++i) {
         fewer = fewer && counts[i] <= used_now_[i];
@@ -295,7 +295,7 @@ class Search {
       }
       if (fewer) return true;
       if (more) {
-        *link = used_[*link - 1];  // this configuration can do all that one could
+        *link = used_[*link - 1];  // this configuration subsumes that one
       } else {
         link = &used_[*link - 1];
       }
@@ -306,8 +306,7 @@ class Search {
     return false;
   }
 
-  // With one key everything conflicts; but if nothing can bring what the demand misses, there is
-  // nothing to choose.
+  // With one key all operations conflict. Chooses none if no operation can unblock the demand.
   void ChooseAll() {
     std::fill(choices_.begin(), choices_.end(), 0);
     if (!problem_.CanApply(demand(), state_)) {
@@ -383,7 +382,7 @@ class Search {
     std::copy(bits, bits + words_, in_order_.begin());
   }
 
-  // Whether another operation that does the same returns earlier and is not in the order yet.
+  // Whether an equivalent operation returns earlier and is not yet ordered.
   bool HasTwinUnderWay(Op op) const {
     const Problem::Entry& entry = problem_.operations()[op];
     if (required_of_sort_[entry.sort] < (entry.required ? 2U : 1U)) return false;
@@ -407,8 +406,8 @@ class Search {
     return true;
   }
 
-  // Takes the next choice that is possible: the demand itself, the other required operations under
-  // way by place, the unknown ones. False if there is none left.
+  // Takes the next possible choice: the demand, then other in-flight required operations by place, then unknown ones.
+  // Returns false if none is left.
   bool TryNext(Frame& frame) {
     const Place demanded = places_[demand()];
     const auto places = static_cast<std::uint32_t>(words_ * 64);
@@ -437,7 +436,7 @@ class Search {
     return false;
   }
 
-  // Goes back to the top configuration that has a choice left, and takes it. False if none has.
+  // Backtracks to the latest configuration with an untried choice, and takes it. Returns false if there is none.
   bool TakeNextChoice(std::uint64_t steps_max) {
     while (!frames_.empty() && steps_ <= steps_max) {
       doomed_ = false;
@@ -458,24 +457,23 @@ class Search {
   std::vector<std::vector<Kind>> entering_kinds_;  // by turn: kinds that get a member
   std::vector<UnknownKind> kinds_;
   std::vector<Kind> kind_of_sort_;
-  std::vector<std::uint32_t> required_of_sort_;  // how many there are, by sort
-  std::size_t words_ = 1;                        // of a set of places
-  std::size_t kind_words_ = 0;                   // of a set of kinds
+  std::vector<std::uint32_t> required_of_sort_;  // number of required operations, by sort
+  std::size_t words_ = 1;                        // size of a set of places
+  std::size_t kind_words_ = 0;                   // size of a set of kinds
 
   // The configuration.
   Turn turn_ = 0;
   Problem::State state_ = 0;
-  std::vector<Word> in_order_;  // the places of what is under way and in the order
+  std::vector<Word> in_order_;  // places of in-flight operations already ordered
   std::vector<Op> order_;
   bool doomed_ = false;
 
-  // Of the turn.
+  // The operations in flight at this turn.
   std::vector<Op> at_place_;
-  std::vector<Word> lookers_;   // places of operations under way that only look
-  std::vector<Word> changers_;  // places of the others under way
+  std::vector<Word> lookers_;   // places of the read-only ones
+  std::vector<Word> changers_;  // places of the others
 
-  // By fact: how many required operations that are not in the order need it, and how many that are
-  // not in the order may bring it.
+  // By fact: the number of unordered required operations that need it, and of unordered ones that may establish it.
   std::vector<std::uint32_t> needing_;
   std::vector<std::uint32_t> bringing_;
 
@@ -485,8 +483,8 @@ class Search {
   std::vector<Op> stubborn_;
   std::vector<Word> marked_;
 
-  // Configurations entered, without what was used of the unknown ones; and for each a chain of what
-  // was used (of the kinds that can still be of use at its turn) when it was entered.
+  // Visited configurations, without their unknown operations. Each has a linked list with one element per visit: the
+  // number of operations used of each kind that is still useful at that turn.
   RowTable entered_;
   std::vector<std::uint32_t> row_;
   std::vector<std::uint32_t> chains_;  // by name in entered_: offset in used_ + 1, or 0

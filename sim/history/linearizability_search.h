@@ -1,22 +1,18 @@
-// The search for an order of one problem's operations.
+// Searches for a linearization of one Problem, depth first and without recursion.
 //
-// Depth first, without recursion. A configuration is a turn (how many demands are met), the
-// operations that are under way at that turn and already in the order, the unknown operations in
-// the order, and the state. At each turn some operation under way is put into the order, until the
-// demand is. What makes it fast enough:
-//   (1) an operation that only looks is put into the order as soon as its result is right: it
-//       cannot be in the way of another;
-//   (2) of operations that do the same only the one with the earliest return is tried, and an
-//       unknown one only if there is no required one: any order that takes another can swap them;
-//   (3) a configuration is not entered if one was before that differs at most in having used fewer
-//       unknown operations: that one could do everything this one can;
-//   (4) of the operations under way only those are tried that can make a difference to the demand:
-//       itself, what must come first for it to be possible, and what conflicts with one of these.
-//       Any order can be rearranged to begin with one of them (the stubborn sets of Valmari's
-//       "Stubborn sets for reduced state space generation", 1991). Unconnected keys of one group
-//       are thus not interleaved in every way;
-//   (5) a configuration is given up as soon as a value is overwritten that a required operation
-//       still has to find, and that nothing can bring again.
+// Required operations must be ordered before they return; the next one to return is the demand. A configuration
+// consists of the turn (the number of demands met), the in-flight and unknown operations that are already ordered, and
+// the state. Each turn orders in-flight operations until the demand is among them. Five rules prune the search:
+//   (1) A read-only operation is ordered as soon as its result matches, because it cannot block another.
+//   (2) Among equivalent operations only the one that returns first is tried, and an unknown one only if there is no
+//       required one: any other order can swap them.
+//   (3) A configuration is skipped if an earlier one differs at most in having used fewer unknown operations.
+//   (4) Only in-flight operations that can affect the demand are tried: the demand, those that enable it, and those
+// that
+//       conflict with these. Any order can be rearranged to begin with one of them (Valmari, "Stubborn sets for reduced
+//       state space generation", 1991), so independent keys are not interleaved in every way.
+//   (5) A configuration is abandoned when it overwrites a value that a required operation still needs and that no
+//       operation can write again.
 
 #ifndef LOCKSTEP_SIM_HISTORY_LINEARIZABILITY_SEARCH_H_
 #define LOCKSTEP_SIM_HISTORY_LINEARIZABILITY_SEARCH_H_
@@ -34,7 +30,7 @@ namespace lockstep::sim::history {
 struct SearchResult {
   Verdict verdict = Verdict::kGaveUp;
   std::uint64_t steps = 0;
-  std::vector<std::size_t> order;  // if one was found, and not visited
+  std::vector<std::size_t> order;  // valid if an order was found without `visit`
 };
 using VisitOrder = std::function<bool(const std::vector<std::size_t>& order)>;
 

@@ -23,7 +23,7 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// These two are objects from names to counts.
+// These two return JSON objects that map names to counts.
 Json FaultsOf(const HuntRecord& record) {
   Json faults = Json::object();
   for (const FaultRow& row : FaultRows()) {
@@ -42,7 +42,7 @@ Json ActionsOf(const HuntRecord& record) {
   return actions;
 }
 
-// "12 crash, 3 pause".
+// Formats counts as "12 crash, 3 pause".
 std::string Counts(const Json& counts) {
   std::string text;
   for (const auto& [name, count] : counts.items()) {
@@ -51,14 +51,13 @@ std::string Counts(const Json& counts) {
   return text;
 }
 
-// One bug in so many seeds would have been missed by this many clean ones with probability
-// `permille` in a thousand: (1 - 1/n)^seeds, for people.
+// Returns n such that `seeds` clean seeds miss a bug that fails one seed in n with probability `permille`/1000. That
+// probability is (1 - 1/n)^seeds.
 std::uint64_t MissedOneIn(std::uint64_t seeds, int permille) {
   return static_cast<std::uint64_t>(static_cast<double>(seeds) /
                                     -std::log(static_cast<double>(permille) / 1000.0));
 }
 
-// What the hunt has tested of the store.
 void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text) {
   text += "faults struck: " + Counts(FaultsOf(record)) + "\n";
   text += "operations: " + Counts(ActionsOf(record)) + "\n";
@@ -118,7 +117,7 @@ File Open(const std::string& path, const char* mode) {
   return file;
 }
 
-// False if any write to it has failed.
+// Returns false if any write to the file has failed.
 bool Close(File file) {
   const bool good = std::ferror(file.get()) == 0;
   return std::fclose(file.release()) == 0 && good;
@@ -237,7 +236,7 @@ std::string HuntSummary::JsonLine() const {
                {"probes", probes},
                {"never_reached", never},
                {"version", VersionOf(options.application)}};
-  if (!record.failures.empty()) {  // the one that was found first
+  if (!record.failures.empty()) {  // reports the first failure
     json["property"] = record.failures.front().failure.property;
     json["seed"] = record.failures.front().seed;
   }
@@ -278,7 +277,7 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
   });
   pool.Order(0, "");
   while (pool.Busy()) {
-    // A run that crashes has told what came before.
+    // A run that crashes has still written its trace up to the crash.
     for (const WorkerPool::Outcome& outcome : pool.Wait(Seconds(1))) {
       if (!outcome.answer.empty()) {
         throw std::runtime_error(outcome.answer + " the trace to " + finding.folder);
@@ -286,7 +285,7 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
     }
   }
   std::error_code ignored;
-  if (std::filesystem::is_empty(finding.folder + "/story.html", ignored)) {  // it has crashed
+  if (std::filesystem::is_empty(finding.folder + "/story.html", ignored)) {  // the run crashed
     std::filesystem::remove(finding.folder + "/story.html", ignored);
   }
 }

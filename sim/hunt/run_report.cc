@@ -10,9 +10,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Calls visit(field) for all of a RunResult that has a fixed size. A report is the bytes of these,
-// then, if the run failed, whether that is excused, the property, a zero byte and the text. Both
-// ends are the same program.
+// Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes and, if the run failed,
+// 'E' (excused) or 'F', the property, a zero byte and the text. Writer and reader are the same program.
 template <class Result, class Visit>
 void VisitFigures(Result& result, const Visit& visit) {
   const auto visit_all = [&]<class... Fields>(Fields&... fields) {

@@ -1,4 +1,4 @@
-// What shrinking came to, in words, as a plan's text and as JSON.
+// Formats the result of shrinking as a summary, as a plan and as JSON.
 
 #ifndef LOCKSTEP_SIM_HUNT_SHRINK_REPORT_H_
 #define LOCKSTEP_SIM_HUNT_SHRINK_REPORT_H_
@@ -9,21 +9,21 @@
 
 namespace lockstep::sim {
 
-// The plan's text with the verdict, the version and the `command` that replays it as comments, and with the
-// settings that have their default last. `remark` may be empty.
+// Returns the plan's text, with the verdict, the version and the replay `command` as comments. Settings that have their
+// default value come last. `remark` may be empty.
 std::string DescribeFailedPlan(const Plan& plan, const Failure& failure, const std::string& remark,
                                const std::string& command);
-// The same. `origin` says what it was made from.
+// Like DescribeFailedPlan(). `origin` names the seed or file that was shrunk.
 std::string DescribeShrunkPlan(const ShrinkResult& result, const std::string& origin,
                                const std::string& command);
 
-// The command that shows the failure of the plan in a file.
+// Returns the command that reproduces the failure of the plan at `path`.
 std::string ToRepeat(const std::string& path, const Failure& failure, const std::string& program);
 
-// One line: sizes before and after, and what it took.
+// Returns one line with the sizes before and after, and the cost of shrinking.
 std::string Describe(const ShrinkResult& result);
 
-// One JSON object: the failure, sizes before and after, seconds, runs and the plan.
+// Returns one JSON object with the failure, the sizes before and after, seconds, runs and the plan.
 std::string ToJson(const ShrinkResult& result);
 
 }  // namespace lockstep::sim

@@ -1,4 +1,4 @@
-// The functions for tests of sim/simulator.h.
+// Implements the test functions of sim/simulator.h.
 
 #include "sim/simulator.h"
 

@@ -1,4 +1,4 @@
-// What a simulator program tests: the store itself (a null application), or an application of the user's.
+// Helpers for the system under test: the store itself (a null application), or a user's application.
 
 #ifndef LOCKSTEP_SIM_HUNT_SUBJECT_H_
 #define LOCKSTEP_SIM_HUNT_SUBJECT_H_
@@ -12,22 +12,22 @@
 
 namespace lockstep::sim {
 
-// What is wrong with it; empty if nothing is.
+// Returns an error message, or an empty string if the application is valid.
 std::string Validate(const Application& application);
 
-// The user's application that the plan needs; null if it has none.
+// Returns the user's application that the plan needs; null if it needs none or the built-in one.
 const Application* OwnApplicationOf(const Plan& plan);
 
-// "Lockstep 0.3.0 (1a2b3c4)", or "ledger 1.0 on Lockstep 0.3.0 (1a2b3c4)".
+// Returns "Lockstep 0.3.0 (1a2b3c4)", or "ledger 1.0 on Lockstep 0.3.0 (1a2b3c4)".
 std::string VersionOf(const Application* application);
 
-// "seed 17" or "seed 17 --beyond".
+// Returns "seed 17" or "seed 17 --beyond".
 std::string NameOf(const PlanOrigin& origin);
 
 // `command` replays the plan.
 Provenance ProvenanceOf(const Plan& plan, std::string command);
 
-// The plan in a file. Nullopt, with `error` naming the file and the cause, if there is none.
+// On failure, returns nullopt and sets `error` to the file name and the cause.
 std::optional<Plan> ReadPlanFile(const std::string& path, const Application* application,
                                  std::string* error);
 

@@ -1,4 +1,4 @@
-// A fault of a plan: of which kind, when it begins, whom it strikes, for how long and how hard.
+// A fault in a plan: its kind, start time, target, duration and magnitude.
 
 #ifndef LOCKSTEP_SIM_PLAN_FAULT_H_
 #define LOCKSTEP_SIM_PLAN_FAULT_H_
@@ -15,8 +15,7 @@ namespace lockstep::sim {
 inline constexpr std::int64_t kHour = 3'600'000'000;  // in microseconds
 inline constexpr std::int64_t kMany = 1'000'000'000'000;
 
-// What each does is said in sim/faults, where it has its row. The numbers are part of what a seed
-// means, and of the trace: new kinds come last.
+// Each kind is described by its row in sim/faults. Seeds and trace hashes depend on the values: append new kinds.
 enum class FaultKind : std::uint8_t {
   kCrash = 1,
   kCrashInStorage,
@@ -92,24 +91,24 @@ enum class FaultKind : std::uint8_t {
   kGarbagePage,
 };
 
-// The node that leads when the fault begins, the first in id order if several think they do.
+// As Fault::node: the leader with the highest term at the moment when the fault begins.
 inline constexpr std::uint64_t kCurrentLeader = 0;
 
-// As Fault::lasts: the fault does not end with the others, but after the liveness phase (sim/faults/lasting.h).
+// As Fault::lasts: the fault does not end with the others, but after the liveness phase (sim/faults/faults.h).
 inline constexpr Duration kForever = Microseconds(1000 * kHour);
 
 // Each kind uses some of the fields (FaultRow).
 struct Fault {
   SimTime at;
   FaultKind kind = FaultKind::kCrash;
-  std::uint64_t node = 1;   // an id, or kCurrentLeader
-  std::uint64_t peer = 0;   // an id
+  std::uint64_t node = 1;   // node ID, or kCurrentLeader
+  std::uint64_t peer = 0;   // node ID
   std::uint64_t group = 0;  // bit (id - 1) is set for each node in it
   Duration lasts{};
   std::int64_t amount = 0;
   std::uint64_t client = 0;  // from 0
-  // If set, the fault begins when this probe is first counted after `at`; and with `strikes_trigger`
-  // it strikes the node at which that happens instead of `node`.
+  // If set, the fault begins when this probe first fires after `at`. With `strikes_trigger`, its target is the node
+  // that fired the probe instead of `node`.
   std::optional<Probe> trigger = {};
   bool strikes_trigger = false;
 

@@ -1,4 +1,4 @@
-// An operation of a plan: which client asks for what, when, and about which keys.
+// A client operation in a plan: its time, client, action and keys.
 
 #ifndef LOCKSTEP_SIM_PLAN_OPERATION_H_
 #define LOCKSTEP_SIM_PLAN_OPERATION_H_
@@ -13,8 +13,7 @@
 
 namespace lockstep::sim {
 
-// What each does is said in sim/workload, where it has its row. The numbers are part of what a
-// seed means: new actions come last.
+// Each action is described by its row in sim/workload. Seeds depend on the values: append new actions.
 enum class ClientAction : std::uint8_t {
   kGet = 1,
   kPut,
@@ -63,16 +62,16 @@ enum class ClientAction : std::uint8_t {
   kIdleKeepAlive,
 };
 
-// A client that is busy starts it when it is free.
+// A busy client queues the operation.
 struct PlannedOperation {
   SimTime at;
   std::uint64_t client = 0;  // from 0
   ClientAction action = ClientAction::kGet;
   std::vector<std::uint64_t> keys{};  // from 0
-  // Of kGet and kRange, as in lockstep::Read.
+  // Used by kGet and kRange, as in lockstep::Read.
   Consistency consistency = Consistency::kLinearizable;
   Duration max_age{};
-  // Of kApplication: its action, and the seed of what that draws.
+  // Used by kApplication: the name of the action, and the seed of its random choices.
   std::string name{};
   std::uint64_t variant = 0;
 

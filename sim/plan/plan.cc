@@ -23,7 +23,7 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
   config.digest_interval = 8;       // runs are short
-  config.commit_notice_delay = {};  // only DrawLimits() spends the messages
+  config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
   return config;
 }
 
@@ -57,7 +57,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
     return;
   }
 
-  // Oracles that look at the whole cluster take the plan's timeouts for the longest.
+  // Cluster-wide checkers assume that no node's timeouts exceed the plan's.
   const auto shorten = [&random](std::initializer_list<Duration*> times) {
     const std::int64_t eighths = random.Between(7, 8);
     for (Duration* time : times) {
@@ -103,7 +103,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   raft.fast_failover &= random.Child(2).Chance(3, 4);
   raft.early_election &= random.Child(3).Chance(3, 4);
 
-  // Few nodes refuse requests for their size, or clients would get little done.
+  // Only a few nodes get small request limits, or clients would make little progress.
   if (Limits& limits = config->limits; settings.own_limits == 3 && random.Chance(1, 3)) {
     draw(&limits.key_bytes_max, {2, 64});
     draw(&limits.value_bytes_max, {8, 100});

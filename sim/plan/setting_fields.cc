@@ -10,7 +10,7 @@
 namespace lockstep::sim {
 namespace {
 
-// SettingField::set for a field of the core.
+// Implements SettingField::set for a field of ReplicaConfig.
 template <auto kField>
 void Set(std::int64_t value, ReplicaConfig* config) {
   auto& field = ConfigField(*config, kField);

@@ -1,6 +1,5 @@
-// What clients ask for, a row for each action: its name, its keys, the request that it makes, and
-// what a client learns from the answer. A new action is a ClientAction, a row in the file of its
-// workload, and what draws it (draw.h).
+// The table of client actions. Each row gives the name, the number of keys, and how to build the request and record the
+// response. To add an action, add a ClientAction, a row in its workload's file, and code in sim/plan/generate.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_
 #define LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_
@@ -24,18 +23,18 @@
 
 namespace lockstep::sim {
 
-// What a client believes that keys hold, by the keys' numbers in the plan.
+// The values that a client last saw, by key number.
 using Beliefs = std::map<std::uint64_t, history::Value>;
 
-// Values that no other operation of the run writes, so that a read tells which write it saw.
+// Generates values that no other operation writes, so that a read identifies the write that it saw.
 struct UniqueValues {
-  std::uint64_t operation = 0;  // a number that no other operation has
-  std::uint64_t bytes = 0;      // of each value, at least
+  std::uint64_t operation = 0;  // unique in the run
+  std::uint64_t bytes = 0;      // minimum size of each value
 
   std::string At(std::size_t position) const;
 };
 
-// An operation that a client is about to ask for.
+// The arguments for building an operation's request.
 struct Asking {
   const PlannedOperation& operation;
   UniqueValues values;
@@ -69,18 +68,18 @@ struct ActionRow {
   const char* help;  // for docs/simulator/plans.md
   std::size_t keys_min = 1;
   std::size_t keys_max = 1;
-  // Else it may be repeated whatever came of it, and asks for a consistency.
+  // If false, the action has a consistency, and may be retried after any outcome.
   bool writes = true;
 
-  // Makes the request, and fills in what the history says of the arguments. A transaction is sent
-  // in the client's session, if it has one.
+  // Builds the request, and records its arguments in the history. A transaction is sent in the client's session, if
+  // there is one.
   std::variant<Read, kv::Transaction> (*ask)(const Asking& asking) = nullptr;
-  // Fills in what the history says of the result, and what the client believes from now on.
+  // Records the result in the history, and updates the client's last seen values.
   void (*learn)(const Learning& learning) = nullptr;
 
-  // In place of both: makes a request that the history says nothing of.
+  // Alternatively, builds a request that is not recorded in the history.
   StoreRequest (*ask_store)(User& user) = nullptr;
-  // Or a user runs this script, which judges its responses itself.
+  // Alternatively, a script sends its own requests and checks the responses.
   void (*script)(User& user) = nullptr;
   bool lasts = false;  // the script runs until the liveness phase has ended
 
@@ -88,27 +87,26 @@ struct ActionRow {
   bool is_script() const { return !is_of_client() && !lasts; }
 };
 
-inline constexpr std::size_t kKeysMax = 16;  // of one operation
+inline constexpr std::size_t kKeysMax = 16;  // per operation
 
-// The actions of one workload.
 std::vector<ActionRow> KeyActions();
 std::vector<ActionRow> TransactionActions();
 std::vector<ActionRow> StoreActions();
 std::vector<ActionRow> ApiActions();
 
-// All of them, in the order of ClientAction.
+// Returns all rows, in the order of ClientAction.
 const std::vector<ActionRow>& ActionRows();
 const ActionRow& RowOf(ClientAction action);
 
-// One line, as in a plan.
+// Formats the operation as in a plan, without its time.
 std::string Describe(const PlannedOperation& operation);
 
-// ---- For the rows
+// ---- Helpers for the rows
 
 std::string KeyName(std::uint64_t key);
 history::Value ValueOf(const std::optional<kv::KeyValue>& key_value);
 
-// Believes what a transaction has read of the operation's keys, one after the other.
+// Updates the last seen values from a transaction's gets. Result i belongs to key i of the operation.
 void BelieveWhatWasRead(const Learning& learning);
 
 }  // namespace lockstep::sim

@@ -1,5 +1,5 @@
-// Users of the gRPC APIs. A script draws its requests while it runs, from the seed and the operation's time.
-// The operation's key names the lock or election.
+// Actions that run scripts against the gRPC APIs. A script generates its requests while it runs, from the seed and the
+// operation's time. The operation's key names the lock or election.
 
 #include "sim/workload/actions.h"
 #include "sim/workload/scripts/scripts.h"

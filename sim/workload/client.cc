@@ -98,7 +98,7 @@ void Clients::StartNext(Client& client) {
       if (needs_session && !client.session.is_open() && !OpenSession(client, task)) {
         return false;
       }
-      // By its time, so that removing one operation from a plan does not change another.
+      // Seeded by the operation's time, so that removing one operation from a plan does not change another.
       User user(world_, *client.process, operation,
                 random_.Child(2).Child(static_cast<std::uint64_t>(operation.at.ns)));
       return RowOf(operation.action).ask != nullptr ? PerformRecorded(client, task, user)
@@ -126,7 +126,7 @@ void Clients::End(Client& client, const Task& task, bool has_succeeded) {
   if (task.operation == nullptr) {
     return;
   }
-  // One that got no session was never sent.
+  // An operation that could not open a session was never sent.
   const bool was_sent = task.record.has_value() || task.call != 0;
   const Outcome outcome = has_succeeded                     ? Outcome::kOk
                           : was_sent && task.unresolved > 0 ? Outcome::kUnknown
@@ -170,7 +170,7 @@ bool Clients::OpenSession(Client& client, Task& task) {
   if (response.has_value()) {
     world_.probes.Count(Probe::kSessionOpened);
     client.session.Opened({ParseAs<v1::OpenSessionResponse>(*response).session_id()});
-    // After this task has sent its own command.
+    // Deferred until this task has sent its own command.
     client.process->Post({}, [this, &client] { StartNext(client); });
   }
   return response.has_value();
@@ -183,7 +183,7 @@ bool Clients::CloseSession(Client& client, Task& task, SessionId session) {
     return false;
   }
   world_.probes.Count(Probe::kSessionClosed);
-  // The session's first command, as if its response had been lost.
+  // Retry the session's first command, as if its response had been lost.
   v1::TxnRequest repeated = net::EncodeTransaction(kv::DeleteTransaction("k0"));
   repeated.mutable_session()->set_id(session.value);
   repeated.mutable_session()->set_sequence(1);
@@ -256,7 +256,7 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
   return true;
 }
 
-// The checkers of the nodes judge these responses.
+// The per-node checkers verify these responses.
 bool Clients::PerformUnrecorded(Client& client, Task& task, User& user) {
   const ActionRow& row = RowOf(task.operation->action);
   StoreRequest asked = row.ask_store(user);
@@ -355,7 +355,7 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
   const auto address = [this](NodeId id) {
     return world_.nodes[id.value - 1]->addresses().client.ToString();
   };
-  // Each retry adds to the load, so patient clients with many commands wait longer each time.
+  // Each retry adds load, so after the faults clients with concurrent commands wait longer each time.
   const std::int64_t more =
       patient_ && settings().in_flight_max > 1
           ? std::min<std::int64_t>(static_cast<std::int64_t>(task.attempts), 16)
@@ -444,7 +444,8 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
         world_.probes.Count(Probe::kReplyTooLarge);
       } else if (settings().own_limits == 3) {
         world_.probes.Count(Probe::kRequestBeyondLimits);
-      } else if (task.operation != nullptr && task.call == 0) {  // of the history, or its session
+      } else if (task.operation != nullptr &&
+                 task.call == 0) {  // a recorded operation, or its session
         throw Violation("refusal-reason",
                         absl::StrCat("node ", from.value, " refused ", Describe(*task.operation),
                                      ": ", error.text),
@@ -467,7 +468,7 @@ void Clients::CheckProgress(const Client& client, const Task& task,
   const bool replicates_singly =
       settings().appends_in_flight_max == 1 &&
       (settings().append_entries_max == 1 || settings().append_bytes_max == 1);
-  // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
+  // In most plans the bound is below a heartbeat interval, so that a wait for any timer is detected.
   const Duration bound = has_tiny_limits || replicates_singly
                              ? timeout * 2
                              : std::max(timeout / 5, Network::kPerfectDelayMax * 40);

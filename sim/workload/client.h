@@ -34,52 +34,52 @@ class Clients {
   // REQUIRES: `world` outlives this.
   Clients(UserWorld& world, const Random& random);
 
-  // The time of this operation of the plan has come.
+  // Queues an operation whose planned time has come.
   void Begin(const PlannedOperation& operation);
-  // The faults are over: from now on clients never give up.
+  // Called when the faults end. From then on, clients retry without a time limit.
   void BePatient() { patient_ = true; }
-  // The targets of the liveness phase have changed.
+  // Picks a new node for each client, after the set of usable nodes has changed.
   void Retarget();
-  // No quorum is left: all clients drop their operations.
+  // Drops all operations. Called when no quorum is left.
   void GiveUp();
 
   // ---- Faults of one client. Pauses and duplication nest.
 
   void Pause(std::size_t client);
   void Resume(std::size_t client);
-  // While `on`, it sends each request that may be repeated to two nodes.
+  // While `on`, the client sends each retryable request to two nodes.
   void Duplicate(std::size_t client, bool on) { clients_[client].duplicating += on ? 1 : -1; }
-  // It gives up its operations in flight, and continues with the next.
+  // The client abandons its operations in flight, and continues with the next.
   void Abandon(std::size_t client);
-  // The same, and it forgets its session and all that it has read.
+  // Like Abandon(), but the client also loses its session and its last seen values.
   void Restart(std::size_t client);
 
   // Whether every operation has ended.
   bool idle() const;
-  // When the oldest operation in flight began; if there is none, when the last one ended.
+  // Returns when the oldest operation in flight began or, if there is none, when the last one ended.
   SimTime waiting_since() const;
-  // The operations in flight, as evidence and in words.
+  // These return the operations in flight, as evidence for a Violation and as text.
   std::vector<Evidence> Waiting() const;
   std::string DescribeWaiting() const;
 
   const ClientCounts& counts() const { return counts_; }
   // Operations in the order of their calls; those in flight are unknown.
   const history::History& history() const { return history_; }
-  // The history with what the committed log reveals, which etcd's robustness tests use too. Unknown outcomes are
-  // resolved, and writes return when they were committed. With kAtCommit they also begin then, and operations change
-  // their positions. REQUIRES: idle().
+  // Returns the history, refined with the committed log as in etcd's robustness tests. Unknown outcomes are resolved,
+  // and writes return when they were committed. With kAtCommit they also begin then, which reorders the operations.
+  // REQUIRES: idle().
   enum class Writes : std::uint8_t { kAsCalled, kAtCommit };
   history::History ResolvedHistory(Writes writes) const;
 
-  // Throws Violation if a command was executed that a node had certainly refused.
+  // Throws Violation if a command was executed although it was reported as certainly not done.
   void CheckRefusals() const;
 
  private:
   struct Task {
-    const PlannedOperation* operation = nullptr;  // null: it closes a session
+    const PlannedOperation* operation = nullptr;  // null if the task closes a session
     SimTime begun;
-    std::optional<std::size_t> record = {};  // in history_
-    std::uint64_t call = 0;                  // in the trace, of an operation outside the history
+    std::optional<std::size_t> record = {};  // index into history_
+    std::uint64_t call = 0;                  // trace ID of an operation outside the history
     std::optional<kv::Transact> command = {};
     std::uint64_t attempts = 0;
     std::uint64_t unresolved = 0;  // attempts that may have had an effect
@@ -91,7 +91,7 @@ class Clients {
     bool opens_session = false;
     NodeId target;
     Beliefs believed;
-    // Its numbers in the history that are free. An operation of unknown outcome keeps its number for ever.
+    // Free client IDs for the history. An operation of unknown outcome keeps its ID forever.
     std::vector<std::int64_t> idle_numbers;
     std::deque<const PlannedOperation*> queue;
     std::list<Task> tasks;
@@ -106,7 +106,7 @@ class Clients {
     bool to_any_member = false;
     bool is_repeatable = true;
   };
-  // An operation that has ended with a command.
+  // A finished write operation.
   struct Write {
     std::optional<std::size_t> record;
     const PlannedOperation* operation;
@@ -116,7 +116,7 @@ class Clients {
 
   void StartProcess(Client& client);
   void StartNext(Client& client);
-  // Runs `body` as a task of the client's process. It returns whether it has succeeded.
+  // Runs `body` as a task of the client's process. `body` returns whether it succeeded.
   void Start(Client& client, const PlannedOperation* operation, std::function<bool(Task&)> body);
   void End(Client& client, const Task& task, bool has_succeeded);
 
@@ -125,14 +125,14 @@ class Clients {
   bool PerformRecorded(Client& client, Task& task, User& user);
   bool PerformUnrecorded(Client& client, Task& task, User& user);
   std::optional<std::string> Transact(Client& client, Task& task, kv::Transaction transaction);
-  // Numbers the task's command, if the client has a session.
+  // Fills `session` with the session ID and sequence number of the task's command, and returns it.
   v1::Session* JoinSession(Client& client, Task& task, v1::Session* session);
 
-  // Sends `rpc` until there is a response, which it returns, or the client gives up.
+  // Retries `rpc` until it succeeds. Returns the response, or nullopt if the client gives up.
   std::optional<std::string> Send(Client& client, Task& task, const Rpc& rpc);
   net::CallResult Attempt(Client& client, Task& task, const Rpc& rpc, NodeId target);
   bool ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from);
-  // Throws Violation if the task is of the liveness phase, and is late or has `failed`.
+  // Throws Violation if the task runs in the liveness phase, and is late or has `failed`.
   void CheckProgress(const Client& client, const Task& task,
                      const net::Error* failed = nullptr) const;
 

@@ -41,14 +41,14 @@ void LearnWhatIsThere(const Learning& learning) {
   }
 }
 
-// Fills in what the history says of an operation that changes one key.
+// Records the action and the key in the history. Returns the key.
 std::string Change(const Asking& asking, Action action) {
   asking.record.action = action;
   asking.record.key = KeyName(asking.operation.keys.front());
   return asking.record.key;
 }
 
-// The same, if it puts a value.
+// Like RecordKey(), and also records a unique value.
 std::string Write(const Asking& asking, Action action) {
   asking.record.value = asking.values.At(0);
   return Change(asking, action);

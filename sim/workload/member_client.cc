@@ -113,7 +113,7 @@ void MemberClient::SetPriority(NodeId id, bool clears) {
   if (clears || (listed != nullptr && listed->priority != 0 && random_.Chance(1, 4))) {
     request.set_priority(0);
   }
-  // Only addresses that will not change any more: the request may arrive late.
+  // Send only addresses that will not change again, because the request may arrive late.
   const SimNode& machine = *nodes_[id.value - 1];
   if (machine.has_started() && !machine.flags().etcd.has_value() && random_.Chance(1, 2)) {
     request.set_client_address(machine.addresses().client.ToString());

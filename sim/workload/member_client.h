@@ -1,6 +1,6 @@
-// An operator's requests to lockstep.v1.Cluster and to etcd's Cluster service. Each function blocks: it
-// repeats its request, at one running machine after another, until there is a definite response or
-// `go_on()` is false. Responses are judged (sim/check/membership/member_responses.h).
+// Sends an operator's requests to lockstep.v1.Cluster and etcd's Cluster service, and checks the responses
+// (sim/check/membership/member_responses.h). Each function blocks, and retries at one running machine after another
+// until it gets a definite response or `should_retry()` is false.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
@@ -27,38 +27,38 @@ namespace lockstep::sim {
 
 class MemberClient {
  public:
-  // REQUIRES: everything named outlives this.
+  // REQUIRES: all referenced objects outlive this.
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
                const Judge& judge, const LivenessPhase& liveness, Process& process,
                RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& story,
                const Random& random, std::function<bool()> go_on);
 
-  // Whether the next request is to use etcd's API.
+  // Decides randomly whether the next request uses etcd's API.
   bool DrawEtcd();
 
   void Remove(NodeId id);
   void Promote(NodeId id);
   void Replace(NodeId leaving, NodeId id);
   void Demote(NodeId id);
-  // Sets a drawn priority, or else 0.
+  // Sets a random priority, or 0 if `clears`.
   void SetPriority(NodeId id, bool clears);
   void TransferLeadership(NodeId id);
-  // Sends one MemberAdd for the machine that is to be node `id`. True: it has succeeded.
+  // Sends one MemberAdd for the machine that will be node `id`. Returns whether it succeeded.
   bool TryAdd(NodeId id, const std::string& peer_address);
   void SetPeerUrl(NodeId id, const std::string& peer_address);
   // Sends one MemberAdd or MemberUpdate whose URLs no cluster may accept.
   void SendBadUrls(NodeId id);
-  // Makes the members in `group` voters and the others learners, in one step. No RPC asks for so much, so
-  // this goes straight to a node's dispatcher.
+  // Makes the members in `group` voters and the others learners, in one step. No RPC can express that, so the change
+  // goes directly to a node's dispatcher.
   void Reshape(std::uint64_t group);
 
   void Pause();
 
  private:
-  // Null if no machine runs.
+  // Returns null if no machine is running.
   const SimNode* PickMachine();
   net::CallResult CallOnce(const std::string& method, const google::protobuf::MessageLite& request);
-  // The last result.
+  // Retries CallOnce(), and returns the last result.
   net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request);
   void Change(const std::string& method, const google::protobuf::MessageLite& request, NodeId id,
               MemberResponses::Condition is_done);
@@ -75,7 +75,7 @@ class MemberClient {
   ProbeCounts& probes_;
   Random random_;
   const std::function<bool()> go_on_;
-  NodeId leader_;  // as the last response said; 0: not known
+  NodeId leader_;  // hint from the last response, or 0
 };
 
 }  // namespace lockstep::sim

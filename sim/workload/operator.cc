@@ -63,7 +63,7 @@ void Operator::Queue(const Task& task) {
   if (!is_busy_) {
     is_busy_ = true;
     world_.fault_free.Begins();
-    // In an event of its own: a node may be in the middle of its start.
+    // Start in a separate event, because a node may be in the middle of its start.
     process_.Post({}, [this] { process_.Start([this] { Run(); }); });
   }
 }
@@ -127,7 +127,7 @@ void Operator::Add(NodeId replaces) {
   while (!machine.has_started() && !machine.given_up()) {
     client_.Pause();
   }
-  // Otherwise nobody knows whether its ID was used.
+  // If the machine never started, it is unknown whether its ID was used.
   next_spare_ = machine.has_started() ? next_spare_.Next() : kNobody;
 }
 
@@ -135,7 +135,7 @@ void Operator::AddByUrl(SimNode& machine) {
   const NodeId id = machine.id();
   const std::string address = machine.addresses().peer.ToString();
   identities_.Expect(id, id);
-  // After a failure, the operator looks into the member list.
+  // After a failure, the operator checks the member list.
   while (!client_.TryAdd(id, address)) {
     added_in_doubt_.insert(id);
     client_.Pause();
@@ -145,7 +145,7 @@ void Operator::AddByUrl(SimNode& machine) {
   }
   if (random_.Chance(1, 8)) {
     added_in_doubt_.insert(id);
-    client_.TryAdd(id, address);  // by mistake: it must not add a second member
+    client_.TryAdd(id, address);  // an accidental retry must not add a second member
   }
   std::vector<server::Address> peers;
   for (const auto& [other, member] : judge_.committed_membership().members) {
@@ -170,8 +170,7 @@ void Operator::Rejoin(SimNode& machine) {
   };
   while (!successor.has_started() && may_succeed()) {
     if (machine.has_moved()) {
-      PublishAddress(
-          machine);  // as its warning asks: only the member at its own address is replaced
+      PublishAddress(machine);
     }
     client_.Pause();
   }
@@ -218,7 +217,7 @@ NodeId Operator::Removable(NodeId id) const {
   return has_id && !MayBeAddedAgain(id) ? id : kNobody;
 }
 
-// Those are the addresses that a first member certainly knows.
+// An initial member is certain to know only the addresses of the other initial members.
 bool Operator::HasOtherFounder(NodeId id) const {
   return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
     return each->id() != id && each->id().value <= Founders(settings_) && IsMember(each->id()) &&
@@ -226,7 +225,7 @@ bool Operator::HasOtherFounder(NodeId id) const {
   });
 }
 
-// While faults last, it may fail, or give a list of peers that is incomplete or wrong.
+// During the faults, a lookup may fail or return an incomplete or wrong list.
 absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& service) {
   const bool for_peers = service == net::kPeerService;
   std::vector<std::string> addresses;

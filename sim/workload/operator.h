@@ -1,8 +1,8 @@
-// Those who run the cluster: they add machines, remove, replace, promote and demote members, and transfer
-// leadership, while everything else goes on. They also run its name server.
+// The simulated operator. It adds machines, removes, replaces, promotes and demotes members, and transfers leadership,
+// concurrently with the workload. It also runs the cluster's name server.
 //
-// They do one task at a time, so that spare machines get their IDs in order. A task is given up after its
-// patience, except one that adds a machine or moves one: that may have happened already.
+// Tasks run one at a time, so that spare machines get their IDs in order. A task times out, unless it adds or moves a
+// machine: that may already have taken effect.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
 #define LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
@@ -30,7 +30,7 @@ using Nodes = std::vector<std::unique_ptr<SimNode>>;
 
 class Operator final : public NodeListener {
  public:
-  // REQUIRES: everything named outlives this.
+  // REQUIRES: all referenced objects outlive this.
   Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
            const LivenessPhase& liveness, Identities& identities, const Random& random,
            MachineContext world, story::TraceRecorder& story);
@@ -38,14 +38,14 @@ class Operator final : public NodeListener {
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
 
-  // `node` is the one that the request names, 0 if it names none; `group` as in Fault.
+  // Queues a task. `node` is its target, or 0. `group` is a bit set, as in Fault.
   void Ask(FaultKind kind, NodeId node, std::uint64_t group);
 
-  // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that
-  // cannot is replaced by that machine. This goes on after Heal().
+  // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that cannot is replaced
+  // by that machine. This continues after Heal().
   void GivenUp(const SimNode& node) override;
 
-  // Only repairs, and the addition or move that has begun, are still carried out.
+  // Cancels all tasks except repairs and an addition or move in progress.
   void Heal();
   // Sets the priority of one member back to 0, unless a task is in progress. REQUIRES: Heal() was called.
   void ClearPriority();
@@ -54,9 +54,9 @@ class Operator final : public NodeListener {
  private:
   struct Task {
     FaultKind kind;
-    NodeId node;  // that it names
+    NodeId node;
     std::uint64_t group = 0;
-    bool is_essential = false;  // Heal() does not end it
+    bool is_essential = false;  // Heal() does not cancel the task
   };
 
   void Queue(const Task& task);
@@ -71,9 +71,9 @@ class Operator final : public NodeListener {
   SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
   bool has_spare() const { return next_spare_.value <= nodes_.size(); }
   bool IsMember(NodeId id) const { return judge_.committed_membership().Find(id) != nullptr; }
-  // A late copy of the request that added it would add it again once it is removed, or has moved.
+  // Whether a delayed copy of the request that added `id` could add it again after its removal or move.
   bool MayBeAddedAgain(NodeId id) const;
-  // The ID to name in a request to remove `id`: one that nobody has, if that is not safe.
+  // Returns `id` if it is safe to remove, and otherwise an unused ID.
   NodeId Removable(NodeId id) const;
   bool HasOtherFounder(NodeId id) const;
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
@@ -90,8 +90,8 @@ class Operator final : public NodeListener {
 
   std::deque<Task> queue_;
   bool is_busy_ = false;
-  bool is_essential_ = false;  // the current task
-  Instant give_up_;            // the current request
+  bool is_essential_ = false;  // applies to the current task
+  Instant give_up_;            // for the current request
   NodeId next_spare_;          // beyond the last machine if none is left
   std::set<NodeId> added_in_doubt_;
   bool has_moved_ = false;

@@ -5,7 +5,7 @@
 namespace lockstep::sim {
 namespace {
 
-// How far a client's commands run ahead of the first one that is under way.
+// The maximum distance between a new command and the oldest one in flight.
 constexpr std::uint64_t kWindow = 512;
 
 }  // namespace

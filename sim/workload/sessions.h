@@ -1,6 +1,5 @@
-// The sessions that clients write in (core/kv/machine/sessions.h), as net::Client uses them
-// (net/client/session.h): which session and sequence a command gets, which replies nobody waits for
-// any more, and when the next command may begin.
+// The client side of a session, modeled on net/client/session.h. Assigns sequence numbers to commands, tracks which are
+// in flight, and limits how far they may run ahead.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SESSIONS_H_
 #define LOCKSTEP_SIM_WORKLOAD_SESSIONS_H_
@@ -16,10 +15,9 @@
 
 namespace lockstep::sim {
 
-// Of one client.
 class ClientSession {
  public:
-  // `is_used`: else the client writes without one. `closings` decides when a session is given back.
+  // If `is_used` is false, the client writes without a session. `closings` decides when it closes one.
   ClientSession(bool is_used, Random closings) : is_used_(is_used), closings_(closings) {}
 
   bool is_used() const { return is_used_; }
@@ -29,23 +27,21 @@ class ClientSession {
     session_ = session;
     last_sequence_ = 0;
   }
-  // The client forgets its session, and needs another for what it begins next.
+  // Drops the session without closing it. The next command needs a new one.
   void Forget() { session_.reset(); }
-  // It was told that nobody knows this session.
+  // Called when the cluster reports `session` as unknown.
   void Unknown(SessionId session);
-  // Whether the client is to give its session back now, whatever is under way in it, and go on with
-  // another. Returns that session, which it has forgotten.
+  // Occasionally drops the current session, even with commands in flight, and returns it for the caller to close.
   std::optional<SessionId> GiveBack();
 
-  // Puts the next command into the session, if one is used. REQUIRES: that is open.
+  // Returns the next command, with a sequence number if sessions are used. REQUIRES: !is_used() || is_open().
   kv::Transact Begin(kv::Transaction transaction);
-  // Whether the next command would run so far ahead of the first one under way that its reply might
-  // not be kept.
+  // Whether the next command would be so far ahead of the oldest one in flight that its response might not be kept.
   bool IsFull() const;
 
-  // In whichever session, or in none.
+  // Marks `command` as finished. It may belong to any session, or to none.
   void Ends(const kv::Transact& command);
-  // The first sequence that is under way in the session of this command, which is itself.
+  // Returns the lowest sequence number in flight in the session of `command`. REQUIRES: `command` is in flight.
   std::uint64_t FirstBeside(const kv::Transact& command) const;
   bool IsOvertaking(const kv::Transact& command) const {
     return is_used_ && FirstBeside(command) < command.sequence;
@@ -54,7 +50,7 @@ class ClientSession {
  private:
   bool is_used_;
   Random closings_;
-  std::optional<SessionId> session_;  // for what is begun next: others may be under way in others
+  std::optional<SessionId> session_;  // for new commands; older ones may use earlier sessions
   std::uint64_t last_sequence_ = 0;
   std::set<std::pair<SessionId, std::uint64_t>> under_way_;
 };

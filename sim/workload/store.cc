@@ -1,5 +1,5 @@
-// Ranges, transactions, leases and compaction, through etcd's API. These have keys of their own, because a history
-// cannot describe keys that end with a lease.
+// Ranges, transactions, leases and compaction, through etcd's API. These use separate keys, because a history cannot
+// describe keys that expire with a lease.
 
 #include <iterator>
 #include <memory>
@@ -71,7 +71,7 @@ StoreRequest RevokeAny(User& user) {
   return CallOf("/etcdserverpb.Lease/LeaseRevoke", std::move(revoke));
 }
 
-// The first key after a random letter, so that each workload is as likely. The history has a delete of its own.
+// Deletes the first key after a random letter, so that each workload is equally likely. Spares the history's keys.
 StoreRequest DeleteAny(User& user) {
   const ModelStore::Keys& keys = user.store().keys();
   const auto key = keys.lower_bound(
@@ -134,7 +134,7 @@ StoreRequest InspectStore(User& user) {
       return CallOf("/etcdserverpb.Lease/LeaseTimeToLive", std::move(request));
     }
     default: {
-      // It is serializable if all its operations are.
+      // A transaction is serializable if all its operations are.
       const bool is_serializable = user.operation.consistency == Consistency::kSerializable;
       pb::TxnRequest txn = DrawTxn(user, /*writes=*/false, is_serializable ? 0 : 2);
       for (auto* const branch : {txn.mutable_success(), txn.mutable_failure()}) {

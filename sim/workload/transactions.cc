@@ -1,4 +1,4 @@
-// Several keys at once: transactions with and without a condition.
+// Multi-key transactions, with and without a condition.
 
 #include "sim/workload/actions.h"
 
@@ -7,7 +7,7 @@ namespace {
 
 using Kind = history::Step::Kind;
 
-// Puts or deletes a key, as the transaction and as the history have it.
+// Adds a put or a delete to both the transaction and its history record.
 void Write(const Asking& asking, std::size_t position, kv::Transaction& transaction) {
   const std::string key = KeyName(asking.operation.keys[position]);
   if (position > 0 && asking.random.Chance(1, 5)) {
@@ -31,7 +31,7 @@ std::variant<Read, kv::Transaction> Transaction(const Asking& asking) {
     Write(asking, i, transaction);
   }
   if (asking.random.Chance(1, 3)) {
-    // What an operation sees of the ones before it.
+    // Test that an operation sees the earlier writes of its transaction.
     const std::string value = asking.values.At(asking.operation.keys.size());
     transaction.then.emplace_back(kv::Put{first, value});
     record.steps.push_back({.kind = Kind::kWrite, .key = first, .value = value});
@@ -45,7 +45,7 @@ std::variant<Read, kv::Transaction> Transfer(const Asking& asking) {
   history::Operation& record = asking.record;
   record.action = history::Action::kCondTxn;
   kv::Transaction transaction;
-  // That the first key has this value, or that it is absent.
+  // The condition is that the first key still has its last seen value, or is still absent.
   const std::string first = KeyName(asking.operation.keys.front());
   const history::Value expected = asking.believed[asking.operation.keys.front()];
   kv::Condition condition;

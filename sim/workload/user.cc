@@ -34,7 +34,7 @@ NodeId User::DrawMember() {
   if (world.liveness.is_active()) {
     return world.liveness.DrawTarget(random);
   }
-  // A replay is over too soon to be met by chance.
+  // Prefer members that are replaying their log, a state too brief to hit by chance.
   for (const std::unique_ptr<SimNode>& each : world.nodes) {
     if (each->running() &&
         each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
@@ -44,7 +44,7 @@ NodeId User::DrawMember() {
   }
   NodeId member{1 + random.Below(world.nodes.size())};
   while (node(member).successor() != NodeId()) {
-    member = node(member).successor();  // it has repaired itself
+    member = node(member).successor();  // the node was repaired under a new ID
   }
   return member;
 }
@@ -96,7 +96,7 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
                                google::protobuf::Message* response) {
   CountCall();
   const CallStart start = Begin(member);
-  // A short deadline reaches the replica.
+  // Some deadlines are short enough to expire inside the replica.
   const Instant deadline =
       OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
   has_short_deadline_ = deadline < Deadline();

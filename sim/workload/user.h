@@ -1,5 +1,5 @@
-// A user of the cluster's gRPC APIs. It runs one script, as a task of its client's process: it sends requests to
-// the real services, and judges each response by what is committed. A script ends by its own deadlines.
+// A user of the cluster's gRPC APIs. It runs one script as a task of its client's process: it sends requests to the
+// real services, and checks each response against the committed data. A script must set its own deadlines.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USER_H_
 #define LOCKSTEP_SIM_WORKLOAD_USER_H_
@@ -31,7 +31,7 @@
 
 namespace lockstep::sim {
 
-// What all users of a world share.
+// The state that all users of a run share.
 struct UserWorld {
   const Plan& plan;
   const std::vector<std::unique_ptr<SimNode>>& nodes;
@@ -41,26 +41,26 @@ struct UserWorld {
   const Judge& judge;
   ProbeCounts& probes;
   story::TraceRecorder& story;
-  std::uint64_t users = 0;  // so far
-  // For Users::DescribeLateWatch(), by the number of the user.
+  std::uint64_t users = 0;  // number created so far
+  // Callbacks for Users::DescribeLateWatch(), by User::number.
   std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
 
-  std::vector<LeaseId> leases = {};                   // that users were granted
-  std::set<std::string> refused_values = {};          // of puts that certainly had no effect
+  std::vector<LeaseId> leases = {};                   // granted to scripts
+  std::set<std::string> refused_values = {};          // values of puts that certainly had no effect
   std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
-  std::set<std::string> values_put_once = {};         // of the library's writes
+  std::set<std::string> values_put_once = {};         // values written through the client library
   std::uint64_t snapshots = 0;                        // requested in the liveness phase
   bool is_importing = false;
-  std::set<std::int64_t> imported_leases = {};  // their IDs in the target
+  std::set<std::int64_t> imported_leases = {};  // IDs in the import's target
 };
 
-// A call, and what was committed when it began.
+// The state of the member and of the cluster when a call began.
 struct CallStart {
   SimTime time;
   NodeId member;
-  std::uint32_t life = 0;  // of the member
+  std::uint32_t life = 0;
   Revision revision;
-  bool has_latest_version = false;  // the cluster
+  bool has_latest_version = false;  // the latest cluster version was committed
 };
 
 template <class Response>
@@ -83,11 +83,11 @@ class User {
   const PlannedOperation& operation;
   Random random;
   const std::uint64_t number;  // unique in the run
-  // The first letter of the keys that it draws.
+  // The first letter of the keys that DrawKey() returns.
   char key_prefix;
-  // The call of the client library that has returned last, by its number in the trace; 0: none.
+  // The trace ID of the last client library call that returned, or 0.
   std::uint64_t library_call = 0;
-  // The same of the last fault that was injected into the library's connections, a note.
+  // The trace ID of the last fault injected into the library's connections, or 0.
   std::uint64_t library_fault = 0;
 
   const Settings& settings() const { return world.plan.settings; }
@@ -99,18 +99,17 @@ class User {
     return world.scheduler.now() < SimTime{} + Microseconds(settings().fault_phase_us);
   }
 
-  // ---- Draws
+  // ---- Random choices
 
   NodeId DrawMember();
   std::string DrawKey();
   bool OneIn(std::uint64_t n) { return random.Chance(1, n); }
-  // Up to `max`.
   Duration DrawTime(Duration max) { return {random.Between(0, max.ns)}; }
-  // Near the current revision: mostly of the past, sometimes of the future.
+  // Returns a revision near the current one: usually past, sometimes future.
   std::int64_t DrawRevision();
-  // Mostly one that a user was granted, and that may have expired. Operations outside scripts share four.
+  // Usually returns a recently granted lease, which may have expired. Operations outside scripts share four IDs.
   std::int64_t DrawLease();
-  // No other call of the run uses these.
+  // These return values that are unique in the run.
   std::string UniqueValue();
   std::int64_t UniqueLease();
 
@@ -126,30 +125,30 @@ class User {
     called.error = Classify(called.status, /*has_code=*/!method.starts_with("/v3"));
     return called;
   }
-  // Sometimes with the header that requires a leader.
+  // Opens a stream, sometimes with the header that requires a leader.
   std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
   // Whether the last Call() had that header.
   bool required_leader() const { return required_leader_; }
-  // False if the stream has ended, or `until` has passed.
+  // Returns false if the stream has ended or `until` has passed.
   static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);
-  // When a call that begins now is given up.
+  // Returns the deadline for a call that begins now.
   Instant Deadline() { return process.Now() + election_timeout() * 8; }
 
-  // ---- Oracles
+  // ---- Checks
 
   // Throws Violation. `sentence` follows "client 3 ". The evidence is `more` and the user's last call.
   [[noreturn]] void Fail(Property property, std::string_view sentence,
                          std::vector<Evidence> more = {}) const;
-  // Fails unless `holds`. `what` is about the call that began at `start`, and introduces `message`.
+  // Fails unless `holds`. The report names the call that began at `start`, then `what`, then `message`.
   void Require(bool holds, Property property, const CallStart& start, std::string_view what,
                const google::protobuf::Message& message) const;
-  // Checks who responded, and returns the header's revision. It must be committed and, if `is_linearizable`,
-  // not older than the call.
+  // Checks that the header names a member, and returns its revision. That revision must be committed and, if
+  // `is_linearizable`, not older than the call.
   Revision CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
                        bool is_linearizable) const;
   // Whether a header has the ID of a running node, its cluster ID and its current term.
   bool NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const;
-  // For an error that the request and the data do not explain: the state of the cluster must.
+  // Fails unless the state of the cluster explains `error`. Use it for errors that the request and the data do not.
   void CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
                         const google::protobuf::Message& request) const;
   template <class Response>
@@ -157,7 +156,7 @@ class User {
                         const google::protobuf::Message& request) const {
     CheckUnavailable(called.start, called.status, called.error, request);
   }
-  // Whether the call must succeed: the liveness phase has lasted since it began.
+  // Whether the call must succeed, because it ran entirely in the liveness phase on a healthy member.
   bool MustProgress(const CallStart& start) const {
     return world.liveness.Covers(start.time) && world.liveness.IsTarget(start.member);
   }
@@ -167,8 +166,8 @@ class User {
   bool MayLackSpace() const;
   // Whether a member may already be sending two snapshots in the liveness phase.
   bool MayHaveTooManySnapshots() const;
-  // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
-  // task: that member contradicts the model until its digest is compared.
+  // Runs `body`. Once a fault has altered a member's data, a Violation only ends the task, because that member
+  // contradicts the model until digests are compared.
   void RunTask(const std::function<void()>& body) const;
 
  private:
@@ -178,7 +177,7 @@ class User {
                            google::protobuf::Message* response);
 
   std::int64_t uniques_ = 0;
-  bool has_short_deadline_ = false;  // the last call
+  bool has_short_deadline_ = false;  // applies to the last call
   bool required_leader_ = false;
 };
 

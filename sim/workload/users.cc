@@ -28,7 +28,7 @@ Users::~Users() {
   }
 }
 
-// An application's client is used by the tasks of a process, and uses that process.
+// The killed process is kept, because the application's client still refers to it.
 void Users::Kill(std::size_t client) {
   clients_[client].process->Kill();
   if (application_.has_value()) {
@@ -39,7 +39,7 @@ void Users::Kill(std::size_t client) {
 
 void Users::CheckApplication() {
   application_->Check();
-  // What an action has left running, such as the renewal of a lease, would keep the run from ending.
+  // Background tasks left by an action, such as lease renewals, would keep the run from ending.
   const Plan& plan = world_.plan;
   if (world_.scheduler.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
       plan.operations.empty() || world_.scheduler.now() <= plan.operations.back().at ||
@@ -67,7 +67,7 @@ void Users::StartProcess(Client& client) {
 
 void Users::Begin(const PlannedOperation& operation) {
   const auto perform = [this, &operation](Process& process) {
-    // By its time, so that removing one operation from a plan does not change another.
+    // Seeded by the operation's time, so that removing one operation from a plan does not change another.
     User user(world_, process, operation,
               random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
     user.RunTask([&] {

@@ -1,4 +1,4 @@
-// All users of a world. Each client of the plan has a process, in which its users run (user.h).
+// Runs the workload scripts. Each client of the plan has a process, in which each script runs as a User (user.h).
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USERS_H_
 #define LOCKSTEP_SIM_WORKLOAD_USERS_H_
@@ -16,38 +16,38 @@ namespace lockstep::sim {
 
 class Users {
  public:
-  // REQUIRES: everything named outlives this.
+  // REQUIRES: all referenced objects outlive this.
   Users(UserWorld& world, Trace& trace, const Random& random);
   ~Users();
   Users(const Users&) = delete;
   Users& operator=(const Users&) = delete;
 
-  // The time of this operation of the plan has come.
+  // Starts an operation whose planned time has come.
   void Begin(const PlannedOperation& operation);
 
   // ---- Faults of one client. Pauses nest.
   void Pause(std::size_t client);
   void Resume(std::size_t client);
   void StepWallClock(std::size_t client, Duration by);
-  // Its process is killed, and another one starts.
+  // Kills the client's process and starts a new one.
   void Restart(std::size_t client);
 
-  // Describes a lasting watch that has not got an event up to `revision`; empty if there is none.
+  // Describes a long-lived watch that is missing an event up to `revision`. Returns an empty string if there is none.
   std::string DescribeLateWatch(Revision revision) const;
   void EndWatches() { watchers_.Kill(); }
 
-  // Whether every other script has ended.
+  // Whether all scripts have ended, except those that run until EndWatches().
   bool idle() const;
-  // When the last one ended.
+  // Returns when the last script ended.
   SimTime idle_since() const { return idle_since_; }
 
-  // To be called after each event. Throws Violation if an invariant of the application is broken.
+  // Must be called after each event. Throws Violation if an invariant of the application is violated.
   void Check() {
     if (application_.has_value()) {
       CheckApplication();
     }
   }
-  // The same at the end; and if a put that was refused has been executed, or one of the library twice.
+  // Runs the application's final check. Also throws if a refused put was executed, or a library put executed twice.
   void CheckEnd();
 
  private:
@@ -55,7 +55,7 @@ class Users {
     std::unique_ptr<Process> process;
     int pauses = 0;
     Duration wall_clock_error;
-    std::size_t scripts = 0;  // that have begun and not ended
+    std::size_t scripts = 0;  // number currently running
   };
 
   void StartProcess(Client& client);
@@ -68,7 +68,7 @@ class Users {
   std::uint64_t processes_ = 0;
   SimTime idle_since_;
   std::vector<Client> clients_;
-  std::vector<std::unique_ptr<Process>> killed_;  // in a run with an application
+  std::vector<std::unique_ptr<Process>> killed_;  // kept alive for the application
   std::optional<ApplicationRun> application_;     // last: it uses the processes
 };
 

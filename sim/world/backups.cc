@@ -16,7 +16,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr int kBackupsRestoredMax = 2;  // in a run: each costs as much as many starts
+constexpr int kBackupsRestoredMax = 2;  // per run: a restore costs as much as many starts
 
 // "backups/lockstep-TIME-rREVISION-ORIGIN.snapshot"
 struct BackupName {

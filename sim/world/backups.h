@@ -1,5 +1,5 @@
-// The scheduled backups that nodes write to their own disks (Settings::backup_interval_us): each restores the
-// committed data, holds all that was committed before the time in its name, and a healed cluster gets new ones.
+// Checks the scheduled backups that nodes write to their disks (Settings::backup_interval_us). Each must restore to
+// committed data and include everything committed before the time in its name. A healed cluster must write new ones.
 
 #ifndef LOCKSTEP_SIM_WORLD_BACKUPS_H_
 #define LOCKSTEP_SIM_WORLD_BACKUPS_H_
@@ -20,7 +20,7 @@ class World;
 
 class Backups {
  public:
-  // To be called after each event.
+  // Finds and checks new backups. Must be called after each event.
   void Look(const World& world, ProbeCounts& probes);
 
   // Whether each running member has written a backup after `since`. Throws Violation if that takes too long.
@@ -30,9 +30,9 @@ class Backups {
  private:
   void Check(const World& world, const SimNode& node, const std::string& path);
 
-  std::map<SimTime, Revision> committed_;  // since when
+  std::map<SimTime, Revision> committed_;  // revisions by commit time
   std::set<std::pair<NodeId, std::string>> seen_;
-  std::map<NodeId, SimTime> written_;  // when the latest of a node was seen
+  std::map<NodeId, SimTime> written_;  // when each node's latest backup was found
   SimTime next_listing_;
   int restores_ = 0;
 };

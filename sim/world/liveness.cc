@@ -56,7 +56,7 @@ std::string Conclusion(const World& world) {
   std::size_t all = 0;
   std::size_t left = 0;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    // Spares and removed nodes make no majority.
+    // Spares and removed nodes do not count toward a majority.
     if (members.members.empty() || members.Find(NodeId{i}) != nullptr) {
       ++all;
       left += world.node(NodeId{i}).given_up() ? 0 : 1;
@@ -72,7 +72,7 @@ std::string Conclusion(const World& world) {
          "\n";
 }
 
-// The most basic thing that has not recovered.
+// Describes the most basic condition that has not recovered.
 std::string FirstSymptom(const World& world) {
   if (world.Leader() == NodeId()) {
     return "there is no leader";
@@ -94,7 +94,7 @@ std::string FirstSymptom(const World& world) {
                       " under leader ", world.Leader().value);
 }
 
-// What clients wait for, and for each node that lags where it stopped getting on.
+// Returns the pending client operations, and the last applied entry of each lagging node.
 std::vector<Evidence> EvidenceOf(const World& world) {
   std::vector<Evidence> evidence = world.clients().Waiting();
   std::vector<Index> applied(world.node_count() + 1);

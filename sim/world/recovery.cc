@@ -1,4 +1,4 @@
-// The parts of World that run after the faults: the cluster catches up, and then serves the liveness phase.
+// The methods of World that run after the faults: the cluster catches up, and then serves the liveness phase.
 
 #include <algorithm>
 #include <array>
@@ -21,8 +21,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Whether a member has rejected it as being of another cluster. A node that was removed before it
-// learned the members' storage IDs gets no other response.
+// Whether a member has rejected `node` as belonging to another cluster. A node that was removed before it learned the
+// members' storage IDs gets no other response.
 bool IsToldThatItIsApart(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   return raft.committed_membership().membership.origin == Origin() &&
@@ -80,7 +80,7 @@ SimTime World::EndOfDelayedWork() const {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
-  // A write whose forwarding was lost unnoticed keeps its place until that times out, and there may be no other place.
+  // If a forwarded write is silently lost, it holds its admission slot, perhaps the only one, until it times out.
   if (const Settings& settings = plan_.settings;
       settings.tiny_thresholds == 2 ||
       settings.pending_requests_max < Settings().pending_requests_max) {
@@ -94,13 +94,13 @@ SimTime World::EndOfDelayedWork() const {
 
 void World::CatchUp() {
   const SimTime since = EndOfDelayedWork();
-  // Only a write shows a leader that its disk, or one of its quorum, is stalled.
+  // Only a write reveals to a leader that its own disk, or a disk in its quorum, is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
   constexpr std::size_t kWritesMax = 4;
   std::size_t writes_left =
       HasFault(plan_, FaultKind::kDiskStall) && !nemesis_.lasting().empty() ? kWritesMax : 0;
   bool must_write = writes_left > 0;
-  // The main clients expect no alarm. A script's time seeds its draws.
+  // The main clients do not expect alarms, so scripts write instead. Different times give them different seeds.
   static const auto kAlarms = [] {
     std::array<PlannedOperation, kWritesMax> alarms;
     for (std::size_t i = 0; i < alarms.size(); ++i) {
@@ -127,21 +127,21 @@ void World::CatchUp() {
       --writes_left;
       has_alarms ? users_.Begin(kAlarms[writes_left]) : clients_.Begin(kWrite);
     }
-    operators_.ClearPriority();  // so that nothing is a reason for another leader
+    operators_.ClearPriority();  // a priority could cause a leadership transfer
     RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 8 + 1));
     if (operations_begun_ == next_operation_ && users_.idle()) {
-      // Counted again for each operation: clients may have a queue of them.
+      // The time limit restarts for each operation, because clients may have many queued.
       CheckLiveness(*this, std::max({since, clients_.waiting_since(), users_.idle_since()}));
     }
   }
 }
 
-// To end them early excuses nothing: all nodes must then catch up, and serve the liveness phase.
+// Ending lasting faults early excuses nothing: all nodes must then catch up and serve the liveness phase.
 bool World::MayKeepLastingFaults() const {
   const LastingFaults& lasting = nemesis_.lasting();
   const NodeId leader = Leader();
   if (lasting.slowest_disk != Duration()) {
-    // Slow disks must elect a leader that commits, but are too slow for the clients' timeouts.
+    // With slow disks a leader must be elected and commit, but clients would time out.
     const raft::Node* const raft = leader == NodeId() ? nullptr : &node(leader).replica().node();
     return lasting.unhealthy.empty() &&
            (raft == nullptr || raft->log().TermAt(raft->commit_index()) != raft->current_term());
@@ -255,11 +255,11 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
   const raft::Membership& members = leader.committed_membership().membership;
   const raft::Member* member = members.Find(node.id());
   if (node.has_foreign_identity()) {
-    // It learns of its removal from the peers it knows, which may all have been replaced.
+    // The node learns of its removal from the peers it knows, which may all have been replaced.
     return node.given_up() || member == nullptr || IsStranded(node);
   }
   if (member == nullptr) {
-    // Who was removed learns it, unless it never heard of anybody.
+    // A removed node must learn of its removal, unless it never knew any member.
     return !node.running() || node.replica().node().membership().membership.members.empty() ||
            IsToldThatItIsApart(node);
   }
@@ -274,7 +274,7 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
          applied.value - checkpoint.value < node.config().checkpoint_entries;
 }
 
-// A bootstrap needs all first members, or one that knows how it has ended.
+// A bootstrap needs all initial members, or one that knows its outcome.
 bool World::IsStranded(const SimNode& node) const {
   if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
     return false;

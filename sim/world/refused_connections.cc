@@ -16,7 +16,7 @@ void RefusedConnections::Stops(const SimNode& node, bool /*power_cut*/) {
 }
 
 void RefusedConnections::MessageDone(const SimNode& node, const raft::Message& message) {
-  // Where heartbeats are often half an interval late, a leader only counts as healthy for those that trust it.
+  // If heartbeats are often half an interval late, false reports to several nodes could depose a healthy leader.
   const bool is_punctual = settings_.delay_spread_us * 4 <= settings_.heartbeat_interval_us &&
                            settings_.clock_drift_ppm <= 10'000;
   const bool has_faults = scheduler_.now() < SimTime{} + Microseconds(settings_.fault_phase_us);

@@ -1,5 +1,5 @@
-// Tells nodes that a peer refuses connections, as the transport of lockstepd does: after that peer's process has
-// ended and, with the setting fast_failover 2, also of peers that are well.
+// Notifies nodes that a peer refuses connections, as lockstepd's transport does after the peer's process has exited.
+// With the setting fast_failover 2, it also sends false reports about healthy peers.
 
 #ifndef LOCKSTEP_SIM_WORLD_REFUSED_CONNECTIONS_H_
 #define LOCKSTEP_SIM_WORLD_REFUSED_CONNECTIONS_H_

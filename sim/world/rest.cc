@@ -1,4 +1,4 @@
-// The parts of World that check the last phase of a run, in which no client sends a request.
+// The methods of World that check the last phase of a run, in which no client sends a request.
 
 #include <algorithm>
 #include <cstdint>
@@ -30,7 +30,7 @@ void World::CheckAtRest() {
   }
 }
 
-// Every user has finished, and all connections have had the time to end.
+// All users have finished, and their connections have had time to close.
 void World::CheckServicesAtRest() {
   const SimTime limit = now() + SettlingBound();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
@@ -49,7 +49,7 @@ void World::CheckRetention() {
   const Settings& settings = plan_.settings;
   const Duration timeout = Microseconds(settings.election_timeout_us);
   const Duration age = Microseconds(settings.history_age_us);
-  // To wait for a longer one would take much of a run's time.
+  // Waiting for a longer history age would dominate the run's time.
   const bool expires = age != Duration() && age <= timeout * 4;
   const Revision newest = judge_.reference().store().revision();
   const SimTime began = now();
@@ -112,7 +112,7 @@ void World::CheckQuietAtRest() {
   }
 }
 
-// Otherwise nodes that take themselves for corrupt could excuse the loss of the quorum.
+// Without this check, nodes that wrongly consider their files corrupt could excuse the loss of the quorum.
 void World::CheckFilesAreKept() const {
   const auto has_given_up = [](const auto& node) {
     return node->repairs() || node->has_lost_files();

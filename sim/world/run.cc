@@ -17,8 +17,8 @@
 namespace lockstep::sim {
 namespace {
 
-// The only real clock in the world: it times the run for the report. The thread's own time, so that
-// a busy machine does not make the simulator look slow.
+// The simulation's only real clock, which times the run for the report. It measures the thread's CPU time, so that a
+// busy machine does not make the simulator look slow.
 Duration ProcessorTime() {
   timespec time{};
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
@@ -33,7 +33,7 @@ std::string FirstNote(const Provenance& provenance) {
       provenance.command.empty() ? "" : "; to repeat: ", Printable(provenance.command));
 }
 
-// `recorder` may be null. Writes no page.
+// `recorder` may be null. Does not write the HTML report.
 RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* recorder) {
   const Duration begin = ProcessorTime();
   story::TextLines text(options.trace);
@@ -104,7 +104,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   return result;
 }
 
-// Cuts the first run off at the event that differs.
+// Also truncates `first` after the first event that differs.
 std::string DescribeDifference(const std::vector<story::Event>& second,
                                std::vector<story::Event>* first) {
   const std::optional<story::Divergence> difference = story::FirstDifference(*first, second);

@@ -16,7 +16,7 @@
 namespace lockstep::sim {
 namespace {
 
-// The streams of a plan's seed while it runs. plan/draw.cc uses others.
+// The random streams used while a plan runs. They differ from those of sim/plan/generate/draft.h.
 enum Stream : std::uint64_t {
   kNetwork = 1000,
   kNodes,
@@ -88,7 +88,7 @@ World::World(const Plan& plan, Trace& trace)
 }
 
 void World::Start() {
-  // What begins with the run is there before the nodes are: their first starts can fail too.
+  // Faults at time zero begin before the nodes start, so that first starts can fail too.
   for (; next_fault_ < plan_.faults.size() && plan_.faults[next_fault_].at == SimTime{};
        ++next_fault_) {
     BeginOrArm(plan_.faults[next_fault_]);
@@ -122,7 +122,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     RunUntil(now() + Milliseconds(100));
   }
   if (!MajorityIsLeft()) {
-    // Nothing will come right; what is left must still do no wrong.
+    // The cluster cannot recover, but the remaining nodes must still be safe.
     RunUntil(now() + Microseconds(20 * plan_.settings.election_timeout_us));
     clients_.GiveUp();
   } else {
@@ -135,7 +135,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
 }
 
 void World::CheckHistory() {
-  // The order of the log almost always fits, and leaves little to search.
+  // The log order is almost always a valid linearization, and leaves little to search.
   if (const auto quick = history::CheckLinearizability(
           clients_.ResolvedHistory(Clients::Writes::kAtCommit), {.explain = false});
       quick.ok() && quick->verdict == history::Verdict::kLinearizable) {
@@ -166,7 +166,7 @@ void World::Step() {
   trace_.Add(static_cast<std::uint64_t>(event.time.ns));
   trace_.Add(static_cast<std::uint64_t>(event.kind) << 32 | event.target);
   {
-    // Not in drills, which are faults.
+    // Buggify points must not fire in drills, which run in fault events.
     const bool is_of_cluster =
         event.kind == EventKind::kDeliver || event.kind == EventKind::kCallback;
     current_buggifier = is_of_cluster && !healed_ ? &buggifier_ : nullptr;

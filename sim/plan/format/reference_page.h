@@ -1,4 +1,4 @@
-// The reference of the plan format, from the tables that define it.
+// Generates the reference of the plan format from the tables that define it.
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_
@@ -7,7 +7,7 @@
 
 namespace lockstep::sim {
 
-// As Markdown. A test compares docs/simulator/plans.md with it.
+// Returns Markdown. A test compares it with docs/simulator/plans.md.
 std::string PlanReferencePage();
 
 }  // namespace lockstep::sim

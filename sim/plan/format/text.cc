@@ -21,7 +21,7 @@ constexpr char kFirstLine[] = "lockstep-plan 1";
 
 using LineWords = std::vector<std::string>;
 
-// What is wrong with the line at hand; caught by ReadPlan().
+// A parse error, caught by ReadPlan().
 struct BadLine {
   std::string why;
 };
@@ -37,7 +37,7 @@ Number ReadNumber(const std::string& text) {
   return number;
 }
 
-// Seconds with up to six decimals.
+// Parses seconds with up to six decimals.
 Duration ReadDuration(const std::string& text) {
   const std::size_t point = std::min(text.find('.'), text.size());
   const std::string decimals = text.substr(std::min(point + 1, text.size()));
@@ -57,7 +57,7 @@ std::vector<std::uint64_t> ReadNumbers(const std::string& text) {
   return numbers;
 }
 
-// The row of a table of faults, operations or settings.
+// Finds a row in the table of faults, operations or settings.
 template <class Rows>
 const auto& RowNamed(const Rows& rows, const char* noun, const std::string& name) {
   for (const auto& row : rows) {
@@ -68,7 +68,7 @@ const auto& RowNamed(const Rows& rows, const char* noun, const std::string& name
   throw BadLine{absl::StrCat("there is no ", noun, " \"", name, "\"")};
 }
 
-// The `name=value` words of a line. Every one must be asked for.
+// The `name=value` words of a line. ExpectNoMore() rejects any that were not consumed.
 class Arguments {
  public:
   explicit Arguments(const LineWords& words, std::size_t from) {
@@ -198,7 +198,7 @@ PlannedOperation ReadOperation(LineWords words) {
   return operation;
 }
 
-// Up to a comment, which begins a word.
+// Splits a line into words, up to the first that begins with '#'.
 LineWords WordsOfLine(const std::string& line) {
   LineWords words = absl::StrSplit(line, absl::ByAnyChar(" \t\r"), absl::SkipEmpty());
   const auto is_comment = [](const std::string& word) { return word.front() == '#'; };

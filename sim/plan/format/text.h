@@ -11,13 +11,12 @@
 
 namespace lockstep::sim {
 
-// The text from which ReadPlan() makes an equal plan. REQUIRES: Validate(plan) is empty, and its
-// faults and operations are in order of time.
+// Returns text that ReadPlan() parses into an equal plan.
+// REQUIRES: Validate(plan) is empty, and the faults and operations are sorted by time.
 std::string WritePlan(const Plan& plan);
 
-// The plan that `text` describes, valid and in order of time. Nullopt if it describes none, with
-// `error` naming the line and what is wrong with it. The plan may name `application`, or that of
-// sim/workload/scripts/counters.h if this is null.
+// Parses and validates a plan, and sorts it by time. On failure, returns nullopt and sets `error` to the line and the
+// cause. The plan may name `application` or, if that is null, the built-in CountersApplication().
 std::optional<Plan> ReadPlan(std::string_view text, std::string* error,
                              const Application* application = nullptr);
 

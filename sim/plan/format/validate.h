@@ -1,4 +1,4 @@
-// Whether a plan can be run.
+// Checks that a plan can be run.
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_VALIDATE_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_VALIDATE_H_
@@ -9,7 +9,7 @@
 
 namespace lockstep::sim {
 
-// Empty if `plan` can be run, else what is wrong with it, in words.
+// Returns an error message, or an empty string if `plan` is valid.
 std::string Validate(const Plan& plan);
 
 }  // namespace lockstep::sim

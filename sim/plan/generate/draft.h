@@ -1,5 +1,5 @@
-// A plan while it is being drawn, and the steps that draw.cc applies to it. Each step leaves faults and operations in
-// any order.
+// A plan under construction, and the steps that draw.cc applies to generate it from a seed. The steps leave faults and
+// operations unsorted.
 
 #ifndef LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
 #define LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::sim::generate {
 
-// The streams of a seed. Their numbers are part of what a seed means.
+// The independent random streams of a seed. Changing a number changes the plans that seeds generate.
 enum Stream : std::uint64_t {
   kShape = 1,
   kRaftSettings,
@@ -58,14 +58,14 @@ enum Stream : std::uint64_t {
 };
 
 struct Draft : Plan {
-  // The results of both are valid until the next call.
+  // Both overloads return a reference that is valid until the next call.
   Fault& Add(FaultKind kind, std::int64_t at_us, std::uint64_t node, std::int64_t lasts_us = 0) {
     return faults.emplace_back(Fault{.at = SimTime{} + Microseconds(at_us),
                                      .kind = kind,
                                      .node = node,
                                      .lasts = Microseconds(RowOf(kind).lasts ? lasts_us : 0)});
   }
-  // Draws the client and one key.
+  // Picks a random client and one random key.
   PlannedOperation& Add(ClientAction action, std::int64_t at_us, Random& random) {
     return operations.emplace_back(PlannedOperation{.at = SimTime{} + Microseconds(at_us),
                                                     .client = DrawClient(random),
@@ -82,14 +82,14 @@ struct Draft : Plan {
 
   // A dense plan has a shorter fault phase, with more faults and fewer operations in each second.
   bool is_dense = false;
-  bool is_benchmark = false;                // it has only the simplest operations and scenarios
-  std::vector<std::uint64_t> victims = {};  // the first members whose files may be corrupted
+  bool is_benchmark = false;                // only the simplest operations and scenarios
+  std::vector<std::uint64_t> victims = {};  // initial members whose files may be corrupted
 };
 
-// All that clients do. `seed` is the parent of all streams, here and below.
+// Adds the client operations. Here and below, `seed` is the parent of all streams.
 void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan);
 
-// Faults that matter only together, and runs about one subject.
+// Adds combinations of faults, and specializes some plans for one feature.
 void AddScenarios(const Random& seed, Draft& plan);
 
 // Draws how the cluster bootstraps and which API its operators use. Adds faults during the bootstrap, joins
@@ -99,11 +99,11 @@ void DrawMembership(Random random, Draft& plan);
 // In most plans, faults of a minority last through the liveness phase.
 void KeepMinorityFaulty(Random random, Draft& plan);
 
-// Replaces the plan's operations with the application's. The faults stay, and clients get more. Settings that would
-// change what the API promises get their defaults.
+// Replaces the plan's operations with the application's, and adds client faults. Resets the settings that would change
+// the API's guarantees.
 void TurnIntoPlanOf(const Application& application, Random random, Draft& plan);
 
-// Gives some runs a state machine and its clients, beside all else.
+// Adds the built-in state machine and its clients to some plans.
 void AddCounters(Random random, Draft& plan);
 
 }  // namespace lockstep::sim::generate

@@ -18,7 +18,7 @@ constexpr std::int64_t kShorter = 4;
 constexpr std::int64_t kDenser = 3;
 constexpr std::int64_t kQuieter = 2;
 
-// Of a plan for measuring: what the seed does not decide.
+// The parameters of a benchmark plan that do not come from the seed.
 struct Measured {
   std::int64_t nodes;
   std::int64_t operations_per_second;
@@ -31,7 +31,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   if (measured.has_value()) {
     settings.nodes = measured->nodes;
   }
-  // Half of the clusters change their members while all else goes on.
+  // Half of the clusters may get spare machines for membership changes.
   if (Random operators = seed.Child(kOperators); !measured.has_value() && operators.Chance(1, 2)) {
     settings.spares = std::min<std::int64_t>(operators.Between(0, 3), 9 - settings.nodes);
     settings.nodes += settings.spares;
@@ -97,7 +97,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   settings.sector_bytes = Pick(sectors, {512, 4096});
   settings.page_bytes = Pick(disk, {512, 1024, 4096});
   if (disk.Chance(1, 2)) {
-    // Longer than what a disk takes that only stalls now and then.
+    // This exceeds the occasional stalls configured above.
     settings.disk_stall_timeout_us = timeout * Pick(disk, {6, 12});
   }
 
@@ -124,7 +124,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
     settings.upgrade = 3;
   }
 
-  // Compaction comes by itself in half of the runs.
+  // Half of the runs have automatic compaction.
   Random store = seed.Child(kStore);
   settings.forward_permille = Pick(store, {0, 300, 1000});
   settings.history_age_us =
@@ -134,7 +134,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
 
   settings.watch_progress_us = timeout * Pick(store, {1, 5, 50});
   if (store.Chance(1, 8)) {
-    // About what the keys take, so that it is reached and released.
+    // The quota is close to the size of the keys, so that it is both reached and released.
     settings.data_bytes_max =
         settings.keys * (settings.value_bytes + 72) * Pick(store, {2, 3, 4}) / 2;
   }
@@ -169,7 +169,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   }
 
   Random snapshots = seed.Child(kSnapshots);
-  settings.snapshot_part_bytes = Pick(snapshots, {1, 1, 100, 1 << 20});  // 1: a row each
+  settings.snapshot_part_bytes = Pick(snapshots, {1, 1, 100, 1 << 20});  // 1: one row per chunk
   const std::int64_t in_a_timeout = Pick(snapshots, {20'000, 100'000, 32 << 20});
   settings.snapshot_bytes_per_second = in_a_timeout * 1'000'000 / timeout;
   settings.snapshot_kept_us = settings.snapshot_timeout_us * Pick(snapshots, {1, 3, 20});
@@ -186,7 +186,7 @@ std::vector<ClockError> DrawClocks(const Settings& settings, Random random) {
     ClockError clock;
     clock.offset = Microseconds(random.Between(0, 3'600'000'000));
     if (random.Chance(1, 8)) {
-      // It has run for so long that milliseconds or microseconds stop fitting into 32 bits.
+      // The uptime in milliseconds or microseconds overflows 32 bits during the run.
       const std::int64_t limit = std::int64_t{1} << 31;
       clock.offset = Microseconds(Pick(random, {limit, 2 * limit, 1000 * limit, 2000 * limit}) -
                                   random.Between(0, settings.fault_phase_us));
@@ -197,7 +197,7 @@ std::vector<ClockError> DrawClocks(const Settings& settings, Random random) {
   return clocks;
 }
 
-// First members whose files may be damaged: within the budget a minority.
+// Picks the initial members whose files may be corrupted. Within the fault model they are a minority.
 std::vector<std::uint64_t> DrawVictims(const Settings& settings, Budget budget, Random random) {
   std::vector<std::uint64_t> victims;
   for (std::int64_t id = 1; id <= settings.nodes - settings.spares; ++id) {
@@ -212,7 +212,7 @@ std::vector<std::uint64_t> DrawVictims(const Settings& settings, Budget budget, 
   return victims;
 }
 
-// Draws single faults of the kind that it is asked for.
+// Generates single faults of a given kind.
 class FaultDraw {
  public:
   FaultDraw(const Settings& settings, const std::vector<std::uint64_t>& victims, Random random)
@@ -226,7 +226,7 @@ class FaultDraw {
       fault.node = random_.Chance(1, 2) ? kCurrentLeader : 1 + random_.Below(nodes);
     }
     if (row.corrupts_files) {
-      // A majority that starts anew is a cluster of its own, and nobody could tell.
+      // A majority that restarts empty would form a separate cluster, undetectably.
       fault.node = victims_[random_.Below(kind == FaultKind::kStartAnew ? Minority(settings_)
                                                                         : victims_.size())];
     }
@@ -250,7 +250,7 @@ class FaultDraw {
   }
 
  private:
-  // Times around a timeout are where most depends on how long something lasts.
+  // Prefers durations near a timeout, where the behavior is most sensitive to them.
   std::int64_t DrawLength(FaultKind kind) {
     const std::int64_t timeout = settings_.election_timeout_us;
     if ((kind == FaultKind::kDiskStall || kind == FaultKind::kStateStall) && random_.Chance(1, 3)) {
@@ -269,14 +269,14 @@ class FaultDraw {
   Random random_;
 };
 
-// What operators ask for, each as likely as it is listed.
+// Operator requests. Repeated entries are more likely.
 constexpr FaultKind kRequests[] = {FaultKind::kJoin,     FaultKind::kJoin,    FaultKind::kReplace,
                                    FaultKind::kReplace,  FaultKind::kLeave,   FaultKind::kDemote,
                                    FaultKind::kPromote,  FaultKind::kPromote, FaultKind::kTransfer,
                                    FaultKind::kTransfer, FaultKind::kReshape, FaultKind::kReshape,
                                    FaultKind::kPrefer};
 
-// Requests of operators, in place of a fault of each kind by itself: they only make sense together.
+// Adds one mixed sequence of operator requests, because the kinds make sense only in combination.
 void AddRequests(const Settings& settings, std::int64_t density, Random random,
                  std::vector<Fault>& faults) {
   if (!random.Chance(1, 2)) {
@@ -309,7 +309,7 @@ bool Possible(FaultKind kind, const Settings& settings, const std::vector<std::u
   if (row.in_company || (row.corrupts_files && victims.empty()) ||
       (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
       (kind == FaultKind::kStateStall &&
-       settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches that
+       settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches the default
       (row.is_beyond_model && budget == Budget::kWithin)) {
     return false;
   }
@@ -356,8 +356,8 @@ void AddFaults(const Settings& settings, FaultKind kind, std::int64_t mean_us,
   }
 }
 
-// Any probe may trigger any fault that the cluster must survive. Half of the draws are from the
-// states that are shortest, and from the faults that end a state at once.
+// Any probe may trigger any fault that the cluster must survive. Half of the choices come from the briefest states, and
+// from the faults that take effect immediately.
 void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fault>& faults) {
   using enum Probe;
   static constexpr Probe kShortStates[] = {
@@ -386,7 +386,7 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   }
 }
 
-// Lets some kinds of faults strike several machines at about the same time, as a common cause does.
+// Makes some kinds of faults hit several machines at about the same time, as a common cause would.
 void CorrelateFaults(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   std::vector<Fault> copies;
@@ -433,8 +433,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   const auto& victims = plan.victims = DrawVictims(plan.settings, budget, parent.Child(kVictims));
   for (const FaultRow& row : FaultRows()) {
     Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
-    // A node that is lost does nothing more: within the model seldom enough that most runs lose one
-    // or none.
+    // A lost node tests nothing more, so within the fault model most runs lose at most one.
     const bool damages = row.corrupts_files || row.is_beyond_model;
     const bool often = damages && budget == Budget::kBeyond;
     // Few plans have a backlog limit that a stall of state.db can reach.

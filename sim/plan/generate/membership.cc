@@ -1,4 +1,4 @@
-// How the machines of a drawn plan become members, and the faults that strike them on the way.
+// Generates how machines become members, and the faults that hit them meanwhile.
 
 #include <algorithm>
 
@@ -18,7 +18,7 @@ enum MembershipStream : std::uint64_t {
   kBackups
 };
 
-// About as many changes as a disk is asked for until a machine has joined.
+// The approximate number of disk changes until a machine has joined.
 constexpr std::int64_t kChangesInJoin = 100;
 
 // The first changes write the join record and the bootstrap state.
@@ -87,7 +87,7 @@ void LoseVolumes(Random random, Draft& plan) {
     CutStart(node, at_us + lasts_us / 2, random, plan);
   }
   if (random.Chance(1, 2)) {
-    // Its successor loses the volume too, perhaps before it is a voter.
+    // The node's successor loses its volume too, perhaps before it is a voter.
     const std::int64_t again_us =
         at_us + lasts_us + random.Between(0, 3 * settings.election_timeout_us);
     plan.Add(FaultKind::kLoseVolume, std::min(again_us, settings.fault_phase_us - 1),
@@ -100,7 +100,7 @@ void LoseVolumes(Random random, Draft& plan) {
 void DrawMembership(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   DisturbJoins(random.Child(kJoins), plan);
-  // A machine that was tried alone must stay intact.
+  // A machine that ran standalone must stay intact.
   const bool tries_alone = HasFault(plan, FaultKind::kTriedAlone);
   if (!tries_alone) {
     CauseRepairs(random.Child(kRepairs), plan);
@@ -118,7 +118,7 @@ void DrawMembership(Random random, Draft& plan) {
   if (settings.bootstrap == kBootstrapAsEtcd) {
     settings.node_tasks = 1;
   }
-  // A node whose disk forgets its join record would get the ID of a second spare.
+  // A node whose disk loses its join record would get the ID of a second spare.
   if (!tries_alone && !HasFault(plan, FaultKind::kLyingDisk)) {
     LoseVolumes(random.Child(kLostVolumes), plan);
   }

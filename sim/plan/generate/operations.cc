@@ -1,5 +1,4 @@
-// What the clients of a seed ask for. Each workload draws from a stream of its own, so that a new one leaves the others
-// as they are.
+// Generates client operations. Each workload has its own random stream, so that adding one does not change the others.
 
 #include <algorithm>
 #include <iterator>
@@ -76,7 +75,7 @@ void AddStoreOperations(std::int64_t at_us, std::int64_t end_us, std::int64_t co
   }
 }
 
-// Lets gets ask for other consistencies than the default, in most runs.
+// In most runs, gives some gets a weaker consistency than the default.
 void DrawConsistencies(Random random, Draft& plan) {
   using enum ClientAction;
   const auto permille = static_cast<std::uint64_t>(Pick(random, {0, 300, 600, 900}));
@@ -96,7 +95,7 @@ void DrawConsistencies(Random random, Draft& plan) {
   }
 }
 
-// Long histories, in some runs: many puts at once, several times in a row, and soon their compaction.
+// In some runs, builds a long MVCC history with several large transactions, and then compacts it.
 void AddLongHistories(Random random, Draft& plan) {
   using enum ClientAction;
   for (std::int64_t left = random.Chance(1, 4) ? Pick(random, {1, 2, 4}) : 0; left > 0; --left) {
@@ -108,19 +107,19 @@ void AddLongHistories(Random random, Draft& plan) {
   }
 }
 
-// Scripts of users of the gRPC APIs, in half of the runs. Each run has a mix of its own.
+// In half of the runs, adds a random mix of scripts that use the gRPC APIs.
 void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
   using enum ClientAction;
   if (random.Chance(1, 2)) {
     return;
   }
   const Settings& settings = plan.settings;
-  // Of the liveness phase's load. With one entry in flight, a cluster commits only about 700 in a second.
+  // The duration of the liveness phase's load. With one entry in flight, a cluster commits only about 700 a second.
   const std::int64_t span_us = 4 * std::max<std::int64_t>(settings.election_timeout_us, 500'000);
   for (const ActionRow& row : ActionRows()) {
     const ClientAction action = row.action;
     Random times = random.Child(static_cast<std::uint64_t>(action));
-    // Most other scripts judge what the KV requests have written.
+    // Most other scripts check the data that kEtcdKv writes.
     if (!row.is_script() || (action >= kAuthAdmin && action != kDoctor) ||
         (action != kEtcdKv && times.Chance(1, 2))) {
       continue;
@@ -135,7 +134,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
                                 Pick(times, {150'000, 500'000});
     for (std::int64_t at_us = times.Between(0, gap_us); at_us < end_us;) {
       plan.Add(action, at_us, times).keys = {0};
-      // Bursts make queues, and fill the limits of admission.
+      // Bursts build queues and reach the admission limits.
       const bool is_burst = times.Chance(queues ? 2 : 1, queues ? 3 : 5);
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
@@ -156,7 +155,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
 void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   using enum ClientAction;
   const Settings& settings = plan.settings;
-  // Work goes on for a moment after the faults end, so that recovery is seen under load.
+  // The load continues briefly after the faults end, so that recovery is tested under load.
   const std::int64_t moment_us = 4 * settings.election_timeout_us;
   const std::int64_t end_us = settings.fault_phase_us + moment_us;
   const std::int64_t phase_us = LivenessLoadBegins(settings).ns / 1000;
@@ -176,7 +175,7 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   AddLongHistories(store.Child(3), plan);
   AddScripts(end_us, seed.Child(kScripts), plan);
 
-  // Adds one of `counts` operations during the faults.
+  // Adds operations at random times in the fault phase. Their number is picked from `counts`.
   const auto scatter = [&](ClientAction action, Random random,
                            std::initializer_list<std::int64_t> counts) {
     for (std::int64_t left = Pick(random, counts); left > 0; --left) {
@@ -193,18 +192,18 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   scatter(kAdvanceRevision, store.Child(4), {0, 0, 2, 8});
   scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
   scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
-  if (settings.node_tasks != 0) {  // the health monitor ends streams
+  if (settings.node_tasks != 0) {  // the health monitor closes streams
     scatter(kIdleKeepAlive, store.Child(6), {0, 1, 3});
   }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
     scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
     plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still
     plan.settings.tiny_thresholds = 0;  // the model counts all keys for each page of a list
-  } else if (settings.pending_requests_max > 1) {  // else its read takes the only place
-    // It matters most where the budgets of reads and watches are small.
+  } else if (settings.pending_requests_max > 1) {  // a stalled read occupies one slot
+    // A stalled client matters most where the budgets of reads and watches are small.
     const bool has_small_budget = settings.large_read_bytes < Settings().large_read_bytes;
     scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1, has_small_budget, has_small_budget});
-    // A stalled client would keep the only place: the simulated ports do not reset an unread response.
+    // A stalled client would hold the only slot: the simulated ports do not reset an unread response.
     if (has_small_budget && !HasAction(plan, kStalledClient)) {
       plan.settings.exclusive_read_bytes = 20;
     }

@@ -1,5 +1,5 @@
-// Faults that matter only together, and runs about one subject. Drawn one by one they would hardly ever meet. Each
-// function decides whether a plan gets what it adds.
+// Combinations of faults that would hardly ever coincide by chance, and plans that focus on one feature. Each function
+// decides randomly whether it applies to a plan.
 
 #include <algorithm>
 #include <utility>
@@ -17,7 +17,7 @@ bool SetsClocks(FaultKind kind) {
   return kind == kClockJump || kind == kClockStepBack || kind == kClockStall || kind == kClockDrift;
 }
 
-// What clients write in a second, in bytes, if all goes well.
+// Estimates the clients' write rate without faults.
 std::int64_t BytesPerSecond(const Draft& plan) {
   const auto writes =
       std::count_if(plan.operations.begin(), plan.operations.end(),
@@ -26,12 +26,10 @@ std::int64_t BytesPerSecond(const Draft& plan) {
   return 2 * writes * plan.settings.value_bytes / seconds;  // some write two keys
 }
 
-// Links like those between sites, and values that fill them. Nothing is lost on the way, as on a
-// stream, but by the sender's own doing.
+// Simulates links between sites, with values that saturate them. Messages are dropped only by the sender's queue.
 void NarrowLinks(Random random, Draft& plan) {
   Settings& settings = plan.settings;
-  // As the server has them: timeouts that are shorter than what such a link needs for an append
-  // make anybody send again.
+  // Use the server's defaults: timeouts shorter than an append's transmission cause needless retransmissions.
   settings.heartbeat_interval_us = 100'000;
   settings.election_timeout_us = 1'000'000;
   settings.retransmit_timeout_us = 500'000;
@@ -40,16 +38,16 @@ void NarrowLinks(Random random, Draft& plan) {
   settings.disk_stall_timeout_us = 5'000'000;
   settings.value_bytes = Pick(random, {1'000, 8'000, 40'000});
   settings.link_bytes_per_second = std::max(2 * BytesPerSecond(plan), std::int64_t{400'000});
-  // The server's queue has room for more than any leader lets be under way.
+  // The server's queue holds more than any leader keeps in flight.
   settings.link_queue_bytes =
       std::max(Pick(random, {1 << 20, 8 << 20, 32 << 20}), 2 * settings.link_bytes_per_second);
   settings.tells_losses = 1;
-  // Who asks again sends all of it again: those who do so quickly fill any link.
+  // A retry resends the whole request, so quick retries saturate any link.
   settings.attempt_timeout_us = std::max(settings.attempt_timeout_us, std::int64_t{5'000'000});
   settings.patience_us = std::max(settings.patience_us, settings.attempt_timeout_us);
   if (random.Chance(1, 2)) {
     settings.delay_min_us = settings.election_timeout_us / Pick(random, {10, 5});
-    // One entry in each of these round trips is less than clients that retry add.
+    // One entry per round trip could not keep up with the clients' retries.
     settings.own_limits = 0;
   }
   settings.append_entries_max = 256;
@@ -60,12 +58,12 @@ void NarrowLinks(Random random, Draft& plan) {
   settings.snapshot_bytes_per_second = 32 << 20;
 }
 
-// A drill applies the log with the bounds of a server.
+// Drills apply the log with the default kv::Bounds.
 void RemoveDrills(Draft& plan) {
   std::erase_if(plan.faults, [](const Fault& fault) { return RowOf(fault.kind).is_drill; });
 }
 
-// A response holds one key of a script, and not many. Only scripts that can read in pages stay.
+// Limits a response to about one key. Removes the scripts that cannot paginate.
 void ShrinkResponses(Random random, Draft& plan) {
   if (plan.settings.upgrade != 0 || plan.settings.auth != 0 || !random.Chance(1, 6)) {
     return;
@@ -78,9 +76,8 @@ void ShrinkResponses(Random random, Draft& plan) {
   RemoveDrills(plan);
 }
 
-// Stops the clocks of some isolated leaders. A leader that is cut off deposes itself by its clock
-// (check-quorum, §6.2); one whose clock stands still goes on leading as far as it knows, and only
-// the quorum that each read asks for keeps it from answering with old data.
+// Stops the clocks of some isolated leaders. Such a leader cannot step down by check-quorum (§6.2), so only the quorum
+// round of each read keeps it from returning stale data.
 void StallSomeIsolatedLeaders(Random random, Draft& plan) {
   for (Fault fault : std::vector(plan.faults)) {
     if (fault.kind == kIsolate && fault.node == kCurrentLeader && random.Chance(1, 3)) {
@@ -90,21 +87,21 @@ void StallSomeIsolatedLeaders(Random random, Draft& plan) {
   }
 }
 
-// Cuts the power in the start that follows a failed sync. Such a start reads what the disk may
-// never have got, and only a power cut in the middle of it tells whether the node knows that.
+// Cuts the power during the start after a failed sync. That start reads data that may never have reached the disk, and
+// only a power cut reveals whether the node relies on it.
 void CutStartsAfterFailedSyncs(Random random, Draft& plan) {
   for (Fault fault : std::vector(plan.faults)) {
     if (fault.kind == kSyncError && random.Chance(2, 3)) {
       fault.kind = kCrashInStart;
-      fault.at = fault.at + Microseconds(fault.lasts.ns / 1000 * 3 / 4);  // it is down by then
+      fault.at =
+          fault.at + Microseconds(fault.lasts.ns / 1000 * 3 / 4);  // the node is down by then
       fault.amount = random.Between(1, 60);
       plan.faults.push_back(fault);
     }
   }
 }
 
-// Loses a node for good shortly before the faults end. With all nodes back somebody can always be
-// elected; some clusters have to come right without one.
+// Loses a node permanently just before the faults end, so that some clusters must elect a leader without it.
 void LoseOneAtTheEnd(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (plan.victims.empty() || !random.Chance(1, 5)) {
@@ -116,7 +113,7 @@ void LoseOneAtTheEnd(Random random, Draft& plan) {
            settings.election_timeout_us);
 }
 
-// Cuts the power in some nodes' first start, when files are made.
+// Cuts the power during some nodes' first start, while they create their files.
 void CutSomeFirstStarts(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (!random.Chance(1, 4)) {
@@ -131,8 +128,8 @@ void CutSomeFirstStarts(Random random, Draft& plan) {
   }
 }
 
-// Lets machines be clusters by themselves before they are started with the others. The others wait
-// until such a machine was made anew, so it must not be lost for good before.
+// Runs some machines as single-node clusters before they start with the others. The others wait until such a machine is
+// wiped, so it must not be lost permanently before that.
 void TrySomeAlone(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = Founders(settings);
@@ -149,10 +146,10 @@ void TrySomeAlone(Random random, Draft& plan) {
     const std::int64_t trial_us = settings.election_timeout_us * Pick(random, {1, 4, 10, 20});
     plan.Add(kTriedAlone, 0, node, trial_us).amount = Pick(random, {0, 1, 5, 50});
     if (random.Chance(1, 2)) {
-      // The others bootstrap before they meet it.
+      // The others bootstrap before they reach this node.
       plan.Add(kIsolate, 0, node, trial_us * 3 / 4);
       if (members >= 5) {
-        // And they get no origin before they have heard from all.
+        // They get no origin (cluster UUID) until they have heard from all members.
         plan.Add(kIsolate, 0, 1 + node % members, trial_us * 2);
       }
     }
@@ -169,7 +166,7 @@ void KeepOneAway(Random random, Draft& plan) {
   plan.Add(kIsolate, at_us, 1 + random.Below(plan.nodes()), settings.fault_phase_us);
 }
 
-// In some runs a member is away until it needs a snapshot, and is removed while it receives one.
+// In some runs a member is isolated until it needs a snapshot, and is removed while it receives one.
 void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (Founders(settings) < 3 || !random.Chance(1, 15)) {
@@ -181,7 +178,7 @@ void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
   settings.snapshot_kept_us = settings.snapshot_timeout_us;
   settings.snapshot_log_bytes_max = 512 << 20;
   if (random.Chance(1, 2)) {
-    plan.faults.clear();  // so that its leader stays
+    plan.faults.clear();  // keeps the leader stable
   }
   const std::uint64_t node = 1 + random.Below(Founders(settings));
   const std::int64_t leaves_us = random.Between(0, settings.fault_phase_us / 3);
@@ -193,8 +190,7 @@ void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
   }
 }
 
-// Keeps a node of the first release away while the cluster is founded, so that it can tell nobody
-// which commands it can read.
+// Isolates a node of an earlier release during the bootstrap, so that it cannot report which commands it supports.
 void KeepOneFromTheFounding(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = Founders(settings);
@@ -205,14 +201,14 @@ void KeepOneFromTheFounding(Random random, Draft& plan) {
   plan.Add(kIsolate, 0, node, settings.election_timeout_us * Pick(random, {5, 10, 20}));
 }
 
-// Makes some runs about leases: all clocks are as wrong as the bound just allows, and leadership is
-// challenged again and again while a lease may last.
+// Focuses some runs on leader leases: all clocks drift almost as far as the bound allows, and leadership is challenged
+// repeatedly while a lease may be valid.
 void DuelForLeases(Random random, Draft& plan) {
   if (!random.Chance(1, 8)) {
     return;
   }
   Settings& settings = plan.settings;
-  // In some only every other node promises anything.
+  // In some runs only every other node honors leases.
   settings.lease_reads = random.Child(0).Chance(1, 2) ? 2 : 1;
   settings.clock_drift_ppm = 110'000;
   for (ClockError& clock : plan.clocks) {
@@ -230,12 +226,11 @@ void DuelForLeases(Random random, Draft& plan) {
       plan.Add(kIsolate, at_us, kCurrentLeader, 2 * timeout);
       continue;
     }
-    // A minority is cut off from the leader, which is most likely one of those named here, and
-    // wants to be elected. All that it lacks is one who stands by the leader, until that starts
-    // anew and hears from it no more.
+    // A minority is cut off from the leader, which is probably one of the peers named here, and campaigns. It lacks
+    // only the vote of one follower, which then restarts and loses contact with the leader.
     const std::uint64_t last = settings.lease_reads == 2 ? 1 : random.Below(members);
     const std::int64_t restart_us = at_us + random.Between(timeout, 3 * timeout);
-    // Who lacks what was committed meanwhile is not elected: nobody writes.
+    // Pause the clients, because a candidate that misses committed entries cannot win.
     for (std::int64_t client = 0; client < settings.clients; ++client) {
       plan.Add(kClientPause, std::max<std::int64_t>(0, at_us - timeout / 4), 1,
                restart_us - at_us + timeout / 4)
@@ -249,9 +244,9 @@ void DuelForLeases(Random random, Draft& plan) {
   }
 }
 
-// Makes some runs about leaders that take many commands which they cannot commit, while the others
-// go on with few and compact their logs at once. Such a leader then gets a snapshot that ends
-// before its own log does, and the power is cut before the rest of that log is written over.
+// In some runs, isolated leaders accept many commands that they cannot commit, while the others commit a few and
+// compact their logs immediately. The old leader then receives a snapshot that ends before its own log does, and loses
+// power before the rest of that log is overwritten.
 void OvertakeLeaders(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (settings.nodes - settings.spares < 3 || !random.Chance(1, 10)) {
@@ -261,7 +256,7 @@ void OvertakeLeaders(Random random, Draft& plan) {
   settings.entries_retained = 0;
   settings.session_permille = 1000;
   settings.in_flight_max = 16;
-  settings.attempt_timeout_us = 20 * timeout;  // nobody brings the others the same commands
+  settings.attempt_timeout_us = 20 * timeout;  // no client retries at the other nodes
   for (std::int64_t at_us = random.Between(2 * timeout, 10 * timeout);
        at_us < settings.fault_phase_us; at_us += random.Between(10 * timeout, 40 * timeout)) {
     const std::int64_t back_us = at_us + random.Between(3 * timeout, 6 * timeout);
@@ -276,8 +271,8 @@ void OvertakeLeaders(Random random, Draft& plan) {
   }
 }
 
-// Leaves some runs with few faults that last long: some voters are cut off from some others all the
-// while, and a majority is not concerned. It must get on, and nobody may work in vain.
+// Gives some runs only a few long faults: partial partitions that leave a majority connected. That majority must make
+// progress without wasted work.
 void LetFaultsLast(Random random, Draft& plan) {
   if (!random.Chance(1, 6)) {
     return;
@@ -305,11 +300,11 @@ void LetFaultsLast(Random random, Draft& plan) {
   const std::int64_t lasts_us = settings.fault_phase_us / Pick(random, {1, 2, 4});
   for (std::int64_t at_us = Pick(random, {0, 6 * timeout}); at_us < settings.fault_phase_us;
        at_us += lasts_us) {
-    // The last ones after a turn of the table are those whom it strikes.
+    // The members are rotated by `turn`, and the last ones lose links.
     const std::uint64_t turn = random.Below(members);
     const std::uint64_t majority = members / 2 + 1;
     if (random.Chance(1, 2)) {
-      // Somebody prefers one of them, who may reach the leader and not much else.
+      // Raise the priority of one of them, which may reach the leader but few other nodes.
       plan.Add(kPrefer, at_us, 1 + (majority + turn) % members);
     }
     for (std::uint64_t i = majority; i < members; ++i) {
@@ -323,8 +318,8 @@ void LetFaultsLast(Random random, Draft& plan) {
   }
 }
 
-// Leaves some runs with one fault: from the start on, every sync of every node takes longer than an
-// election timeout. A leader must be elected, and commit, all the same.
+// Gives some runs a single fault: from the start, every sync of every node takes longer than an election timeout. A
+// leader must still be elected and commit.
 void SlowDownAllDisks(Random random, Draft& plan) {
   if (!random.Chance(1, 40) || plan.settings.link_bytes_per_second != 0) {
     return;
@@ -344,7 +339,7 @@ void SlowDownAllDisks(Random random, Draft& plan) {
   }
 }
 
-// Leaves some runs with backups with one fault: state.db is corrupted after the last write. In a busy cluster, a
+// Gives some runs with backups a single fault: state.db is corrupted after the last write. In a busy cluster, a
 // checkpoint would overwrite the page or find the corruption before a backup does.
 void CorruptIdleMember(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
@@ -361,16 +356,16 @@ void CorruptIdleMember(Random random, Draft& plan) {
   }
 }
 
-// Gives some runs in which faults narrow links a queue with room for a few messages only. Senders
-// then lose appends by their own doing, and must begin again where the hole is.
+// In some runs with narrow links, limits the send queue to a few messages. Senders then drop appends themselves, and
+// must resume at the gap.
 void ShortenQueues(Random random, Draft& plan) {
   if (HasFault(plan, kNarrowLink) && random.Chance(1, 3)) {
     plan.settings.link_queue_bytes = Pick(random, {500, 5'000});
   }
 }
 
-// Gives some runs users, roles and an administrator who changes them all the time. A few of these have no other
-// clients, and alarms.
+// Gives some runs users, roles and an administrator who keeps changing them. A few of these have alarms instead of the
+// other workloads.
 void AddUsers(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (settings.upgrade != 0 || !random.Chance(1, 5)) {
@@ -396,18 +391,18 @@ void AddUsers(Random random, Draft& plan) {
   }
 }
 
-// Gives some runs limits of requests, and bounds of sessions and replies, that their clients reach.
+// In some runs, lowers the limits of requests, sessions and responses so far that clients reach them.
 void ShrinkBounds(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (std::any_of(plan.operations.begin(), plan.operations.end(),
                   [](const PlannedOperation& each) { return RowOf(each.action).is_script(); })) {
-    ShrinkResponses(random.Child(0), plan);  // scripts expect the other limits of a server
+    ShrinkResponses(random.Child(0), plan);  // scripts need the other default limits
     return;
   }
   if (settings.own_limits == 2) {
     settings.own_limits = 3;
   }
-  // The first release applies other bounds.
+  // Release 0.1 applies different bounds.
   if (settings.upgrade != 0 || !random.Chance(1, 3)) {
     return;
   }
@@ -449,7 +444,7 @@ void AddScenarios(const Random& seed, Draft& plan) {
 }
 
 void KeepMinorityFaulty(Random random, Draft& plan) {
-  // Partial failures are the hard ones: the node still responds to some.
+  // Partial failures are the hardest: the node still responds to some peers.
   static constexpr FaultKind kKinds[] = {kCrash,   kPause,     kIsolate,   kOneWay,
                                          kOneWay,  kDiskStall, kDiskStall, kDiskStall,
                                          kCutLink, kCutLink,   kCutLink};
@@ -471,7 +466,7 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
                 .node = member(i),
                 .lasts = kForever};
     if (fault.kind == kCutLink && random.Chance(2, 3)) {
-      // So that the leader is the one with few links.
+      // Make the poorly connected node the leader.
       plan.Add(kTransfer,
                std::max<std::int64_t>(0, fault.at.ns / 1000 - settings.election_timeout_us / 2),
                fault.node);

@@ -30,7 +30,7 @@ class ApplicationTransport final : public net::StreamingTransport {
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
-    if (!process_.alive()) {  // destructors run when it is killed
+    if (!process_.alive()) {  // destructors run when the process is killed
       return {{.code = absl::StatusCode::kUnavailable,
                .text = "the process was killed",
                .was_sent = false}};
@@ -53,7 +53,7 @@ class ApplicationTransport final : public net::StreamingTransport {
                                         const net::CallParameters& parameters) override {
     return transport_.Open(address, method, parameters);
   }
-  // The name server makes no mistakes: a plan could not show them.
+  // Lookups never fail, because a plan could not show such a fault.
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string&, const std::string&,
                                                   Duration) override {
     std::vector<std::string> addresses;
@@ -103,8 +103,8 @@ class CommittedAt final : public Committed {
   mutable std::unique_ptr<StateMachine> machine_;
 };
 
-// What may explain the data at a revision: that revision, the previous versions of its first keys, and the latest
-// expiry of a lease.
+// Returns the events that may explain the data at `revision`: that revision, the previous versions of its first keys,
+// and the latest lease expiry.
 std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) {
   constexpr std::size_t kKeysShown = 2;
   std::vector<Evidence> evidence = {RevisionEvidence(revision)};

@@ -1,4 +1,4 @@
-// The part of a run that is an application's (sim/application.h): its actions, their clients, and its invariants.
+// Runs the actions of an Application (sim/application.h), owns their clients, and checks its invariants.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_
@@ -20,18 +20,18 @@
 
 namespace lockstep::sim {
 
-// Functions throw Violation.
+// Failures are thrown as Violation.
 class ApplicationRun {
  public:
-  // REQUIRES: the plan has an application; everything named outlives this.
+  // REQUIRES: the plan has an application, and all arguments outlive this.
   ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace);
 
-  // To be called by a task of the operation's process.
+  // Must be called from a task of `process`.
   void Perform(const PlannedOperation& operation, Process& process);
-  // Its process was killed. That must outlive this, for the workload may keep objects that use it.
+  // Reports that the client's process was killed. The process must outlive this: the workload may still refer to it.
   void Killed(std::size_t client);
 
-  // To be called after each event.
+  // Must be called after each event.
   void Check();
   void CheckEnd();
 
@@ -44,7 +44,7 @@ class ApplicationRun {
 
   net::Client& ClientOf(std::size_t client, Process& process);
   void Note(std::uint64_t client, const std::string& text);
-  // Calls the user's code. `who` names it, and `evidence` is what a failure would be about.
+  // Calls application code. If it fails, the report names `who` and includes `evidence`.
   void Call(const std::string& who, std::vector<Evidence> evidence,
             const std::function<void()>& code) const;
   void CheckTimeouts() const;
@@ -57,9 +57,8 @@ class ApplicationRun {
   std::map<std::size_t, std::unique_ptr<net::Client>> clients_;
   std::vector<std::unique_ptr<net::Client>> killed_clients_;
   const std::unique_ptr<Workload> workload_;  // after the clients, which it may use
-  std::map<std::uint64_t, Running>
-      running_;                      // by the number of their call, so the first is due first
-  std::deque<std::uint64_t> notes_;  // the latest
+  std::map<std::uint64_t, Running> running_;  // by call number, so the first is due first
+  std::deque<std::uint64_t> notes_;           // trace IDs of the latest notes
   std::size_t checked_changes_ = 0;
 };
 

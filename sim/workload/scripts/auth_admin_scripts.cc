@@ -15,13 +15,13 @@ namespace {
 
 using Action = kv::AuthChange::Action;
 
-// The password stands in the place of its hash.
+// The result's `password_hash` holds the plaintext password.
 kv::AuthChange DrawChange(User& user) {
   const ModelAuth& auth = user.world.judge.reference().auth();
   kv::AuthChange change{
       .user = DrawUserName(user), .role = DrawRoleName(user), .password_hash = DrawPassword(user)};
   if (!user.OneIn(8)) {
-    // What is missing for a cluster with users.
+    // Prefer the next step toward a cluster with authentication, users and roles.
     change.user = auth.is_enabled ? change.user : kv::kRoot;
     change.role = auth.is_enabled ? change.role : kv::kRoot;
     if (!auth.users.contains(change.user)) {
@@ -73,7 +73,7 @@ Request OfRole(const std::string& role) {
   return request;
 }
 
-// Without salts, and without what time changes.
+// Removes salts and tokens, which the model cannot predict.
 ModelAuth Comparable(ModelAuth auth) {
   auth.tokens.clear();
   for (auto& [name, each] : auth.users) {
@@ -96,7 +96,7 @@ void SendChange(User& user, AuthChecker& judge, const kv::AuthChange& change,
     user.CheckUnavailable(called, pb::AuthEnableRequest());
     return;
   }
-  // Some state has led to this result, and then to the state that the change makes of it.
+  // Some state during the call must explain the result. After a success, a later state must show the change.
   std::vector<ModelAuth> expected;
   const bool fits = judge.AnyDuringCall([&](const ModelAuth& auth) {
     ModelAuth after = auth;

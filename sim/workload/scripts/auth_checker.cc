@@ -73,7 +73,7 @@ void AuthChecker::ShowNothing() {
   user_.transport.headers() = {{kCommonNameHeader, kNoCertificate}};
 }
 
-// Beside root's certificate, which must not count then.
+// Root's certificate is presented too, and the token must take precedence.
 void AuthChecker::ShowToken(std::string token) {
   token_ = std::move(token);
   user_.transport.headers() = {
@@ -148,7 +148,7 @@ void AuthChecker::DrawIdentity() {
   if (user_.OneIn(10)) {
     return;
   }
-  // Not as an argument: compilers evaluate those in different orders.
+  // A separate statement, because compilers evaluate arguments in different orders.
   const std::string password = DrawPassword(user_);
   if (LogIn(DrawUserName(user_), password) && user_.OneIn(8)) {
     SpoilToken();
@@ -159,11 +159,11 @@ Index AuthChecker::Begin(NodeId member, bool is_local) const {
   if (!is_local) {
     return user_.world.judge.reference().last_index();
   }
-  // One that restarts goes back to its checkpoint until it has replayed its log.
+  // A restarted member falls back to its checkpoint until it has replayed its log.
   const Index own = user_.MustProgress(user_.Begin(member))
                         ? user_.node(member).replica().machine().applied_index()
                         : Index();
-  // A member waits for the entry of a token that it is shown.
+  // A member waits until it has applied the entry that issued the token.
   return credentials_.proof == Proof::kToken ? std::max(own, Index{credentials_.number}) : own;
 }
 

@@ -1,4 +1,4 @@
-// Who a user is, and whether what it was told fits the permissions that were committed during its call.
+// Holds a user's credentials, and checks responses against the permissions that were committed during each call.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
@@ -17,46 +17,46 @@ namespace lockstep::sim {
 
 inline constexpr Property kPermissionsHold = "permissions";
 
-// The few names and keys that all scripts share, so that they meet.
+// These pick from a few names and keys, so that scripts conflict.
 std::string DrawUserName(User& user);
 std::string DrawRoleName(User& user);
 std::string DrawPassword(User& user);
 std::string DrawGuardedKey(User& user);
 kv::KeyRange DrawGuardedKeys(User& user, bool may_be_open);
 
-// The error of authentication or of an alarm that has this text, in either API.
+// Returns the authentication or alarm error that has this text, in either API.
 std::optional<kv::CommandError> AuthErrorOf(const std::string& text);
-// Whether it is about the sender.
+// Whether `error` rejects the caller's credentials or permissions.
 bool IsDenial(std::optional<kv::CommandError> error);
 
 class AuthChecker {
  public:
-  // The user is root until it is told otherwise.
+  // The user starts as root.
   explicit AuthChecker(User& user) : user_(user) {}
 
   const kv::Credentials& credentials() const { return credentials_; }
 
-  // Each of these changes what the user's calls show from now on.
+  // These set the credentials that later calls present.
   void ShowCertificate(const std::string& common_name);
   void ShowNothing();
-  // False if the login has failed.
+  // Returns false if the login failed.
   bool LogIn(const std::string& name, const std::string& password);
-  // Keeps the form of the token, and makes it invalid. REQUIRES: LogIn() has succeeded.
+  // Makes the token invalid but keeps it well-formed. REQUIRES: LogIn() has succeeded.
   void SpoilToken();
-  // Any of them.
+  // Picks one of the above at random.
   void DrawIdentity();
 
-  // Before a call: the first state that it may be judged by. A member may judge by its own if `is_local`.
+  // Returns the index of the oldest auth state that may decide a new call. If `is_local`, `member` may use its own.
   Index Begin(NodeId member, bool is_local) const;
-  // Whether any state since then fits.
+  // Whether any auth state since index `first` satisfies `fits`.
   bool AnySince(Index first, const std::function<bool(const ModelAuth&)>& fits) const;
-  // Whether a login since then may have failed for its password.
+  // Whether a login since index `first` may have rejected this password.
   bool MayRejectPassword(Index first, const std::string& name, const std::string& password) const;
   // Throws Violation if the call has succeeded and was never permitted, or was denied without a reason.
   void Check(Index first, const CallStart& start, const net::CallStatus& status, const Needs& needs,
              const google::protobuf::Message& request) const;
 
-  // A call with that check.
+  // Calls a random member, and applies Check().
   template <class Response>
   Called<Response> Call(std::string_view method, const google::protobuf::Message& request,
                         const Needs& needs, bool is_local = false) {
@@ -80,7 +80,7 @@ class AuthChecker {
   Index first_;
 };
 
-// Sends the change and judges its result. Its `password_hash` is the password.
+// Sends `change` and checks the result. Its `password_hash` holds the plaintext password.
 void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change);
 
 }  // namespace lockstep::sim

@@ -30,7 +30,7 @@ Request WithKeys(const kv::KeyRange& keys) {
   return request;
 }
 
-// Adds an operation of any kind, and what it needs.
+// Generates a random operation, and adds the permissions that it requires to `needs`.
 void DrawOperation(User& user, int depth, pb::RequestOp* operation, Needs* needs) {
   const std::uint64_t kind = user.random.Below(depth > 0 ? 4 : 3);
   const bool wants_previous = user.OneIn(3);
@@ -126,7 +126,7 @@ void UseGuardedLease(User& user, AuthChecker& judge) {
     user.Require(may_read && inspect.keys(), kPermissionsHold, told.start,
                  "the user may not know the keys of", told.response);
   }
-  // The model judges these when their entries are applied.
+  // The model checks these requests when their entries are applied.
   put.set_key(DrawGuardedKey(user));
   user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
   pb::LeaseRevokeRequest revoke;
@@ -145,7 +145,7 @@ void UseGuardedLease(User& user, AuthChecker& judge) {
   user.Call<pb::LeaseRevokeResponse>(user.DrawMember(), "/etcdserverpb.Lease/LeaseRevoke", revoke);
 }
 
-// No event comes of a change that was made after the permission was revoked.
+// A watch must not deliver a change that was made after its permission was revoked.
 void WatchGuardedKeys(User& user, AuthChecker& judge) {
   const kv::KeyRange keys = DrawGuardedKeys(user, false);
   const Needs needs = {{Need::kRead, keys}};
@@ -209,7 +209,7 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
                                  static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
-      // The leases that an entry lets expire are revoked before its command is executed.
+      // Leases that expire at an entry are revoked before its command is executed.
       if (made > first && reference.SenderAt(made).found_revision.value >=
                               static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
@@ -232,7 +232,7 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
   }
 }
 
-// One user's reply, which holds a value, must not go to another one who repeats its sequence number.
+// A saved response, which holds a value, must not go to another user who repeats its sequence number.
 void BorrowSession(User& user, AuthChecker& judge) {
   v1::OpenSessionRequest open;
   open.set_time_to_live_ms(
@@ -280,7 +280,7 @@ void BorrowSession(User& user, AuthChecker& judge) {
   user.transport.headers() = own;
 }
 
-// None of these changes anything.
+// Calls one administrative method. None of these calls changes anything.
 void Operate(User& user, AuthChecker& judge) {
   constexpr std::uint64_t kNoMember = 99;
   const CallStart start = user.Begin(user.DrawMember());
@@ -391,7 +391,7 @@ void Inquire(User& user, AuthChecker& judge) {
   }
 }
 
-// It writes its own key, and reads those of all who wait.
+// A lock writes its own key, and reads the keys of all waiters.
 void TakeGuardedLock(User& user, AuthChecker& judge) {
   v3lockpb::LockRequest request;
   request.set_name("p");
@@ -404,7 +404,7 @@ void TakeGuardedLock(User& user, AuthChecker& judge) {
   }
 }
 
-// A simple token that is used within its TTL lives on.
+// Using a simple token within its TTL must renew it.
 void KeepTokenAlive(User& user, AuthChecker& judge) {
   const CallStart start = user.Begin(user.DrawMember());
   if (!judge.LogIn("root", "usual") || judge.credentials().proof != Proof::kToken) {

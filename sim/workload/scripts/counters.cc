@@ -42,7 +42,7 @@ class Counters final : public StateMachine {
     return Query("");
   }
 
-  // All counters, so that any wrong one shows.
+  // Returns all counters, so that any wrong one is detected.
   std::string Query(std::string_view query) const override {
     if (query == "!") {
       throw std::runtime_error("refused");
@@ -56,7 +56,7 @@ class Counters final : public StateMachine {
 
   RowChanges SaveRows() override { return std::exchange(changes_, {}); }
 
-  // Adds, so that a row that is loaded twice shows.
+  // Adds instead of assigning, so that loading a row twice is detected.
   void LoadRow(std::string_view key, std::string_view value) override {
     counts_[std::string(key)] += std::stoull(std::string(value));
   }
@@ -117,7 +117,7 @@ class CountersWorkload final : public Workload {
             "read-result", "a query misses the commands that were done before it");
   }
 
-  // An exception makes all nodes discard their instances, which several queries then load at once.
+  // An exception makes all nodes discard their instances, which several queries then reload concurrently.
   static void Reload(Actor& actor) {
     net::Client& client = actor.client();
     CheckOutcome(client.Apply(kName, "!c0"), "!c0", /*throws=*/true);

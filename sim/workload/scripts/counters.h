@@ -1,4 +1,4 @@
-// The application by which the seeds of lockstep-sim test how a user's state machine is hosted.
+// A built-in application with which lockstep-sim tests the hosting of user-defined state machines.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_COUNTERS_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_COUNTERS_H_

@@ -1,4 +1,4 @@
-// `lockstepctl doctor`, whose findings are compared with the true state of the world.
+// Runs `lockstepctl doctor`, and compares its findings with the true state of the cluster.
 
 #include <algorithm>
 #include <cstdint>
@@ -22,7 +22,7 @@ namespace {
 namespace ctl = server::ctl;
 namespace findings = ctl::findings;
 
-// Keeps the client from one address.
+// Blocks unary calls to one address.
 class Firewall final : public net::StreamingTransport {
  public:
   Firewall(net::StreamingTransport& transport, std::string blocked)
@@ -140,14 +140,14 @@ class DoctorVisit {
   void CheckDownMembersAreNamed() const {
     for (const auto& [id, member] : membership_.members) {
       if (WasDownThroughout(id)) {
-        // A leader with a slow clock, or with late messages, may believe that it still hears it.
+        // A leader with a slow clock or delayed messages may still consider the node reachable.
         Expect(Has(findings::kMemberUnreachable, id) || Has(findings::kClientPortUnreachable, id),
                absl::StrCat("node ", id.value, " was down throughout"));
       }
     }
   }
 
-  // Links come and go during a visit, so the truth is what the virtual network showed each follower as it responded.
+  // Links change while doctor runs, so this compares with the connections that each follower reported.
   void CheckBrokenLinksAreNamed() const {
     const v1::StatusResponse& view = *diagnosis_.survey.View();
     for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
@@ -171,7 +171,7 @@ class DoctorVisit {
     for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
       const std::uint64_t named = status->leader_id();
       if (named != 0 && diagnosis_.survey.Of(named) == nullptr && !WasDownThroughout({named})) {
-        return;  // nothing tells doctor that this node leads no more
+        return;  // doctor cannot know that this node has stopped leading
       }
     }
     if (!had_leader_ && terms_led_ == judge_.terms_led()) {
@@ -267,15 +267,15 @@ class DoctorVisit {
 
   User& user_;
   const Judge& judge_;
-  // The world when the visit began.
+  // The state of the cluster when doctor started.
   const CallStart start_;
   const raft::Membership membership_;
   const std::size_t terms_led_;
   const Index committed_;
-  std::set<std::pair<NodeId, std::uint32_t>> down_at_start_;  // with their lives
+  std::set<std::pair<NodeId, std::uint32_t>> down_at_start_;  // with their restart counts
   bool had_leader_ = false;
 
-  NodeId blocked_;  // 0: nobody
+  NodeId blocked_;  // 0: none
   ctl::Diagnosis diagnosis_;
 };
 

@@ -1,5 +1,5 @@
-// `lockstepctl import --from`, of the keys that other users write and while they do. A run that fails or is
-// killed leaves its target to the next one.
+// Runs `lockstepctl import --from` on keys that other users write concurrently. If an import fails or is killed, the
+// next one resumes it.
 
 #include <algorithm>
 #include <functional>
@@ -28,14 +28,14 @@ namespace ctl = server::ctl;
 
 constexpr Property kImportProperty = "import";
 
-// ---- One simulated cluster is both sides. The target's keys have a prefix and its leases other IDs, of which the
-// client knows nothing. Both sides share the revision, so the target cannot advance it.
+// ---- One simulated cluster is both source and target. The transport transparently adds a prefix to the target's keys
+// and maps its lease IDs. Both sides share the revision, so the target cannot advance it.
 
 constexpr std::string_view kTargetPrefix = "i/";
 
 std::string InTarget(const std::string& key) { return std::string(kTargetPrefix) + key; }
 
-// The ID under which the target has a lease of the source, and the reverse.
+// Maps a source lease ID to the target's, and vice versa.
 constexpr std::int64_t OtherSideOf(std::int64_t lease) {
   return lease == 0 ? 0 : lease ^ (std::int64_t{0x5A5} << 48);
 }
@@ -116,7 +116,7 @@ std::string TranslatedExecute(std::string_view bytes) {
 std::string Unchanged(std::string_view bytes) { return std::string(bytes); }
 
 struct Translation {
-  std::string_view method;  // the end of its path
+  std::string_view method;  // suffix of the method's path
   std::string (*request)(std::string_view);
   std::string (*response)(std::string_view);
 };
@@ -288,7 +288,7 @@ void CheckEqual(const User& user, const ctl::CopyResult& result, Revision end) {
         static_cast<std::uint64_t>(OtherSideOf(static_cast<std::int64_t>(key.lease.value)))};
     const std::optional<kv::KeyValue> copy = store.Find(InTarget(key.key), end);
     if (!copy.has_value() && lease != LeaseId() && !store.leases().contains(lease)) {
-      continue;  // it has expired since the last renewal
+      continue;  // the lease has expired since its last renewal
     }
     Require(
         user, copy.has_value() && copy->value == key.value && copy->lease == lease, kImportProperty,

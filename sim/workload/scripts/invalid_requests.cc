@@ -22,8 +22,8 @@ constexpr char kUnparsable[] = "\x0f\xff";  // a field of a wire type that does 
 
 struct InvalidRequest {
   const char* method;
-  // In protobuf's text format. LONG is a key above the member's limit, VALUE a value that nobody else
-  // writes, and CLUSTER the cluster's ID.
+  // The request in protobuf's text format. LONG stands for a key above the member's limit, VALUE for a unique value,
+  // and CLUSTER for the cluster ID.
   const char* text;
 };
 
@@ -75,7 +75,7 @@ constexpr InvalidRequest kInvalidRequests[] = {
     {"Cluster/TransferLeadership", "node_id: 9223372036854775808"},
 };
 
-// One method of each way in which requests are parsed.
+// One method for each code path that parses requests.
 constexpr const char* kParsingMethods[] = {
     "/lockstep.v1.Kv/Put",
     "/lockstep.v1.Kv/Execute",
@@ -143,7 +143,7 @@ void SendInvalidRequest(User& user) {
   const bool has_response = stream->Read(user.Deadline()).has_value();
   const net::CallStatus status =
       stream->status().value_or(net::CallStatus{.code = absl::StatusCode::kDeadlineExceeded});
-  // For what it cannot parse, etcd's API uses Internal, and its lock and election services use Unknown.
+  // For an unparsable request, etcd's API returns Internal, and its lock and election services return Unknown.
   const bool is_refused = status.code == absl::StatusCode::kInvalidArgument ||
                           (request == kUnparsable && (status.code == absl::StatusCode::kInternal ||
                                                       status.code == absl::StatusCode::kUnknown));

@@ -49,7 +49,7 @@ pb::Compare DrawCompare(User& user) {
       static_cast<pb::Compare::CompareResult>(user.random.Below(user.OneIn(10) ? 5 : 4)));
   compare.set_target(
       static_cast<pb::Compare::CompareTarget>(user.random.Below(user.OneIn(10) ? 6 : 5)));
-  // Mostly the operand of the target, and near to what the key has.
+  // The operand usually matches the target, and is close to the key's current state.
   const mvccpb::KeyValue key =
       ToProto(user.store().Find(compare.key(), user.store().revision()).value_or(kv::KeyValue()));
   const std::int64_t error = Pick(user.random, {0, 0, 1, -1});
@@ -115,7 +115,7 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
   }
   pb::TxnResponse response = called.response;
   response.clear_header();
-  // It has either created its revision, or changed nothing.
+  // The transaction either created the header's revision or changed nothing.
   const auto explains = [&](Revision before) {
     const EtcdExecution execution = Execute(request, store, before);
     const bool has_revisions =
@@ -179,7 +179,7 @@ bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start,
   });
 }
 
-// Sends a request with one operation by its own method, and judges it as a transaction.
+// Sends a single operation through its own method, and checks it as the equivalent transaction.
 template <class Response>
 void CallSingle(User& user, std::string_view method, const google::protobuf::Message& request,
                 const pb::TxnRequest& txn, Response* (pb::ResponseOp::*slot)()) {
@@ -276,7 +276,7 @@ void StreamRange(User& user) {
   }
   called.status = *stream->status();
   called.error = Classify(called.status);
-  // A scan may also lose its revision on the way. A serializable one may be of any revision.
+  // A scan's revision may be compacted midway. A serializable scan may use any revision.
   const Revision oldest = request.serializable() ? Revision{1} : called.start.revision;
   if ((!is_supported && called.status.code == absl::StatusCode::kUnimplemented) ||
       (called.error == EtcdError::kCompacted && chunks > 0 && !user.store().CanRead(oldest))) {
@@ -329,7 +329,7 @@ kv::KeyRange DrawKeys(User& user, bool may_be_open) {
     case 0:
       return {std::move(key), may_be_open ? std::string(kv::kNoEnd) : end};
     case 1:
-      return {std::move(key), user.DrawKey()};  // empty if that sorts first
+      return {std::move(key), user.DrawKey()};  // empty if the end sorts first
     case 2:
       return {key.substr(0, 1), end};
     default:
@@ -442,7 +442,7 @@ void CallKv(User& user) {
     CallCompact(user);
   } else {
     txn = DrawTxn(user, /*writes=*/kind >= 30, /*depth=*/2);
-    // Around the limit, which nested transactions share.
+    // Get close to the operation limit, which nested transactions share.
     for (std::int64_t more = user.OneIn(30) ? user.random.Between(124, 129) : 0; more > 0; --more) {
       txn.add_compare()->set_key("u");
     }

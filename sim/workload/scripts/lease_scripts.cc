@@ -13,20 +13,19 @@ namespace {
 constexpr Property kLeaseProperty = "etcd-api";
 constexpr std::int64_t kLeaseTtlMax = 9'000'000'000;
 
-// Its TTL in seconds; 0 if there is no such lease. No ID is granted twice, so a lease that is absent
-// stays so.
+// Returns the lease's TTL in seconds, or 0 if it does not exist. No ID is granted twice, so it cannot reappear.
 std::int64_t TtlOf(const User& user, std::int64_t id) {
   const auto& leases = user.store().leases();
   const auto found = leases.find({static_cast<std::uint64_t>(id)});
   return found == leases.end() ? 0 : found->second.time_to_live.ns / Seconds(1).ns;
 }
 
-// What the committed data says of a lease, after its name.
+// Returns the end of a sentence that describes a lease's committed state.
 std::string LeaseState(std::int64_t ttl) {
   return ttl == 0 ? " did not exist" : absl::StrCat(" existed with a TTL of ", ttl, " s");
 }
 
-// `words` are about the lease `id`. The evidence has its grant or last renewal, if it still exists.
+// Fails with `words`. The evidence includes the grant or last renewal of lease `id`, if it still exists.
 template <class... Words>
 [[noreturn]] void FailOnLease(const User& user, std::int64_t id, const Words&... words) {
   const auto found = user.store().leases().find({static_cast<std::uint64_t>(id)});
@@ -89,7 +88,7 @@ void AskTimeToLive(User& user) {
 }
 
 void ListLeases(User& user) {
-  std::vector<std::pair<std::int64_t, bool>> known;  // and whether each existed
+  std::vector<std::pair<std::int64_t, bool>> known;  // lease IDs, and whether each existed
   for (const LeaseId lease : user.world.leases) {
     const auto id = static_cast<std::int64_t>(lease.value);
     known.emplace_back(id, TtlOf(user, id) != 0);

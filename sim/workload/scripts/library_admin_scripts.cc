@@ -94,7 +94,7 @@ class Administrator {
 
   void Save() {
     std::string file;
-    std::string last;  // piece: the hash
+    std::string last;  // the last chunk is the hash
     const bool gives_up = user_.OneIn(4);
     const Instant end = user_.Deadline();
     user_.world.snapshots += user_.world.liveness.is_active() ? 1U : 0U;

@@ -20,7 +20,7 @@ net::CallStatus NoRoute() {
   return {.code = absl::StatusCode::kUnavailable, .text = "no route to host", .was_sent = false};
 }
 
-// Passes on so many responses, and breaks in place of the next.
+// Delivers the given number of responses, and then resets the connection.
 class BreakingStream final : public net::CallStream {
  public:
   BreakingStream(std::unique_ptr<net::CallStream> stream, std::uint64_t responses)
@@ -155,7 +155,7 @@ LibraryClient::LibraryClient(User& user, const Wrap& wrap)
     options.endpoints = connections_->endpoints;
   }
   options.call_timeout = election * 16;
-  // The shortest expires in a healthy cluster, until it has doubled often enough.
+  // The shortest timeout expires even in a healthy cluster, until it has doubled often enough.
   options.attempt_timeout = election * Pick(user.random, {1, 50, 200}) / 100;
   options.connect_timeout = election;
   options.backoff_min = election / 50;

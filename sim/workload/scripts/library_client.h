@@ -1,5 +1,5 @@
-// A net::Client in the simulator, with drawn options. Beside the faults of the world, it may meet members that
-// it cannot reach, members that lack lockstep.v1.Kv/Execute, and connections that break at the worst moment.
+// A net::Client in the simulator, with random options. In addition to the plan's faults, it may encounter unreachable
+// members, members without lockstep.v1.Kv/Execute, and connections that break just before a response.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_
@@ -20,17 +20,17 @@
 
 namespace lockstep::sim {
 
-// What a script has done that lets a call fail in a healthy cluster.
+// Reasons why a call may fail even in a healthy cluster.
 struct Excuses {
-  bool gives_up = false;  // with any error, also a deadline
-  bool cancels = false;   // long before the deadline
+  bool gives_up = false;  // the script accepts any error, including a timeout
+  bool cancels = false;   // the script cancels long before the deadline
   bool may_be_invalid = false;
-  bool needs_route = false;  // to a member that may be none of the endpoints
+  bool needs_route = false;  // the call needs a member that may not be an endpoint
 };
 
 class LibraryClient {
  public:
-  // Puts another transport between the client and the given one.
+  // Wraps the client's transport in another one.
   using Wrap = std::function<std::shared_ptr<net::StreamingTransport>(
       std::shared_ptr<net::StreamingTransport>)>;
 
@@ -55,28 +55,28 @@ class LibraryClient {
     CheckProgress(starts, outcome.error(), action, excuses);
     return outcome;
   }
-  // The script must call it last: a destructor must not wait while the process may be killed.
+  // Scripts must call this last, because a destructor must not block while the process may be killed.
   void Shutdown() { client_->Shutdown(); }
 
-  // From now on the client reaches nobody.
+  // Makes all members unreachable for this client.
   void Disconnect();
 
-  // The state of the world when a call begins.
+  // Captures the state of each endpoint at the start of a call.
   std::vector<CallStart> Begin() const;
-  // Whether nothing since long before `starts` explains a failure.
+  // Whether the endpoints and connections have been healthy since `starts`, so that nothing excuses a failure.
   bool IsHealthy(const std::vector<CallStart>& starts) const;
   // Throws Violation if a call has failed in a healthy cluster, or rejects a response. The errors that the data can
   // explain are left to the script.
   void CheckProgress(const std::vector<CallStart>& starts, const std::optional<net::Error>& error,
                      const char* what, Excuses excuses) const;
 
-  // How many responses the connections have lost on purpose.
+  // Returns the number of responses that were dropped on purpose.
   std::uint64_t losses() const;
 
  private:
   class Connections;
 
-  // As IsHealthy(), but whether or not its connections lose responses.
+  // Like IsHealthy(), but ignores whether the connections drop responses.
   bool IsClusterHealthy(const std::vector<CallStart>& starts) const;
   story::Call RecordBegin(const char* action, std::string_view subject);
   void RecordEnd(const story::Call& call, const char* action,

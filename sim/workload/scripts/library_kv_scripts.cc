@@ -32,7 +32,7 @@ EtcdError EtcdErrorOf(net::ErrorCause cause) {
     case net::ErrorCause::kResponseTooLarge:
       return EtcdError::kResponseTooLarge;
     default:
-      return EtcdError::kTransport;  // which needs no explanation
+      return EtcdError::kTransport;  // needs no explanation
   }
 }
 
@@ -51,7 +51,7 @@ class Write {
   }
 
   void Run() {
-    // Some give up while an attempt is in flight.
+    // Some calls time out or are canceled while an attempt is in flight.
     if (user_.OneIn(8)) {
       const Duration patience =
           user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 50}));
@@ -88,7 +88,7 @@ class Write {
                             .may_be_invalid = may_be_invalid});
   }
 
-  // False unless it is done.
+  // Returns whether the write succeeded.
   bool CheckOutcome(const std::optional<net::Error>& error) {
     if (!error.has_value() && library_.losses() > losses_) {
       user_.world.probes.Count(Probe::kLibraryWriteRetried);
@@ -271,7 +271,7 @@ void GetNatively(User& user, LibraryClient& library) {
   }
 }
 
-// The native methods that write no key.
+// Calls one of the native methods that write no key.
 void AskNatively(User& user, LibraryClient& library) {
   net::Client& client = library.client();
   const std::uint64_t choice = user.random.Below(6);
@@ -300,7 +300,7 @@ void AskNatively(User& user, LibraryClient& library) {
   }
 }
 
-// The events that a watch of one range is still owed.
+// The events that a watch of one range has yet to receive.
 class ExpectedEvents {
  public:
   ExpectedEvents(const User& user, kv::KeyRange keys, std::int64_t from)
@@ -328,7 +328,7 @@ class ExpectedEvents {
     owed_.pop_front();
   }
 
-  // Nullopt if nothing that is committed is owed.
+  // Returns nullopt if all committed events have been received.
   std::optional<Revision> NextRevision() {
     const ModelStore& store = user_.store();
     if (seen_ < store.revision()) {
@@ -385,7 +385,7 @@ class Watch {
   }
 
  private:
-  // False if the watch has ended.
+  // Returns false if the watch has ended.
   template <class Condition>
   bool ReceiveUntil(Instant end, const Condition& condition) {
     while (user_.process.Now() < end && !condition()) {
@@ -445,7 +445,7 @@ class Watch {
 void WriteWithLibrary(User& user) {
   LibraryClient library(user);
   {
-    // They share one session.
+    // The writers share one session.
     std::vector<std::unique_ptr<net::Task>> writers;
     for (std::int64_t left = Pick(user.random, {1, 1, 3}); left > 0; --left) {
       writers.push_back(user.process.Spawn("writer", [&user, &library] {

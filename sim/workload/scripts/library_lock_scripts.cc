@@ -1,4 +1,4 @@
-// Locks, elections and their leases through the client library. It stands in the same queues as the users of the
+// Locks, elections and their leases through the client library. These scripts share their queues with the users of the
 // lock and election services.
 
 #include <algorithm>
@@ -78,7 +78,7 @@ class Contender {
  private:
   bool Exists(const net::Lock& lock) const { return user_.store().keys().contains(lock.key()); }
 
-  // By an operator of the plan. That does not excuse an early expiry.
+  // Whether another operation of the plan may revoke the lease or delete the key. That excuses no early expiry.
   bool MayBeTakenAway(const net::LeaseKeeper& lease) const {
     return absl::c_any_of(user_.world.plan.operations,
                           [](const PlannedOperation& each) {
@@ -194,7 +194,7 @@ class Contender {
   const std::string value_;
   net::Election election_;
   Revision looked_at_;
-  std::vector<CallStart> turn_;  // when it became the first in the queue; empty if it is not
+  std::vector<CallStart> turn_;  // when this client became first in the queue, or empty
   bool is_forgotten_ = false;
 };
 

@@ -15,7 +15,7 @@ namespace {
 constexpr Property kOneHolder = "lock-exclusion";
 constexpr Property kElectionProperty = "etcd-api";
 
-// Opens a call that waits. With authentication, it may have root's token instead of its certificate.
+// Opens a blocking call. With authentication, it may present root's token instead of root's certificate.
 class WaitingCall {
  public:
   WaitingCall(User& user, std::string_view method, const google::protobuf::Message& request)
@@ -31,7 +31,7 @@ class WaitingCall {
     stream->CloseWrites();
   }
 
-  // The member has permitted the call. A change of users until now may have revoked the token before that.
+  // Records that the member has authorized the call. An earlier change of users may already have revoked the token.
   void NoteAccepted() {
     if (has_token_ && !std::exchange(is_accepted_, true)) {
       must_outlive_token_ = !judge_.AnySince(first_, [this](const ModelAuth& auth) {
@@ -40,7 +40,7 @@ class WaitingCall {
     }
   }
 
-  // Returns whether the call has ended for its token. That must not happen once it has been accepted.
+  // Returns whether the call failed because of its token, which must not happen once it has been accepted.
   bool CheckOutlivesToken(const google::protobuf::Message& request) const {
     const net::CallStatus status = *stream->status();
     if (!has_token_ || !IsDenial(AuthErrorOf(status.text))) {
@@ -71,10 +71,10 @@ class Waiter {
  public:
   Waiter(User& user, std::string name) : user_(user), name_(std::move(name)) {}
 
-  // Returns what to send: 0 lets the server grant a lease.
+  // Returns the lease ID for the request. With 0, the server grants a lease.
   std::int64_t DrawLease() {
     if (user_.OneIn(20)) {
-      lease_ = user_.UniqueLease();  // nobody has granted it
+      lease_ = user_.UniqueLease();  // a lease that does not exist
     } else if (!user_.OneIn(6)) {
       const std::int64_t id =
           user_.OneIn(2) ? 0 : user_.UniqueLease() * user_.random.Between(-1, 1);
@@ -87,7 +87,7 @@ class Waiter {
     return lease_;
   }
 
-  // True if the call has succeeded.
+  // Returns whether the call succeeded.
   bool Wait(std::string_view method, const google::protobuf::Message& request, EtcdError place_lost,
             google::protobuf::Message* response) {
     WaitingCall call(user_, method, request);
@@ -194,7 +194,7 @@ class Waiter {
       created_ = own->create_revision;  // the entry may have been in flight
     }
     if (created_ == Revision() || !HasPredecessor()) {
-      return;  // its turn may have come before the cancellation did
+      return;  // the lock may have been acquired before the cancellation
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
@@ -211,12 +211,12 @@ class Waiter {
   std::int64_t lease_ = 0;
   std::string key_;  // empty if the server chooses the lease
   CallStart start_;
-  Revision created_;        // of the key; 0: it was not seen
-  Revision turn_revision_;  // at which nobody was ahead; 0: not yet
+  Revision created_;        // create revision of the key; 0: not seen yet
+  Revision turn_revision_;  // when the key became first in the queue; 0: not yet
   SimTime turn_since_ = SimTime::Never();
 };
 
-// False: the holder dies, and its lease has to expire.
+// Returns false if the holder dies, so that its lease has to expire.
 bool Hold(User& user) {
   user.process.Sleep(user.DrawTime(user.election_timeout() * (user.OneIn(4) ? 5 : 1)));
   return !user.OneIn(8);
@@ -233,7 +233,7 @@ void Release(User& user, std::string_view method, const google::protobuf::Messag
   }
   const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
   const bool exists = user.store().Find(key, revision).has_value();
-  // The key may also be deleted by the end of its lease, or by an operator.
+  // The key may also be deleted by the expiry of its lease, or by an operator.
   const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
   const bool must_stay = !deletes && existed &&
                          !HasAction(user.world.plan, ClientAction::kDeleteAny) &&
@@ -419,7 +419,7 @@ void ObserveElection(User& user) {
     }
     return;
   }
-  // Whoever was elected two timeouts ago, and still is, must have been reported.
+  // A leader that has been elected for two election timeouts must have been reported.
   const Revision revision = user.store().revision();
   const std::optional<kv::KeyValue> elected = FirstInQueue(user, request.name(), revision);
   const auto is_reported = [&] {

@@ -14,13 +14,13 @@ namespace {
 
 constexpr Property kStatusProperty = "health-report";
 
-// Whether a maintenance call has to ask the replica for a permission. A member that has joined cannot know that
+// Whether a maintenance call needs the replica to check a permission. A member that has joined cannot know that
 // authentication is disabled until it has applied the entry that added it.
 bool MayCheckPermission(const User& user, NodeId member) {
   return user.settings().auth != 0 || member.value > Founders(user.settings());
 }
 
-// For calls that a member answers from its own state, whatever the cluster does.
+// Checks the status of a call that a member serves locally, whatever the cluster's state. Returns called.ok().
 template <class Response>
 bool IsAnswered(const User& user, const Called<Response>& called,
                 const google::protobuf::Message& request) {
@@ -93,7 +93,7 @@ void AskHash(User& user, NodeId member) {
                "Hash differs from an earlier hash of that revision", response);
 }
 
-// These have nothing to do here. They must respond as etcd does, and disturb nothing.
+// These methods have no effect in Lockstep. They must respond as etcd does.
 void CallWithoutEffect(User& user) {
   const NodeId member = user.DrawMember();
   const std::uint64_t kind = user.random.Below(3);
@@ -205,9 +205,9 @@ void SaveSnapshot(User& user) {
   stream->Write(request.SerializeAsString());
   stream->CloseWrites();
   const std::int64_t messages_max =
-      user.OneIn(5) ? user.random.Between(0, 3) : kMany;  // then the user leaves
+      user.OneIn(5) ? user.random.Between(0, 3) : kMany;  // then cancel
   std::string file;
-  std::string last;  // message: the hash
+  std::string last;  // the last message is the hash
   for (std::int64_t count = 0; count < messages_max; ++count) {
     pb::SnapshotResponse response;
     if (!User::Read(*stream, user.Deadline(), &response)) {

@@ -36,7 +36,7 @@ pb::WatchCreateRequest DrawWatch(User& user) {
   return create;
 }
 
-// The events that the watch is due from revision `next` to `last`.
+// Returns the events that the watch must receive for revisions [next, last].
 std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
                                           const pb::WatchCreateRequest& request, Revision next,
                                           Revision last) {
@@ -59,7 +59,7 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
         change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
     const std::optional<kv::KeyValue> previous =
         store.Find(change.key, change.id.revision.Previous());
-    // etcd gives none with the event that creates a key.
+    // etcd omits prev_kv from the event that creates a key.
     if (request.prev_kv() && previous.has_value() && event.kv().version() != 1) {
       *event.mutable_prev_kv() = ToProto(*previous);
     }
@@ -67,7 +67,7 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
   return events;
 }
 
-// Judges the responses on one stream.
+// Sends requests on one watch stream, and checks the responses.
 class WatchStream {
  public:
   explicit WatchStream(User& user)
@@ -98,8 +98,8 @@ class WatchStream {
     }
   }
 
-  // Creates `watches`, and serves them until the client has a reason or a whim to move. A slow client seldom reads
-  // during the faults. Returns the stream.
+  // Creates `watches`, and reads until the client must, or randomly decides to, switch members. A slow client seldom
+  // reads during the faults. Returns the stream.
   std::unique_ptr<net::CallStream> RunLasting(const std::vector<pb::WatchCreateRequest>& watches,
                                               bool is_slow) {
     is_lasting_ = true;
@@ -129,7 +129,7 @@ class WatchStream {
     return std::move(stream_);
   }
 
-  // The requests that continue its watches on another stream.
+  // Returns the requests that resume these watches on another stream.
   std::vector<pb::WatchCreateRequest> Resumptions() const {
     std::vector<pb::WatchCreateRequest> requests(creating_.begin(), creating_.end());
     for (const auto& [id, watch] : watches_) {
@@ -145,7 +145,7 @@ class WatchStream {
   struct Watch {
     pb::WatchCreateRequest request;
     Revision next;                         // the first revision whose events are missing
-    std::vector<mvccpb::Event> fragments;  // that have come of the next response
+    std::vector<mvccpb::Event> fragments;  // received so far for the next response
     bool is_cancelled = false;             // by the client
     bool is_compacted = false;
   };
@@ -176,7 +176,7 @@ class WatchStream {
     }
   }
 
-  // All that is committed now must arrive, and then a response to a progress request.
+  // All events committed so far must arrive, followed by a response to a progress request.
   void Drain() {
     const Revision committed = user_.store().revision();
     const auto is_complete = [&] {
@@ -250,7 +250,7 @@ class WatchStream {
       user_.Require(static_cast<std::uint64_t>(response.compact_revision()) >= watch.next.value,
                     kWatchProperty, start_, "the watch needs no compacted revision", response);
       watch.is_compacted = true;
-      if (is_lasting_ && !watch.is_cancelled) {  // it begins again with what is left of the history
+      if (is_lasting_ && !watch.is_cancelled) {  // restart at the compaction revision
         user_.world.probes.Count(Probe::kWatchOfCompacted);
         Cancel(found->first);
         watch.request.set_start_revision(response.compact_revision());
@@ -354,11 +354,12 @@ class WatchStream {
   std::unique_ptr<net::CallStream> stream_;
   std::deque<pb::WatchCreateRequest> creating_;
   std::map<std::int64_t, Watch> watches_;
-  Revision progress_;  // of the last response to a progress request
+  Revision progress_;  // revision of the last response to a progress request
   bool is_lasting_ = false;
 };
 
-// A get on the same connection passes the lists. They wait without a timeout, and end when their client has left.
+// A get must overtake the unread lists on its connection. The lists must not time out, and must be released when their
+// client disconnects.
 void CheckBesideUnreadLists(User& user) {
   user.process.Sleep(user.election_timeout() / 10);
   const CallStart start = user.Begin(user.DrawMember());
@@ -371,7 +372,7 @@ void CheckBesideUnreadLists(User& user) {
   const std::set<std::uint64_t> abandoned = port()->AbandonedReads();
   pb::RangeRequest get;
   get.set_key("k0");
-  // Otherwise the lists take all places of their connection.
+  // With lower limits, the lists occupy all request slots of their connection.
   if (user.settings().tiny_thresholds != 2 &&
       user.node(start.member).config().limits.pending_requests_max >=
           Limits().pending_requests_max) {
@@ -410,7 +411,7 @@ void WatchKeys(User& user) { WatchStream(user).Run(); }
 void WatchUntilTheEnd(User& user) {
   user.key_prefix = user.OneIn(2) ? 'k' : 's';
   const bool is_slow = user.OneIn(3);
-  // With 20, a slow client soon has more than it may leave unread.
+  // With 20 watches, a slow client soon exceeds its limit of unread bytes.
   std::vector<pb::WatchCreateRequest> watches(user.OneIn(4) ? 20 : 1 + user.random.Below(3));
   std::generate(watches.begin(), watches.end(), [&user] { return DrawWatch(user); });
   std::optional<WatchStream> stream;
