@@ -66,7 +66,7 @@ struct ShrinkCommand {
   bool json = false;                    // prints the result as one JSON object instead
 };
 // Reports progress on standard error. Returns kExitClean with the shrunk plan; throws UsageError if the plan passes.
-int ShrinkAndTell(const ShrinkCommand& command, const std::string& program);
+int ShrinkAndReport(const ShrinkCommand& command, const std::string& program);
 
 namespace explore {
 

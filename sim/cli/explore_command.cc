@@ -34,7 +34,7 @@ Usage UsageNow() {
           static_cast<std::uint64_t>(usage.ru_maxrss) / 1024};
 }
 
-std::string Words(const Bounds& bounds) {
+std::string DescribeBounds(const Bounds& bounds) {
   std::string text =
       std::to_string(bounds.nodes) + " nodes, terms up to " + std::to_string(bounds.terms);
   const auto add = [&](std::uint64_t number, const char* one, const char* many) {
@@ -59,7 +59,7 @@ std::string Words(const Bounds& bounds) {
 }
 
 // Returns the scopes that the command selects, with its overrides applied.
-std::vector<Scope> Chosen(const ExploreCommand& command) {
+std::vector<Scope> SelectScopes(const ExploreCommand& command) {
   std::vector<std::string> names;
   std::vector<Scope> chosen;
   for (Scope scope : Scopes()) {
@@ -87,7 +87,7 @@ void PrintState(const char* heading, const World& world, const State& state) {
   }
 }
 
-void PrintBroken(World& world, State state, const SearchResult& result) {
+void PrintViolation(World& world, State state, const SearchResult& result) {
   absl::PrintF("FAILED      %s: %s\n", result.broken->property, result.broken->text);
   PrintState("at first", world, state);
   absl::PrintF("steps       %d, and no fewer break it\n", result.steps.size());
@@ -108,7 +108,8 @@ class Explorer {
 
   // Returns nullopt if a property is violated.
   std::optional<SearchProgress> Run(const std::string& program) {
-    absl::PrintF("%-11s %s\n  bounds    %s\n", scope_.name, scope_.what, Words(scope_.bounds));
+    absl::PrintF("%-11s %s\n  bounds    %s\n", scope_.name, scope_.what,
+                 DescribeBounds(scope_.bounds));
     std::fflush(stdout);
     World world(scope_.bounds);
     State first;
@@ -130,7 +131,7 @@ class Explorer {
     if (!result.broken.has_value()) {
       return result.progress;
     }
-    PrintBroken(world, first, result);
+    PrintViolation(world, first, result);
     absl::PrintF("to repeat   %s explore --scope %s%s\n", program, scope_.name,
                  command_.override_flags);
     return std::nullopt;
@@ -195,11 +196,12 @@ class Explorer {
 }  // namespace
 
 int Explore(const ExploreCommand& command, const std::string& program) {
-  const std::vector<Scope> scopes = Chosen(command);
+  const std::vector<Scope> scopes = SelectScopes(command);
   CatchInterrupts();
   if (command.list) {
     for (const Scope& scope : scopes) {
-      absl::PrintF("%-11s %s\n            %s\n", scope.name, scope.what, Words(scope.bounds));
+      absl::PrintF("%-11s %s\n            %s\n", scope.name, scope.what,
+                   DescribeBounds(scope.bounds));
     }
     return kExitClean;
   }

@@ -286,7 +286,7 @@ int Main(int argc, char** argv, const Application* application) {
   if (shrink_app->parsed()) {
     RequirePlan("shrink", shrink.plan);
     shrink.time = ParseTime(shrink_time).value_or(shrink.time);
-    return ShrinkAndTell(shrink, program);
+    return ShrinkAndReport(shrink, program);
   }
   if (explore_app->parsed()) {
     explore.time = ParseTime(explore_time, "--time: ");

@@ -24,13 +24,13 @@
 namespace lockstep::sim {
 namespace {
 
-void PrintPlanInBrief(const Plan& plan) {
+void PrintPlanSummary(const Plan& plan) {
   const Settings& settings = plan.settings;
   absl::PrintF("cluster     %d nodes, election timeout %d ms, heartbeats every %d ms\n",
                settings.nodes, settings.election_timeout_us / 1000,
                settings.heartbeat_interval_us / 1000);
   const std::string keys =
-      OwnApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
+      UserApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
   absl::PrintF("clients     %d, %d operations%s\n", settings.clients, plan.operations.size(), keys);
   std::map<FaultKind, std::size_t> counts;
   std::size_t late = 0;
@@ -103,7 +103,7 @@ class OutputFile {
     if (path.has_value()) {
       path_ = *path;
       file_ = path_ == "-" ? stdout : std::fopen(path_.c_str(), "wb");
-      return file_ != nullptr || Complain();
+      return file_ != nullptr || ReportError();
     }
     return true;
   }
@@ -113,12 +113,12 @@ class OutputFile {
       return true;
     }
     const bool good = std::ferror(file) == 0;
-    return (std::fclose(file) == 0 && good) || Complain();
+    return (std::fclose(file) == 0 && good) || ReportError();
   }
   std::FILE* get() const { return file_; }
 
  private:
-  bool Complain() const {
+  bool ReportError() const {
     absl::FPrintF(stderr, "lockstep-sim: cannot write %s: %s\n", path_, std::strerror(errno));
     return false;
   }
@@ -158,7 +158,7 @@ int Run(const RunCommand& command, const std::string& program) {
   if (command.plan.file.has_value() && plan.origin.has_value()) {
     absl::PrintF("origin      %s\n", NameOf(*plan.origin));
   }
-  PrintPlanInBrief(plan);
+  PrintPlanSummary(plan);
 
   OutputFile trace_json;
   OutputFile page;

@@ -11,7 +11,7 @@
 
 namespace lockstep::sim {
 
-int ShrinkAndTell(const ShrinkCommand& command, const std::string& program) {
+int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
   const Plan plan = LoadPlan(command.plan);
   const std::string origin =
       command.plan.file.has_value() ? *command.plan.file : NameOf(*plan.origin);

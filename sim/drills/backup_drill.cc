@@ -36,9 +36,9 @@ constexpr const char* kForeignFiles[] = {
     "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
     "backups/lockstep-19700101T000000.000Z-r1-000000000000000a.snapshot.copy"};
 
-class BackupDrill : public DrillMachine {
+class BackupRotationDrill : public DrillMachine {
  public:
-  explicit BackupDrill(Random random)
+  explicit BackupRotationDrill(Random random)
       : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")) {}
 
   void Run() {
@@ -53,7 +53,7 @@ class BackupDrill : public DrillMachine {
       now_ =
           Seconds(seconds + 30 * attempt + kBackupSeconds * Pick(random(), {0, 0, 0, 0, -2, 99}));
       if (random().Chance(1, 8)) {
-        RotNewest();
+        CorruptNewest();
       }
       Attempt(random().Below(2));
     }
@@ -68,7 +68,7 @@ class BackupDrill : public DrillMachine {
   void LowerRetentionOnFullDisk() {
     const Names before = Backups();
     if (std::count_if(before.begin(), before.end(),
-                      [this](const auto& name) { return !rotten_.contains(name); }) < 2) {
+                      [this](const auto& name) { return !corrupted_.contains(name); }) < 2) {
       return;
     }
     keep_ = 1;
@@ -146,8 +146,9 @@ class BackupDrill : public DrillMachine {
   }
 
   // Also restarts the members, because they verify each file only once.
-  void RotNewest() {
-    if (const Names names = Backups(); !names.empty() && rotten_.insert(*names.rbegin()).second) {
+  void CorruptNewest() {
+    if (const Names names = Backups();
+        !names.empty() && corrupted_.insert(*names.rbegin()).second) {
       std::string bytes = disk().Content("backups/" + *names.rbegin());
       bytes[random().Below(bytes.size())] ^= 1;
       disk().Replace("backups/" + *names.rbegin(), bytes);
@@ -171,7 +172,7 @@ class BackupDrill : public DrillMachine {
   // Whether the backup is of this interval, or at most one interval ahead. The clock advances during an attempt.
   bool IsCurrent(const std::string& name) const {
     const Duration interval = Seconds(kBackupSeconds);
-    return !rotten_.contains(name) && name >= NameAt(interval * (now_.ns / interval.ns)) &&
+    return !corrupted_.contains(name) && name >= NameAt(interval * (now_.ns / interval.ns)) &&
            name < NameAt(now_ + interval);
   }
   bool HasCurrent(const Names& names) const {
@@ -184,7 +185,7 @@ class BackupDrill : public DrillMachine {
     const auto added = std::count_if(after.begin(), after.end(),
                                      [&](const auto& name) { return !before.contains(name); });
     const auto retained = std::count_if(after.begin(), after.end(), [&](const auto& name) {
-      return !rotten_.contains(name) && name < NameAt(now_ + Seconds(1));
+      return !corrupted_.contains(name) && name < NameAt(now_ + Seconds(1));
     });
     if (added != (must_add ? 1 : 0) || (must_add && static_cast<std::uint64_t>(retained) > keep_)) {
       Fail("an attempt at ", NameAt(now_), " should add ", must_add ? 1 : 0,
@@ -210,16 +211,17 @@ class BackupDrill : public DrillMachine {
       const std::size_t size = bytes.size() - std::min(bytes.size(), server::Sha256::kBytes);
       server::Sha256 hash;
       hash.Add(bytes.substr(0, size));
-      if (!rotten_.contains(name) && (hash.Finish() != bytes.substr(size) ||
-                                      bytes.find(kBackedUpValue) == std::string::npos)) {
+      if (!corrupted_.contains(name) && (hash.Finish() != bytes.substr(size) ||
+                                         bytes.find(kBackedUpValue) == std::string::npos)) {
         Fail(name + " has the name of a verified backup, but is corrupt or incomplete");
       }
     }
     for (const std::string& name : before) {
       const Names newer(after.upper_bound(name),
                         after.upper_bound(std::max(name, NameAt(now_ + Seconds(1)))));
-      const bool has_good = std::any_of(
-          newer.begin(), newer.end(), [this](const auto& each) { return !rotten_.contains(each); });
+      const bool has_good = std::any_of(newer.begin(), newer.end(), [this](const auto& each) {
+        return !corrupted_.contains(each);
+      });
       if (!after.contains(name) && (newer.size() < keep_ || !has_good)) {
         Fail(name, " may be deleted only when ", keep_, " are newer and one of them is good, but (",
              absl::StrJoin(after, ", "), ") remain");
@@ -236,11 +238,11 @@ class BackupDrill : public DrillMachine {
   NullLog log_;
   std::array<std::optional<server::BackupDirectory>, 2> members_;
   Duration now_;
-  Names rotten_;
+  Names corrupted_;
 };
 
 }  // namespace
 
-void RehearseBackupRotation(Random random) { BackupDrill(random).Run(); }
+void RunBackupRotationDrill(Random random) { BackupRotationDrill(random).Run(); }
 
 }  // namespace lockstep::sim

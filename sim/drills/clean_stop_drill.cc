@@ -142,7 +142,7 @@ class CleanStopDrill : public DrillMachine {
 
 }  // namespace
 
-bool RehearseCleanStop(const SimNode& node, const Judge& judge, Random random) {
+bool RunCleanStopDrill(const SimNode& node, const Judge& judge, Random random) {
   const Disk& disk = node.disk();
   if (judge.HasSeenAlteredData() || judge.promises_are_void() || disk.may_have_forgotten() ||
       disk.may_have_lost_transactions() || disk.has_failed()) {

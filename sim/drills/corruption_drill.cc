@@ -259,7 +259,7 @@ class CorruptionDrill : public DrillMachine {
 
 }  // namespace
 
-bool RehearseCorruption(const SimNode& node, const Judge& judge, Random random) {
+bool RunCorruptionDrill(const SimNode& node, const Judge& judge, Random random) {
   const Disk& disk = node.disk();
   if (judge.HasSeenAlteredData() || disk.forgot_by_lying() || disk.may_have_lost_transactions() ||
       disk.MayBeCorrupt("log.db") || disk.MayBeCorrupt("state.db") || disk.has_failed()) {

@@ -27,7 +27,7 @@ constexpr OperationKinds kNameChanges = {OperationKind::kCreate, OperationKind::
                                          OperationKind::kDelete, OperationKind::kSyncDirectory};
 
 // Injects `how` at the n-th applicable disk operation from now.
-void Strike(Disk& disk, Interruption how, std::uint64_t nth, bool evicts) {
+void InjectInterruption(Disk& disk, Interruption how, std::uint64_t nth, bool evicts) {
   switch (how) {
     case Interruption::kPowerCut:
       return disk.CutPowerAt(nth);
@@ -146,12 +146,12 @@ void DrillMachine::Interrupt(std::uint64_t steps) {
   const bool evicts = random_.Chance(1, 2);
   errors_when_armed_ = disk_->counters().injected_errors;
   if (step == 0) {
-    Strike(*disk_, how, nth, evicts);
+    InjectInterruption(*disk_, how, nth, evicts);
     return;
   }
   disk_->Observe([=, this, done = std::uint64_t{0}](const Operation& operation) mutable {
     if (kNameChanges.Contains(operation.kind) && ++done == step) {
-      Strike(*disk_, how, nth, evicts);
+      InjectInterruption(*disk_, how, nth, evicts);
     }
   });
 }
@@ -254,7 +254,7 @@ std::optional<DrillMachine::Started> DrillMachine::StartWithEachStatFailing(
     const server::Settings& settings) {
   for (std::uint64_t nth = 1;; ++nth) {
     errors_when_armed_ = disk_->counters().injected_errors;
-    Strike(*disk_, Interruption::kFailedStat, nth, /*evicts=*/false);
+    InjectInterruption(*disk_, Interruption::kFailedStat, nth, /*evicts=*/false);
     std::optional<Started> started = Start(settings);
     if (reached_databases_ || !was_interrupted_) {
       return started;
@@ -268,7 +268,7 @@ void DrillMachine::LoadValues(Started& node) const {
   }
 }
 
-StandaloneNode DrillMachine::Lead(Started node, const Settings& settings) {
+StandaloneNode DrillMachine::RunAsLeader(Started node, const Settings& settings) {
   ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
   config.raft.cluster = node.settings.cluster_id();
   config.history_age = {};

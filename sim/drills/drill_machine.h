@@ -121,7 +121,7 @@ class DrillMachine : private net::Environment {
   // Loads all values into memory, so that a drill can read them. Does nothing for an empty node.
   void LoadValues(Started& node) const;
   // Runs the replica of a cluster's only voter. It compacts only on request.
-  StandaloneNode Lead(Started node, const Settings& settings);
+  StandaloneNode RunAsLeader(Started node, const Settings& settings);
 
   // Throws a violation whose text is the concatenation of `why`.
   template <class... Pieces>

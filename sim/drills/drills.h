@@ -22,45 +22,45 @@ namespace lockstep::sim {
 
 // Checks that scheduled backups are written exactly when due, get their final name only once intact and durable, and
 // are deleted neither too early nor too late.
-void RehearseBackupRotation(Random random);
+void RunBackupRotationDrill(Random random);
 
 // Stops and restarts a copy of `node`. Returns whether the start used a clean-stop record. REQUIRES: node.running().
-bool RehearseCleanStop(const SimNode& node, const Judge& judge, Random random);
+bool RunCleanStopDrill(const SimNode& node, const Judge& judge, Random random);
 
 // Starts corrupted copies of `node`. Returns false if its files are already unusable. REQUIRES: node.running().
-bool RehearseCorruption(const SimNode& node, const Judge& judge, Random random);
+bool RunCorruptionDrill(const SimNode& node, const Judge& judge, Random random);
 
 // Deletes, restores and moves etcd's member/ directory and wal-dir between starts.
-void RehearseMemberDirectory(Random random);
+void RunMemberDirectoryDrill(Random random);
 
 // Recovers a cluster from a copy of `disk`, which belongs to node `identity`. Returns false if there is nothing to
 // recover, as on a corrupt disk.
-bool RehearseRecovery(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                       const Judge& judge, Random random);
 
 // Checks that members deny anonymous clients while they replay their logs.
-void RehearseAnonymousReplay(Random random);
+void RunReplayDrill(Random random);
 
 // Exports state.db from a copy of `disk`, possibly after an injected I/O error. Returns the snapshot file, or nullopt
 // if the node's files are missing or corrupt.
-std::optional<std::string> RehearseBackup(const storage::Identity& identity, const Disk& disk,
+std::optional<std::string> RunBackupDrill(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random);
 
 // Restores `snapshot`, the output of the Snapshot RPC, with random options and interruptions. The result must be the
 // committed state at the snapshot's index, at revision `at_least` or later. Returns false, and does nothing, if the
 // run's faults void that guarantee.
-bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,
+bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
                      const Judge& judge, Random random);
 
 // Flips a bit in a copy of `disk` and runs `recover --salvage`. `intact` is the state that `disk` holds.
-void RehearseSalvage(const storage::Identity& identity, const Disk& disk,
+void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
                      server::RecoverOptions options, const kv::Image& intact, Random random);
 
 // Checks that state.db respects the reserve of a nearly full disk, and frees space after deletes.
-void RehearseFullDisk(Random random);
+void RunSpaceDrill(Random random);
 
 // Copies, loses, corrupts and restores the volumes of a running cluster.
-void RehearseVolumeAccidents(Random random, ProbeCounts& probes);
+void RunVolumeDrill(Random random, ProbeCounts& probes);
 
 }  // namespace lockstep::sim
 

@@ -154,7 +154,7 @@ class MemberDirectoryDrill : public DrillMachine {
       : DrillMachine(std::make_unique<Disk>(), random,
                      [this](const std::string& why) {
                        return Violation("member-directory",
-                                        absl::StrCat(why, " (steps: ", story_, ")"));
+                                        absl::StrCat(why, " (steps: ", step_log_, ")"));
                      }),
         changes_wal_dir_(changes_wal_dir) {
     flags_.data_dir = kDataDir;
@@ -168,28 +168,28 @@ class MemberDirectoryDrill : public DrillMachine {
   void Run() {
     WriteRestore(kOldRestore);
     if (random().Chance(1, 2)) {
-      Tell("first start");
+      NoteStep("first start");
       StartUntilDone(ExpectEmpty(), kNewDataSteps);
     } else {
-      Tell("first start, on a restore");
+      NoteStep("first start, on a restore");
       StartUntilDone(WriteRestore(kMember), kImportSteps);
     }
     for (std::uint64_t moves = changes_wal_dir_ ? 1 + random().Below(3) : 0; moves > 0; --moves) {
       ChangeWalDirectory();
     }
-    bool goes_on = true;
-    for (std::uint64_t changes = 1 + random().Below(2); goes_on && changes > 0; --changes) {
-      goes_on = ChangeMember();
+    bool is_running = true;
+    for (std::uint64_t changes = 1 + random().Below(2); is_running && changes > 0; --changes) {
+      is_running = ChangeMember();
     }
-    if (goes_on) {
+    if (is_running) {
       TryUnusualState();
     }
     CheckNothingIsDeleted();
   }
 
  private:
-  void Tell(const std::string& action) {
-    absl::StrAppend(&story_, story_.empty() ? "" : "; ", action);
+  void NoteStep(const std::string& action) {
+    absl::StrAppend(&step_log_, step_log_.empty() ? "" : "; ", action);
   }
 
   // ---- The operator
@@ -218,7 +218,7 @@ class MemberDirectoryDrill : public DrillMachine {
   void DrawWalDirectory() {
     constexpr const char* kDirectories[] = {"", "/fast/a", "/fast/b"};
     flags_.wal_dir = kDirectories[random().Below(std::size(kDirectories))];
-    Tell("wal-dir '" + flags_.wal_dir + "'");
+    NoteStep("wal-dir '" + flags_.wal_dir + "'");
   }
 
   std::string CopyWalDirectory() {
@@ -237,14 +237,14 @@ class MemberDirectoryDrill : public DrillMachine {
       const std::string outdated = CopyWalDirectory();
       StartUntilDone(current_, kMoveLogSteps);
       Move(flags_.wal_dir, elsewhere);
-      Tell("wal-dir lost");
+      NoteStep("wal-dir lost");
       DrawWalDirectory();
       flags_.wal_dir = random().Chance(1, 2) ? outdated : flags_.wal_dir;
       if (Start(flags_)) {
         Fail("the node started with wal-dir '", flags_.wal_dir,
              "', but must refuse to because its current log is in '", elsewhere, "'");
       }
-      Tell("wal-dir found elsewhere");
+      NoteStep("wal-dir found elsewhere");
       flags_.wal_dir = elsewhere;
     } else {
       DrawWalDirectory();
@@ -267,15 +267,15 @@ class MemberDirectoryDrill : public DrillMachine {
     Expected expected;
     std::uint64_t steps = kNewDataSteps;
     if (datasets_.size() > 1 && random().Chance(1, 2)) {
-      Tell("put back");
+      NoteStep("put back");
       const std::size_t other =
           (before + 1 + random().Below(datasets_.size() - 1)) % datasets_.size();
       Move(Saved(other), kMember);
       expected = other;
     } else if (random().Chance(1, 2)) {
-      Tell("deleted");
+      NoteStep("deleted");
     } else {
-      Tell("restored");
+      NoteStep("restored");
       expected = WriteRestore(kMember);
       steps = kImportSteps;
     }
@@ -288,7 +288,7 @@ class MemberDirectoryDrill : public DrillMachine {
   }
 
   bool Undo(const Expected& unfinished, std::size_t before) {
-    Tell("undone");
+    NoteStep("undone");
     if (const auto* other = std::get_if<std::size_t>(&unfinished)) {
       Move(kMember, Saved(*other));
     }
@@ -308,41 +308,41 @@ class MemberDirectoryDrill : public DrillMachine {
     Remove(kMember);
     switch (random().Below(8)) {
       case 0:
-        Tell("replaced by what etcd has run on");
+        NoteStep("replaced by what etcd has run on");
         WriteRestore(kMember, /*etcd_has_run=*/true);
         break;
       case 1:
-        Tell("replaced by half a restore");
+        NoteStep("replaced by half a restore");
         WriteRestore(kMember);
         Remove(absl::StrCat(kMember, random().Chance(1, 2) ? "/wal" : "/snap"));
         break;
       case 2:
-        Tell("restored on another volume");
+        NoteStep("restored on another volume");
         WriteRestore(kMember);
         disk().MakeMountPoint(absl::StrCat(kMember, random().Chance(1, 2) ? "" : "/snap"));
         break;
       case 3:
-        Tell("replaced by another node's");
+        NoteStep("replaced by another node's");
         Check(server::MakeDirectories(files(), "/other"));
         Check(server::LinkMemberDirectory(host(), "/other"));
         Move("/other/member", kMember);
         break;
       case 4:
-        Tell("deleted, and started without etcd's flags");
+        NoteStep("deleted, and started without etcd's flags");
         flags_ = FlagsOf(kDataDir, "lockstep", datasets_[current_].identity.node);
         break;
       case 5:
-        Tell("unlinked, with a newer restore");
+        NoteStep("unlinked, with a newer restore");
         Remove(kLink);
         WriteRestore(kMember);
         break;
       case 6:
-        Tell("unlinked, with an older restore");
+        NoteStep("unlinked, with an older restore");
         Remove(kLink);
         Move(kOldRestore, kMember);
         return StartUntilDone(current_, kRelinkSteps);
       default:
-        Tell("deleted under release 0.2");
+        NoteStep("deleted under release 0.2");
         WriteMembersAsOlderRelease();
         return StartUntilDone(current_, kRelinkSteps);
     }
@@ -384,25 +384,25 @@ class MemberDirectoryDrill : public DrillMachine {
     {
       std::optional<Started> node = Start(flags_);
       if (!node && was_interrupted()) {
-        Tell("interrupted");
+        NoteStep("interrupted");
         return false;
       }
       if (!node) {
         Fail("the node should have started, but failed: ", refusal());
       }
       LoadValues(*node);
-      Recognize(*node, expected);
+      CheckDataset(*node, expected);
       CheckWalDirectory(*node);
       Write(*node);
       disk().KillProcess();  // leaves write-ahead logs behind
     }
     CutPower(CrashMode::kDropAll);
-    LeaveNotes();
+    AddOperatorFiles();
     return true;
   }
 
   // Checks that the node started with the expected data, and sets current_.
-  void Recognize(const Started& node, const Expected& expected) {
+  void CheckDataset(const Started& node, const Expected& expected) {
     const StoredState& stored = node.files.stored;
     const Dataset found = DatasetOf({node.settings.cluster_id(), node.settings.node_id},
                                     node.files.store.incarnation(), stored);
@@ -491,7 +491,7 @@ class MemberDirectoryDrill : public DrillMachine {
     return directories;
   }
 
-  void LeaveNotes() {
+  void AddOperatorFiles() {
     for (const std::string& directory : SetAsideDirectories()) {
       if (random().Chance(1, 2)) {
         notes_.push_back(directory + "/notes");
@@ -528,7 +528,7 @@ class MemberDirectoryDrill : public DrillMachine {
     }
   }
 
-  std::string story_;
+  std::string step_log_;
   const bool changes_wal_dir_;
   server::Settings flags_;
   std::vector<Dataset> datasets_;
@@ -538,7 +538,7 @@ class MemberDirectoryDrill : public DrillMachine {
 
 }  // namespace
 
-void RehearseMemberDirectory(Random random) {
+void RunMemberDirectoryDrill(Random random) {
   MemberDirectoryDrill(random, /*changes_wal_dir=*/false).Run();
   MemberDirectoryDrill(random.Child(2), /*changes_wal_dir=*/true).Run();
 }

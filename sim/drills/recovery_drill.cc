@@ -88,10 +88,10 @@ class RecoveryDrill : public DrillMachine {
       }
       Fail("the files could not be read, but no disk fault explains it: " + why);
     }
-    Remember(*std::move(old));
-    WriteNotes();
+    SetOldState(*std::move(old));
+    WriteMetadataFiles();
     if (salvage_random_.Chance(1, 2)) {
-      RehearseSalvage(identity_, disk(), Options(), old_.image, salvage_random_);
+      RunSalvageDrill(identity_, disk(), Options(), old_.image, salvage_random_);
     }
     RecoverUntilDone();
     CutPower(CrashMode::kDropAll);
@@ -116,7 +116,7 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Writes the files that a node may have beside its databases. Picks its flags and the user who runs the recovery.
-  void WriteNotes() {
+  void WriteMetadataFiles() {
     const auto write = [this](const char* name, const std::string& text) {
       disk().Replace(PathOf(name), text);
       disk().SetAttributes(PathOf(name), kServiceUser, kFileMode);
@@ -243,7 +243,7 @@ class RecoveryDrill : public DrillMachine {
     }
     const StoredState& stored = files->stored;
     has_gap_ = stored.log.base.index > stored.image.summary.applied_index;
-    ends_at_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
+    old_last_index_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
     // A log that an installed snapshot has superseded does not count.
     const kv::Summary& data = stored.image.summary;
     const bool is_superseded = std::any_of(
@@ -251,12 +251,12 @@ class RecoveryDrill : public DrillMachine {
           return entry.index == data.applied_index && entry.term != data.applied_term;
         });
     if (!stored.log.entries.empty() && !is_superseded) {
-      ends_at_ = std::max(ends_at_, stored.log.entries.back().index);
+      old_last_index_ = std::max(old_last_index_, stored.log.entries.back().index);
     }
     return storage::ReadLastState(&*files, kDirectory, StateMachineOf(settings_));
   }
 
-  void Remember(storage::LastState old) {
+  void SetOldState(storage::LastState old) {
     old_ = std::move(old);
     std::string error;
     std::optional<kv::Contents> contents = kv::ReadRows(old_.image.rows, &error);
@@ -274,7 +274,7 @@ class RecoveryDrill : public DrillMachine {
 
   // The new single-node cluster must hold the old data, elect its only voter, commit, and handle the old clients.
   void CheckNewCluster(Started started) {
-    StandaloneNode node = Lead(std::move(started), settings_);
+    StandaloneNode node = RunAsLeader(std::move(started), settings_);
     const Replica& replica = node.replica();
     CheckData(replica.machine());
     CheckLeases(replica.machine());
@@ -291,7 +291,7 @@ class RecoveryDrill : public DrillMachine {
     }
     const Index begin = replica.machine().applied_index();
     node.GoOn([&] { return replica.node().commit_index() > begin; });
-    LiveOn(&node);
+    CheckOldClients(&node);
     CheckOldHistory(&node);
     CheckNewHistory(&node);
   }
@@ -314,9 +314,9 @@ class RecoveryDrill : public DrillMachine {
     const Revision newest = std::max(old_.revision, judge_.reference().revision());
     for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
       const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
-      const std::vector<WatchResponse> answers = node->Watch({.keys = {"k"}, .start = lost});
+      const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = lost});
       if (!std::holds_alternative<kv::CommandError>(read) ||
-          !std::holds_alternative<WatchCanceled>(answers.back().said)) {
+          !std::holds_alternative<WatchCanceled>(responses.back().said)) {
         Fail("revision ", lost.value,
              " can be read or watched, but must be compacted because the old cluster "
              "may have used it");
@@ -340,8 +340,8 @@ class RecoveryDrill : public DrillMachine {
                  ? ""
                  : std::string(result->found.front().value.view());
     };
-    const std::vector<WatchResponse> answers = node->Watch({.keys = {"k"}, .start = first});
-    const auto* events = std::get_if<WatchEvents>(&answers.back().said);
+    const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = first});
+    const auto* events = std::get_if<WatchEvents>(&responses.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
       Fail("the new cluster wrote key k at revisions ", first.value, " and ", second.value,
            ", but a watch or a read from revision ", first.value, " does not return those writes");
@@ -369,9 +369,9 @@ class RecoveryDrill : public DrillMachine {
   }
 
   void CheckData(const kv::Machine& machine) {
-    if (old_.image.summary.applied_index != ends_at_) {
+    if (old_.image.summary.applied_index != old_last_index_) {
       Fail("the recovered data is that of index ", old_.image.summary.applied_index.value,
-           ", but the old files end at index ", ends_at_.value);
+           ", but the old files end at index ", old_last_index_.value);
     }
     CheckKeys(machine);
     const CanonicalLog& committed = judge_.canonical();
@@ -385,11 +385,11 @@ class RecoveryDrill : public DrillMachine {
     for (const auto& [key, key_value] : old_keys_) {
       const kv::KeyValue found = *machine.Find(key);
       if (found.mod_revision > reference.revision() &&
-          found.mod_revision <= old_.image.summary.revision && !IsBeyondBelief()) {
+          found.mod_revision <= old_.image.summary.revision && !MayHaveDiverged()) {
         Fail("key ", key, " kept mod revision ", found.mod_revision.value,
              ", but the old cluster committed only up to revision ", reference.revision().value);
       }
-      if (found.mod_revision <= reference.revision() && !IsBeyondBelief() &&
+      if (found.mod_revision <= reference.revision() && !MayHaveDiverged() &&
           reference.store().Find(found.key, found.mod_revision) != found) {
         Fail("the new cluster has ", KeyValueText(key, found),
              ", but at that revision the old cluster had ",
@@ -399,12 +399,12 @@ class RecoveryDrill : public DrillMachine {
   }
 
   // Whether the run's faults allow the node's data to differ from the committed data.
-  bool IsBeyondBelief() {
+  bool MayHaveDiverged() {
     return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk().may_have_forgotten();
   }
 
   // Acts as clients that have seen everything the old cluster committed, on any node.
-  void LiveOn(StandaloneNode* node) {
+  void CheckOldClients(StandaloneNode* node) {
     const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
@@ -413,11 +413,11 @@ class RecoveryDrill : public DrillMachine {
            ", but must return an ID above ", judge_.canonical().last_index().value,
            ", the highest that the old cluster can have used");
     }
-    const std::vector<kv::Command> under_way = UnderWay();
-    const std::vector<kv::CommandResult> answers = node->Ask(under_way);
-    for (std::size_t i = 0; i < answers.size(); ++i) {
-      if (answers[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
-        Fail("the new cluster knows session ", std::get<kv::Transact>(under_way[i]).session.value,
+    const std::vector<kv::Command> in_flight = CommandsInFlight();
+    const std::vector<kv::CommandResult> responses = node->Ask(in_flight);
+    for (std::size_t i = 0; i < responses.size(); ++i) {
+      if (responses[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
+        Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session.value,
              " of the old cluster, but must reject it as unknown");
       }
     }
@@ -436,15 +436,15 @@ class RecoveryDrill : public DrillMachine {
 
   // Returns the commands that clients may still retry in their old sessions: recently committed ones, which this node
   // may lack, and for each session one that the old cluster never received.
-  std::vector<kv::Command> UnderWay() const {
+  std::vector<kv::Command> CommandsInFlight() const {
     std::vector<kv::Command> commands;
     std::set<SessionId> sessions;
     for (const kv::SessionRow& session : old_contents_.sessions) {
       sessions.insert(session.id);
     }
-    constexpr std::uint64_t kLookedAt = 200;
+    constexpr std::uint64_t kRecentEntries = 200;
     const Index last = judge_.canonical().last_index();
-    for (Index index = last; index.value + kLookedAt > last.value && index != Index();
+    for (Index index = last; index.value + kRecentEntries > last.value && index != Index();
          index = index.Previous()) {
       const std::optional<kv::CommandResult>& result = judge_.reference().ResultAt(index);
       if (!result.has_value()) {
@@ -478,13 +478,13 @@ class RecoveryDrill : public DrillMachine {
   storage::LastState old_;
   kv::Contents old_contents_;
   std::map<std::string, kv::KeyValue> old_keys_;  // excludes deleted keys
-  Index ends_at_;                                 // last index in the old files
+  Index old_last_index_;                          // last index in the old files
   bool has_gap_ = false;                          // the old log begins after the old state ends
 };
 
 }  // namespace
 
-bool RehearseRecovery(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+bool RunRecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                       const Judge& judge, Random random) {
   return RecoveryDrill(identity, disk, settings, judge, random).Run();
 }

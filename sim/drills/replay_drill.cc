@@ -54,7 +54,7 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
 
 }  // namespace
 
-void RehearseAnonymousReplay(Random random) {
+void RunReplayDrill(Random random) {
   Deployment deployment(random.Child(0), /*verifies_peers=*/false);
   const std::size_t members = random.Chance(1, 3) ? 1 : 3;
   deployment.Note("enable authentication on ", members, " members; kill all");

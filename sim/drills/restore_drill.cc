@@ -80,9 +80,9 @@ class RestoreDrill : public DrillMachine {
            ", but its member had applied revision ", at_least.value, " before the request");
     }
     DrawOptions();
-    OfferCorruptFile();
-    OfferUncheckedFile();
-    OfferWrongOptions();
+    TryCorruptFile();
+    TryUncheckedFile();
+    TryInvalidOptions();
     const bool has_hash = options_.checks_hash || random().Chance(1, 2);
     disk().Replace(kSnapshotFile,
                    snapshot_.substr(0, snapshot_.size() - (has_hash ? 0 : server::Sha256::kBytes)));
@@ -177,7 +177,7 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void OfferCorruptFile() {
+  void TryCorruptFile() {
     std::string file = snapshot_;
     if (options_.checks_hash && random().Chance(1, 2)) {
       FlipRandomBit(file[random().Below(file.size())]);
@@ -191,7 +191,7 @@ class RestoreDrill : public DrillMachine {
   }
 
   // Without the hash, some corruption is undetectable. If the restore succeeds, the node must start.
-  void OfferUncheckedFile() {
+  void TryUncheckedFile() {
     constexpr std::size_t kPageBytes = server::bolt::Writer::kPageBytes;
     std::string file = snapshot_.substr(0, snapshot_.size() - server::Sha256::kBytes);
     for (std::int64_t flips = Pick(random(), {1, 1, 4}); flips > 0; --flips) {
@@ -212,7 +212,7 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  void OfferWrongOptions() {
+  void TryInvalidOptions() {
     server::RestoreOptions options = options_;
     if (const std::uint64_t kind = random().Below(4); kind == 0) {
       options.identity.node = NodeId{9};
@@ -450,7 +450,7 @@ class RestoreDrill : public DrillMachine {
   }
 
   void Serve(Started started) {
-    StandaloneNode node = Lead(std::move(started), settings_);
+    StandaloneNode node = RunAsLeader(std::move(started), settings_);
     const Index begin = node.replica().machine().applied_index();
     node.GoOn([&] { return node.replica().machine().applied_index() > begin; });
     const kv::CommandResult done =
@@ -475,7 +475,7 @@ class RestoreDrill : public DrillMachine {
 
 }  // namespace
 
-std::optional<std::string> RehearseBackup(const storage::Identity& identity, const Disk& disk,
+std::optional<std::string> RunBackupDrill(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random) {
   DrillMachine machine(disk.Clone(), random, FailureOf("backup"));
   const absl::StatusOr<storage::NodeStore> store = machine.OpenStore("", identity);
@@ -498,7 +498,7 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
   return WithHash(machine.Check(std::move(database)));
 }
 
-bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,
+bool RunRestoreDrill(const std::string& snapshot, Revision at_least, const Settings& settings,
                      const Judge& judge, Random random) {
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;

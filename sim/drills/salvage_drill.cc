@@ -187,7 +187,7 @@ class SalvageDrill : public DrillMachine {
 
 }  // namespace
 
-void RehearseSalvage(const storage::Identity& identity, const Disk& disk,
+void RunSalvageDrill(const storage::Identity& identity, const Disk& disk,
                      server::RecoverOptions options, const kv::Image& intact, Random random) {
   SalvageDrill(identity, disk, std::move(options), random).Run(intact);
 }

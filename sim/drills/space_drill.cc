@@ -54,7 +54,7 @@ class SpaceDrill : public DrillMachine {
 
     if (random().Chance(3, 4)) {
       const auto reader = Check(storage::StateReader::Open("/state.db", files().vfs()));
-      WriteBesideReader(store);
+      WriteWhileReaderIsOpen(store);
     }
     DeleteMost(store);
     AwaitSpace(store);
@@ -87,7 +87,7 @@ class SpaceDrill : public DrillMachine {
     Check(store.Store(data_.TakeDelta()));
   }
 
-  void WriteBesideReader(MeasuredStore& store) {
+  void WriteWhileReaderIsOpen(MeasuredStore& store) {
     if (random().Chance(2, 3)) {
       DeleteMost(store);
       const std::uint64_t before = disk().room();
@@ -129,6 +129,6 @@ class SpaceDrill : public DrillMachine {
 
 }  // namespace
 
-void RehearseFullDisk(Random random) { SpaceDrill(random).Run(); }
+void RunSpaceDrill(Random random) { SpaceDrill(random).Run(); }
 
 }  // namespace lockstep::sim

@@ -598,7 +598,7 @@ class VolumeDrill : public Deployment {
 
 }  // namespace
 
-void RehearseVolumeAccidents(Random random, ProbeCounts& probes) {
+void RunVolumeDrill(Random random, ProbeCounts& probes) {
   // A deployment costs a twentieth of a run, and some sequences of accidents occur only once in 200 deployments.
   constexpr std::uint64_t kDeployments = 10;
   for (std::uint64_t i = 0; i < kDeployments; ++i) {

@@ -14,15 +14,15 @@ std::vector<FaultRow> ClientFaults() {
        .client = true,
        .lasts = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClientPaused);
-             strike.at.clients.Pause(strike.fault.client);
-             strike.at.users.Pause(strike.fault.client);
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClientPaused);
+             active.targets.clients.Pause(active.fault.client);
+             active.targets.users.Pause(active.fault.client);
            },
        .end =
-           [](Strike& strike) {
-             strike.at.clients.Resume(strike.fault.client);
-             strike.at.users.Resume(strike.fault.client);
+           [](ActiveFault& active) {
+             active.targets.clients.Resume(active.fault.client);
+             active.targets.users.Resume(active.fault.client);
            }},
       {.kind = FaultKind::kClientCut,
        .name = "client-cut",
@@ -30,34 +30,38 @@ std::vector<FaultRow> ClientFaults() {
        .client = true,
        .lasts = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClientCutOff);
-             strike.at.network.CutClient(strike.fault.client);
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClientCutOff);
+             active.targets.network.CutClient(active.fault.client);
            },
-       .end = [](Strike& strike) { strike.at.network.MendClient(strike.fault.client); }},
+       .end = [](ActiveFault& active) { active.targets.network.MendClient(active.fault.client); }},
       {.kind = FaultKind::kClientDuplicate,
        .name = "client-duplicate",
        .help =
            "The client sends each request to two nodes. Scripts and applications are not affected.",
        .client = true,
        .lasts = true,
-       .begin = [](Strike& strike) { strike.at.clients.Duplicate(strike.fault.client, true); },
-       .end = [](Strike& strike) { strike.at.clients.Duplicate(strike.fault.client, false); }},
+       .begin =
+           [](ActiveFault& active) { active.targets.clients.Duplicate(active.fault.client, true); },
+       .end =
+           [](ActiveFault& active) {
+             active.targets.clients.Duplicate(active.fault.client, false);
+           }},
       {.kind = FaultKind::kClientAbandon,
        .name = "client-abandon",
        .help = "The client gives up its operations in flight. Scripts and applications are not "
                "affected.",
        .client = true,
-       .begin = [](Strike& strike) { strike.at.clients.Abandon(strike.fault.client); }},
+       .begin = [](ActiveFault& active) { active.targets.clients.Abandon(active.fault.client); }},
       {.kind = FaultKind::kClientRestart,
        .name = "client-restart",
        .help = "The client's process is killed, and a new one starts without its session.",
        .client = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClientRestarted);
-             strike.at.clients.Restart(strike.fault.client);
-             strike.at.users.Restart(strike.fault.client);
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClientRestarted);
+             active.targets.clients.Restart(active.fault.client);
+             active.targets.users.Restart(active.fault.client);
            }},
   };
 }

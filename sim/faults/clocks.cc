@@ -29,10 +29,10 @@ std::vector<FaultRow> ClockFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClockJumped);
-             strike.node().clock().Jump(strike.Time(), strike.now());
-             strike.node().machine().ClockChanged();
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClockJumped);
+             active.node().clock().Jump(active.Time(), active.now());
+             active.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockStall,
        .name = "clock-stall",
@@ -41,15 +41,15 @@ std::vector<FaultRow> ClockFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClockStalled);
-             strike.node().clock().Stall(strike.now());
-             strike.node().machine().ClockChanged();
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClockStalled);
+             active.node().clock().Stall(active.now());
+             active.node().machine().ClockChanged();
            },
        .end =
-           [](Strike& strike) {
-             strike.node().clock().Resume(strike.now());
-             strike.node().machine().ClockChanged();
+           [](ActiveFault& active) {
+             active.node().clock().Resume(active.now());
+             active.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockDrift,
        .name = "clock-drift",
@@ -62,15 +62,15 @@ std::vector<FaultRow> ClockFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.node().clock().SetDrift(strike.fault.amount, strike.now());
-             strike.node().machine().ClockChanged();
+           [](ActiveFault& active) {
+             active.node().clock().SetDrift(active.fault.amount, active.now());
+             active.node().machine().ClockChanged();
            },
        .end =
-           [](Strike& strike) {
-             strike.node().clock().SetDrift(strike.at.plan.clocks[strike.id.value - 1].drift_ppm,
-                                            strike.now());
-             strike.node().machine().ClockChanged();
+           [](ActiveFault& active) {
+             active.node().clock().SetDrift(
+                 active.targets.plan.clocks[active.id.value - 1].drift_ppm, active.now());
+             active.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockStepBack,
        .name = "clock-step-back",
@@ -83,9 +83,9 @@ std::vector<FaultRow> ClockFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kClockSteppedBack);
-             strike.node().StepClockBack(strike.Time());
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kClockSteppedBack);
+             active.node().StepClockBack(active.Time());
            }},
       {.kind = FaultKind::kWallClockStep,
        .name = "wall-clock-step",
@@ -94,13 +94,13 @@ std::vector<FaultRow> ClockFaults() {
        .lasts = true,
        .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kWallClockStepped);
-             strike.node().machine().StepWallClock(strike.Time());
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kWallClockStepped);
+             active.node().machine().StepWallClock(active.Time());
            },
        .end =
-           [](Strike& strike) {
-             strike.node().machine().StepWallClock(Duration() - strike.Time());
+           [](ActiveFault& active) {
+             active.node().machine().StepWallClock(Duration() - active.Time());
            }},
       {.kind = FaultKind::kClientWallClockStep,
        .name = "client-wall-clock-step",
@@ -109,13 +109,13 @@ std::vector<FaultRow> ClockFaults() {
        .lasts = true,
        .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kWallClockStepped);
-             strike.at.users.StepWallClock(strike.fault.client, strike.Time());
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kWallClockStepped);
+             active.targets.users.StepWallClock(active.fault.client, active.Time());
            },
        .end =
-           [](Strike& strike) {
-             strike.at.users.StepWallClock(strike.fault.client, Duration() - strike.Time());
+           [](ActiveFault& active) {
+             active.targets.users.StepWallClock(active.fault.client, Duration() - active.Time());
            }},
   };
 }

@@ -19,36 +19,36 @@
 namespace lockstep::sim {
 namespace {
 
-void Arm(Strike& strike, const DiskFault& disk_fault) {
-  if (strike.node().has_process()) {
-    strike.StaysDownFor(strike.fault.lasts);
-    strike.node().disk().Arm(disk_fault);
+void Arm(ActiveFault& active, const DiskFault& disk_fault) {
+  if (active.node().has_process()) {
+    active.SetDowntime(active.fault.lasts);
+    active.node().disk().Arm(disk_fault);
   }
 }
 
-void FailInStart(Strike& strike, const DiskFault& disk_fault) {
-  strike.node().FailInStart(disk_fault);
-  strike.Crash();
+void FailInStart(ActiveFault& active, const DiskFault& disk_fault) {
+  active.node().FailInStart(disk_fault);
+  active.Crash();
 }
 
-void RotPage(Strike& strike) {
-  const auto page_bytes = static_cast<std::uint64_t>(strike.at.plan.settings.page_bytes);
-  FailInStart(strike, {.kinds = {OperationKind::kRead},
-                       .nth = 1 + strike.Count() / (8 * page_bytes),
-                       .wrong_bit = strike.Count() % (8 * page_bytes),
+void FlipBitInPageRead(ActiveFault& active) {
+  const auto page_bytes = static_cast<std::uint64_t>(active.targets.plan.settings.page_bytes);
+  FailInStart(active, {.kinds = {OperationKind::kRead},
+                       .nth = 1 + active.Count() / (8 * page_bytes),
+                       .wrong_bit = active.Count() % (8 * page_bytes),
                        .bytes = page_bytes});
 }
 
 // Most of a write-ahead log is outdated, so corruption at a random offset rarely reaches a reader. The layout is that
 // of https://www.sqlite.org/fileformat2.html#walformat.
-void CorruptPage(Strike& strike) {
+void CorruptPage(ActiveFault& active) {
   constexpr std::size_t kWalHeaderBytes = 32;
   constexpr std::size_t kFrameHeaderBytes = 24;
-  Disk& disk = strike.node().disk();
-  if (!strike.node().running() || !disk.Exists("state.db-wal")) {
+  Disk& disk = active.node().disk();
+  if (!active.node().running() || !disk.Exists("state.db-wal")) {
     return;
   }
-  const auto page_bytes = static_cast<std::size_t>(strike.at.plan.settings.page_bytes);
+  const auto page_bytes = static_cast<std::size_t>(active.targets.plan.settings.page_bytes);
   std::map<std::size_t, std::pair<const char*, std::size_t>> pages;  // by number: file and offset
   for (std::size_t page = disk.Content("state.db").size() / page_bytes; page > 0; --page) {
     pages[page] = {"state.db", (page - 1) * page_bytes};
@@ -65,26 +65,26 @@ void CorruptPage(Strike& strike) {
     pages[page] = {"state.db-wal", frame + kFrameHeaderBytes};
   }
   if (!pages.empty()) {
-    const auto place = static_cast<std::ptrdiff_t>(strike.Count() % pages.size());
+    const auto place = static_cast<std::ptrdiff_t>(active.Count() % pages.size());
     const auto [file, offset] = std::next(pages.begin(), place)->second;
     disk.Corrupt(file, offset, Corruption::kGarbage);
-    strike.at.probes.Count(Probe::kBitRotted);
+    active.targets.probes.Count(Probe::kBitRotted);
   }
 }
 
-void LimitRoom(Strike& strike, std::uint64_t bytes) {
-  strike.StaysDownFor(strike.fault.lasts / 4);
-  strike.node().disk().SetRoom(bytes);
+void LimitSpace(ActiveFault& active, std::uint64_t bytes) {
+  active.SetDowntime(active.fault.lasts / 4);
+  active.node().disk().SetRoom(bytes);
 }
 
-void GiveRoom(Strike& strike) {
-  strike.node().disk().SetRoom(Disk::kPlenty);
-  strike.node().PollDiskSpace();
+void RestoreSpace(ActiveFault& active) {
+  active.node().disk().SetRoom(Disk::kPlenty);
+  active.node().PollDiskSpace();
 }
 
 // Whether node `id` may restart empty under its old ID. All other nodes must know its incarnation, so that they reject
 // it. Such nodes must also stay a minority of the initial members, or they would form a separate cluster.
-bool MayStartAnew(const Targets& targets, NodeId id) {
+bool MayRestartEmpty(const Targets& targets, NodeId id) {
   const Nodes& nodes = targets.nodes;
   const auto others = std::count_if(nodes.begin(), nodes.end(),
                                     [](const auto& each) { return each->has_foreign_identity(); });
@@ -102,21 +102,21 @@ bool MayAutoJoin(const Targets& targets, const SimNode& node) {
          targets.judge.canonical().last_index() > Index();
 }
 
-void PutForeignLog(Strike& strike) {
-  SimNode& node = strike.node();
+void PutForeignLog(ActiveFault& active) {
+  SimNode& node = active.node();
   if (!node.running()) {
     return;
   }
   const raft::Config config = node.config().raft;
   const raft::Membership members = node.replica().node().membership().membership;
-  strike.Crash();
+  active.Crash();
   Disk other;
-  const Vfs vfs(other, "foreign", Random(strike.number));
+  const Vfs vfs(other, "foreign", Random(active.number));
   const bool is_made =
       storage::NodeStore::Open("", vfs.name(), {config.cluster, config.id},
                                {.incarnation = config.incarnation.Next(), .membership = members},
                                storage::Expect::kFilesOrNone,
-                               static_cast<std::uint64_t>(strike.at.plan.settings.page_bytes))
+                               static_cast<std::uint64_t>(active.targets.plan.settings.page_bytes))
           .ok();
   CORE_ASSERT(is_made);
   node.disk().ReplaceDatabase("log.db", other);
@@ -138,10 +138,10 @@ FaultRow CorruptionRow(FaultKind kind, const char* name, const char* help) {
                      }},
           .harms_node = true,
           .corrupts_files = true,
-          .begin = [](Strike& strike) {
-            if (strike.node().running()) {
-              strike.Crash();
-              strike.node().disk().CorruptRecentWrite(strike.Count(), how);
+          .begin = [](ActiveFault& active) {
+            if (active.node().running()) {
+              active.Crash();
+              active.node().disk().CorruptRecentWrite(active.Count(), how);
             }
           }};
 }
@@ -161,10 +161,11 @@ std::vector<FaultRow> DiskFaults() {
                     return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
                   }},
        .harms_node = true,
-       .begin = [](Strike& strike) { strike.node().machine().latency.SlowDown(strike.Time()); },
+       .begin =
+           [](ActiveFault& active) { active.node().machine().latency.SlowDown(active.Time()); },
        .end =
-           [](Strike& strike) {
-             strike.node().machine().latency.SlowDown(Duration{} - strike.Time());
+           [](ActiveFault& active) {
+             active.node().machine().latency.SlowDown(Duration{} - active.Time());
            }},
       {.kind = FaultKind::kDiskError,
        .name = "disk-error",
@@ -175,8 +176,8 @@ std::vector<FaultRow> DiskFaults() {
                   [](Random& random, const Settings&) { return random.Between(1, 300); }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             Arm(strike, {.kinds = OperationKinds::All(), .nth = strike.Count()});
+           [](ActiveFault& active) {
+             Arm(active, {.kinds = OperationKinds::All(), .nth = active.Count()});
            }},
       {.kind = FaultKind::kReadError,
        .name = "read-error",
@@ -186,8 +187,8 @@ std::vector<FaultRow> DiskFaults() {
        .amount = {"read", 1, kMany, DrawRead},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             FailInStart(strike, {.kinds = {OperationKind::kRead}, .nth = strike.Count()});
+           [](ActiveFault& active) {
+             FailInStart(active, {.kinds = {OperationKind::kRead}, .nth = active.Count()});
            }},
       {.kind = FaultKind::kSyncError,
        .name = "sync-error",
@@ -200,8 +201,8 @@ std::vector<FaultRow> DiskFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             Arm(strike, {.kinds = {OperationKind::kSync}, .nth = strike.Count()});
+           [](ActiveFault& active) {
+             Arm(active, {.kinds = {OperationKind::kSync}, .nth = active.Count()});
            }},
       {.kind = FaultKind::kWriteBackError,
        .name = "write-back-error",
@@ -213,9 +214,9 @@ std::vector<FaultRow> DiskFaults() {
                   [](Random& random, const Settings&) { return random.Between(1, 50); }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             Arm(strike, {.kinds = {OperationKind::kWrite, OperationKind::kSync},
-                          .nth = strike.Count(),
+           [](ActiveFault& active) {
+             Arm(active, {.kinds = {OperationKind::kWrite, OperationKind::kSync},
+                          .nth = active.Count(),
                           .evicts = true});
            }},
       {.kind = FaultKind::kDiskFull,
@@ -224,8 +225,8 @@ std::vector<FaultRow> DiskFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .begin = [](Strike& strike) { LimitRoom(strike, 0); },
-       .end = GiveRoom},
+       .begin = [](ActiveFault& active) { LimitSpace(active, 0); },
+       .end = RestoreSpace},
       {.kind = FaultKind::kDiskShort,
        .name = "disk-short",
        .help = "The disk has only `kib` KiB free, and reports that to the node.",
@@ -239,11 +240,11 @@ std::vector<FaultRow> DiskFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             LimitRoom(strike, strike.Count() << 10);
-             strike.node().PollDiskSpace();
+           [](ActiveFault& active) {
+             LimitSpace(active, active.Count() << 10);
+             active.node().PollDiskSpace();
            },
-       .end = GiveRoom},
+       .end = RestoreSpace},
       {.kind = FaultKind::kDiskStall,
        .name = "disk-stall",
        .help = "No write of the node completes until the fault ends.",
@@ -251,9 +252,9 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kDiskStalled);
-             strike.node().machine().latency.StallDisk(strike.now() + strike.fault.lasts);
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kDiskStalled);
+             active.node().machine().latency.StallDisk(active.now() + active.fault.lasts);
            }},
       {.kind = FaultKind::kStateStall,
        .name = "state-stall",
@@ -262,8 +263,8 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.node().machine().latency.StallState(strike.now() + strike.fault.lasts);
+           [](ActiveFault& active) {
+             active.node().machine().latency.StallState(active.now() + active.fault.lasts);
            }},
       {.kind = FaultKind::kReadRot,
        .name = "read-rot",
@@ -274,10 +275,10 @@ std::vector<FaultRow> DiskFaults() {
        .harms_node = true,
        .corrupts_files = true,
        .begin =
-           [](Strike& strike) {
-             FailInStart(strike, {.kinds = {OperationKind::kRead},
-                                  .nth = strike.Count(),
-                                  .wrong_bit = Random(strike.Count()).Next()});
+           [](ActiveFault& active) {
+             FailInStart(active, {.kinds = {OperationKind::kRead},
+                                  .nth = active.Count(),
+                                  .wrong_bit = Random(active.Count()).Next()});
            }},
       {.kind = FaultKind::kPageRot,
        .name = "page-rot",
@@ -290,7 +291,7 @@ std::vector<FaultRow> DiskFaults() {
                   }},
        .harms_node = true,
        .corrupts_files = true,
-       .begin = RotPage},
+       .begin = FlipBitInPageRead},
       {.kind = FaultKind::kBitRot,
        .name = "bit-rot",
        .help = "One bit of the node's files flips, at this fraction of their length.",
@@ -300,13 +301,13 @@ std::vector<FaultRow> DiskFaults() {
        .harms_node = true,
        .corrupts_files = true,
        .begin =
-           [](Strike& strike) {
+           [](ActiveFault& active) {
              // The bootstrap state has no checksum.
-             const SimNode& node = strike.node();
+             const SimNode& node = active.node();
              const bool is_spared =
                  node.awaits_id() || (node.flags().bootstraps() && !node.has_started());
-             if (!is_spared && strike.node().disk().FlipBitAt(strike.Count())) {
-               strike.at.probes.Count(Probe::kBitRotted);
+             if (!is_spared && active.node().disk().FlipBitAt(active.Count())) {
+               active.targets.probes.Count(Probe::kBitRotted);
              }
            }},
       {.kind = FaultKind::kGarbagePage,
@@ -343,8 +344,8 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .is_beyond_model = true,
-       .begin = [](Strike& strike) { strike.node().disk().LieAboutSyncs(true); },
-       .end = [](Strike& strike) { strike.node().disk().LieAboutSyncs(false); }},
+       .begin = [](ActiveFault& active) { active.node().disk().LieAboutSyncs(true); },
+       .end = [](ActiveFault& active) { active.node().disk().LieAboutSyncs(false); }},
       {.kind = FaultKind::kWipe,
        .name = "wipe",
        .help = "The disk is replaced by an empty one.",
@@ -352,7 +353,7 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .corrupts_files = true,
-       .begin = [](Strike& strike) { strike.Crash(&SimNode::Wipe); }},
+       .begin = [](ActiveFault& active) { active.Crash(&SimNode::Wipe); }},
       {.kind = FaultKind::kStartAnew,
        .name = "start-anew",
        .help = "A wipe, after which the node is started as a new one under its old ID. It waits "
@@ -362,9 +363,9 @@ std::vector<FaultRow> DiskFaults() {
        .harms_node = true,
        .corrupts_files = true,
        .begin =
-           [](Strike& strike) {
-             if (MayStartAnew(strike.at, strike.id)) {
-               strike.Crash(&SimNode::WipeAndForget);
+           [](ActiveFault& active) {
+             if (MayRestartEmpty(active.targets, active.id)) {
+               active.Crash(&SimNode::WipeAndForget);
              }
            }},
       {.kind = FaultKind::kLoseVolume,
@@ -377,9 +378,9 @@ std::vector<FaultRow> DiskFaults() {
        .corrupts_files = true,
        .in_company = true,
        .begin =
-           [](Strike& strike) {
-             if (MayAutoJoin(strike.at, strike.node())) {
-               strike.Crash(&SimNode::LoseVolume);
+           [](ActiveFault& active) {
+             if (MayAutoJoin(active.targets, active.node())) {
+               active.Crash(&SimNode::LoseVolume);
              }
            }},
       {.kind = FaultKind::kAlterMemory,
@@ -391,9 +392,9 @@ std::vector<FaultRow> DiskFaults() {
        .harms_node = true,
        .corrupts_files = true,
        .begin =
-           [](Strike& strike) {
-             strike.node().AlterMemoryInStart();
-             strike.Crash();
+           [](ActiveFault& active) {
+             active.node().AlterMemoryInStart();
+             active.Crash();
            }},
   };
 }

@@ -14,67 +14,69 @@
 namespace lockstep::sim {
 namespace {
 
-Random DrawsOf(const Strike& strike) { return Random(strike.at.plan.seed).Child(strike.Count()); }
-
-storage::Identity IdentityOf(const Strike& strike) {
-  return {strike.node().config().raft.cluster, strike.id};
+Random RandomOf(const ActiveFault& active) {
+  return Random(active.targets.plan.seed).Child(active.Count());
 }
 
-void RecoverCopy(Strike& strike) {
-  const Targets& targets = strike.at;
-  if (!strike.node().has_foreign_identity() &&
-      RehearseRecovery(IdentityOf(strike), strike.node().disk(), targets.plan.settings,
-                       targets.judge, DrawsOf(strike))) {
+storage::Identity IdentityOf(const ActiveFault& active) {
+  return {active.node().config().raft.cluster, active.id};
+}
+
+void RecoverCopy(ActiveFault& active) {
+  const Targets& targets = active.targets;
+  if (!active.node().has_foreign_identity() &&
+      RunRecoveryDrill(IdentityOf(active), active.node().disk(), targets.plan.settings,
+                       targets.judge, RandomOf(active))) {
     targets.probes.Count(Probe::kRecovered);
   }
 }
 
-void BackUpAndRestore(Strike& strike) {
-  const Targets& targets = strike.at;
-  if (strike.node().has_foreign_identity()) {
+void BackUpAndRestore(ActiveFault& active) {
+  const Targets& targets = active.targets;
+  if (active.node().has_foreign_identity()) {
     return;
   }
-  const std::optional<std::string> snapshot = RehearseBackup(
-      IdentityOf(strike), strike.node().disk(), targets.judge, DrawsOf(strike).Child(0));
-  if (snapshot && RehearseRestore(*snapshot, Revision(), targets.plan.settings, targets.judge,
-                                  DrawsOf(strike).Child(1))) {
+  const std::optional<std::string> snapshot = RunBackupDrill(
+      IdentityOf(active), active.node().disk(), targets.judge, RandomOf(active).Child(0));
+  if (snapshot && RunRestoreDrill(*snapshot, Revision(), targets.plan.settings, targets.judge,
+                                  RandomOf(active).Child(1))) {
     targets.probes.Count(Probe::kRestored);
   }
 }
 
-void ReplaceMemberDirectory(Strike& strike) {
-  RehearseMemberDirectory(DrawsOf(strike));
-  strike.at.probes.Count(Probe::kMemberDirectoryReplaced);
+void ReplaceMemberDirectory(ActiveFault& active) {
+  RunMemberDirectoryDrill(RandomOf(active));
+  active.targets.probes.Count(Probe::kMemberDirectoryReplaced);
 }
 
-void StopCopyCleanly(Strike& strike) {
-  const SimNode& node = strike.node();
+void StopCopyCleanly(ActiveFault& active) {
+  const SimNode& node = active.node();
   if (node.running() && !node.has_foreign_identity() &&
-      RehearseCleanStop(node, strike.at.judge, DrawsOf(strike))) {
-    strike.at.probes.Count(Probe::kCleanStopUsed);
+      RunCleanStopDrill(node, active.targets.judge, RandomOf(active))) {
+    active.targets.probes.Count(Probe::kCleanStopUsed);
   }
 }
 
-void CorruptCopy(Strike& strike) {
-  const SimNode& node = strike.node();
+void CorruptCopy(ActiveFault& active) {
+  const SimNode& node = active.node();
   if (node.running() && !node.has_foreign_identity() &&
-      RehearseCorruption(node, strike.at.judge, DrawsOf(strike))) {
-    strike.at.probes.Count(Probe::kCopyCorrupted);
+      RunCorruptionDrill(node, active.targets.judge, RandomOf(active))) {
+    active.targets.probes.Count(Probe::kCopyCorrupted);
   }
 }
 
-void RotateBackups(Strike& strike) {
-  RehearseBackupRotation(DrawsOf(strike));
-  RehearseFullDisk(DrawsOf(strike));
-  strike.at.probes.Count(Probe::kBackupsRotated);
+void RotateBackups(ActiveFault& active) {
+  RunBackupRotationDrill(RandomOf(active));
+  RunSpaceDrill(RandomOf(active));
+  active.targets.probes.Count(Probe::kBackupsRotated);
 }
 
-FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool of_node,
-                  const char* amount, void (*begin)(Strike&)) {
+FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool has_node,
+                  const char* amount, void (*begin)(ActiveFault&)) {
   return {.kind = kind,
           .name = name,
           .help = help,
-          .node = of_node,
+          .node = has_node,
           .amount = {amount, 1, kMany,
                      [](Random& random, const Settings&) { return random.Between(1, 1'000'000); }},
           .is_drill = true,
@@ -112,11 +114,11 @@ std::vector<FaultRow> DrillFaults() {
           "an operator copies, loses, corrupts and restores volumes of a cluster with the Helm "
           "chart's flags or etcd's, and changes its size.",
           false, "variant",
-          [](Strike& strike) { RehearseVolumeAccidents(DrawsOf(strike), strike.at.probes); }),
+          [](ActiveFault& active) { RunVolumeDrill(RandomOf(active), active.targets.probes); }),
       DrillRow(FaultKind::kAnonymousReplay, "anonymous-replay",
                "a client without credentials calls the members of a cluster with authentication "
                "while they replay their logs.",
-               false, "variant", [](Strike& strike) { RehearseAnonymousReplay(DrawsOf(strike)); }),
+               false, "variant", [](ActiveFault& active) { RunReplayDrill(RandomOf(active)); }),
   };
 }
 

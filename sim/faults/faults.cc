@@ -57,7 +57,7 @@ std::string Describe(const Fault& fault) {
     text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);
   }
   if (fault.trigger.has_value()) {
-    text += (fault.strikes_trigger ? " where=" : " when=") + NameInPlans(*fault.trigger);
+    text += (fault.targets_trigger_node ? " where=" : " when=") + NameInPlans(*fault.trigger);
   }
   return text;
 }

@@ -15,7 +15,7 @@ namespace lockstep::sim {
 
 struct Plan;
 struct Settings;
-struct Strike;
+struct ActiveFault;
 
 struct FaultRow {
   FaultKind kind;
@@ -54,11 +54,11 @@ struct FaultRow {
 
   // ---- Behavior
 
-  void (*begin)(Strike& strike) = nullptr;
+  void (*begin)(ActiveFault& active) = nullptr;
   // Called when the delay of ActiveFault::TickAfter() has passed.
-  void (*turn)(Strike& strike) = nullptr;
+  void (*tick)(ActiveFault& active) = nullptr;
   // Null if there is nothing to undo. For a crash or a stop, Fault::lasts is the node's downtime.
-  void (*end)(Strike& strike) = nullptr;
+  void (*end)(ActiveFault& active) = nullptr;
 };
 
 std::vector<FaultRow> ProcessFaults();

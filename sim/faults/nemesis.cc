@@ -13,15 +13,15 @@ namespace lockstep::sim {
 
 namespace {
 
-story::Event EventOf(story::Kind kind, const Strike& strike, std::string text) {
-  const Fault& fault = strike.fault;
+story::Event EventOf(story::Kind kind, const ActiveFault& active, std::string text) {
+  const Fault& fault = active.fault;
   const FaultRow& row = RowOf(fault.kind);
   return {.kind = kind,
           .what = row.name,
-          .node = strike.id,
+          .node = active.id,
           .peer = row.peer ? NodeId{fault.peer} : NodeId(),
           .client = row.client ? std::optional<std::uint64_t>(fault.client) : std::nullopt,
-          .number = strike.number,
+          .number = active.number,
           .group = row.group ? fault.group : 0,
           .text = std::move(text)};
 }
@@ -53,68 +53,68 @@ Nemesis::Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& sto
 
 // ---- Faults
 
-void Strike::Crash(void (SimNode::*how)()) const {
+void ActiveFault::Crash(void (SimNode::*how)()) const {
   nemesis.CrashIfRunning(node(), fault.lasts, how);
 }
 
-void Strike::StaysDownFor(Duration downtime) const { nemesis.downtime(id) = downtime; }
+void ActiveFault::SetDowntime(Duration downtime) const { nemesis.downtime(id) = downtime; }
 
-void Strike::TurnAfter(Duration delay) const {
-  at.scheduler.After(delay, EventKind::kFaultTurn, 0, 0, number);
+void ActiveFault::TickAfter(Duration delay) const {
+  targets.scheduler.After(delay, EventKind::kFaultTurn, 0, 0, number);
 }
 
-std::vector<FaultKind> Nemesis::Begun() const {
+std::vector<FaultKind> Nemesis::BegunKinds() const {
   std::vector<FaultKind> kinds;
-  for (const Strike& strike : strikes_) {
-    if (!RowOf(strike.fault.kind).node || strike.id != NodeId()) {
-      kinds.push_back(strike.fault.kind);
+  for (const ActiveFault& active : faults_) {
+    if (!RowOf(active.fault.kind).node || active.id != NodeId()) {
+      kinds.push_back(active.fault.kind);
     }
   }
   return kinds;
 }
 
 std::size_t Nemesis::Begin(const Fault& fault) {
-  const std::size_t number = strikes_.size();
-  Strike& strike = strikes_.emplace_back(
-      Strike{.nemesis = *this, .at = targets_, .fault = fault, .number = number});
+  const std::size_t number = faults_.size();
+  ActiveFault& active = faults_.emplace_back(
+      ActiveFault{.nemesis = *this, .targets = targets_, .fault = fault, .number = number});
   const FaultRow& row = RowOf(fault.kind);
   if (row.node) {
-    strike.id = fault.node == kCurrentLeader ? LeaderOf(targets_.nodes) : NodeId{fault.node};
-    if (strike.id == NodeId()) {
-      strike.ended = true;  // there is no leader
+    active.id = fault.node == kCurrentLeader ? LeaderOf(targets_.nodes) : NodeId{fault.node};
+    if (active.id == NodeId()) {
+      active.ended = true;  // there is no leader
       return number;
     }
   }
   if (story_.on()) {
     const bool drawn = row.node && fault.node == kCurrentLeader;
-    story_.Tell(EventOf(story::Kind::kFault, strike,
-                        Describe(fault) + (drawn ? ", which is " + NodeName(strike.id) : "")));
+    story_.Tell(EventOf(story::Kind::kFault, active,
+                        Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
   }
-  trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | strike.id.value);
+  trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | active.id.value);
   fault_free_.Begins();
-  row.begin(strike);
+  row.begin(active);
   if (row.lasts) {
     targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
   } else {
-    fault_free_.Ends(strike.now());
+    fault_free_.Ends(active.now());
   }
   return number;
 }
 
 void Nemesis::End(std::size_t number) {
-  Strike& strike = strikes_[number];
-  if (strike.ended) {
+  ActiveFault& active = faults_[number];
+  if (active.ended) {
     return;
   }
-  strike.ended = true;
-  const FaultRow& row = RowOf(strike.fault.kind);
+  active.ended = true;
+  const FaultRow& row = RowOf(active.fault.kind);
   if (row.lasts) {
-    fault_free_.Ends(strike.now());
+    fault_free_.Ends(active.now());
   }
   if (row.end != nullptr) {
-    row.end(strike);
+    row.end(active);
     if (story_.on()) {
-      story_.Tell(EventOf(story::Kind::kFaultEnd, strike, "ends: " + Describe(strike.fault)));
+      story_.Tell(EventOf(story::Kind::kFaultEnd, active, "ends: " + Describe(active.fault)));
     }
   }
 }
@@ -123,8 +123,8 @@ void Nemesis::Handle(const Event& event) {
   if (event.kind == EventKind::kFaultEnd) {
     End(event.payload);
   } else if (event.kind == EventKind::kFaultTurn) {
-    if (Strike& strike = strikes_[event.payload]; !strike.ended) {
-      RowOf(strike.fault.kind).turn(strike);
+    if (ActiveFault& active = faults_[event.payload]; !active.ended) {
+      RowOf(active.fault.kind).tick(active);
     }
   } else {
     Restart(event);
@@ -135,13 +135,13 @@ void Nemesis::Heal() {
   healed_ = true;
   targets_.operators.Heal();
   story_.Healed();
-  for (std::size_t i = 0; i < strikes_.size(); ++i) {
-    if (!IsLasting(strikes_[i])) {
+  for (std::size_t i = 0; i < faults_.size(); ++i) {
+    if (!IsLasting(faults_[i])) {
       End(i);
     }
   }
   targets_.network.MakePerfect();
-  CrashWhatIsDue();  // work delayed by a pause may have hit an armed power cut
+  ApplyPendingCrashes();  // work delayed by a pause may have hit an armed power cut
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
     node->DisarmCrashes();
     node->MakePerfect();
@@ -152,14 +152,14 @@ void Nemesis::Heal() {
       Crash(*node, {});
     }
   }
-  for (Strike& strike : strikes_) {
-    if (!IsLasting(strike)) {
+  for (ActiveFault& active : faults_) {
+    if (!IsLasting(active)) {
       continue;
     }
-    lasting_.Add(strike.fault, strike.id, targets_.nodes.size());
+    lasting_.Add(active.fault, active.id, targets_.nodes.size());
     // The stall has just been reset, and a node that was down at its crash has restarted since.
-    if (strike.fault.kind == FaultKind::kDiskStall || strike.fault.kind == FaultKind::kCrash) {
-      RowOf(strike.fault.kind).begin(strike);
+    if (active.fault.kind == FaultKind::kDiskStall || active.fault.kind == FaultKind::kCrash) {
+      RowOf(active.fault.kind).begin(active);
     }
   }
   StartAll();
@@ -167,34 +167,34 @@ void Nemesis::Heal() {
 
 void Nemesis::EndLastingFaults() {
   lasting_ = {};
-  for (Strike& strike : strikes_) {
-    if (!IsLasting(strike)) {
+  for (ActiveFault& active : faults_) {
+    if (!IsLasting(active)) {
       continue;
     }
-    End(strike.number);
-    if (strike.fault.kind == FaultKind::kDiskStall) {
-      strike.node().MakePerfect();
-      CrashIfRunning(strike.node(), {});  // its in-flight writes never complete
+    End(active.number);
+    if (active.fault.kind == FaultKind::kDiskStall) {
+      active.node().MakePerfect();
+      CrashIfRunning(active.node(), {});  // its in-flight writes never complete
     }
   }
-  CrashWhatIsDue();
+  ApplyPendingCrashes();
   StartAll();
 }
 
 void Nemesis::RepeatLastingFaults() {
-  for (std::size_t i = 0, count = strikes_.size(); i < count; ++i) {
-    if (strikes_[i].fault.lasts != kForever) {
+  for (std::size_t i = 0, count = faults_.size(); i < count; ++i) {
+    if (faults_[i].fault.lasts != kForever) {
       continue;
     }
-    if (const Strike& again = strikes_[Begin(strikes_[i].fault)]; IsLasting(again)) {
+    if (const ActiveFault& again = faults_[Begin(faults_[i].fault)]; IsLasting(again)) {
       lasting_.Add(again.fault, again.id, targets_.nodes.size());
     }
   }
 }
 
 bool Nemesis::IsKeptDown(NodeId id) const {
-  return healed_ && std::any_of(strikes_.begin(), strikes_.end(), [id](const Strike& strike) {
-           return IsLasting(strike) && strike.fault.kind == FaultKind::kCrash && strike.id == id;
+  return healed_ && std::any_of(faults_.begin(), faults_.end(), [id](const ActiveFault& active) {
+           return IsLasting(active) && active.fault.kind == FaultKind::kCrash && active.id == id;
          });
 }
 
@@ -204,16 +204,16 @@ void Nemesis::StartAll() {
       node->Start();
     }
   }
-  CrashWhatIsDue();  // the files of a node that has just started may be corrupt
+  ApplyPendingCrashes();  // the files of a node that has just started may be corrupt
 }
 
 // ---- Processes
 
-void Nemesis::CrashWhatIsDue() {
+void Nemesis::ApplyPendingCrashes() {
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
     if (node->crash_is_due()) {
       Crash(*node, downtime(node->id()));
-    } else if (IsToBeUpgraded(*node)) {
+    } else if (NeedsUpgrade(*node)) {
       Upgrade(*node);
     }
     if (node->life() != 0 && upgrades_.erase(node->id()) != 0) {
@@ -222,7 +222,7 @@ void Nemesis::CrashWhatIsDue() {
   }
 }
 
-bool Nemesis::IsToBeUpgraded(const SimNode& node) const {
+bool Nemesis::NeedsUpgrade(const SimNode& node) const {
   return targets_.plan.settings.upgrade != 0 && node.running() &&
          (node.IsOfFirstRelease() || node.IsOfRelease02()) &&
          std::any_of(targets_.nodes.begin(), targets_.nodes.end(), [&node](const auto& each) {

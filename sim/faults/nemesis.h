@@ -51,25 +51,25 @@ struct Targets {
 class Nemesis;
 
 // A fault that has begun. Its address is stable until the run ends.
-struct Strike {
-  SimTime now() const { return at.scheduler.now(); }
+struct ActiveFault {
+  SimTime now() const { return targets.scheduler.now(); }
   // Fault::amount, as a number or in microseconds.
   std::uint64_t Count() const { return static_cast<std::uint64_t>(fault.amount); }
   Duration Time() const { return Microseconds(fault.amount); }
 
   // ---- These three require that the fault targets a node.
 
-  SimNode& node() const { return *at.nodes[id.value - 1]; }
+  SimNode& node() const { return *targets.nodes[id.value - 1]; }
   // Crashes the node if it has a process, and restarts it after Fault::lasts.
   void Crash(void (SimNode::*how)() = &SimNode::Crash) const;
   // Sets how long the node stays down when it next crashes or stops.
-  void StaysDownFor(Duration downtime) const;
+  void SetDowntime(Duration downtime) const;
 
   // Schedules a call of FaultRow::tick after `delay`, unless the fault has ended by then.
-  void TurnAfter(Duration delay) const;
+  void TickAfter(Duration delay) const;
 
   Nemesis& nemesis;
-  const Targets& at;
+  const Targets& targets;
   const Fault fault;
   const std::size_t number;  // index among the run's faults
   NodeId id{};               // target node, or 0
@@ -101,7 +101,7 @@ class Nemesis {
 
   // Crashes the nodes that lost power or exited during the last event, and upgrades those that a leader reports as
   // outdated. Must be called after each event.
-  void CrashWhatIsDue();
+  void ApplyPendingCrashes();
 
   // Ends all faults except the lasting ones, makes links and disks reliable, and starts every node that can start.
   void Heal();
@@ -112,7 +112,7 @@ class Nemesis {
   void RepeatLastingFaults();
 
   // Returns the kinds of all faults that have begun, in order, except those that found no target.
-  std::vector<FaultKind> Begun() const;
+  std::vector<FaultKind> BegunKinds() const;
 
   // The node restarts after `downtime`.
   void Crash(SimNode& node, Duration downtime, void (SimNode::*how)() = &SimNode::Crash);
@@ -121,12 +121,12 @@ class Nemesis {
   Duration& downtime(NodeId id) { return downtime_[id.value - 1]; }
 
  private:
-  static bool IsLasting(const Strike& strike) {
-    return !strike.ended && strike.fault.lasts == kForever;
+  static bool IsLasting(const ActiveFault& active) {
+    return !active.ended && active.fault.lasts == kForever;
   }
   bool IsKeptDown(NodeId id) const;
   void StartAll();
-  bool IsToBeUpgraded(const SimNode& node) const;
+  bool NeedsUpgrade(const SimNode& node) const;
   void Upgrade(SimNode& node);
   void Restart(const Event& event);
 
@@ -137,7 +137,7 @@ class Nemesis {
 
   std::vector<Duration> downtime_;
   std::map<NodeId, SimTime> upgrades_;  // when each pending upgrade is due
-  std::deque<Strike> strikes_;
+  std::deque<ActiveFault> faults_;
   LastingFaults lasting_;
   bool healed_ = false;
 };

@@ -12,37 +12,37 @@
 namespace lockstep::sim {
 namespace {
 
-void Cut(Strike& strike, NodeId from, NodeId to) {
+void Cut(ActiveFault& active, NodeId from, NodeId to) {
   if (from != to) {
-    strike.at.network.Cut(from, to);
-    strike.cuts.emplace_back(from, to);
+    active.targets.network.Cut(from, to);
+    active.cuts.emplace_back(from, to);
   }
 }
 
-void MendCuts(Strike& strike) {
-  for (const auto& [from, to] : strike.cuts) {
-    strike.at.network.Mend(from, to);
+void RestoreLinks(ActiveFault& active) {
+  for (const auto& [from, to] : active.cuts) {
+    active.targets.network.Mend(from, to);
   }
-  strike.cuts.clear();
+  active.cuts.clear();
 }
 
-void CutLink(Strike& strike) {
-  Cut(strike, strike.id, NodeId{strike.fault.peer});
-  Cut(strike, NodeId{strike.fault.peer}, strike.id);
+void CutLink(ActiveFault& active) {
+  Cut(active, active.id, NodeId{active.fault.peer});
+  Cut(active, NodeId{active.fault.peer}, active.id);
 }
 
 // Cuts the links from `group` to all other nodes, and the reverse links if `both_ways`. Returns the group's size.
-std::size_t CutGroup(Strike& strike, std::uint64_t group, bool both_ways) {
-  const Nodes& nodes = strike.at.nodes;
+std::size_t CutGroup(ActiveFault& active, std::uint64_t group, bool both_ways) {
+  const Nodes& nodes = active.targets.nodes;
   const auto is_inside = [group](std::size_t index) { return (group >> index & 1) != 0; };
   std::size_t inside = 0;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     inside += is_inside(i) ? 1 : 0;
     for (std::size_t j = 0; j < nodes.size(); ++j) {
       if (is_inside(i) && !is_inside(j)) {
-        Cut(strike, nodes[i]->id(), nodes[j]->id());
+        Cut(active, nodes[i]->id(), nodes[j]->id());
         if (both_ways) {
-          Cut(strike, nodes[j]->id(), nodes[i]->id());
+          Cut(active, nodes[j]->id(), nodes[i]->id());
         }
       }
     }
@@ -50,54 +50,56 @@ std::size_t CutGroup(Strike& strike, std::uint64_t group, bool both_ways) {
   return inside;
 }
 
-void NoteMinority(Strike& strike, std::size_t inside) {
-  if (2 * inside != strike.at.nodes.size()) {
-    strike.at.probes.Count(Probe::kMinorityCutOff);
+void NoteMinority(ActiveFault& active, std::size_t inside) {
+  if (2 * inside != active.targets.nodes.size()) {
+    active.targets.probes.Count(Probe::kMinorityCutOff);
   }
 }
 
-void Partition(Strike& strike) { NoteMinority(strike, CutGroup(strike, strike.fault.group, true)); }
+void Partition(ActiveFault& active) {
+  NoteMinority(active, CutGroup(active, active.fault.group, true));
+}
 
-void Isolate(Strike& strike) {
-  const std::size_t inside = CutGroup(strike, std::uint64_t{1} << (strike.id.value - 1), true);
-  if (strike.id == LeaderOf(strike.at.nodes)) {
-    strike.at.probes.Count(Probe::kLeaderIsolated);
+void Isolate(ActiveFault& active) {
+  const std::size_t inside = CutGroup(active, std::uint64_t{1} << (active.id.value - 1), true);
+  if (active.id == LeaderOf(active.targets.nodes)) {
+    active.targets.probes.Count(Probe::kLeaderIsolated);
   } else {
-    NoteMinority(strike, inside);
+    NoteMinority(active, inside);
   }
 }
 
 // Toggles the link.
-void Flap(Strike& strike) {
-  if (strike.cuts.empty()) {
-    CutLink(strike);
+void Flap(ActiveFault& active) {
+  if (active.cuts.empty()) {
+    CutLink(active);
   } else {
-    MendCuts(strike);
+    RestoreLinks(active);
   }
-  strike.TurnAfter(strike.Time());
+  active.TickAfter(active.Time());
 }
 
 // Calls `change`, Clog or Unclog, for all links of the node.
-void ForLinksOf(Strike& strike, void (Network::*change)(NodeId, NodeId)) {
-  for (const std::unique_ptr<SimNode>& other : strike.at.nodes) {
-    if (other->id() != strike.id) {
-      (strike.at.network.*change)(strike.id, other->id());
-      (strike.at.network.*change)(other->id(), strike.id);
+void ForLinksOf(ActiveFault& active, void (Network::*change)(NodeId, NodeId)) {
+  for (const std::unique_ptr<SimNode>& other : active.targets.nodes) {
+    if (other->id() != active.id) {
+      (active.targets.network.*change)(active.id, other->id());
+      (active.targets.network.*change)(other->id(), active.id);
     }
   }
 }
 
-void CutNextSnapshot(Strike& strike) {
-  strike.at.network.LoseNextSnapshot(strike.id, [&strike](NodeId to) {
-    strike.nemesis.Begin({.at = strike.now(),
+void CutNextSnapshot(ActiveFault& active) {
+  active.targets.network.LoseNextSnapshot(active.id, [&active](NodeId to) {
+    active.nemesis.Begin({.at = active.now(),
                           .kind = FaultKind::kCutLink,
-                          .node = strike.id.value,
+                          .node = active.id.value,
                           .peer = to.value,
-                          .lasts = strike.fault.lasts});
+                          .lasts = active.fault.lasts});
   });
 }
 
-std::int64_t DrawLateness(Random& random, const Settings& settings) {
+std::int64_t DrawDelay(Random& random, const Settings& settings) {
   const std::int64_t timeout = settings.election_timeout_us;
   return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
 }
@@ -112,18 +114,18 @@ std::vector<FaultRow> NetworkFaults() {
        .group = true,
        .lasts = true,
        .begin = Partition,
-       .end = MendCuts},
+       .end = RestoreLinks},
       {.kind = FaultKind::kOneWay,
        .name = "one-way",
        .help = "What the group sends does not reach the other nodes.",
        .group = true,
        .lasts = true,
        .begin =
-           [](Strike& strike) {
-             CutGroup(strike, strike.fault.group, false);
-             strike.at.probes.Count(Probe::kOneWayCut);
+           [](ActiveFault& active) {
+             CutGroup(active, active.fault.group, false);
+             active.targets.probes.Count(Probe::kOneWayCut);
            },
-       .end = MendCuts},
+       .end = RestoreLinks},
       {.kind = FaultKind::kCutLink,
        .name = "cut-link",
        .help = "The two nodes cannot reach each other.",
@@ -131,29 +133,29 @@ std::vector<FaultRow> NetworkFaults() {
        .peer = true,
        .lasts = true,
        .begin = CutLink,
-       .end = MendCuts},
+       .end = RestoreLinks},
       {.kind = FaultKind::kIsolate,
        .name = "isolate",
        .help = "The node and all others cannot reach each other.",
        .node = true,
        .lasts = true,
        .begin = Isolate,
-       .end = MendCuts},
+       .end = RestoreLinks},
       {.kind = FaultKind::kSlowLink,
        .name = "slow-link",
        .help = "Messages from the node to the peer take longer.",
        .node = true,
        .peer = true,
        .lasts = true,
-       .amount = {"by_us", 1, kHour, DrawLateness},
+       .amount = {"by_us", 1, kHour, DrawDelay},
        .begin =
-           [](Strike& strike) {
-             strike.at.network.SlowDown(strike.id, NodeId{strike.fault.peer}, strike.Time());
+           [](ActiveFault& active) {
+             active.targets.network.SlowDown(active.id, NodeId{active.fault.peer}, active.Time());
            },
        .end =
-           [](Strike& strike) {
-             strike.at.network.SlowDown(strike.id, NodeId{strike.fault.peer},
-                                        Duration{} - strike.Time());
+           [](ActiveFault& active) {
+             active.targets.network.SlowDown(active.id, NodeId{active.fault.peer},
+                                             Duration{} - active.Time());
            }},
       {.kind = FaultKind::kLoss,
        .name = "loss",
@@ -163,15 +165,18 @@ std::vector<FaultRow> NetworkFaults() {
                   [](Random& random, const Settings&) {
                     return Pick(random, {50, 200, 500, 900});
                   }},
-       .begin = [](Strike& strike) { strike.at.network.AddLoss(strike.fault.amount); },
-       .end = [](Strike& strike) { strike.at.network.AddLoss(-strike.fault.amount); }},
+       .begin = [](ActiveFault& active) { active.targets.network.AddLoss(active.fault.amount); },
+       .end = [](ActiveFault& active) { active.targets.network.AddLoss(-active.fault.amount); }},
       {.kind = FaultKind::kDelay,
        .name = "delay",
        .help = "Every message takes longer.",
        .lasts = true,
-       .amount = {"up_to_us", 1, kHour, DrawLateness},
-       .begin = [](Strike& strike) { strike.at.network.AddDelay(strike.Time()); },
-       .end = [](Strike& strike) { strike.at.network.AddDelay(Duration{} - strike.Time()); }},
+       .amount = {"up_to_us", 1, kHour, DrawDelay},
+       .begin = [](ActiveFault& active) { active.targets.network.AddDelay(active.Time()); },
+       .end =
+           [](ActiveFault& active) {
+             active.targets.network.AddDelay(Duration{} - active.Time());
+           }},
       {.kind = FaultKind::kFlapLink,
        .name = "flap-link",
        .help = "The link between the two nodes goes down and up repeatedly.",
@@ -184,19 +189,19 @@ std::vector<FaultRow> NetworkFaults() {
                     return Pick(random, {timeout / 10, timeout / 3, timeout});
                   }},
        .begin =
-           [](Strike& strike) {
-             strike.at.probes.Count(Probe::kLinkFlapped);
-             Flap(strike);
+           [](ActiveFault& active) {
+             active.targets.probes.Count(Probe::kLinkFlapped);
+             Flap(active);
            },
-       .turn = Flap,
-       .end = MendCuts},
+       .tick = Flap,
+       .end = RestoreLinks},
       {.kind = FaultKind::kClog,
        .name = "clog",
        .help = "Messages from and to the node are held until the fault ends.",
        .node = true,
        .lasts = true,
-       .begin = [](Strike& strike) { ForLinksOf(strike, &Network::Clog); },
-       .end = [](Strike& strike) { ForLinksOf(strike, &Network::Unclog); }},
+       .begin = [](ActiveFault& active) { ForLinksOf(active, &Network::Clog); },
+       .end = [](ActiveFault& active) { ForLinksOf(active, &Network::Unclog); }},
       {.kind = FaultKind::kCutSnapshot,
        .name = "cut-snapshot",
        .help = "The next part of a snapshot that the node sends is lost, and that link is cut.",
@@ -215,12 +220,12 @@ std::vector<FaultRow> NetworkFaults() {
                     return Pick(random, {20'000, 200'000, 2'000'000});
                   }},
        .begin =
-           [](Strike& strike) {
-             strike.at.network.Narrow(strike.id, NodeId{strike.fault.peer}, strike.Count());
+           [](ActiveFault& active) {
+             active.targets.network.Narrow(active.id, NodeId{active.fault.peer}, active.Count());
            },
        .end =
-           [](Strike& strike) {
-             strike.at.network.Widen(strike.id, NodeId{strike.fault.peer}, strike.Count());
+           [](ActiveFault& active) {
+             active.targets.network.Widen(active.id, NodeId{active.fault.peer}, active.Count());
            }},
   };
 }

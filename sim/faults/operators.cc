@@ -7,8 +7,8 @@
 namespace lockstep::sim {
 namespace {
 
-void Ask(Strike& strike) {
-  strike.at.operators.Ask(strike.fault.kind, strike.id, strike.fault.group);
+void SubmitToOperator(ActiveFault& active) {
+  active.targets.operators.Submit(active.fault.kind, active.id, active.fault.group);
 }
 
 }  // namespace
@@ -19,36 +19,36 @@ std::vector<FaultRow> OperatorFaults() {
        .name = "checkpoint",
        .help = "The node is asked for a checkpoint.",
        .node = true,
-       .begin = [](Strike& strike) { strike.node().Deliver(SimDriver::CheckpointRequest()); }},
+       .begin = [](ActiveFault& active) { active.node().Deliver(SimDriver::CheckpointRequest()); }},
       {.kind = FaultKind::kJoin,
        .name = "join",
        .help = "An operator adds the next spare machine, by `--join` or by etcd's `MemberAdd`.",
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kReplace,
        .name = "replace",
        .help = "An operator replaces the node with the next spare machine.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kLeave,
        .name = "leave",
        .help = "An operator removes the node.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kDemote,
        .name = "demote",
        .help = "An operator makes the node a learner.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kPromote,
        .name = "promote",
        .help = "An operator makes the node a voter.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kTransfer,
        .name = "transfer",
        .help = "An operator transfers leadership to the node; with `node=leader`, to the best "
@@ -56,27 +56,27 @@ std::vector<FaultRow> OperatorFaults() {
        .node = true,
        .in_company = true,
        .begin =
-           [](Strike& strike) {
-             strike.at.operators.Ask(strike.fault.kind, NodeId{strike.fault.node}, 0);
+           [](ActiveFault& active) {
+             active.targets.operators.Submit(active.fault.kind, NodeId{active.fault.node}, 0);
            }},
       {.kind = FaultKind::kPrefer,
        .name = "prefer",
        .help = "An operator gives the node another priority.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kMove,
        .name = "move",
        .help = "An operator restarts the node with another peer port.",
        .node = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kReshape,
        .name = "reshape",
        .help = "An operator makes the group voters and all other members learners, in one step.",
        .group = true,
        .in_company = true,
-       .begin = Ask},
+       .begin = SubmitToOperator},
       {.kind = FaultKind::kTriedAlone,
        .name = "tried-alone",
        .help = "The node was a single-node cluster with `writes` writes, and starts here with that "
@@ -86,11 +86,11 @@ std::vector<FaultRow> OperatorFaults() {
        .amount = {"writes", 0, 1000},
        .harms_node = true,
        .in_company = true,
-       .begin = [](Strike& strike) { strike.node().RunStandalone(strike.Count()); },
+       .begin = [](ActiveFault& active) { active.node().RunStandalone(active.Count()); },
        .end =
-           [](Strike& strike) {
-             if (strike.node().ran_standalone()) {
-               strike.nemesis.Crash(strike.node(), {}, &SimNode::ForgetTrial);
+           [](ActiveFault& active) {
+             if (active.node().ran_standalone()) {
+               active.nemesis.Crash(active.node(), {}, &SimNode::ForgetTrial);
              }
            }},
   };

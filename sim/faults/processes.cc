@@ -10,12 +10,12 @@ namespace lockstep::sim {
 namespace {
 
 // Restarts are staggered; the last node restarts after Fault::lasts.
-void CrashAll(Strike& strike) {
-  const Nodes& nodes = strike.at.nodes;
+void CrashAll(ActiveFault& active) {
+  const Nodes& nodes = active.targets.nodes;
   const auto count = static_cast<std::int64_t>(nodes.size());
   for (std::int64_t i = 0; i < count; ++i) {
-    strike.nemesis.CrashIfRunning(*nodes[static_cast<std::size_t>(i)],
-                                  strike.fault.lasts * (i + 1) / count);
+    active.nemesis.CrashIfRunning(*nodes[static_cast<std::size_t>(i)],
+                                  active.fault.lasts * (i + 1) / count);
   }
 }
 
@@ -29,7 +29,7 @@ std::vector<FaultRow> ProcessFaults() {
        .node = true,
        .lasts = true,
        .harms_node = true,
-       .begin = [](Strike& strike) { strike.Crash(); }},
+       .begin = [](ActiveFault& active) { active.Crash(); }},
       {.kind = FaultKind::kCrashInStorage,
        .name = "crash-in-storage",
        .help = "A crash at the n-th change of the node's disk from now.",
@@ -39,10 +39,10 @@ std::vector<FaultRow> ProcessFaults() {
                   [](Random& random, const Settings&) { return random.Between(1, 40); }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             if (strike.node().has_process()) {
-               strike.StaysDownFor(strike.fault.lasts);
-               strike.node().disk().CutPowerAt(strike.Count());
+           [](ActiveFault& active) {
+             if (active.node().has_process()) {
+               active.SetDowntime(active.fault.lasts);
+               active.node().disk().CutPowerAt(active.Count());
              }
            }},
       {.kind = FaultKind::kCrashInWrite,
@@ -52,10 +52,10 @@ std::vector<FaultRow> ProcessFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.StaysDownFor(strike.fault.lasts);
-             strike.node().machine().crash_point =
-                 strike.number % 2 == 0 ? CrashPoint::kBeforeStoring : CrashPoint::kAfterStoring;
+           [](ActiveFault& active) {
+             active.SetDowntime(active.fault.lasts);
+             active.node().machine().crash_point =
+                 active.number % 2 == 0 ? CrashPoint::kBeforeStoring : CrashPoint::kAfterStoring;
            }},
       {.kind = FaultKind::kStop,
        .name = "stop",
@@ -69,9 +69,9 @@ std::vector<FaultRow> ProcessFaults() {
                   }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.StaysDownFor(strike.fault.lasts);
-             strike.node().Stop(Milliseconds(strike.fault.amount));
+           [](ActiveFault& active) {
+             active.SetDowntime(active.fault.lasts);
+             active.node().Stop(Milliseconds(active.fault.amount));
            }},
 
       {.kind = FaultKind::kCrashAll,
@@ -87,13 +87,13 @@ std::vector<FaultRow> ProcessFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             if (strike.id == LeaderOf(strike.at.nodes)) {
-               strike.at.probes.Count(Probe::kLeaderPaused);
+           [](ActiveFault& active) {
+             if (active.id == LeaderOf(active.targets.nodes)) {
+               active.targets.probes.Count(Probe::kLeaderPaused);
              }
-             strike.node().machine().Pause();
+             active.node().machine().Pause();
            },
-       .end = [](Strike& strike) { strike.node().machine().Resume(); }},
+       .end = [](ActiveFault& active) { active.node().machine().Resume(); }},
       {.kind = FaultKind::kCrashInStart,
        .name = "crash-in-start",
        .help = "A crash, and another one at the n-th change of the disk in the next start.",
@@ -103,10 +103,10 @@ std::vector<FaultRow> ProcessFaults() {
                   [](Random& random, const Settings&) { return random.Between(1, 60); }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.StaysDownFor(strike.fault.lasts);
-             strike.node().CutPowerInStart(strike.Count());
-             strike.Crash();
+           [](ActiveFault& active) {
+             active.SetDowntime(active.fault.lasts);
+             active.node().CutPowerInStart(active.Count());
+             active.Crash();
            }},
       {.kind = FaultKind::kCrashInState,
        .name = "crash-in-state",
@@ -118,9 +118,9 @@ std::vector<FaultRow> ProcessFaults() {
                   [](Random& random, const Settings&) { return random.Between(1, 20); }},
        .harms_node = true,
        .begin =
-           [](Strike& strike) {
-             strike.StaysDownFor(strike.fault.lasts);
-             strike.node().machine().cut_in_state_write = strike.Count();
+           [](ActiveFault& active) {
+             active.SetDowntime(active.fault.lasts);
+             active.node().machine().cut_in_state_write = active.Count();
            }},
   };
 }

@@ -25,32 +25,32 @@ bool IsIdleFollower(const SimNode& node) {
 }
 
 // Whether reverting now loses no vote, and no entry that another member could lack.
-bool MayForget(const Strike& strike) {
-  const raft::Node& raft = strike.node().replica().node();
+bool IsSafeToRevert(const ActiveFault& active) {
+  const raft::Node& raft = active.node().replica().node();
   const Index last = raft.log().last_index();
   const auto& members = raft.membership().membership.members;
-  return HardStateOf(raft) == strike.copy.hard_state && raft.commit_index() == last &&
-         last > strike.copy.last_index && raft.membership().index <= strike.copy.last_index &&
+  return HardStateOf(raft) == active.copy.hard_state && raft.commit_index() == last &&
+         last > active.copy.last_index && raft.membership().index <= active.copy.last_index &&
          std::all_of(members.begin(), members.end(), [&](const auto& member) {
-           return strike.at.judge.Holds(member.first, raft.log().last());
+           return active.targets.judge.Holds(member.first, raft.log().last());
          });
 }
 
-void RevertWhenHarmless(Strike& strike) {
-  SimNode& node = strike.node();
+void RevertWhenHarmless(ActiveFault& active) {
+  SimNode& node = active.node();
   if (IsIdleFollower(node)) {
     const raft::Node& raft = node.replica().node();
-    if (strike.copy.disk == nullptr && raft.commit_index() == raft.log().last_index()) {
-      strike.copy = {node.disk().Clone(), node.life(), HardStateOf(raft), raft.log().last_index()};
-    } else if (strike.copy.disk != nullptr && node.life() == strike.copy.life &&
-               MayForget(strike)) {
-      strike.Crash();
-      node.disk().RevertTo(*strike.copy.disk);
-      strike.at.probes.Count(Probe::kDiskReverted);
+    if (active.copy.disk == nullptr && raft.commit_index() == raft.log().last_index()) {
+      active.copy = {node.disk().Clone(), node.life(), HardStateOf(raft), raft.log().last_index()};
+    } else if (active.copy.disk != nullptr && node.life() == active.copy.life &&
+               IsSafeToRevert(active)) {
+      active.Crash();
+      node.disk().RevertTo(*active.copy.disk);
+      active.targets.probes.Count(Probe::kDiskReverted);
       return;
     }
   }
-  strike.TurnAfter(Microseconds(strike.at.plan.settings.heartbeat_interval_us));
+  active.TickAfter(Microseconds(active.targets.plan.settings.heartbeat_interval_us));
 }
 
 }  // namespace
@@ -65,8 +65,8 @@ std::vector<FaultRow> RevertFaults() {
            .harms_node = true,
            .corrupts_files = true,
            .begin = RevertWhenHarmless,
-           .turn = RevertWhenHarmless,
-           .end = [](Strike& strike) { strike.copy = {}; }}};
+           .tick = RevertWhenHarmless,
+           .end = [](ActiveFault& active) { active.copy = {}; }}};
 }
 
 }  // namespace lockstep::sim

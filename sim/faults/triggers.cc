@@ -19,7 +19,7 @@ std::vector<Fault> Triggers::TakeDue() {
       continue;
     }
     Fault& fault = due.emplace_back(each->fault);
-    if (fault.strikes_trigger && active != NodeId()) {
+    if (fault.targets_trigger_node && active != NodeId()) {
       fault.node = active.value;
     }
     probes_.Count(Probe::kFaultTriggered);

@@ -194,7 +194,7 @@ struct LineError {
 };
 
 template <class... Args>
-[[noreturn]] void Refuse(const absl::FormatSpec<Args...>& format, const Args&... args) {
+[[noreturn]] void ThrowLineError(const absl::FormatSpec<Args...>& format, const Args&... args) {
   throw LineError{absl::StrFormat(format, args...)};
 }
 
@@ -202,32 +202,32 @@ template <class... Args>
 class Reader {
  public:
   Reader(const Json& line, bool escaped) : line_(line), escaped_(escaped) {
-    if (!line.is_object()) Refuse("not a JSON object");
+    if (!line.is_object()) ThrowLineError("not a JSON object");
   }
 
   bool Has(const char* name) const { return line_.contains(name); }
   const Json& Get(const char* name) {
     const auto found = line_.find(name);
-    if (found == line_.end()) Refuse("field \"%s\" is missing", name);
-    ++asked_;
+    if (found == line_.end()) ThrowLineError("field \"%s\" is missing", name);
+    ++fields_read_;
     return *found;
   }
-  void CheckAllAsked() const {
-    if (line_.size() != asked_)
-      Refuse("%d fields, but this operation has %d", line_.size(), asked_);
+  void CheckAllRead() const {
+    if (line_.size() != fields_read_)
+      ThrowLineError("%d fields, but this operation has %d", line_.size(), fields_read_);
   }
 
   // Reads a string that is neither a key nor a value, and so is never escaped.
   std::string PlainText(const char* name) {
     const Json& json = Get(name);
-    if (!json.is_string()) Refuse("field \"%s\" is not a string", name);
+    if (!json.is_string()) ThrowLineError("field \"%s\" is not a string", name);
     return json.get<std::string>();
   }
   template <class Enum>
   Enum Enumerator(const char* name, std::optional<Enum> (*named)(std::string_view)) {
     const std::string word = PlainText(name);
     const std::optional<Enum> found = named(word);
-    if (!found) Refuse("unknown %s %s", name, Quote(word));
+    if (!found) ThrowLineError("unknown %s %s", name, Quote(word));
     return *found;
   }
 
@@ -239,10 +239,10 @@ class Reader {
   void BranchField(const char* name, bool& held, std::vector<StepResult>& results) {
     Reader object(Get(name), escaped_);
     const std::string branch = object.PlainText("branch");
-    if (branch != "then" && branch != "else") Refuse("unknown branch %s", Quote(branch));
+    if (branch != "then" && branch != "else") ThrowLineError("unknown branch %s", Quote(branch));
     held = branch == "then";
     object.Field("results", results);
-    object.CheckAllAsked();
+    object.CheckAllRead();
   }
 
   // `what` names `json` in errors.
@@ -256,26 +256,26 @@ class Reader {
     } else if (json.is_number_unsigned()) {
       fits = json.get<std::uint64_t>() < static_cast<std::uint64_t>(kNever);
     }
-    if (!fits) Refuse("field \"%s\" is not a 64-bit integer", what);
+    if (!fits) ThrowLineError("field \"%s\" is not a 64-bit integer", what);
     json.get_to(integer);
   }
 
  private:
   void Read(const Json& json, const char* what, bool& flag) const {
-    if (!json.is_boolean()) Refuse("field \"%s\" is neither true nor false", what);
+    if (!json.is_boolean()) ThrowLineError("field \"%s\" is neither true nor false", what);
     json.get_to(flag);
   }
   void Read(const Json& json, const char* what, std::string& text) const {
-    if (!json.is_string()) Refuse("%s is not a string", what);
+    if (!json.is_string()) ThrowLineError("%s is not a string", what);
     json.get_to(text);
     if (!escaped_) return;
     std::optional<std::string> bytes = Unescape(text);
-    if (!bytes) Refuse("%s has a bad percent escape", what);
+    if (!bytes) ThrowLineError("%s has a bad percent escape", what);
     text = *std::move(bytes);
   }
   void Read(const Json& json, const char* what, Value& value) const {
     if (json.is_null()) return;
-    if (!json.is_string()) Refuse("%s is neither a string nor null", what);
+    if (!json.is_string()) ThrowLineError("%s is neither a string nor null", what);
     Read(json, what, value.emplace());
   }
   template <class T>
@@ -294,13 +294,13 @@ class Reader {
     } else if (size == 2 && json[0] == "r") {
       step.kind = Step::Kind::kRead;
     } else {
-      Refuse(R"(a step is none of ["r",k], ["w",k,v], ["append",k,v])");
+      ThrowLineError(R"(a step is none of ["r",k], ["w",k,v], ["append",k,v])");
     }
     Read(json[1], "the key of a step", step.key);
   }
   void ReadElement(const Json& json, Condition& condition) const {
     if (Array(json, "a condition").size() != 3 || (json[0] != "=" && json[0] != "!=")) {
-      Refuse(R"(a condition is none of ["=",k,v], ["!=",k,v])");
+      ThrowLineError(R"(a condition is none of ["=",k,v], ["!=",k,v])");
     }
     condition.kind = json[0] == "=" ? Condition::Kind::kEqual : Condition::Kind::kNotEqual;
     Read(json[1], "the key of a condition", condition.key);
@@ -318,13 +318,13 @@ class Reader {
   }
 
   static const Json& Array(const Json& json, const char* what) {
-    if (!json.is_array()) Refuse("%s is not a list", what);
+    if (!json.is_array()) ThrowLineError("%s is not a list", what);
     return json;
   }
 
   const Json& line_;
   bool escaped_;
-  std::size_t asked_ = 0;
+  std::size_t fields_read_ = 0;
 };
 
 struct Header {
@@ -337,10 +337,10 @@ Header ReadHeader(const Json& line, std::optional<Model> model) {
   Header header;
   Reader plain(line, false);
   const std::string format = plain.PlainText("format");
-  if (format != kFormat) Refuse("format is %s, not \"%s\"", Quote(format), kFormat);
+  if (format != kFormat) ThrowLineError("format is %s, not \"%s\"", Quote(format), kFormat);
   if (plain.Has("escape")) {
     const std::string escape = plain.PlainText("escape");
-    if (escape != kPercent) Refuse("unknown escape %s", Quote(escape));
+    if (escape != kPercent) ThrowLineError("unknown escape %s", Quote(escape));
     header.escaped = true;
   }
   plain.PlainText("model");  // required even if `model` overrides it
@@ -350,7 +350,7 @@ Header ReadHeader(const Json& line, std::optional<Model> model) {
   Reader(line, header.escaped).Field("initial", header.history.initial);
   std::int64_t operations = 0;
   plain.Field("ops", operations);
-  if (operations < 0) Refuse("field \"ops\" is negative");
+  if (operations < 0) ThrowLineError("field \"ops\" is negative");
   header.operations = static_cast<std::size_t>(operations);
   return header;
 }
@@ -366,14 +366,14 @@ Operation ReadOperation(const Json& line, const Header& header) {
   const bool ok = operation.outcome == Outcome::kOk;
   const bool has_result = ok && VisitResult(reader, operation);
   if (!has_result && reader.Has("result") && !reader.Get("result").is_null()) {
-    if (ok) Refuse("%s has a result", Name(operation.action));
-    Refuse("a result, but status is %s", Name(operation.outcome));
+    if (ok) ThrowLineError("%s has a result", Name(operation.action));
+    ThrowLineError("a result, but status is %s", Name(operation.outcome));
   }
   reader.Field("call", operation.called_at);
   if (const Json& returned = reader.Get("return"); !returned.is_null()) {
     reader.Read(returned, "return", operation.returned_at);
   }
-  reader.CheckAllAsked();
+  reader.CheckAllRead();
   return operation;
 }
 
@@ -383,7 +383,7 @@ bool ReadLine(std::istream& in, std::size_t bytes_max, std::string& line) {
   std::streambuf& buffer = *in.rdbuf();
   for (int c = buffer.sbumpc(); c != std::char_traits<char>::eof(); c = buffer.sbumpc()) {
     if (c == '\n') return true;
-    if (line.size() == bytes_max) Refuse("the line is longer than %d bytes", bytes_max);
+    if (line.size() == bytes_max) ThrowLineError("the line is longer than %d bytes", bytes_max);
     line.push_back(static_cast<char>(c));
   }
   return !line.empty();
@@ -396,7 +396,7 @@ bool IsBlank(const std::string& line) {
 
 Json Parse(const std::string& line) {
   Json json = Json::parse(line, nullptr, false);
-  if (json.is_discarded()) Refuse("not JSON");
+  if (json.is_discarded()) ThrowLineError("not JSON");
   return json;
 }
 
@@ -408,38 +408,38 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
   std::size_t bytes = 0;
   std::string line;
   try {
-    if (!ReadLine(in, limits.line_bytes_max, line)) Refuse("the file is empty");
+    if (!ReadLine(in, limits.line_bytes_max, line)) ThrowLineError("the file is empty");
     if (line.starts_with("\xFF\xFE") || line.starts_with("\xFE\xFF")) {
-      Refuse("the file is UTF-16: save it as UTF-8");
+      ThrowLineError("the file is UTF-16: save it as UTF-8");
     }
     Header header = ReadHeader(Parse(DecodeText(line)), model);
     History& history = header.history;
     if (header.operations > limits.operations_max) {
-      Refuse("%d operations, more than %d", header.operations, limits.operations_max);
+      ThrowLineError("%d operations, more than %d", header.operations, limits.operations_max);
     }
     std::vector<std::size_t> lines;  // line number of each operation
     while (true) {
       bytes += line.size() + 1;
       ++line_number;
       if (bytes > limits.file_bytes_max) {
-        Refuse("the file is longer than %d bytes", limits.file_bytes_max);
+        ThrowLineError("the file is longer than %d bytes", limits.file_bytes_max);
       }
       if (!ReadLine(in, limits.line_bytes_max, line)) break;
       if (IsBlank(line)) continue;
       if (history.operations.size() == header.operations) {
-        Refuse("more than the %d operations of the header", header.operations);
+        ThrowLineError("more than the %d operations of the header", header.operations);
       }
       history.operations.push_back(ReadOperation(Parse(line), header));
       lines.push_back(line_number);
     }
     if (history.operations.size() != header.operations) {
-      Refuse("the file ends after %d of the %d operations of the header", history.operations.size(),
-             header.operations);
+      ThrowLineError("the file ends after %d of the %d operations of the header",
+                     history.operations.size(), header.operations);
     }
     std::size_t bad = 0;
     if (const absl::Status valid = ValidateHistory(history, &bad); !valid.ok()) {
       line_number = bad < lines.size() ? lines[bad] : 1;
-      Refuse("%s", valid.message());
+      ThrowLineError("%s", valid.message());
     }
     return std::move(history);
   } catch (const LineError& error) {

@@ -12,17 +12,17 @@ constexpr std::uint32_t kNone = 0xffffffff;
 
 class Search {
  public:
-  explicit Search(Problem& problem) : problem_(problem), entered_(1) {
+  explicit Search(Problem& problem) : problem_(problem), visited_(1) {
     AssignPlaces();
     CollectUnknown();
     in_order_.resize(words_);
-    lookers_.resize(words_);
-    changers_.resize(words_);
+    readers_.resize(words_);
+    writers_.resize(words_);
     at_place_.assign(words_ * 64, kNone);
     kind_words_ = (kinds_.size() + 63) / 64;
     choices_.resize(words_ + kind_words_);
     marked_.resize(words_ + kind_words_);
-    entered_ = RowTable(2 + words_ * 2);
+    visited_ = RowTable(2 + words_ * 2);
     CountFacts();
   }
 
@@ -39,11 +39,11 @@ class Search {
       if (needing_[fact] > 0 && bringing_[fact] == 0 && !holds[fact]) return Verdict::kIllegal;
     }
     EnterOperations();
-    LookWhereRight();
+    OrderMatchingReads();
     bool found = false;
     do {
       MeetDemands();
-      const bool is_new = !EnteredBefore();
+      const bool is_new = !VisitedBefore();
       if (is_new && Done()) {
         if (!visit || !visit(Order())) return Verdict::kLinearizable;
         found = true;
@@ -103,7 +103,7 @@ class Search {
   // Calls test(place) for the places in `bits` that are not in the order, until it returns true;
   // returns whether it did.
   template <class Predicate>
-  bool AnyUnderWay(const std::vector<Word>& bits, const Predicate& test) const {
+  bool AnyInFlight(const std::vector<Word>& bits, const Predicate& test) const {
     for (std::size_t word = 0; word < words_; ++word) {
       for (Word rest = bits[word] & ~in_order_[word]; rest != 0; rest &= rest - 1) {
         if (test(static_cast<Place>(word * 64) + static_cast<Place>(std::countr_zero(rest)))) {
@@ -177,13 +177,13 @@ class Search {
 
   void Occupy(Op op) {
     at_place_[places_[op]] = op;
-    Set(problem_.operations()[op].looks_only ? lookers_ : changers_, places_[op]);
+    Set(problem_.operations()[op].looks_only ? readers_ : writers_, places_[op]);
   }
 
   void Vacate(Op op) {
     at_place_[places_[op]] = kNone;
-    Clear(lookers_, places_[op]);
-    Clear(changers_, places_[op]);
+    Clear(readers_, places_[op]);
+    Clear(writers_, places_[op]);
   }
 
   // Marks the operations that can take effect from this turn on.
@@ -230,7 +230,7 @@ class Search {
   }
 
   // Undoes the last PutInOrder(), except for in_order_.
-  void TakeBack() {
+  void PopFromOrder() {
     const Op op = order_.back();
     const Problem::Entry& entry = problem_.operations()[op];
     const Problem::Facts& facts = problem_.FactsOf(op);
@@ -243,8 +243,8 @@ class Search {
     for (const Fact fact : facts.needed) ++needing_[fact];
   }
 
-  void LookWhereRight() {
-    AnyUnderWay(lookers_, [this](Place place) {
+  void OrderMatchingReads() {
+    AnyInFlight(readers_, [this](Place place) {
       if (problem_.CanApply(at_place_[place], state_)) PutInOrder(at_place_[place]);
       return false;
     });
@@ -264,7 +264,7 @@ class Search {
   }
 
   // Returns true if an earlier configuration subsumes this one. Otherwise records this one.
-  bool EnteredBefore() {
+  bool VisitedBefore() {
     row_.clear();
     row_.push_back(turn_);
     row_.push_back(state_);
@@ -272,8 +272,8 @@ class Search {
       row_.push_back(static_cast<std::uint32_t>(word));
       row_.push_back(static_cast<std::uint32_t>(word >> 32));
     }
-    const std::size_t known = entered_.size();
-    const std::uint32_t name = entered_.Intern(row_);
+    const std::size_t known = visited_.size();
+    const std::uint32_t name = visited_.Intern(row_);
     const bool is_new = name == known;
     if (kinds_.empty()) return !is_new;
 
@@ -312,14 +312,14 @@ class Search {
     if (!problem_.CanApply(demand(), state_)) {
       const auto blockers = problem_.Blockers(demand(), state_);
       const auto may_help = [&](Op op) { return problem_.MayBring(op, blockers); };
-      const bool hopeful =
-          AnyUnderWay(changers_, [&](Place place) { return may_help(at_place_[place]); }) ||
+      const bool can_unblock =
+          AnyInFlight(writers_, [&](Place place) { return may_help(at_place_[place]); }) ||
           std::any_of(kinds_.begin(), kinds_.end(), [&](const UnknownKind& kind) {
             return IsAvailable(kind) && may_help(kind.members.front());
           });
-      if (!hopeful) return;
+      if (!can_unblock) return;
     }
-    std::copy(changers_.begin(), changers_.end(), choices_.begin());
+    std::copy(writers_.begin(), writers_.end(), choices_.begin());
     std::fill(choices_.begin() + static_cast<std::ptrdiff_t>(words_), choices_.end(), ~Word{0});
   }
 
@@ -337,13 +337,13 @@ class Search {
       Set(marked_, position(op));
       stubborn_.push_back(op);
     };
-    const auto add_all_under_way = [&](const auto& wanted) {
+    const auto add_all_in_flight = [&](const auto& wanted) {
       const auto visit = [&](Place place) {
         if (wanted(at_place_[place])) add(at_place_[place]);
         return false;
       };
-      AnyUnderWay(lookers_, visit);
-      AnyUnderWay(changers_, visit);
+      AnyInFlight(readers_, visit);
+      AnyInFlight(writers_, visit);
       for (const UnknownKind& kind : kinds_) {
         if (IsAvailable(kind) && wanted(kind.members.front())) add(kind.members.front());
       }
@@ -354,10 +354,10 @@ class Search {
       const Op op = stubborn_[i];
       if (problem_.CanApply(op, state_)) {
         Set(choices_, position(op));
-        add_all_under_way([&](Op other) { return problem_.Conflict(op, other); });
+        add_all_in_flight([&](Op other) { return problem_.Conflict(op, other); });
       } else {
         const auto blockers = problem_.Blockers(op, state_);
-        add_all_under_way([&](Op other) { return problem_.MayBring(other, blockers); });
+        add_all_in_flight([&](Op other) { return problem_.MayBring(other, blockers); });
       }
     }
   }
@@ -377,16 +377,16 @@ class Search {
     const Frame& frame = frames_.back();
     while (turn_ > frame.turn) PreviousTurn();
     state_ = frame.state;
-    while (order_.size() > frame.order_size) TakeBack();
+    while (order_.size() > frame.order_size) PopFromOrder();
     const Word* bits = frame_bits_.data() + frame_bits_.size() - (words_ * 2 + kind_words_);
     std::copy(bits, bits + words_, in_order_.begin());
   }
 
   // Whether an equivalent operation returns earlier and is not yet ordered.
-  bool HasTwinUnderWay(Op op) const {
+  bool HasTwinInFlight(Op op) const {
     const Problem::Entry& entry = problem_.operations()[op];
     if (required_of_sort_[entry.sort] < (entry.required ? 2U : 1U)) return false;
-    return AnyUnderWay(changers_, [&](Place place) {
+    return AnyInFlight(writers_, [&](Place place) {
       const Problem::Entry& twin = problem_.operations()[at_place_[place]];
       return twin.sort == entry.sort && (!entry.required || twin.last < entry.last);
     });
@@ -395,13 +395,13 @@ class Search {
   bool Try(Op op) {
     ++steps_;
     Problem::State next = 0;
-    if (HasTwinUnderWay(op) || !problem_.Apply(op, state_, &next)) return false;
+    if (HasTwinInFlight(op) || !problem_.Apply(op, state_, &next)) return false;
     const Problem::State before = state_;
     if (next == before && !problem_.operations()[op].required) return false;
     state_ = next;
     PutInOrder(op);
     if (next == before) return true;
-    LookWhereRight();
+    OrderMatchingReads();
     doomed_ = Doomed(before);
     return true;
   }
@@ -470,8 +470,8 @@ class Search {
 
   // The operations in flight at this turn.
   std::vector<Op> at_place_;
-  std::vector<Word> lookers_;   // places of the read-only ones
-  std::vector<Word> changers_;  // places of the others
+  std::vector<Word> readers_;  // places of the read-only ones
+  std::vector<Word> writers_;  // places of the others
 
   // By fact: the number of unordered required operations that need it, and of unordered ones that may establish it.
   std::vector<std::uint32_t> needing_;
@@ -485,9 +485,9 @@ class Search {
 
   // Visited configurations, without their unknown operations. Each has a linked list with one element per visit: the
   // number of operations used of each kind that is still useful at that turn.
-  RowTable entered_;
+  RowTable visited_;
   std::vector<std::uint32_t> row_;
-  std::vector<std::uint32_t> chains_;  // by name in entered_: offset in used_ + 1, or 0
+  std::vector<std::uint32_t> chains_;  // by name in visited_: offset in used_ + 1, or 0
   std::vector<std::uint32_t> used_;    // next offset + 1 or 0, then counts
   std::vector<std::uint32_t> used_now_;
 

@@ -43,7 +43,7 @@ Json ActionsOf(const HuntRecord& record) {
 }
 
 // Formats counts as "12 crash, 3 pause".
-std::string Counts(const Json& counts) {
+std::string FormatCounts(const Json& counts) {
   std::string text;
   for (const auto& [name, count] : counts.items()) {
     text += (text.empty() ? "" : ", ") + count.dump() + " " + name;
@@ -59,8 +59,8 @@ std::uint64_t MissedOneIn(std::uint64_t seeds, int permille) {
 }
 
 void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text) {
-  text += "faults struck: " + Counts(FaultsOf(record)) + "\n";
-  text += "operations: " + Counts(ActionsOf(record)) + "\n";
+  text += "faults struck: " + FormatCounts(FaultsOf(record)) + "\n";
+  text += "operations: " + FormatCounts(ActionsOf(record)) + "\n";
   absl::StrAppendFormat(&text,
                         "answers: %d ok, %d certainly not done, %d unknown; %d entries committed, "
                         "%d terms with a leader\n",
@@ -291,16 +291,16 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
 }
 
 void ReplaceFile(const std::string& path, const std::string& text) {
-  const std::string draft = path + ".new";
+  const std::string temporary = path + ".new";
   {
-    std::ofstream file(draft, std::ios::binary);
+    std::ofstream file(temporary, std::ios::binary);
     file << text;
     file.close();
     if (!file) {
-      throw std::runtime_error("cannot write " + draft);
+      throw std::runtime_error("cannot write " + temporary);
     }
   }
-  std::filesystem::rename(draft, path);
+  std::filesystem::rename(temporary, path);
 }
 
 }  // namespace lockstep::sim

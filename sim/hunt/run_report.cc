@@ -13,7 +13,7 @@ namespace {
 // Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes and, if the run failed,
 // 'E' (excused) or 'F', the property, a zero byte and the text. Writer and reader are the same program.
 template <class Result, class Visit>
-void VisitFigures(Result& result, const Visit& visit) {
+void VisitFixedFields(Result& result, const Visit& visit) {
   const auto visit_all = [&]<class... Fields>(Fields&... fields) {
     static_assert((std::is_trivially_copyable_v<Fields> && ...));
     (visit(fields), ...);
@@ -35,7 +35,7 @@ RunFunction RunThatRepeats(const Failure& failure, const RunFunction& run) {
 
 std::string WriteReport(const RunResult& result) {
   std::string report;
-  VisitFigures(result, [&](const auto& field) {
+  VisitFixedFields(result, [&](const auto& field) {
     report.append(reinterpret_cast<const char*>(&field), sizeof(field));
   });
   const bool excused = result.excused.has_value();
@@ -47,7 +47,7 @@ std::string WriteReport(const RunResult& result) {
 
 RunResult ReadReport(std::string_view report) {
   RunResult result;
-  VisitFigures(result, [&](auto& field) {
+  VisitFixedFields(result, [&](auto& field) {
     CORE_ASSERT(report.size() >= sizeof(field));
     std::memcpy(&field, report.data(), sizeof(field));
     report.remove_prefix(sizeof(field));

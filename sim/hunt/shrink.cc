@@ -360,7 +360,7 @@ class Shrinker {
   }
 
   void MergeClients() {
-    if (OwnApplicationOf(best_) != nullptr) {  // its report is clearer with a lane for each client
+    if (UserApplicationOf(best_) != nullptr) {  // its report is clearer with a lane for each client
       Try(WithClientsPacked(best_));
       return;
     }

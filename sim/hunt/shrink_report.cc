@@ -54,7 +54,7 @@ std::string ToJson(const ShrinkResult& result) {
       {"runs", result.runs},
       {"finished", result.finished},
       {"plan", WritePlan(result.plan)},
-      {"version", VersionOf(OwnApplicationOf(result.plan))},
+      {"version", VersionOf(UserApplicationOf(result.plan))},
   };
   // What a failure says may hold bytes that are no text.
   return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
@@ -78,7 +78,7 @@ std::string DescribeFailedPlan(const Plan& plan, const Failure& failure, const s
   std::getline(lines, first_line);
   std::string text = first_line + "\n" + AsRemark("breaks: " + failure.property) +
                      AsRemark(failure.text) + AsRemark(remark) +
-                     AsRemark("version: " + VersionOf(OwnApplicationOf(plan))) +
+                     AsRemark("version: " + VersionOf(UserApplicationOf(plan))) +
                      AsRemark("to repeat: " + command) + "\n";
   std::string as_by_default;
   const Settings defaults;

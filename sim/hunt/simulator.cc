@@ -21,16 +21,16 @@
 namespace lockstep::sim {
 namespace {
 
-const Application* Checked(const Application& application) {
+const Application* Validated(const Application& application) {
   if (const std::string problem = Validate(application); !problem.empty()) {
     throw std::invalid_argument(problem);
   }
   return &application;
 }
 
-Plan Parse(const Application& application, const std::string& text) {
+Plan ParsePlanOrThrow(const Application& application, const std::string& text) {
   std::string error;
-  std::optional<Plan> plan = ReadPlan(text, &error, Checked(application));
+  std::optional<Plan> plan = ReadPlan(text, &error, Validated(application));
   if (!plan.has_value()) {
     throw std::invalid_argument("this is no plan: " + error);
   }
@@ -50,7 +50,7 @@ std::optional<std::string> Replay(const Plan& plan, const RunFunction& run) {
                              : std::nullopt;
 }
 
-void WritePageOf(const Plan& plan, const RunFunction& run, const std::string& path) {
+void WriteHtmlReport(const Plan& plan, const RunFunction& run, const std::string& path) {
   std::FILE* const file = std::fopen(path.c_str(), "wb");
   if (file == nullptr) {
     throw std::invalid_argument("cannot write " + path);
@@ -71,7 +71,7 @@ std::optional<std::string> FindFailure(const Application& application,
     throw std::invalid_argument("ChaosOptions::seeds is 0");
   }
   for (std::uint64_t i = 0; i < options.seeds; ++i) {
-    const Plan plan = DrawPlan(options.first_seed + i, Budget::kWithin, Checked(application));
+    const Plan plan = DrawPlan(options.first_seed + i, Budget::kWithin, Validated(application));
     const std::optional<Failure> failure = FailureOf(RunOfApplicationSeed(i), plan);
     if (!failure.has_value()) {
       continue;
@@ -83,7 +83,7 @@ std::optional<std::string> FindFailure(const Application& application,
       shrunk = Shrink(plan, {.time = options.shrink_time, .run = run});
     }
     if (!options.page.empty()) {
-      WritePageOf(shrunk.has_value() ? shrunk->plan : plan, run, options.page);
+      WriteHtmlReport(shrunk.has_value() ? shrunk->plan : plan, run, options.page);
     }
     return shrunk.has_value() ? DescribeShrunkPlan(*shrunk, NameOf(*plan.origin), kReplayInTest)
                               : DescribeFailedPlan(plan, *failure, "", kReplayInTest);
@@ -92,12 +92,12 @@ std::optional<std::string> FindFailure(const Application& application,
 }
 
 std::optional<std::string> ReplayPlan(const Application& application, const std::string& plan) {
-  return Replay(Parse(application, plan), RunPlanAndConfirm);
+  return Replay(ParsePlanOrThrow(application, plan), RunPlanAndConfirm);
 }
 
 std::optional<std::string> ReplayPlanFile(const Application& application, const std::string& path) {
   std::string error;
-  const std::optional<Plan> plan = ReadPlanFile(path, Checked(application), &error);
+  const std::optional<Plan> plan = ReadPlanFile(path, Validated(application), &error);
   if (!plan.has_value()) {
     throw std::invalid_argument(error);
   }
@@ -105,12 +105,12 @@ std::optional<std::string> ReplayPlanFile(const Application& application, const 
 }
 
 std::string PlanOfSeed(const Application& application, std::uint64_t seed) {
-  return WritePlan(DrawPlan(seed, Budget::kWithin, Checked(application)));
+  return WritePlan(DrawPlan(seed, Budget::kWithin, Validated(application)));
 }
 
 std::vector<std::string> SmallerPlans(const Application& application, const std::string& plan) {
   constexpr std::size_t kPiecesMax = 16;
-  const Plan whole = Parse(application, plan);
+  const Plan whole = ParsePlanOrThrow(application, plan);
   std::vector<std::string> smaller;
   const auto add = [&](std::size_t size, std::size_t pieces, const auto& without) {
     if (pieces < 2 * size) {

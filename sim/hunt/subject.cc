@@ -41,7 +41,7 @@ std::string Validate(const Application& application) {
                                                : "";
 }
 
-const Application* OwnApplicationOf(const Plan& plan) {
+const Application* UserApplicationOf(const Plan& plan) {
   return plan.settings.application == &CountersApplication() ? nullptr : plan.settings.application;
 }
 
@@ -64,7 +64,7 @@ std::string NameOf(const PlanOrigin& origin) {
 
 Provenance ProvenanceOf(const Plan& plan, std::string command) {
   return {.seed = plan.origin.has_value() ? std::optional(plan.origin->seed) : std::nullopt,
-          .version = VersionOf(OwnApplicationOf(plan)),
+          .version = VersionOf(UserApplicationOf(plan)),
           .command = std::move(command),
           .program = ""};
 }

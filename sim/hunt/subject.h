@@ -16,7 +16,7 @@ namespace lockstep::sim {
 std::string Validate(const Application& application);
 
 // Returns the user's application that the plan needs; null if it needs none or the built-in one.
-const Application* OwnApplicationOf(const Plan& plan);
+const Application* UserApplicationOf(const Plan& plan);
 
 // Returns "Lockstep 0.3.0 (1a2b3c4)", or "ledger 1.0 on Lockstep 0.3.0 (1a2b3c4)".
 std::string VersionOf(const Application* application);

@@ -107,10 +107,10 @@ struct Fault {
   Duration lasts{};
   std::int64_t amount = 0;
   std::uint64_t client = 0;  // from 0
-  // If set, the fault begins when this probe first fires after `at`. With `strikes_trigger`, its target is the node
+  // If set, the fault begins when this probe first fires after `at`. With `targets_trigger_node`, its target is the node
   // that fired the probe instead of `node`.
   std::optional<Probe> trigger = {};
-  bool strikes_trigger = false;
+  bool targets_trigger_node = false;
 
   friend bool operator==(const Fault&, const Fault&) = default;
 };

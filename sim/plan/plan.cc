@@ -136,7 +136,7 @@ std::size_t Minority(const Settings& settings) {
   return static_cast<std::size_t>(settings.nodes - settings.spares - 1) / 2;
 }
 
-raft::Membership BeginningOf(const Settings& settings) {
+raft::Membership InitialMembership(const Settings& settings) {
   std::vector<NodeId> voters;
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes - settings.spares);
        ++id) {

@@ -220,7 +220,7 @@ inline std::uint64_t ScriptKeyBytes(const Settings& settings) {
 }
 
 // Returns the credentials for requests that bypass the services.
-inline kv::Credentials PrivilegedIn(const Settings& settings) {
+inline kv::Credentials PrivilegedCredentials(const Settings& settings) {
   return settings.auth == 0 ? kv::Credentials() : kv::Credentials::Member();
 }
 
@@ -237,7 +237,7 @@ inline std::uint64_t Founders(const Settings& settings) {
 // Returns how many initial members may fail while the others remain a majority.
 std::size_t Minority(const Settings& settings);
 
-raft::Membership BeginningOf(const Settings& settings);
+raft::Membership InitialMembership(const Settings& settings);
 
 bool HasFault(const Plan& plan, FaultKind kind);
 bool HasAction(const Plan& plan, ClientAction action);

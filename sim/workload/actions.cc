@@ -48,11 +48,11 @@ history::Value ValueOf(const std::optional<kv::KeyValue>& key_value) {
   return key_value.has_value() ? history::Value(key_value->value) : std::nullopt;
 }
 
-void BelieveWhatWasRead(const Learning& learning) {
-  const std::vector<kv::OperationResult>& results = learning.result.results;
+void RememberReadValues(const ResponseContext& context) {
+  const std::vector<kv::OperationResult>& results = context.result.results;
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (const auto* get = std::get_if<kv::GetResult>(&results[i])) {
-      learning.believed[learning.operation.keys[i]] = ValueOf(get->found);
+      context.believed[context.operation.keys[i]] = ValueOf(get->found);
     }
   }
 }

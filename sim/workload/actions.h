@@ -35,7 +35,7 @@ struct UniqueValues {
 };
 
 // The arguments for building an operation's request.
-struct Asking {
+struct RequestContext {
   const PlannedOperation& operation;
   UniqueValues values;
   Beliefs& believed;
@@ -44,7 +44,7 @@ struct Asking {
 };
 
 // The response to an operation. A read has one GetResult for each key.
-struct Learning {
+struct ResponseContext {
   const PlannedOperation& operation;
   const kv::TransactionResult& result;
   Beliefs& believed;
@@ -73,9 +73,9 @@ struct ActionRow {
 
   // Builds the request, and records its arguments in the history. A transaction is sent in the client's session, if
   // there is one.
-  std::variant<Read, kv::Transaction> (*ask)(const Asking& asking) = nullptr;
+  std::variant<Read, kv::Transaction> (*ask)(const RequestContext& context) = nullptr;
   // Records the result in the history, and updates the client's last seen values.
-  void (*learn)(const Learning& learning) = nullptr;
+  void (*learn)(const ResponseContext& context) = nullptr;
 
   // Alternatively, builds a request that is not recorded in the history.
   StoreRequest (*ask_store)(User& user) = nullptr;
@@ -83,8 +83,8 @@ struct ActionRow {
   void (*script)(User& user) = nullptr;
   bool lasts = false;  // the script runs until the liveness phase has ended
 
-  bool is_of_client() const { return ask != nullptr || ask_store != nullptr; }
-  bool is_script() const { return !is_of_client() && !lasts; }
+  bool is_single_request() const { return ask != nullptr || ask_store != nullptr; }
+  bool is_script() const { return !is_single_request() && !lasts; }
 };
 
 inline constexpr std::size_t kKeysMax = 16;  // per operation
@@ -107,7 +107,7 @@ std::string KeyName(std::uint64_t key);
 history::Value ValueOf(const std::optional<kv::KeyValue>& key_value);
 
 // Updates the last seen values from a transaction's gets. Result i belongs to key i of the operation.
-void BelieveWhatWasRead(const Learning& learning);
+void RememberReadValues(const ResponseContext& context);
 
 }  // namespace lockstep::sim
 

@@ -92,7 +92,7 @@ std::vector<ActionRow> ApiActions() {
        .name = "stalled-client",
        .help = "Until the liveness phase has ended, one connection asks for lists, watches and "
                "snapshots, and reads no response.",
-       .script = ReadNothing,
+       .script = RunStalledClient,
        .lasts = true},
       {.action = ClientAction::kIdleKeepAlive,
        .name = "idle-keep-alive",

@@ -90,7 +90,7 @@ void Clients::StartNext(Client& client) {
     client.queue.erase(next);
     const bool needs_session = client.session.is_used() && RowOf(operation.action).writes;
     if (const std::optional<SessionId> closed =
-            needs_session && in_flight_max > 1 ? client.session.GiveBack() : std::nullopt) {
+            needs_session && in_flight_max > 1 ? client.session.MaybeRelease() : std::nullopt) {
       Start(client, nullptr,
             [&, this, id = *closed](Task& task) { return CloseSession(client, task, id); });
     }
@@ -146,7 +146,7 @@ void Clients::End(Client& client, const Task& task, bool has_succeeded) {
       world_.probes.Count(Probe::kOperationUnknown);
     } else {
       record.returned_at = now().ns;
-      client.idle_numbers.push_back(record.client);
+      client.free_history_ids.push_back(record.client);
     }
     world_.story.Returned(client.index, *task.record, record);
   } else if (was_sent && world_.story.on()) {
@@ -198,13 +198,13 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
   const PlannedOperation& operation = *task.operation;
   task.record = history_.operations.size();
   history::Operation& record = history_.operations.emplace_back();
-  if (client.idle_numbers.empty()) {
-    client.idle_numbers.push_back(next_number_++);
+  if (client.free_history_ids.empty()) {
+    client.free_history_ids.push_back(next_history_id_++);
   }
-  record.client = client.idle_numbers.back();
-  client.idle_numbers.pop_back();
+  record.client = client.free_history_ids.back();
+  client.free_history_ids.pop_back();
   record.called_at = now().ns;
-  std::variant<Read, kv::Transaction> asked =
+  std::variant<Read, kv::Transaction> generated =
       RowOf(operation.action)
           .ask({.operation = operation,
                 .values = {.operation = ++last_operation_,
@@ -221,7 +221,7 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
     }
   };
   kv::TransactionResult result;
-  if (const auto* read = std::get_if<Read>(&asked)) {
+  if (const auto* read = std::get_if<Read>(&generated)) {
     v1::GetRequest request = net::EncodeRead(*read);
     const std::optional<std::string> response =
         Send(client, task,
@@ -240,7 +240,7 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
     }
   } else {
     const std::optional<std::string> response =
-        Transact(client, task, std::get<kv::Transaction>(std::move(asked)));
+        Transact(client, task, std::get<kv::Transaction>(std::move(generated)));
     if (!response.has_value()) {
       return false;
     }
@@ -259,15 +259,15 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
 // The per-node checkers verify these responses.
 bool Clients::PerformUnrecorded(Client& client, Task& task, User& user) {
   const ActionRow& row = RowOf(task.operation->action);
-  StoreRequest asked = row.ask_store(user);
+  StoreRequest generated = row.ask_store(user);
   task.call = world_.story.NextCall();
   if (world_.story.on()) {
     world_.story.Called({.number = task.call, .client = client.index}, row.name, row.name);
   }
-  if (auto* transaction = std::get_if<kv::Transaction>(&asked)) {
+  if (auto* transaction = std::get_if<kv::Transaction>(&generated)) {
     return Transact(client, task, std::move(*transaction)).has_value();
   }
-  const auto& [method, request] = std::get<StoreCall>(asked);
+  const auto& [method, request] = std::get<StoreCall>(generated);
   if (method != kEtcdTxn || !row.writes || !client.session.is_used()) {
     return Send(client, task,
                 {.method = method,
@@ -313,12 +313,12 @@ v1::Session* Clients::JoinSession(Client& client, Task& task, v1::Session* sessi
 std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& rpc) {
   const bool to_any_member =
       rpc.to_any_member || (rpc.session != nullptr && rpc.session->forward());
-  const SimTime give_up = task.begun + Microseconds(settings().patience_us);
+  const SimTime deadline = task.begun + Microseconds(settings().patience_us);
   for (task.attempts = 1, task.unresolved = 0;; ++task.attempts) {
     if (rpc.session != nullptr) {
       rpc.session->set_acknowledged(client.session.FirstBeside(*task.command) - 1);
     }
-    const NodeId target = to_any_member && (!patient_ || task.attempts == 1)
+    const NodeId target = to_any_member && (!retries_forever_ || task.attempts == 1)
                               ? world_.liveness.DrawTarget(client.random)
                               : client.target;
     ++task.unresolved;
@@ -344,7 +344,7 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
         world_.liveness.is_active() ? 0 : settings().attempt_timeout_us / 10;
     const Duration pause = Microseconds(1000 + client.random.Between(0, spread_us));
     if (!ShouldRetry(client, task, error, target) || (task.unresolved > 0 && !rpc.is_repeatable) ||
-        (!patient_ && now() + pause >= give_up)) {
+        (!retries_forever_ && now() + pause >= deadline)) {
       return std::nullopt;
     }
     client.process->Sleep(pause);
@@ -357,7 +357,7 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
   };
   // Each retry adds load, so after the faults clients with concurrent commands wait longer each time.
   const std::int64_t more =
-      patient_ && settings().in_flight_max > 1
+      retries_forever_ && settings().in_flight_max > 1
           ? std::min<std::int64_t>(static_cast<std::int64_t>(task.attempts), 16)
           : 0;
   const Instant end = client.process->Now() + Microseconds(settings().attempt_timeout_us +
@@ -395,7 +395,7 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
 bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from) {
   // After the faults, a client prefers the member list to machines that have left or never joined.
   const auto try_another = [&] {
-    int draws = patient_ ? 16 : 1;
+    int draws = retries_forever_ ? 16 : 1;
     do {
       client.target = world_.liveness.DrawTarget(client.random);
     } while (--draws > 0 && world_.judge.committed_membership().Find(client.target) == nullptr);
@@ -513,7 +513,7 @@ void Clients::Abandon(std::size_t index) {
 
 void Clients::Restart(std::size_t index) {
   Client& client = clients_[index];
-  client.session.Forget();
+  client.session.Reset();
   client.believed.clear();
   client.target = world_.liveness.DrawTarget(client.random);
   Abandon(index);
@@ -583,8 +583,8 @@ history::History Clients::ResolvedHistory(Writes writes) const {
     if (write.outcome == history::Outcome::kUnknown) {
       record.outcome = result != nullptr ? history::Outcome::kOk : history::Outcome::kFail;
       record.returned_at = now().ns;
-      if (Beliefs nobodys; result != nullptr) {
-        RowOf(write.operation->action).learn({*write.operation, *result, nobodys, record});
+      if (Beliefs ignored; result != nullptr) {
+        RowOf(write.operation->action).learn({*write.operation, *result, ignored, record});
       }
     }
     if (result != nullptr) {

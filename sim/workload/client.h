@@ -37,7 +37,7 @@ class Clients {
   // Queues an operation whose planned time has come.
   void Begin(const PlannedOperation& operation);
   // Called when the faults end. From then on, clients retry without a time limit.
-  void BePatient() { patient_ = true; }
+  void RetryForever() { retries_forever_ = true; }
   // Picks a new node for each client, after the set of usable nodes has changed.
   void Retarget();
   // Drops all operations. Called when no quorum is left.
@@ -92,7 +92,7 @@ class Clients {
     NodeId target;
     Beliefs believed;
     // Free client IDs for the history. An operation of unknown outcome keeps its ID forever.
-    std::vector<std::int64_t> idle_numbers;
+    std::vector<std::int64_t> free_history_ids;
     std::deque<const PlannedOperation*> queue;
     std::list<Task> tasks;
     int pauses = 0;
@@ -142,9 +142,9 @@ class Clients {
   UserWorld& world_;
   const Random random_;
   std::uint64_t last_operation_ = 0;
-  std::int64_t next_number_ = 0;
+  std::int64_t next_history_id_ = 0;
   SimTime last_end_;
-  bool patient_ = false;
+  bool retries_forever_ = false;
   ClientCounts counts_;
   history::History history_;
   std::vector<Write> writes_;

@@ -8,9 +8,9 @@ namespace {
 
 using history::Action;
 
-std::variant<Read, kv::Transaction> Get(const Asking& asking) {
-  const PlannedOperation& operation = asking.operation;
-  history::Operation& record = asking.record;
+std::variant<Read, kv::Transaction> MakeGet(const RequestContext& context) {
+  const PlannedOperation& operation = context.operation;
+  history::Operation& record = context.record;
   Read read{.keys = {}, .consistency = operation.consistency, .max_age = operation.max_age};
   record.linearizable = operation.consistency == Consistency::kLinearizable ||
                         operation.consistency == Consistency::kLease;
@@ -29,47 +29,47 @@ std::variant<Read, kv::Transaction> Get(const Asking& asking) {
   return read;
 }
 
-void LearnWhatIsThere(const Learning& learning) {
-  for (std::size_t i = 0; i < learning.result.results.size(); ++i) {
-    const history::Value value = ValueOf(std::get<kv::GetResult>(learning.result.results[i]).found);
-    learning.believed[learning.operation.keys[i]] = value;
-    if (learning.record.action == Action::kGet) {
-      learning.record.seen = value;
+void RecordGetResult(const ResponseContext& context) {
+  for (std::size_t i = 0; i < context.result.results.size(); ++i) {
+    const history::Value value = ValueOf(std::get<kv::GetResult>(context.result.results[i]).found);
+    context.believed[context.operation.keys[i]] = value;
+    if (context.record.action == Action::kGet) {
+      context.record.seen = value;
     } else {
-      learning.record.results.emplace_back().value = value;
+      context.record.results.emplace_back().value = value;
     }
   }
 }
 
 // Records the action and the key in the history. Returns the key.
-std::string Change(const Asking& asking, Action action) {
-  asking.record.action = action;
-  asking.record.key = KeyName(asking.operation.keys.front());
-  return asking.record.key;
+std::string RecordKey(const RequestContext& context, Action action) {
+  context.record.action = action;
+  context.record.key = KeyName(context.operation.keys.front());
+  return context.record.key;
 }
 
 // Like RecordKey(), and also records a unique value.
-std::string Write(const Asking& asking, Action action) {
-  asking.record.value = asking.values.At(0);
-  return Change(asking, action);
+std::string RecordKeyAndValue(const RequestContext& context, Action action) {
+  context.record.value = context.values.At(0);
+  return RecordKey(context, action);
 }
 
-std::variant<Read, kv::Transaction> CompareAndSet(const Asking& asking) {
-  const std::string key = Write(asking, Action::kCas);
-  asking.record.expected = asking.believed[asking.operation.keys.front()];
-  return kv::CompareAndSetTransaction(key, asking.record.expected, *asking.record.value);
+std::variant<Read, kv::Transaction> MakeCompareAndSet(const RequestContext& context) {
+  const std::string key = RecordKeyAndValue(context, Action::kCas);
+  context.record.expected = context.believed[context.operation.keys.front()];
+  return kv::CompareAndSetTransaction(key, context.record.expected, *context.record.value);
 }
 
-void BelieveWhatWasWritten(const Learning& learning) {
-  learning.believed[learning.operation.keys.front()] = learning.record.value;
+void RememberWrittenValue(const ResponseContext& context) {
+  context.believed[context.operation.keys.front()] = context.record.value;
 }
 
-void LearnWhetherItWasPut(const Learning& learning) {
-  learning.record.succeeded = learning.result.succeeded;
-  if (learning.record.succeeded) {
-    BelieveWhatWasWritten(learning);
+void RecordCasResult(const ResponseContext& context) {
+  context.record.succeeded = context.result.succeeded;
+  if (context.record.succeeded) {
+    RememberWrittenValue(context);
   } else {
-    BelieveWhatWasRead(learning);
+    RememberReadValues(context);
   }
 }
 
@@ -82,40 +82,40 @@ std::vector<ActionRow> KeyActions() {
        .help = "Reads its keys at one revision.",
        .keys_max = kKeysMax,
        .writes = false,
-       .ask = Get,
-       .learn = LearnWhatIsThere},
+       .ask = MakeGet,
+       .learn = RecordGetResult},
       {.action = ClientAction::kPut,
        .name = "put",
        .help = "Puts a unique value.",
-       .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
-         const std::string key = Write(asking, Action::kPut);
-         return kv::PutTransaction(key, *asking.record.value);
+       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+         const std::string key = RecordKeyAndValue(context, Action::kPut);
+         return kv::PutTransaction(key, *context.record.value);
        },
-       .learn = BelieveWhatWasWritten},
+       .learn = RememberWrittenValue},
       {.action = ClientAction::kDelete,
        .name = "delete",
        .help = "Deletes the key.",
-       .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
-         return kv::DeleteTransaction(Change(asking, Action::kDelete));
+       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+         return kv::DeleteTransaction(RecordKey(context, Action::kDelete));
        },
        .learn =
-           [](const Learning& learning) {
-             const auto& result = std::get<kv::DeleteResult>(learning.result.results.front());
-             learning.record.succeeded = result.previous.has_value();
+           [](const ResponseContext& context) {
+             const auto& result = std::get<kv::DeleteResult>(context.result.results.front());
+             context.record.succeeded = result.previous.has_value();
            }},
       {.action = ClientAction::kPutIfAbsent,
        .name = "put-if-absent",
        .help = "Puts if the key is absent.",
-       .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
-         const std::string key = Write(asking, Action::kCas);
-         return kv::PutIfAbsentTransaction(key, *asking.record.value);
+       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+         const std::string key = RecordKeyAndValue(context, Action::kCas);
+         return kv::PutIfAbsentTransaction(key, *context.record.value);
        },
-       .learn = LearnWhetherItWasPut},
+       .learn = RecordCasResult},
       {.action = ClientAction::kCompareAndSet,
        .name = "cas",
        .help = "Compare-and-set, from the value that the client last saw.",
-       .ask = CompareAndSet,
-       .learn = LearnWhetherItWasPut},
+       .ask = MakeCompareAndSet,
+       .learn = RecordCasResult},
   };
 }
 

@@ -18,11 +18,11 @@ namespace {
 namespace pb = etcdserverpb;
 using raft::Membership;
 
-constexpr char kNative[] = "/lockstep.v1.Cluster/";
-constexpr char kEtcd[] = "/etcdserverpb.Cluster/";
+constexpr char kNativeClusterService[] = "/lockstep.v1.Cluster/";
+constexpr char kEtcdClusterService[] = "/etcdserverpb.Cluster/";
 
 template <class Response>
-Response Parse(const net::CallResult& result) {
+Response ParseResponse(const net::CallResult& result) {
   Response response;
   if (!response.ParseFromString(result.response)) {
     throw Violation("response-format", "not a " + response.GetTypeName());
@@ -30,7 +30,7 @@ Response Parse(const net::CallResult& result) {
   return response;
 }
 
-std::string Describe(const std::string& method, NodeId id) {
+std::string DescribeChange(const std::string& method, NodeId id) {
   return method + " of node " + std::to_string(id.value);
 }
 
@@ -49,7 +49,7 @@ MemberClient::MemberClient(const Settings& settings,
                            const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
                            const LivenessPhase& liveness, Process& process, RpcNetwork& calls,
                            ProbeCounts& probes, story::TraceRecorder& story, const Random& random,
-                           std::function<bool()> go_on)
+                           std::function<bool()> should_retry)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
@@ -58,7 +58,7 @@ MemberClient::MemberClient(const Settings& settings,
       transport_(calls, process, {}, story),
       probes_(probes),
       random_(random),
-      go_on_(std::move(go_on)) {}
+      should_retry_(std::move(should_retry)) {}
 
 bool MemberClient::DrawEtcd() {
   return random_.Chance(static_cast<std::uint64_t>(settings_.member_api_etcd_permille), 1000);
@@ -138,12 +138,12 @@ void MemberClient::TransferLeadership(NodeId id) {
   } else {
     v1::TransferLeadershipRequest request;
     request.set_node_id(id.value);
-    result = Call(std::string(kNative) + "TransferLeadership", request);
+    result = Call(std::string(kNativeClusterService) + "TransferLeadership", request);
     if (result.status.ok() && id != NodeId() &&
-        Parse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
+        ParseResponse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
       throw Violation(
           "membership-change",
-          "the response to " + Describe("TransferLeadership", id) + " names another node",
+          "the response to " + DescribeChange("TransferLeadership", id) + " names another node",
           transport_.LastCall());
     }
   }
@@ -157,20 +157,20 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
   request.add_peerurls("http://" + peer_address);
   request.set_islearner(random_.Chance(1, 3));
   const MemberResponses responses(
-      judge_, Describe("MemberAdd", id), [&](const Membership& members) {
+      judge_, DescribeChange("MemberAdd", id), [&](const Membership& members) {
         const raft::Member* const member = members.Find(id);
         return member != nullptr && member->peer_address == peer_address && member->learner &&
                member->promote != request.islearner();
       });
-  const net::CallResult result = CallOnce(std::string(kEtcd) + "MemberAdd", request);
+  const net::CallResult result = CallOnce(std::string(kEtcdClusterService) + "MemberAdd", request);
   if (!result.status.ok()) {
     return false;
   }
-  const auto response = Parse<pb::MemberAddResponse>(result);
+  const auto response = ParseResponse<pb::MemberAddResponse>(result);
   responses.Succeeded(response.members());
   if (response.member().id() != id.value || !response.member().name().empty()) {
     throw Violation("membership-change",
-                    "the response to " + Describe("MemberAdd", id) + " names node " +
+                    "the response to " + DescribeChange("MemberAdd", id) + " names node " +
                         std::to_string(response.member().id()) + " '" + response.member().name() +
                         "'",
                     transport_.LastCall());
@@ -197,12 +197,12 @@ void MemberClient::SendBadUrls(NodeId id) {
   if (random_.Chance(1, 2)) {
     pb::MemberAddRequest request;
     request.mutable_peerurls()->Add(urls.begin(), urls.end());
-    result = CallOnce(std::string(kEtcd) + "MemberAdd", request);
+    result = CallOnce(std::string(kEtcdClusterService) + "MemberAdd", request);
   } else {
     pb::MemberUpdateRequest request;
     request.set_id(id.value);
     request.mutable_peerurls()->Add(urls.begin(), urls.end());
-    result = CallOnce(std::string(kEtcd) + "MemberUpdate", request);
+    result = CallOnce(std::string(kEtcdClusterService) + "MemberUpdate", request);
   }
   if (result.status.ok()) {
     throw Violation("membership-change", "invalid peer URLs were accepted", transport_.LastCall());
@@ -210,7 +210,7 @@ void MemberClient::SendBadUrls(NodeId id) {
 }
 
 void MemberClient::Reshape(std::uint64_t group) {
-  for (; go_on_(); Pause()) {
+  for (; should_retry_(); Pause()) {
     const SimNode* const machine = PickMachine();
     if (machine == nullptr) {
       continue;
@@ -226,7 +226,7 @@ void MemberClient::Reshape(std::uint64_t group) {
     const Duration timeout = Microseconds(settings_.attempt_timeout_us);
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
-        change, PrivilegedIn(settings_), machine->LocalTime() + timeout,
+        change, PrivilegedCredentials(settings_), machine->LocalTime() + timeout,
         [reply](server::ReplyResult result, const server::ResponseBudget::Hold&) {
           *reply = std::move(result);
         });
@@ -294,7 +294,7 @@ net::CallResult MemberClient::Call(const std::string& method,
     if (IsFinal(result.status.code)) {
       probes_.Count(Probe::kMembershipChangeInvalid);
     }
-    if (result.status.ok() || IsFinal(result.status.code) || !go_on_()) {
+    if (result.status.ok() || IsFinal(result.status.code) || !should_retry_()) {
       return result;
     }
     Pause();
@@ -303,9 +303,10 @@ net::CallResult MemberClient::Call(const std::string& method,
 
 void MemberClient::Change(const std::string& method, const google::protobuf::MessageLite& request,
                           NodeId id, MemberResponses::Condition is_done) {
-  const MemberResponses responses(judge_, Describe(method, id), std::move(is_done));
-  if (const net::CallResult result = Call(kNative + method, request); result.status.ok()) {
-    responses.Succeeded(Parse<v1::MembersResponse>(result));
+  const MemberResponses responses(judge_, DescribeChange(method, id), std::move(is_done));
+  if (const net::CallResult result = Call(kNativeClusterService + method, request);
+      result.status.ok()) {
+    responses.Succeeded(ParseResponse<v1::MembersResponse>(result));
     probes_.Count(Probe::kMembershipChanged);
   }
 }
@@ -314,10 +315,10 @@ template <class Response>
 void MemberClient::ChangeAsEtcd(const std::string& method,
                                 const google::protobuf::MessageLite& request, NodeId id,
                                 MemberResponses::Condition is_done) {
-  const MemberResponses responses(judge_, Describe(method, id), std::move(is_done));
-  const net::CallResult result = Call(kEtcd + method, request);
+  const MemberResponses responses(judge_, DescribeChange(method, id), std::move(is_done));
+  const net::CallResult result = Call(kEtcdClusterService + method, request);
   if (result.status.ok()) {
-    responses.Succeeded(Parse<Response>(result).members());
+    responses.Succeeded(ParseResponse<Response>(result).members());
     probes_.Count(Probe::kMembershipChangedAsEtcd);
   } else if (result.status.code == absl::StatusCode::kNotFound) {
     responses.NotFound(id);

@@ -31,7 +31,7 @@ class MemberClient {
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
                const Judge& judge, const LivenessPhase& liveness, Process& process,
                RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& story,
-               const Random& random, std::function<bool()> go_on);
+               const Random& random, std::function<bool()> should_retry);
 
   // Decides randomly whether the next request uses etcd's API.
   bool DrawEtcd();
@@ -74,7 +74,7 @@ class MemberClient {
   TracedTransport transport_;
   ProbeCounts& probes_;
   Random random_;
-  const std::function<bool()> go_on_;
+  const std::function<bool()> should_retry_;
   NodeId leader_;  // hint from the last response, or 0
 };
 

@@ -11,7 +11,7 @@ namespace {
 
 enum Stream : std::uint64_t { kTasks = 1, kDns, kProcess, kRequests };
 
-constexpr NodeId kNobody{1000};
+constexpr NodeId kUnusedNodeId{1000};
 
 }  // namespace
 
@@ -28,13 +28,13 @@ Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
       process_(world.scheduler, nullptr, random.Child(kProcess)),
       client_(settings, nodes, judge, liveness, process_, world.calls, world.probes, story,
               random.Child(kRequests),
-              [this] { return (is_essential_ || !healed_) && process_.Now() < give_up_; }),
+              [this] { return (is_essential_ || !healed_) && process_.Now() < deadline_; }),
       next_spare_{Founders(settings) + 1} {
   world.calls.SetLookUp(
       [this](const std::string& service, const std::string&) { return LookUp(service); });
 }
 
-void Operator::Ask(FaultKind kind, NodeId node, std::uint64_t group) {
+void Operator::Submit(FaultKind kind, NodeId node, std::uint64_t group) {
   Queue({.kind = kind, .node = node, .group = group});
 }
 
@@ -73,7 +73,7 @@ void Operator::Run() {
     const Task task = queue_.front();
     queue_.pop_front();
     is_essential_ = task.is_essential;
-    give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
+    deadline_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
     Do(task);
   }
   is_busy_ = false;
@@ -128,7 +128,7 @@ void Operator::Add(NodeId replaces) {
     client_.Pause();
   }
   // If the machine never started, it is unknown whether its ID was used.
-  next_spare_ = machine.has_started() ? next_spare_.Next() : kNobody;
+  next_spare_ = machine.has_started() ? next_spare_.Next() : kUnusedNodeId;
 }
 
 void Operator::AddByUrl(SimNode& machine) {
@@ -166,7 +166,7 @@ void Operator::Rejoin(SimNode& machine) {
   const auto may_succeed = [&] {
     return machine.successor() != NodeId()
                ? !successor.given_up()
-               : !machine.has_lost_files() && (!healed_ || HasOtherFounder(machine.id()));
+               : !machine.has_lost_files() && (!healed_ || HasOtherInitialMember(machine.id()));
   };
   while (!successor.has_started() && may_succeed()) {
     if (machine.has_moved()) {
@@ -174,15 +174,15 @@ void Operator::Rejoin(SimNode& machine) {
     }
     client_.Pause();
   }
-  next_spare_ = successor.has_started() ? next_spare_.Next() : kNobody;
+  next_spare_ = successor.has_started() ? next_spare_.Next() : kUnusedNodeId;
 }
 
 // At most one machine moves, so that the others can always find each other.
 void Operator::Move(SimNode& machine) {
-  const bool all_know_it = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+  const bool all_have_started = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
     return each->has_started() || each->id().value > Founders(settings_);
   });
-  if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_know_it ||
+  if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_have_started ||
       !machine.running() || machine.has_foreign_identity() || MayBeAddedAgain(machine.id())) {
     return;
   }
@@ -200,7 +200,7 @@ void Operator::PublishAddress(const SimNode& machine) {
   const NodeId id = machine.id();
   const std::string address = machine.addresses().peer.ToString();
   while (IsMember(id) && judge_.committed_membership().Find(id)->peer_address != address) {
-    give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
+    deadline_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
     client_.SetPeerUrl(id, address);
     client_.Pause();
   }
@@ -214,11 +214,11 @@ bool Operator::MayBeAddedAgain(NodeId id) const {
 // A machine that joins later must not be removed by a late request before it has its ID.
 NodeId Operator::Removable(NodeId id) const {
   const bool has_id = id.value <= Founders(settings_) || node(id).has_started();
-  return has_id && !MayBeAddedAgain(id) ? id : kNobody;
+  return has_id && !MayBeAddedAgain(id) ? id : kUnusedNodeId;
 }
 
 // An initial member is certain to know only the addresses of the other initial members.
-bool Operator::HasOtherFounder(NodeId id) const {
+bool Operator::HasOtherInitialMember(NodeId id) const {
   return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
     return each->id() != id && each->id().value <= Founders(settings_) && IsMember(each->id()) &&
            !each->given_up() && !each->has_foreign_identity() && !each->has_moved();

@@ -39,7 +39,7 @@ class Operator final : public NodeListener {
   Operator& operator=(const Operator&) = delete;
 
   // Queues a task. `node` is its target, or 0. `group` is a bit set, as in Fault.
-  void Ask(FaultKind kind, NodeId node, std::uint64_t group);
+  void Submit(FaultKind kind, NodeId node, std::uint64_t group);
 
   // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that cannot is replaced
   // by that machine. This continues after Heal().
@@ -75,7 +75,7 @@ class Operator final : public NodeListener {
   bool MayBeAddedAgain(NodeId id) const;
   // Returns `id` if it is safe to remove, and otherwise an unused ID.
   NodeId Removable(NodeId id) const;
-  bool HasOtherFounder(NodeId id) const;
+  bool HasOtherInitialMember(NodeId id) const;
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
 
   const Settings& settings_;
@@ -91,7 +91,7 @@ class Operator final : public NodeListener {
   std::deque<Task> queue_;
   bool is_busy_ = false;
   bool is_essential_ = false;  // applies to the current task
-  Instant give_up_;            // for the current request
+  Instant deadline_;           // for the current request
   NodeId next_spare_;          // beyond the last machine if none is left
   std::set<NodeId> added_in_doubt_;
   bool has_moved_ = false;

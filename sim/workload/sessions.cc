@@ -6,7 +6,7 @@ namespace lockstep::sim {
 namespace {
 
 // The maximum distance between a new command and the oldest one in flight.
-constexpr std::uint64_t kWindow = 512;
+constexpr std::uint64_t kSequenceWindow = 512;
 
 }  // namespace
 
@@ -16,7 +16,7 @@ void ClientSession::Unknown(SessionId session) {
   }
 }
 
-std::optional<SessionId> ClientSession::GiveBack() {
+std::optional<SessionId> ClientSession::MaybeRelease() {
   return session_.has_value() && closings_.Chance(1, 50) ? std::exchange(session_, std::nullopt)
                                                          : std::nullopt;
 }
@@ -26,7 +26,7 @@ kv::Transact ClientSession::Begin(kv::Transaction transaction) {
   if (is_used_) {
     command.session = *session_;
     command.sequence = ++last_sequence_;
-    under_way_.emplace(command.session, command.sequence);
+    in_flight_.emplace(command.session, command.sequence);
   }
   command.transaction = std::move(transaction);
   return command;
@@ -36,17 +36,17 @@ bool ClientSession::IsFull() const {
   if (!session_.has_value()) {
     return false;
   }
-  const auto first = under_way_.lower_bound({*session_, 0});
-  return first != under_way_.end() && first->first == *session_ &&
-         last_sequence_ + 1 - first->second >= kWindow;
+  const auto first = in_flight_.lower_bound({*session_, 0});
+  return first != in_flight_.end() && first->first == *session_ &&
+         last_sequence_ + 1 - first->second >= kSequenceWindow;
 }
 
 void ClientSession::Ends(const kv::Transact& command) {
-  under_way_.erase({command.session, command.sequence});
+  in_flight_.erase({command.session, command.sequence});
 }
 
 std::uint64_t ClientSession::FirstBeside(const kv::Transact& command) const {
-  return under_way_.lower_bound({command.session, 0})->second;
+  return in_flight_.lower_bound({command.session, 0})->second;
 }
 
 }  // namespace lockstep::sim

@@ -28,11 +28,11 @@ class ClientSession {
     last_sequence_ = 0;
   }
   // Drops the session without closing it. The next command needs a new one.
-  void Forget() { session_.reset(); }
+  void Reset() { session_.reset(); }
   // Called when the cluster reports `session` as unknown.
   void Unknown(SessionId session);
   // Occasionally drops the current session, even with commands in flight, and returns it for the caller to close.
-  std::optional<SessionId> GiveBack();
+  std::optional<SessionId> MaybeRelease();
 
   // Returns the next command, with a sequence number if sessions are used. REQUIRES: !is_used() || is_open().
   kv::Transact Begin(kv::Transaction transaction);
@@ -52,7 +52,7 @@ class ClientSession {
   Random closings_;
   std::optional<SessionId> session_;  // for new commands; older ones may use earlier sessions
   std::uint64_t last_sequence_ = 0;
-  std::set<std::pair<SessionId, std::uint64_t>> under_way_;
+  std::set<std::pair<SessionId, std::uint64_t>> in_flight_;
 };
 
 }  // namespace lockstep::sim

@@ -54,7 +54,7 @@ StoreRequest Grant(User& user) {
 }
 
 template <class Request>
-StoreRequest OfLease(User& user, const char* method) {
+StoreRequest LeaseCall(User& user, const char* method) {
   Request request;
   request.set_id(user.DrawLease());
   return CallOf(method, std::move(request));
@@ -185,14 +185,15 @@ std::vector<ActionRow> StoreActions() {
        .help = "Renews a lease.",
        .ask_store =
            [](User& user) {
-             return OfLease<pb::LeaseKeepAliveRequest>(user, "/etcdserverpb.Lease/LeaseKeepAlive");
+             return LeaseCall<pb::LeaseKeepAliveRequest>(user,
+                                                         "/etcdserverpb.Lease/LeaseKeepAlive");
            }},
       {.action = ClientAction::kRevokeLease,
        .name = "revoke",
        .help = "Revokes a lease.",
        .ask_store =
            [](User& user) {
-             return OfLease<pb::LeaseRevokeRequest>(user, "/etcdserverpb.Lease/LeaseRevoke");
+             return LeaseCall<pb::LeaseRevokeRequest>(user, "/etcdserverpb.Lease/LeaseRevoke");
            }},
       {.action = ClientAction::kCompact,
        .name = "compact",
@@ -202,7 +203,7 @@ std::vector<ActionRow> StoreActions() {
        .name = "watch",
        .help = "Watches until the end of the run, and resumes at other nodes.",
        .writes = false,
-       .script = WatchUntilTheEnd,
+       .script = WatchUntilKilled,
        .lasts = true},
       {.action = ClientAction::kManyPuts,
        .name = "many-puts",

@@ -32,7 +32,7 @@ struct BackupName {
 
 }  // namespace
 
-void Backups::Look(const World& world, ProbeCounts& probes) {
+void Backups::Poll(const World& world, ProbeCounts& probes) {
   const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
   if (interval == Duration() || world.judge().promises_are_void()) {
     return;
@@ -74,7 +74,7 @@ void Backups::Check(const World& world, const SimNode& node, const std::string& 
   if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten() &&
       !node.disk().MayBeCorrupt(path)) {
     ++restores_;
-    RehearseRestore(node.disk().Content(path), name.revision, world.plan().settings, world.judge(),
+    RunRestoreDrill(node.disk().Content(path), name.revision, world.plan().settings, world.judge(),
                     random);
   }
 }

@@ -21,7 +21,7 @@ class World;
 class Backups {
  public:
   // Finds and checks new backups. Must be called after each event.
-  void Look(const World& world, ProbeCounts& probes);
+  void Poll(const World& world, ProbeCounts& probes);
 
   // Whether each running member has written a backup after `since`. Throws Violation if that takes too long.
   // REQUIRES: the cluster is healed and has a majority.

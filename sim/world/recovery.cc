@@ -23,7 +23,7 @@ namespace {
 
 // Whether a member has rejected `node` as belonging to another cluster. A node that was removed before it learned the
 // members' storage IDs gets no other response.
-bool IsToldThatItIsApart(const SimNode& node) {
+bool IsRejectedAsForeign(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   return raft.committed_membership().membership.origin == Origin() &&
          std::ranges::any_of(raft.claims().strangers(),
@@ -261,7 +261,7 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
   if (member == nullptr) {
     // A removed node must learn of its removal, unless it never knew any member.
     return !node.running() || node.replica().node().membership().membership.members.empty() ||
-           IsToldThatItIsApart(node);
+           IsRejectedAsForeign(node);
   }
   if (!node.running()) {
     return !node.is_in_service() || IsStranded(node);
@@ -279,12 +279,12 @@ bool World::IsStranded(const SimNode& node) const {
   if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
     return false;
   }
-  const auto founders = std::span(nodes_).first(Founders(plan_.settings));
+  const auto initial_members = std::span(nodes_).first(Founders(plan_.settings));
   const auto is_lost = [](const auto& each) {
     return each->given_up() || each->has_foreign_identity();
   };
-  return std::any_of(founders.begin(), founders.end(), is_lost) &&
-         std::none_of(founders.begin(), founders.end(),
+  return std::any_of(initial_members.begin(), initial_members.end(), is_lost) &&
+         std::none_of(initial_members.begin(), initial_members.end(),
                       [&](const auto& each) { return each->has_started() && !is_lost(each); });
 }
 

@@ -24,9 +24,9 @@ void RefusedConnections::MessageDone(const SimNode& node, const raft::Message& m
       !std::holds_alternative<raft::AppendEntries>(message.body) || !random_.Chance(1, 4)) {
     return;
   }
-  SimNode* const told = nodes_[node.id().value - 1].get();
-  scheduler_.Call(WithinAHeartbeat(), [told, peer = message.from] {
-    told->Deliver(SimDriver::RefusedConnection{peer});
+  SimNode* const receiver = nodes_[node.id().value - 1].get();
+  scheduler_.Call(WithinAHeartbeat(), [receiver, peer = message.from] {
+    receiver->Deliver(SimDriver::RefusedConnection{peer});
   });
 }
 

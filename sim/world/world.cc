@@ -58,7 +58,7 @@ World::World(const Plan& plan, Trace& trace)
                Random(plan.seed).Child(kRefusedConnections)),
       buggifier_(plan.settings.buggify, Random(plan.seed).Child(kBuggify),
                  MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_}) {
-  judge_.Begin(BeginningOf(plan.settings));
+  judge_.Begin(InitialMembership(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.Host(StateMachineOf(plan.settings));
   judge_.clocks().SetDrift(plan.settings.clock_drift_ppm);
@@ -98,7 +98,7 @@ void World::Start() {
       node->Start();
     }
   }
-  nemesis_.CrashWhatIsDue();
+  nemesis_.ApplyPendingCrashes();
   ScheduleNextOperation();
   ScheduleNextFault();
 }
@@ -174,8 +174,8 @@ void World::Step() {
     Dispatch(event);
   }
   users_.Check();
-  nemesis_.CrashWhatIsDue();
-  backups_.Look(*this, probes_);
+  nemesis_.ApplyPendingCrashes();
+  backups_.Poll(*this, probes_);
   BeginTriggeredFaults();
 }
 
@@ -197,7 +197,7 @@ void World::Dispatch(const Event& event) {
     }
     case EventKind::kClientOperation:
       if (const PlannedOperation& operation = plan_.operations[event.payload];
-          !RowOf(operation.action).is_of_client()) {
+          !RowOf(operation.action).is_single_request()) {
         users_.Begin(operation);
       } else {
         clients_.Begin(operation);
@@ -260,14 +260,14 @@ void World::BeginTriggeredFaults() {
   }
   for (const Fault& fault : triggers_.TakeDue()) {
     BeginFault(fault);
-    nemesis_.CrashWhatIsDue();
+    nemesis_.ApplyPendingCrashes();
   }
 }
 
 void World::Heal() {
   healed_ = true;
   nemesis_.Heal();
-  clients_.BePatient();
+  clients_.RetryForever();
   if (!nemesis_.lasting().empty()) {
     Retarget(HealthyNodes(/*only_members=*/false));
   }

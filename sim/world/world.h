@@ -98,7 +98,7 @@ class World {
   const Judge& judge() const { return judge_; }
   const ProbeCounts& probes() const { return probes_; }
   // The faults that struck somebody, in order.
-  std::vector<FaultKind> faults_begun() const { return nemesis_.Begun(); }
+  std::vector<FaultKind> faults_begun() const { return nemesis_.BegunKinds(); }
   // The nodes without a lasting fault.
   std::vector<NodeId> HealthyNodes(bool only_members) const;
   story::TraceRecorder& story() { return story_; }

@@ -160,9 +160,9 @@ Fault ReadFault(const LineWords& words) {
   if (row.amount.name != nullptr) {
     fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount.name));
   }
-  fault.strikes_trigger = row.node && arguments.Has("where");
-  if (fault.strikes_trigger || arguments.Has("when")) {
-    fault.trigger = ReadProbe(arguments.Take(fault.strikes_trigger ? "where" : "when"));
+  fault.targets_trigger_node = row.node && arguments.Has("where");
+  if (fault.targets_trigger_node || arguments.Has("when")) {
+    fault.trigger = ReadProbe(arguments.Take(fault.targets_trigger_node ? "where" : "when"));
   }
   arguments.ExpectNoMore();
   return fault;

@@ -14,7 +14,7 @@
 namespace lockstep::sim {
 namespace {
 
-std::string Between(const char* what, std::int64_t min, std::int64_t max, std::int64_t is) {
+std::string OutOfRangeError(const char* what, std::int64_t min, std::int64_t max, std::int64_t is) {
   return absl::StrCat(what, " is ", is, ", not between ", min, " and ", max);
 }
 
@@ -47,12 +47,12 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   }
   if (row.amount.name != nullptr &&
       (fault.amount < row.amount.min || fault.amount > row.amount.max)) {
-    return Between(row.amount.name, row.amount.min, row.amount.max, fault.amount);
+    return OutOfRangeError(row.amount.name, row.amount.min, row.amount.max, fault.amount);
   }
   return "";
 }
 
-bool HasAction(const Application* application, const std::string& name) {
+bool DefinesAction(const Application* application, const std::string& name) {
   return application != nullptr &&
          std::any_of(application->actions.begin(), application->actions.end(),
                      [&name](const ApplicationAction& each) { return each.name == name; });
@@ -67,7 +67,7 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
     return "there is no client " + std::to_string(operation.client);
   }
   if (operation.action == ClientAction::kApplication &&
-      !HasAction(plan.settings.application, operation.name)) {
+      !DefinesAction(plan.settings.application, operation.name)) {
     return "there is no action \"" + operation.name + "\"";
   }
   if ((operation.action == ClientAction::kAuthAdmin ||
@@ -105,7 +105,7 @@ std::string Validate(const Plan& plan) {
   for (const SettingField& field : SettingFields()) {
     const std::int64_t value = plan.settings.*field.field;
     if (value < field.min || value > field.max) {
-      return Between(field.name, field.min, field.max, value);
+      return OutOfRangeError(field.name, field.min, field.max, value);
     }
   }
   if (!storage::IsPageSize(static_cast<std::uint64_t>(plan.settings.page_bytes))) {
@@ -136,7 +136,7 @@ std::string Validate(const Plan& plan) {
       return "a clock's offset is negative";
     }
     if (clock.drift_ppm < -900'000 || clock.drift_ppm > 1'000'000) {
-      return Between("a clock's drift_ppm", -900'000, 1'000'000, clock.drift_ppm);
+      return OutOfRangeError("a clock's drift_ppm", -900'000, 1'000'000, clock.drift_ppm);
     }
   }
   for (const Fault& fault : plan.faults) {

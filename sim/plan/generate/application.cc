@@ -49,7 +49,7 @@ void AddClientFaults(Random random, Draft& plan) {
 
 }  // namespace
 
-void TurnIntoPlanOf(const Application& application, Random random, Draft& plan) {
+void AdaptToApplication(const Application& application, Random random, Draft& plan) {
   Settings& settings = plan.settings;
   const Settings defaults;
   for (const auto field :

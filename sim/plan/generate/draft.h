@@ -28,7 +28,7 @@ enum Stream : std::uint64_t {
   kAbsence,
   kOperators,
   kReads,
-  kLeaseDuels,
+  kLeaderLeases,
   kSnapshots,
   kRepair,
   kLastingFaults,
@@ -101,7 +101,7 @@ void KeepMinorityFaulty(Random random, Draft& plan);
 
 // Replaces the plan's operations with the application's, and adds client faults. Resets the settings that would change
 // the API's guarantees.
-void TurnIntoPlanOf(const Application& application, Random random, Draft& plan);
+void AdaptToApplication(const Application& application, Random random, Draft& plan);
 
 // Adds the built-in state machine and its clients to some plans.
 void AddCounters(Random random, Draft& plan);

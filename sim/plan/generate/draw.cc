@@ -14,32 +14,34 @@ namespace generate {
 namespace {
 
 // The factors of a dense plan.
-constexpr std::int64_t kShorter = 4;
-constexpr std::int64_t kDenser = 3;
-constexpr std::int64_t kQuieter = 2;
+constexpr std::int64_t kDurationDivisor = 4;
+constexpr std::int64_t kFaultRateFactor = 3;
+constexpr std::int64_t kLoadDivisor = 2;
 
 // The parameters of a benchmark plan that do not come from the seed.
-struct Measured {
+struct BenchmarkShape {
   std::int64_t nodes;
   std::int64_t operations_per_second;
 };
 
-Settings DrawSettings(const Random& seed, const std::optional<Measured>& measured, bool is_dense) {
+Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& benchmark,
+                      bool is_dense) {
   Settings settings;
   Random shape = seed.Child(kShape);
   settings.nodes = Pick(shape, {1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7});
-  if (measured.has_value()) {
-    settings.nodes = measured->nodes;
+  if (benchmark.has_value()) {
+    settings.nodes = benchmark->nodes;
   }
   // Half of the clusters may get spare machines for membership changes.
-  if (Random operators = seed.Child(kOperators); !measured.has_value() && operators.Chance(1, 2)) {
+  if (Random operators = seed.Child(kOperators); !benchmark.has_value() && operators.Chance(1, 2)) {
     settings.spares = std::min<std::int64_t>(operators.Between(0, 3), 9 - settings.nodes);
     settings.nodes += settings.spares;
     settings.repair = seed.Child(kRepair).Chance(1, 2) ? 1 : 0;
   }
   settings.clients = shape.Between(2, 8);
   settings.keys = Pick(shape, {1, 3, 5, 10});
-  settings.fault_phase_us = shape.Between(15'000'000, 40'000'000) / (is_dense ? kShorter : 1);
+  settings.fault_phase_us =
+      shape.Between(15'000'000, 40'000'000) / (is_dense ? kDurationDivisor : 1);
   settings.client_queue_max = is_dense ? 3 : kMany;
 
   Random raft = seed.Child(kRaftSettings);
@@ -139,13 +141,13 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
         settings.keys * (settings.value_bytes + 72) * Pick(store, {2, 3, 4}) / 2;
   }
 
-  if (Random services = seed.Child(kServices); !measured.has_value()) {
+  if (Random services = seed.Child(kServices); !benchmark.has_value()) {
     settings.node_tasks = Pick(services, {0, 0, 1});
     settings.tiny_thresholds = Pick(services, {0, 1, 1, 2});
     settings.history_revisions_max = settings.node_tasks * Pick(services, {0, 0, 3, 50});
   }
 
-  if (Random values = seed.Child(kValues); !measured.has_value()) {
+  if (Random values = seed.Child(kValues); !benchmark.has_value()) {
     settings.cache_bytes = Pick(values, {0, 0, 300, 3'000, settings.cache_bytes});
     settings.load_bytes = Pick(values, {1, settings.load_bytes});
     settings.load_spread_us = Pick(values, {0, timeout / 1000, timeout / 100, timeout / 50});
@@ -163,7 +165,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   }
 
   Random buggify = seed.Child(kBuggify);
-  for (int point = 0; point < static_cast<int>(BuggifyPoint::kCount) && !measured.has_value();
+  for (int point = 0; point < static_cast<int>(BuggifyPoint::kCount) && !benchmark.has_value();
        ++point) {
     settings.buggify |= buggify.Chance(1, 4) ? 1 << point : 0;
   }
@@ -303,8 +305,8 @@ void AddRequests(const Settings& settings, std::int64_t density, Random random,
   }
 }
 
-bool Possible(FaultKind kind, const Settings& settings, const std::vector<std::uint64_t>& victims,
-              Budget budget) {
+bool IsPossible(FaultKind kind, const Settings& settings, const std::vector<std::uint64_t>& victims,
+                Budget budget) {
   const FaultRow& row = RowOf(kind);
   if (row.in_company || (row.corrupts_files && victims.empty()) ||
       (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
@@ -374,14 +376,15 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
     const FaultKind kind = random.Chance(1, 2) ? kSudden[random.Below(std::size(kSudden))]
                                                : FaultRows()[random.Below(FaultRows().size())].kind;
     const bool is_request = std::count(std::begin(kRequests), std::end(kRequests), kind) != 0;
-    if (is_request ? settings.nodes == 1 : !Possible(kind, settings, no_victims, Budget::kWithin)) {
+    if (is_request ? settings.nodes == 1
+                   : !IsPossible(kind, settings, no_victims, Budget::kWithin)) {
       continue;
     }
     Fault fault =
         draw.Draw(kind, random.Chance(1, 3) ? 0 : random.Between(0, settings.fault_phase_us));
     fault.trigger = random.Chance(1, 2) ? kShortStates[random.Below(std::size(kShortStates))]
                                         : static_cast<Probe>(random.Below(kProbeCount));
-    fault.strikes_trigger = RowOf(kind).node && random.Chance(2, 3);
+    fault.targets_trigger_node = RowOf(kind).node && random.Chance(2, 3);
     faults.push_back(fault);
   }
 }
@@ -413,37 +416,38 @@ void SortByTime(std::vector<Planned>& planned) {
                    [](const Planned& a, const Planned& b) { return a.at < b.at; });
 }
 
-Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& measured,
+Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>& benchmark,
           const Application* application) {
   const Random parent(seed);
   Draft plan;
   plan.seed = seed;
-  plan.is_benchmark = measured.has_value();
+  plan.is_benchmark = benchmark.has_value();
   // A plan with an application is never dense: its timeouts are seconds.
   plan.is_dense =
       !plan.is_benchmark && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
-  const std::int64_t density = plan.is_dense ? kDenser : 1;
-  plan.settings = DrawSettings(parent, measured, plan.is_dense);
+  const std::int64_t density = plan.is_dense ? kFaultRateFactor : 1;
+  plan.settings = DrawSettings(parent, benchmark, plan.is_dense);
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
   Random rate = parent.Child(kOperations).Child(2);
   AddOperations(parent,
-                plan.is_benchmark ? measured->operations_per_second
-                                  : Pick(rate, {5, 20, 20, 50}) / (plan.is_dense ? kQuieter : 1),
+                plan.is_benchmark
+                    ? benchmark->operations_per_second
+                    : Pick(rate, {5, 20, 20, 50}) / (plan.is_dense ? kLoadDivisor : 1),
                 plan);
   const auto& victims = plan.victims = DrawVictims(plan.settings, budget, parent.Child(kVictims));
   for (const FaultRow& row : FaultRows()) {
     Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
     // A lost node tests nothing more, so within the fault model most runs lose at most one.
-    const bool damages = row.corrupts_files || row.is_beyond_model;
-    const bool often = damages && budget == Budget::kBeyond;
+    const bool may_lose_node = row.corrupts_files || row.is_beyond_model;
+    const bool often = may_lose_node && budget == Budget::kBeyond;
     // Few plans have a backlog limit that a stall of state.db can reach.
     const std::uint64_t quarters = row.kind == FaultKind::kStateStall ? 3 : often ? 2 : 1;
     const bool wanted =
-        random.Chance(quarters, 4) && Possible(row.kind, plan.settings, victims, budget);
+        random.Chance(quarters, 4) && IsPossible(row.kind, plan.settings, victims, budget);
     std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
     if (row.is_drill) {
       mean_us = 20'000'000;
-    } else if (damages) {
+    } else if (may_lose_node) {
       mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
     }
     if (wanted) {
@@ -458,7 +462,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   }
   AddScenarios(parent, plan);
   if (application != nullptr) {
-    TurnIntoPlanOf(*application, parent.Child(kApplication), plan);
+    AdaptToApplication(*application, parent.Child(kApplication), plan);
   } else if (!plan.is_benchmark) {
     AddCounters(parent.Child(kApplication), plan);
     KeepMinorityFaulty(parent.Child(kOutsiders), plan);
@@ -480,7 +484,8 @@ Plan DrawPlan(std::uint64_t seed, Budget budget, const Application* application)
 Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second) {
   return generate::Draw(
       seed, Budget::kWithin,
-      generate::Measured{.nodes = 5, .operations_per_second = operations_per_second}, nullptr);
+      generate::BenchmarkShape{.nodes = 5, .operations_per_second = operations_per_second},
+      nullptr);
 }
 
 }  // namespace lockstep::sim

@@ -22,24 +22,24 @@ enum MembershipStream : std::uint64_t {
 constexpr std::int64_t kChangesInJoin = 100;
 
 // The first changes write the join record and the bootstrap state.
-void CutStart(std::uint64_t node, std::int64_t at_us, Random& random, Draft& plan) {
+void CrashInStart(std::uint64_t node, std::int64_t at_us, Random& random, Draft& plan) {
   Fault& cut = plan.Add(FaultKind::kCrashInStart, at_us, node, random.Between(1, 500'000));
   cut.amount = random.Between(1, Pick(random, {15, 40, kChangesInJoin}));
 }
 
 void DisturbBootstrap(Random random, Draft& plan) {
   using enum FaultKind;
-  const std::uint64_t founders = Founders(plan.settings);
+  const std::uint64_t initial_members = Founders(plan.settings);
   for (std::int64_t count = Pick(random, {0, 2, 4, 8}); count > 0; --count) {
-    const std::uint64_t node = 1 + random.Below(founders);
+    const std::uint64_t node = 1 + random.Below(initial_members);
     const std::int64_t at_us = random.Between(0, Pick(random, {0, 400'000, 2'000'000}));
     const std::int64_t lasts_us = random.Between(1, Pick(random, {100'000, 2'000'000}));
     const std::uint64_t kind = random.Below(6);
     if (kind < 2) {
-      CutStart(node, at_us, random, plan);
+      CrashInStart(node, at_us, random, plan);
     } else if (kind == 2 && !plan.victims.empty()) {
       plan.Add(kWipe, at_us, plan.victims[node % plan.victims.size()], lasts_us);
-    } else if (kind == 3 && founders > 1) {
+    } else if (kind == 3 && initial_members > 1) {
       plan.Add(kIsolate, at_us, node, lasts_us);
     } else {
       plan.Add(kind == 4 ? kPause : kCrash, at_us, node, lasts_us);
@@ -50,7 +50,7 @@ void DisturbBootstrap(Random random, Draft& plan) {
 void DisturbJoins(Random random, Draft& plan) {
   for (std::uint64_t spare = Founders(plan.settings) + 1; spare <= plan.nodes(); ++spare) {
     if (random.Chance(1, 2)) {
-      CutStart(spare, 0, random, plan);
+      CrashInStart(spare, 0, random, plan);
     }
   }
 }
@@ -69,7 +69,7 @@ void CauseRepairs(Random random, Draft& plan) {
       random.Chance(1, 2) ? FaultKind::kGarbageSector : FaultKind::kTruncatedFile;
   plan.Add(kind, at_us, node, lasts_us).amount = random.Between(1, 40);
   if (random.Chance(2, 3)) {
-    CutStart(node, at_us + lasts_us / 2, random, plan);
+    CrashInStart(node, at_us + lasts_us / 2, random, plan);
   }
 }
 
@@ -84,7 +84,7 @@ void LoseVolumes(Random random, Draft& plan) {
   const std::int64_t lasts_us = random.Between(2, 2 * settings.election_timeout_us);
   plan.Add(FaultKind::kLoseVolume, at_us, node, lasts_us);
   if (random.Chance(1, 2)) {
-    CutStart(node, at_us + lasts_us / 2, random, plan);
+    CrashInStart(node, at_us + lasts_us / 2, random, plan);
   }
   if (random.Chance(1, 2)) {
     // The node's successor loses its volume too, perhaps before it is a voter.
@@ -101,8 +101,8 @@ void DrawMembership(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   DisturbJoins(random.Child(kJoins), plan);
   // A machine that ran standalone must stay intact.
-  const bool tries_alone = HasFault(plan, FaultKind::kTriedAlone);
-  if (!tries_alone) {
+  const bool runs_standalone = HasFault(plan, FaultKind::kTriedAlone);
+  if (!runs_standalone) {
     CauseRepairs(random.Child(kRepairs), plan);
   }
   if (settings.upgrade != 0) {
@@ -110,7 +110,7 @@ void DrawMembership(Random random, Draft& plan) {
   }
   Random draws = random.Child(kSettings);
   settings.member_api_etcd_permille = Pick(draws, {0, 500, 1000});
-  if (!tries_alone && draws.Chance(2, 5)) {
+  if (!runs_standalone && draws.Chance(2, 5)) {
     settings.bootstrap = Pick(draws, {kBootstrapByList, kBootstrapByDns, kBootstrapAsEtcd});
     DisturbBootstrap(random.Child(kBootstrap), plan);
   }
@@ -119,13 +119,13 @@ void DrawMembership(Random random, Draft& plan) {
     settings.node_tasks = 1;
   }
   // A node whose disk loses its join record would get the ID of a second spare.
-  if (!tries_alone && !HasFault(plan, FaultKind::kLyingDisk)) {
+  if (!runs_standalone && !HasFault(plan, FaultKind::kLyingDisk)) {
     LoseVolumes(random.Child(kLostVolumes), plan);
   }
   if (Random backups = random.Child(kBackups); settings.node_tasks != 0 && backups.Chance(1, 4)) {
     settings.backup_interval_us = settings.election_timeout_us * Pick(backups, {3, 10});
   }
-  if (Random moves = random.Child(kMoves); !tries_alone && moves.Chance(1, 10)) {
+  if (Random moves = random.Child(kMoves); !runs_standalone && moves.Chance(1, 10)) {
     settings.node_tasks = 1;
     const std::uint64_t node = moves.Below(plan.nodes() + 1);
     plan.Add(FaultKind::kMove, moves.Between(0, settings.fault_phase_us - 1), node);

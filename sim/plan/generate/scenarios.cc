@@ -89,7 +89,7 @@ void StallSomeIsolatedLeaders(Random random, Draft& plan) {
 
 // Cuts the power during the start after a failed sync. That start reads data that may never have reached the disk, and
 // only a power cut reveals whether the node relies on it.
-void CutStartsAfterFailedSyncs(Random random, Draft& plan) {
+void CrashInStartsAfterFailedSyncs(Random random, Draft& plan) {
   for (Fault fault : std::vector(plan.faults)) {
     if (fault.kind == kSyncError && random.Chance(2, 3)) {
       fault.kind = kCrashInStart;
@@ -102,7 +102,7 @@ void CutStartsAfterFailedSyncs(Random random, Draft& plan) {
 }
 
 // Loses a node permanently just before the faults end, so that some clusters must elect a leader without it.
-void LoseOneAtTheEnd(Random random, Draft& plan) {
+void LoseNodeBeforeHealing(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (plan.victims.empty() || !random.Chance(1, 5)) {
     return;
@@ -114,7 +114,7 @@ void LoseOneAtTheEnd(Random random, Draft& plan) {
 }
 
 // Cuts the power during some nodes' first start, while they create their files.
-void CutSomeFirstStarts(Random random, Draft& plan) {
+void CrashInFirstStarts(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (!random.Chance(1, 4)) {
     return;
@@ -130,7 +130,7 @@ void CutSomeFirstStarts(Random random, Draft& plan) {
 
 // Runs some machines as single-node clusters before they start with the others. The others wait until such a machine is
 // wiped, so it must not be lost permanently before that.
-void TrySomeAlone(Random random, Draft& plan) {
+void AddStandaloneRuns(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = Founders(settings);
   if (members == 1 || !random.Chance(1, settings.upgrade == 2 ? 2 : members < 5 ? 10 : 5)) {
@@ -157,7 +157,7 @@ void TrySomeAlone(Random random, Draft& plan) {
 }
 
 // Isolates one node for so long that it has much to catch up on when the faults end.
-void KeepOneAway(Random random, Draft& plan) {
+void AddLongIsolation(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (settings.nodes < 3 || !random.Chance(1, 5)) {
     return;
@@ -167,7 +167,7 @@ void KeepOneAway(Random random, Draft& plan) {
 }
 
 // In some runs a member is isolated until it needs a snapshot, and is removed while it receives one.
-void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
+void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (Founders(settings) < 3 || !random.Chance(1, 15)) {
     return;
@@ -191,7 +191,7 @@ void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
 }
 
 // Isolates a node of an earlier release during the bootstrap, so that it cannot report which commands it supports.
-void KeepOneFromTheFounding(Random random, Draft& plan) {
+void IsolateOldReleaseAtBootstrap(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   const std::uint64_t members = Founders(settings);
   if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
@@ -203,7 +203,7 @@ void KeepOneFromTheFounding(Random random, Draft& plan) {
 
 // Focuses some runs on leader leases: all clocks drift almost as far as the bound allows, and leadership is challenged
 // repeatedly while a lease may be valid.
-void DuelForLeases(Random random, Draft& plan) {
+void StressLeaderLeases(Random random, Draft& plan) {
   if (!random.Chance(1, 8)) {
     return;
   }
@@ -273,7 +273,7 @@ void OvertakeLeaders(Random random, Draft& plan) {
 
 // Gives some runs only a few long faults: partial partitions that leave a majority connected. That majority must make
 // progress without wasted work.
-void LetFaultsLast(Random random, Draft& plan) {
+void AddLongPartialPartitions(Random random, Draft& plan) {
   if (!random.Chance(1, 6)) {
     return;
   }
@@ -422,20 +422,20 @@ void ShrinkBounds(Random random, Draft& plan) {
 
 void AddScenarios(const Random& seed, Draft& plan) {
   StallSomeIsolatedLeaders(seed.Child(kStalledLeaders), plan);
-  CutStartsAfterFailedSyncs(seed.Child(kCutsAfterFailedSyncs), plan);
-  LoseOneAtTheEnd(seed.Child(kLastLoss), plan);
-  CutSomeFirstStarts(seed.Child(kFirstStarts), plan);
-  KeepOneAway(seed.Child(kAbsence), plan);
-  KeepOneFromTheFounding(seed.Child(kUpgrade).Child(1), plan);
-  TrySomeAlone(seed.Child(kTrials), plan);
+  CrashInStartsAfterFailedSyncs(seed.Child(kCutsAfterFailedSyncs), plan);
+  LoseNodeBeforeHealing(seed.Child(kLastLoss), plan);
+  CrashInFirstStarts(seed.Child(kFirstStarts), plan);
+  AddLongIsolation(seed.Child(kAbsence), plan);
+  IsolateOldReleaseAtBootstrap(seed.Child(kUpgrade).Child(1), plan);
+  AddStandaloneRuns(seed.Child(kTrials), plan);
   if (plan.is_benchmark) {
-    return DuelForLeases(seed.Child(kLeaseDuels), plan);
+    return StressLeaderLeases(seed.Child(kLeaderLeases), plan);
   }
-  RemoveOneDuringItsSnapshot(seed.Child(kAbsence).Child(0), plan);
+  RemoveMemberDuringSnapshot(seed.Child(kAbsence).Child(0), plan);
   DrawMembership(seed.Child(kMembership), plan);
-  DuelForLeases(seed.Child(kLeaseDuels), plan);
+  StressLeaderLeases(seed.Child(kLeaderLeases), plan);
   OvertakeLeaders(seed.Child(kOvertaken), plan);
-  LetFaultsLast(seed.Child(kLastingFaults), plan);
+  AddLongPartialPartitions(seed.Child(kLastingFaults), plan);
   SlowDownAllDisks(seed.Child(kLastingFaults).Child(2), plan);
   AddUsers(seed.Child(kUsers), plan);
   CorruptIdleMember(seed.Child(kLastingFaults).Child(3), plan);

@@ -173,7 +173,7 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
   const SimTime faults_end = SimTime{} + Microseconds(world_.plan.settings.fault_phase_us);
   running_[call.number] = {
       &operation, std::max(faults_end, world_.scheduler.now()) + application_.action_timeout};
-  const auto forget = absl::MakeCleanup([&] { running_.erase(call.number); });
+  const auto unregister = absl::MakeCleanup([&] { running_.erase(call.number); });
   Task task(*this, operation, process);
   Call(absl::StrCat("the action ", operation.name, " of client ", operation.client),
        {{.kind = Evidence::Kind::kCall, .operation = call.number}},

@@ -13,7 +13,7 @@
 namespace lockstep::sim {
 namespace {
 
-using Action = kv::AuthChange::Action;
+using AuthAction = kv::AuthChange::Action;
 
 // The result's `password_hash` holds the plaintext password.
 kv::AuthChange DrawChange(User& user) {
@@ -25,27 +25,27 @@ kv::AuthChange DrawChange(User& user) {
     change.user = auth.is_enabled ? change.user : kv::kRoot;
     change.role = auth.is_enabled ? change.role : kv::kRoot;
     if (!auth.users.contains(change.user)) {
-      change.action = Action::kAddUser;
+      change.action = AuthAction::kAddUser;
       change.no_password = user.OneIn(8);
       return change;
     }
     if (!auth.is_enabled) {
-      change.action =
-          auth.users.at(kv::kRoot).roles.contains(kv::kRoot) ? Action::kEnable : Action::kGrantRole;
+      change.action = auth.users.at(kv::kRoot).roles.contains(kv::kRoot) ? AuthAction::kEnable
+                                                                         : AuthAction::kGrantRole;
       return change;
     }
     if (!auth.roles.contains(change.role)) {
-      change.action = Action::kAddRole;
+      change.action = AuthAction::kAddRole;
       return change;
     }
   }
   using enum kv::AuthChange::Action;
-  constexpr Action kFrequent[] = {kGrantPermission, kGrantPermission, kGrantPermission,
-                                  kGrantRole,       kGrantRole,       kRevokePermission,
-                                  kRevokeRole,      kChangePassword};
+  constexpr AuthAction kFrequent[] = {kGrantPermission, kGrantPermission, kGrantPermission,
+                                      kGrantRole,       kGrantRole,       kRevokePermission,
+                                      kRevokeRole,      kChangePassword};
   change.action =
       user.OneIn(6)
-          ? static_cast<Action>(user.random.Between(1, static_cast<int>(kRevokePermission)))
+          ? static_cast<AuthAction>(user.random.Between(1, static_cast<int>(kRevokePermission)))
           : kFrequent[user.random.Below(std::size(kFrequent))];
   const kv::KeyRange keys = DrawGuardedKeys(user, /*may_be_open=*/true);
   change.permission = {keys.key, user.OneIn(20) ? "a" : keys.end,
@@ -83,11 +83,12 @@ ModelAuth Comparable(ModelAuth auth) {
 }
 
 // All responses have only a header.
-void SendChange(User& user, AuthChecker& judge, const kv::AuthChange& change,
+void SendChange(User& user, AuthChecker& checker, const kv::AuthChange& change,
                 const std::string& name, const google::protobuf::Message& request) {
-  const bool hashes = change.action == Action::kAddUser || change.action == Action::kChangePassword;
-  const auto called = judge.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
-                                                         {{Need::kRoot}}, /*is_local=*/hashes);
+  const bool hashes =
+      change.action == AuthAction::kAddUser || change.action == AuthAction::kChangePassword;
+  const auto called = checker.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
+                                                           {{Need::kRoot}}, /*is_local=*/hashes);
   const std::optional<kv::CommandError> error = AuthErrorOf(called.status.text);
   if (IsDenial(error) || error == kv::CommandError::kNoSpaceAlarm) {
     return;
@@ -98,9 +99,9 @@ void SendChange(User& user, AuthChecker& judge, const kv::AuthChange& change,
   }
   // Some state during the call must explain the result. After a success, a later state must show the change.
   std::vector<ModelAuth> expected;
-  const bool fits = judge.AnyDuringCall([&](const ModelAuth& auth) {
+  const bool fits = checker.AnyDuringCall([&](const ModelAuth& auth) {
     ModelAuth after = auth;
-    std::optional<kv::CommandError> result = auth.Denies(judge.credentials(), {{Need::kRoot}});
+    std::optional<kv::CommandError> result = auth.Denies(checker.credentials(), {{Need::kRoot}});
     result = result ? result : after.Execute(change);
     if (!result) {
       expected.push_back(Comparable(after));
@@ -116,24 +117,24 @@ void SendChange(User& user, AuthChecker& judge, const kv::AuthChange& change,
 
 }  // namespace
 
-void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change) {
-  const auto send = std::bind_front(SendChange, std::ref(user), std::ref(judge), change);
+void ChangeUsers(User& user, AuthChecker& checker, const kv::AuthChange& change) {
+  const auto send = std::bind_front(SendChange, std::ref(user), std::ref(checker), change);
   const auto& [action, name, role, password, no_password, permission] = change;
   switch (action) {
-    case Action::kEnable:
+    case AuthAction::kEnable:
       return send("AuthEnable", pb::AuthEnableRequest());
-    case Action::kDisable:
+    case AuthAction::kDisable:
       return send("AuthDisable", pb::AuthDisableRequest());
-    case Action::kAddUser: {
+    case AuthAction::kAddUser: {
       auto request = Named<pb::AuthUserAddRequest>(name);
       request.set_password(password);
       request.set_hashedpassword("ignored");
       request.mutable_options()->set_no_password(no_password);
       return send("UserAdd", request);
     }
-    case Action::kDeleteUser:
+    case AuthAction::kDeleteUser:
       return send("UserDelete", Named<pb::AuthUserDeleteRequest>(name));
-    case Action::kChangePassword: {
+    case AuthAction::kChangePassword: {
       auto request = Named<pb::AuthUserChangePasswordRequest>(name);
       if (user.OneIn(4)) {
         request.set_hashedpassword(
@@ -143,26 +144,26 @@ void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change) {
       }
       return send("UserChangePassword", request);
     }
-    case Action::kGrantRole: {
+    case AuthAction::kGrantRole: {
       auto request = OfRole<pb::AuthUserGrantRoleRequest>(role);
       request.set_user(name);
       return send("UserGrantRole", request);
     }
-    case Action::kRevokeRole: {
+    case AuthAction::kRevokeRole: {
       auto request = OfRole<pb::AuthUserRevokeRoleRequest>(role);
       request.set_name(name);
       return send("UserRevokeRole", request);
     }
-    case Action::kAddRole:
+    case AuthAction::kAddRole:
       return send("RoleAdd", Named<pb::AuthRoleAddRequest>(role));
-    case Action::kDeleteRole:
+    case AuthAction::kDeleteRole:
       return send("RoleDelete", OfRole<pb::AuthRoleDeleteRequest>(role));
-    case Action::kGrantPermission: {
+    case AuthAction::kGrantPermission: {
       auto request = Named<pb::AuthRoleGrantPermissionRequest>(role);
       server::etcd_files::Encode(permission, request.mutable_perm());
       return send("RoleGrantPermission", request);
     }
-    case Action::kRevokePermission: {
+    case AuthAction::kRevokePermission: {
       auto request = OfRole<pb::AuthRoleRevokePermissionRequest>(role);
       request.set_key(permission.key);
       request.set_range_end(permission.end);
@@ -172,19 +173,19 @@ void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change) {
 }
 
 void AdministerUsers(User& user) {
-  AuthChecker judge(user);
+  AuthChecker checker(user);
   if (user.OneIn(5)) {
-    judge.DrawIdentity();
+    checker.DrawIdentity();
   }
   for (std::int64_t left = user.random.Between(1, 3); left > 0; --left) {
-    ChangeUsers(user, judge, DrawChange(user));
+    ChangeUsers(user, checker, DrawChange(user));
   }
 }
 
 void RaiseAlarm(User& user) {
-  AuthChecker judge(user);
+  AuthChecker checker(user);
   if (user.OneIn(5)) {
-    judge.DrawIdentity();
+    checker.DrawIdentity();
   }
   const kv::Alarm alarm{{1 + user.random.Below(2)},
                         user.OneIn(2) ? kv::Alarm::Type::kNoSpace : kv::Alarm::Type::kCorrupt};
@@ -193,18 +194,18 @@ void RaiseAlarm(User& user) {
   request.set_alarm(static_cast<pb::AlarmType>(alarm.type));
   for (const bool raises : {true, false}) {
     request.set_action(raises ? pb::AlarmRequest::ACTIVATE : pb::AlarmRequest::DEACTIVATE);
-    const auto called = judge.Call<pb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm", request,
-                                                      {{Need::kRoot}}, /*is_local=*/true);
-    user.Require(!called.ok() || judge.AnyDuringCall([&](const ModelAuth& auth) {
+    const auto called = checker.Call<pb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm", request,
+                                                        {{Need::kRoot}}, /*is_local=*/true);
+    user.Require(!called.ok() || checker.AnyDuringCall([&](const ModelAuth& auth) {
       return auth.alarms.contains(alarm) == raises;
     }),
                  "permissions", called.start, "nothing has come of", request);
     pb::PutRequest put;
     put.set_key(DrawGuardedKey(user));
     const auto written =
-        judge.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, {{Need::kWrite, {put.key()}}});
-    user.Require(!written.ok() ||
-                     judge.AnyDuringCall([](const ModelAuth& auth) { return auth.alarms.empty(); }),
+        checker.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, {{Need::kWrite, {put.key()}}});
+    user.Require(!written.ok() || checker.AnyDuringCall(
+                                      [](const ModelAuth& auth) { return auth.alarms.empty(); }),
                  "permissions", written.start, "an alarm was active during", put);
     if (AuthErrorOf(written.status.text) == kv::CommandError::kCorruptAlarm) {
       user.world.probes.Count(Probe::kRefusedByAlarm);

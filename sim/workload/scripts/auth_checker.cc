@@ -63,18 +63,18 @@ bool IsDenial(std::optional<CommandError> error) {
   return error >= CommandError::kNoCredentials && error <= CommandError::kPermissionDenied;
 }
 
-void AuthChecker::ShowCertificate(const std::string& common_name) {
+void AuthChecker::UseCertificate(const std::string& common_name) {
   credentials_ = {Proof::kCertificate, common_name};
   user_.transport.headers() = {{kCommonNameHeader, common_name}};
 }
 
-void AuthChecker::ShowNothing() {
+void AuthChecker::UseNoCredentials() {
   credentials_ = {};
   user_.transport.headers() = {{kCommonNameHeader, kNoCertificate}};
 }
 
 // Root's certificate is presented too, and the token must take precedence.
-void AuthChecker::ShowToken(std::string token) {
+void AuthChecker::UseToken(std::string token) {
   token_ = std::move(token);
   user_.transport.headers() = {
       user_.OneIn(2) ? std::pair<std::string, std::string>("token", token_)
@@ -129,29 +129,29 @@ bool AuthChecker::LogIn(const std::string& name, const std::string& password) {
   user_.Require(is_right, kPermissionsHold, called.start,
                 "a token was issued without the user's password for", request);
   user_.world.probes.Count(Probe::kLoggedIn);
-  ShowToken(token);
+  UseToken(token);
   return true;
 }
 
-void AuthChecker::SpoilToken() {
-  ShowToken(credentials_.proof == Proof::kJwt ? SimCrypto::Expired(token_)
-                                              : "A" + token_.substr(user_.OneIn(4) ? 0 : 1));
+void AuthChecker::InvalidateToken() {
+  UseToken(credentials_.proof == Proof::kJwt ? SimCrypto::Expired(token_)
+                                             : "A" + token_.substr(user_.OneIn(4) ? 0 : 1));
   credentials_ = {Proof::kInvalid};
 }
 
 void AuthChecker::DrawIdentity() {
   if (user_.OneIn(3)) {
-    ShowCertificate(user_.OneIn(8) ? "nobody" : DrawUserName(user_));
+    UseCertificate(user_.OneIn(8) ? "nobody" : DrawUserName(user_));
     return;
   }
-  ShowNothing();
+  UseNoCredentials();
   if (user_.OneIn(10)) {
     return;
   }
   // A separate statement, because compilers evaluate arguments in different orders.
   const std::string password = DrawPassword(user_);
   if (LogIn(DrawUserName(user_), password) && user_.OneIn(8)) {
-    SpoilToken();
+    InvalidateToken();
   }
 }
 

@@ -37,12 +37,12 @@ class AuthChecker {
   const kv::Credentials& credentials() const { return credentials_; }
 
   // These set the credentials that later calls present.
-  void ShowCertificate(const std::string& common_name);
-  void ShowNothing();
+  void UseCertificate(const std::string& common_name);
+  void UseNoCredentials();
   // Returns false if the login failed.
   bool LogIn(const std::string& name, const std::string& password);
   // Makes the token invalid but keeps it well-formed. REQUIRES: LogIn() has succeeded.
-  void SpoilToken();
+  void InvalidateToken();
   // Picks one of the above at random.
   void DrawIdentity();
 
@@ -72,7 +72,7 @@ class AuthChecker {
   }
 
  private:
-  void ShowToken(std::string token);
+  void UseToken(std::string token);
 
   User& user_;
   kv::Credentials credentials_{kv::Credentials::Proof::kCertificate, kv::kRoot};
@@ -81,7 +81,7 @@ class AuthChecker {
 };
 
 // Sends `change` and checks the result. Its `password_hash` holds the plaintext password.
-void ChangeUsers(User& user, AuthChecker& judge, const kv::AuthChange& change);
+void ChangeUsers(User& user, AuthChecker& checker, const kv::AuthChange& change);
 
 }  // namespace lockstep::sim
 

@@ -59,7 +59,7 @@ void DrawOperation(User& user, int depth, pb::RequestOp* operation, Needs* needs
   }
 }
 
-void Transact(User& user, AuthChecker& judge) {
+void Transact(User& user, AuthChecker& checker) {
   pb::TxnRequest request;
   Needs needs;
   if (user.OneIn(3)) {
@@ -73,13 +73,13 @@ void Transact(User& user, AuthChecker& judge) {
   if (user.OneIn(3)) {
     v1::ExecuteRequest native;
     native.set_txn(request.SerializeAsString());
-    judge.Call<v1::ExecuteResponse>("/lockstep.v1.Kv/Execute", native, needs);
+    checker.Call<v1::ExecuteResponse>("/lockstep.v1.Kv/Execute", native, needs);
   } else {
-    judge.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request, needs);
+    checker.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request, needs);
   }
 }
 
-void ReadKeys(User& user, AuthChecker& judge) {
+void ReadKeys(User& user, AuthChecker& checker) {
   if (user.OneIn(4)) {
     v1::GetRequest request;
     Needs needs;
@@ -87,22 +87,22 @@ void ReadKeys(User& user, AuthChecker& judge) {
       request.add_keys(DrawGuardedKey(user));
       needs.push_back({Need::kRead, {request.keys(i)}});
     }
-    judge.Call<v1::GetResponse>("/lockstep.v1.Kv/Get", request, needs);
+    checker.Call<v1::GetResponse>("/lockstep.v1.Kv/Get", request, needs);
     return;
   }
   const kv::KeyRange keys = DrawGuardedKeys(user, true);
   auto request = WithKeys<pb::RangeRequest>(keys);
   request.set_serializable(user.OneIn(2));
-  judge.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", request, {{Need::kRead, keys}},
-                                request.serializable());
+  checker.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", request, {{Need::kRead, keys}},
+                                  request.serializable());
 }
 
 // Root attaches a key to the user's lease, so that the user needs a permission on that key too.
-void UseGuardedLease(User& user, AuthChecker& judge) {
+void UseGuardedLease(User& user, AuthChecker& checker) {
   pb::LeaseGrantRequest grant;
   grant.set_ttl(20 * user.election_timeout().ns / Seconds(1).ns);
-  const auto granted =
-      judge.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, {{Need::kUser}});
+  const auto granted = checker.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant,
+                                                            {{Need::kUser}});
   if (!granted.ok()) {
     return;
   }
@@ -116,15 +116,15 @@ void UseGuardedLease(User& user, AuthChecker& judge) {
   pb::LeaseTimeToLiveRequest inspect;
   inspect.set_id(put.lease());
   inspect.set_keys(user.OneIn(2));
-  const auto told =
-      judge.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", inspect,
-                                              inspect.keys() ? Needs() : Needs{{Need::kUser}});
-  for (const std::string& key : told.response.keys()) {
-    const bool may_read = judge.AnyDuringCall([&](const ModelAuth& auth) {
-      return !auth.Denies(judge.credentials(), {{Need::kRead, {key}, true}});
+  const auto reported =
+      checker.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", inspect,
+                                                inspect.keys() ? Needs() : Needs{{Need::kUser}});
+  for (const std::string& key : reported.response.keys()) {
+    const bool may_read = checker.AnyDuringCall([&](const ModelAuth& auth) {
+      return !auth.Denies(checker.credentials(), {{Need::kRead, {key}, true}});
     });
-    user.Require(may_read && inspect.keys(), kPermissionsHold, told.start,
-                 "the user may not know the keys of", told.response);
+    user.Require(may_read && inspect.keys(), kPermissionsHold, reported.start,
+                 "the user may not know the keys of", reported.response);
   }
   // The model checks these requests when their entries are applied.
   put.set_key(DrawGuardedKey(user));
@@ -146,13 +146,13 @@ void UseGuardedLease(User& user, AuthChecker& judge) {
 }
 
 // A watch must not deliver a change that was made after its permission was revoked.
-void WatchGuardedKeys(User& user, AuthChecker& judge) {
+void WatchGuardedKeys(User& user, AuthChecker& checker) {
   const kv::KeyRange keys = DrawGuardedKeys(user, false);
   const Needs needs = {{Need::kRead, keys}};
   pb::WatchRequest request;
   *request.mutable_create_request() = WithKeys<pb::WatchCreateRequest>(keys);
   const CallStart start = user.Begin(user.DrawMember());
-  const Index first = judge.Begin(start.member, /*is_local=*/true);
+  const Index first = checker.Begin(start.member, /*is_local=*/true);
   const std::unique_ptr<net::CallStream> stream =
       user.Open(start.member, "/etcdserverpb.Watch/Watch");
   stream->Write(request.SerializeAsString());
@@ -160,17 +160,17 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
   if (!User::Read(*stream, user.Deadline(), &response)) {
     return;
   }
-  judge.Check(first, start,
-              {.code = response.canceled() ? absl::StatusCode::kUnknown : absl::StatusCode::kOk,
-               .text = response.cancel_reason()},
-              needs, request);
+  checker.Check(first, start,
+                {.code = response.canceled() ? absl::StatusCode::kUnknown : absl::StatusCode::kOk,
+                 .text = response.cancel_reason()},
+                needs, request);
   if (response.canceled()) {
     return;
   }
   // The watch belongs to the user from now on, whatever becomes of the token.
-  kv::Credentials owner = judge.credentials();
-  judge.AnySince(first, [&](const ModelAuth& auth) {
-    const std::string name = auth.NameOf(judge.credentials());
+  kv::Credentials owner = checker.credentials();
+  checker.AnySince(first, [&](const ModelAuth& auth) {
+    const std::string name = auth.NameOf(checker.credentials());
     owner = name.empty() ? owner : kv::Credentials{Proof::kCertificate, name};
     return !name.empty();
   });
@@ -195,10 +195,10 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
        User::Read(*stream, end, &response);) {
     if (response.canceled() && response.compact_revision() == 0) {
       user.Require(
-          judge.AnySince(first,
-                         [&](const ModelAuth& auth) {
-                           return is_denied(auth) || auth.Denies(judge.credentials(), needs);
-                         }),
+          checker.AnySince(first,
+                           [&](const ModelAuth& auth) {
+                             return is_denied(auth) || auth.Denies(checker.credentials(), needs);
+                           }),
           kPermissionsHold, start, "the watch had its permission, and has ended with", response);
       user.world.probes.Count(Probe::kWatchRevoked);
       return;
@@ -214,7 +214,7 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
                               static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
-      if (judge.AnySince(made, [&](const ModelAuth& auth) { return !is_denied(auth); })) {
+      if (checker.AnySince(made, [&](const ModelAuth& auth) { return !is_denied(auth); })) {
         continue;
       }
       Index revoked;
@@ -233,21 +233,21 @@ void WatchGuardedKeys(User& user, AuthChecker& judge) {
 }
 
 // A saved response, which holds a value, must not go to another user who repeats its sequence number.
-void BorrowSession(User& user, AuthChecker& judge) {
+void UseForeignSession(User& user, AuthChecker& checker) {
   v1::OpenSessionRequest open;
   open.set_time_to_live_ms(
       static_cast<std::uint64_t>(10 * user.election_timeout().ns / Milliseconds(1).ns));
   open.set_forward(true);
   const auto opened =
-      judge.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open, {{Need::kUser}});
+      checker.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open, {{Need::kUser}});
   if (!opened.ok()) {
     return;
   }
-  const Index first = judge.Begin({}, /*is_local=*/false);
-  const kv::Credentials owner = judge.credentials();
+  const Index first = checker.Begin({}, /*is_local=*/false);
+  const kv::Credentials owner = checker.credentials();
   const auto own = user.transport.headers();
   AuthChecker other(user);
-  other.ShowCertificate(DrawUserName(user));
+  other.UseCertificate(DrawUserName(user));
   const auto others = std::exchange(user.transport.headers(), own);
 
   v1::PutRequest put;
@@ -266,7 +266,7 @@ void BorrowSession(User& user, AuthChecker& judge) {
   *nothing.mutable_session() = put.session();
   const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
   std::set<std::string> owners;
-  const bool may_use = judge.AnySince(
+  const bool may_use = checker.AnySince(
       std::min(first, Index{opened.response.session_id()}), [&](const ModelAuth& auth) {
         owners.insert(auth.NameOf(owner));
         return auth.IsRoot(other.credentials()) || owners.contains(other.credentials().name);
@@ -281,39 +281,40 @@ void BorrowSession(User& user, AuthChecker& judge) {
 }
 
 // Calls one administrative method. None of these calls changes anything.
-void Operate(User& user, AuthChecker& judge) {
+void CallAdminMethod(User& user, AuthChecker& checker) {
   constexpr std::uint64_t kNoMember = 99;
   const CallStart start = user.Begin(user.DrawMember());
-  const Index first = judge.Begin(start.member, /*is_local=*/true);
+  const Index first = checker.Begin(start.member, /*is_local=*/true);
   const std::uint64_t kind = user.random.Below(7);
   if (kind == 0) {
-    judge.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
-                                   {{Need::kUser}}, true);
+    checker.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
+                                     {{Need::kUser}}, true);
   } else if (kind == 1) {
-    judge.Call<v1::MembersResponse>("/lockstep.v1.Cluster/Members", v1::MembersRequest(),
-                                    {{Need::kUser}}, true);
+    checker.Call<v1::MembersResponse>("/lockstep.v1.Cluster/Members", v1::MembersRequest(),
+                                      {{Need::kUser}}, true);
   } else if (kind == 2) {
-    judge.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
-                                       pb::DefragmentRequest(), {{Need::kRoot}}, true);
+    checker.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
+                                         pb::DefragmentRequest(), {{Need::kRoot}}, true);
   } else if (kind == 3) {
-    judge.Call<v1::SessionsResponse>("/lockstep.v1.Kv/Sessions", v1::SessionsRequest(),
-                                     {{Need::kRoot}});
-  } else if (kind == 4) {
-    judge.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", pb::CompactionRequest(),
+    checker.Call<v1::SessionsResponse>("/lockstep.v1.Kv/Sessions", v1::SessionsRequest(),
                                        {{Need::kRoot}});
+  } else if (kind == 4) {
+    checker.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", pb::CompactionRequest(),
+                                         {{Need::kRoot}});
   } else if (kind == 5) {
     const std::unique_ptr<net::CallStream> stream =
         user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
     stream->Write("");
     const bool has_data = stream->Read(user.Deadline()).has_value();
-    judge.Check(first, start,
-                has_data ? net::CallStatus()
-                         : stream->status().value_or(net::CallStatus{absl::StatusCode::kCancelled}),
-                {{Need::kRoot}}, pb::SnapshotRequest());
+    checker.Check(first, start,
+                  has_data
+                      ? net::CallStatus()
+                      : stream->status().value_or(net::CallStatus{absl::StatusCode::kCancelled}),
+                  {{Need::kRoot}}, pb::SnapshotRequest());
   } else if (user.settings().auth == 2) {
     // On a peer port without certificates only a token counts.
-    if (judge.credentials().proof == Proof::kCertificate) {
-      judge.ShowNothing();
+    if (checker.credentials().proof == Proof::kCertificate) {
+      checker.UseNoCredentials();
     }
     v1::TransferLeadershipRequest request;
     request.set_node_id(kNoMember);
@@ -324,40 +325,40 @@ void Operate(User& user, AuthChecker& judge) {
                   {.deadline = user.Deadline()})
             .status;
     const bool is_permitted = status.text.ends_with("is not a voter");
-    judge.Check(Index(), start, is_permitted ? net::CallStatus() : status, {{Need::kRoot}},
-                request);
+    checker.Check(Index(), start, is_permitted ? net::CallStatus() : status, {{Need::kRoot}},
+                  request);
   }
 }
 
-void Inquire(User& user, AuthChecker& judge) {
+void QueryAuthState(User& user, AuthChecker& checker) {
   const std::string name = DrawUserName(user);
   const std::string role = DrawRoleName(user);
   const auto check = [&](const auto& called, bool is_for_all, const auto& is_true) {
-    const bool fits = !called.ok() || judge.AnyDuringCall([&](const ModelAuth& auth) {
-      return is_true(auth) && (is_for_all || !auth.Denies(judge.credentials(), {{Need::kUser}}));
+    const bool fits = !called.ok() || checker.AnyDuringCall([&](const ModelAuth& auth) {
+      return is_true(auth) && (is_for_all || !auth.Denies(checker.credentials(), {{Need::kUser}}));
     });
     user.Require(fits, kPermissionsHold, called.start, "this is not true, or not for this user",
                  called.response);
   };
-  const auto has_names = [](const auto& told, const auto& map) {
-    return std::equal(told.begin(), told.end(), map.begin(), map.end(),
+  const auto has_names = [](const auto& reported, const auto& map) {
+    return std::equal(reported.begin(), reported.end(), map.begin(), map.end(),
                       [](const std::string& a, const auto& b) { return a == b.first; });
   };
   const std::uint64_t kind = user.random.Below(5);
   if (kind == 0) {
-    const auto called = judge.Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus",
-                                                           pb::AuthStatusRequest(), {});
+    const auto called = checker.Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus",
+                                                             pb::AuthStatusRequest(), {});
     check(called, true, [&](const ModelAuth& auth) {
       return called.response.enabled() == auth.is_enabled &&
              called.response.authrevision() == auth.revision;
     });
   } else if (kind == 1) {
-    const auto called = judge.Call<pb::AuthUserListResponse>(
+    const auto called = checker.Call<pb::AuthUserListResponse>(
         "/etcdserverpb.Auth/UserList", pb::AuthUserListRequest(), {{Need::kRoot}});
     check(called, false,
           [&](const ModelAuth& auth) { return has_names(called.response.users(), auth.users); });
   } else if (kind == 2) {
-    const auto called = judge.Call<pb::AuthRoleListResponse>(
+    const auto called = checker.Call<pb::AuthRoleListResponse>(
         "/etcdserverpb.Auth/RoleList", pb::AuthRoleListRequest(), {{Need::kRoot}});
     check(called, false,
           [&](const ModelAuth& auth) { return has_names(called.response.roles(), auth.roles); });
@@ -365,9 +366,9 @@ void Inquire(User& user, AuthChecker& judge) {
     pb::AuthUserGetRequest request;
     request.set_name(name);
     const auto called =
-        judge.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request, {});
+        checker.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request, {});
     check(called, false, [&](const ModelAuth& auth) {
-      return (auth.IsRoot(judge.credentials()) || auth.NameOf(judge.credentials()) == name) &&
+      return (auth.IsRoot(checker.credentials()) || auth.NameOf(checker.credentials()) == name) &&
              auth.users.contains(name) &&
              auth.users.at(name).roles == std::set<std::string>(called.response.roles().begin(),
                                                                 called.response.roles().end());
@@ -376,41 +377,41 @@ void Inquire(User& user, AuthChecker& judge) {
     pb::AuthRoleGetRequest request;
     request.set_role(role);
     const auto called =
-        judge.Call<pb::AuthRoleGetResponse>("/etcdserverpb.Auth/RoleGet", request, {});
-    std::vector<kv::Permission> told;
+        checker.Call<pb::AuthRoleGetResponse>("/etcdserverpb.Auth/RoleGet", request, {});
+    std::vector<kv::Permission> reported;
     for (const authpb::Permission& each : called.response.perm()) {
-      told.push_back(
+      reported.push_back(
           {each.key(), each.range_end(), static_cast<kv::Permission::Type>(each.permtype())});
     }
     check(called, false, [&](const ModelAuth& auth) {
-      const auto asking = auth.users.find(auth.NameOf(judge.credentials()));
-      return (auth.IsRoot(judge.credentials()) ||
-              (asking != auth.users.end() && asking->second.roles.contains(role))) &&
-             auth.roles.contains(role) && (role == kv::kRoot || auth.roles.at(role) == told);
+      const auto caller = auth.users.find(auth.NameOf(checker.credentials()));
+      return (auth.IsRoot(checker.credentials()) ||
+              (caller != auth.users.end() && caller->second.roles.contains(role))) &&
+             auth.roles.contains(role) && (role == kv::kRoot || auth.roles.at(role) == reported);
     });
   }
 }
 
 // A lock writes its own key, and reads the keys of all waiters.
-void TakeGuardedLock(User& user, AuthChecker& judge) {
+void TakeGuardedLock(User& user, AuthChecker& checker) {
   v3lockpb::LockRequest request;
   request.set_name("p");
   const NodeId member = user.DrawMember();
-  const Index first = judge.Begin(member, /*is_local=*/false);
+  const Index first = checker.Begin(member, /*is_local=*/false);
   const auto called = user.Call<v3lockpb::LockResponse>(member, "/v3lockpb.Lock/Lock", request);
   if (called.ok()) {
-    judge.Check(first, called.start, called.status,
-                {{Need::kWrite, {called.response.key()}}, {Need::kRead, {"p/", "p0"}}}, request);
+    checker.Check(first, called.start, called.status,
+                  {{Need::kWrite, {called.response.key()}}, {Need::kRead, {"p/", "p0"}}}, request);
   }
 }
 
 // Using a simple token within its TTL must renew it.
-void KeepTokenAlive(User& user, AuthChecker& judge) {
+void KeepTokenAlive(User& user, AuthChecker& checker) {
   const CallStart start = user.Begin(user.DrawMember());
-  if (!judge.LogIn("root", "usual") || judge.credentials().proof != Proof::kToken) {
+  if (!checker.LogIn("root", "usual") || checker.credentials().proof != Proof::kToken) {
     return;
   }
-  const Index first = judge.Begin(start.member, /*is_local=*/false);
+  const Index first = checker.Begin(start.member, /*is_local=*/false);
   const std::uint64_t revision = user.world.judge.reference().auth().revision;
   for (int i = 0; i < 3; ++i) {
     user.process.Sleep(user.election_timeout() * 3);
@@ -419,7 +420,7 @@ void KeepTokenAlive(User& user, AuthChecker& judge) {
     if (!called.ok()) {
       const bool has_excuse = AuthErrorOf(called.status.text) != CommandError::kInvalidToken ||
                               user.HasTinyLimits() || !user.MustProgress(start) ||
-                              judge.AnySince(first, [revision](const ModelAuth& auth) {
+                              checker.AnySince(first, [revision](const ModelAuth& auth) {
                                 return auth.revision != revision;
                               });
       user.Require(has_excuse, "permissions", start, "it has expired before", pb::StatusRequest());
@@ -429,9 +430,9 @@ void KeepTokenAlive(User& user, AuthChecker& judge) {
 }
 
 // The library logs in whenever it must, so that only a wrong password leaves it unauthenticated.
-void UseLibraryAsUser(User& user, AuthChecker& judge) {
-  judge.ShowNothing();
-  const Index first = judge.Begin({}, /*is_local=*/false);
+void UseLibraryAsUser(User& user, AuthChecker& checker) {
+  checker.UseNoCredentials();
+  const Index first = checker.Begin({}, /*is_local=*/false);
   net::ClientOptions options{
       .endpoints = {user.node(user.DrawMember()).addresses().client.ToString()},
       .user = DrawUserName(user),
@@ -448,8 +449,8 @@ void UseLibraryAsUser(User& user, AuthChecker& judge) {
       return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
     };
     const bool fits = error ? error->cause != net::ErrorCause::kUnauthenticated ||
-                                  judge.MayRejectPassword(first, options.user, options.password)
-                            : judge.AnySince(first, may_read);
+                                  checker.MayRejectPassword(first, options.user, options.password)
+                            : checker.AnySince(first, may_read);
     Require(user, fits, kPermissionsHold,
             error ? "it does not log in again: " + error->text
                   : "it has read " + key + " without a permission");
@@ -463,17 +464,17 @@ void UseLibraryAsUser(User& user, AuthChecker& judge) {
 void ActAsUser(User& user) {
   using Script = void (*)(User&, AuthChecker&);
   constexpr Script kScripts[] = {
-      Transact,        Transact,         Transact,         ReadKeys,      ReadKeys,
-      UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys, BorrowSession, Operate,
-      Operate,         Inquire,          TakeGuardedLock};
-  AuthChecker judge(user);
+      Transact,        Transact,         Transact,         ReadKeys,          ReadKeys,
+      UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys, UseForeignSession, CallAdminMethod,
+      CallAdminMethod, QueryAuthState,   TakeGuardedLock};
+  AuthChecker checker(user);
   if (user.OneIn(8)) {
-    (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, judge);
+    (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, checker);
     return;
   }
-  judge.DrawIdentity();
+  checker.DrawIdentity();
   for (std::int64_t left = user.random.Between(1, 4); left > 0; --left) {
-    kScripts[user.random.Below(std::size(kScripts))](user, judge);
+    kScripts[user.random.Below(std::size(kScripts))](user, checker);
   }
 }
 

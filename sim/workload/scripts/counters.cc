@@ -21,7 +21,7 @@ constexpr std::uint64_t kCounters = 12;
 
 // "+NAME" adds one to a counter, "-NAME" deletes it, and "*" adds one to each. "!NAME" adds one and then throws.
 // The row "total" counts the commands that have succeeded.
-class Counters final : public StateMachine {
+class CounterMachine final : public StateMachine {
  public:
   std::string Apply(std::string_view command) override {
     const std::string name(command.substr(1));
@@ -170,7 +170,7 @@ const Application& CountersApplication() {
       .name = kName,
       .actions = {{"command", 4}, {"query", 4}, {"misuse", 0.3}, {"reload", 1}},
       .workload = [] { return std::make_unique<CountersWorkload>(); },
-      .state_machine = StateMachineTypeOf<Counters>(kName),
+      .state_machine = StateMachineTypeOf<CounterMachine>(kName),
       .expects_rejections = true};
   return application;
 }

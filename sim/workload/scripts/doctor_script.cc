@@ -48,9 +48,9 @@ class Firewall final : public net::StreamingTransport {
   const std::string blocked_;
 };
 
-class DoctorVisit {
+class DoctorCheck {
  public:
-  explicit DoctorVisit(User& user)
+  explicit DoctorCheck(User& user)
       : user_(user),
         judge_(user.world.judge),
         start_(user.Begin(user.DrawMember())),
@@ -87,10 +87,10 @@ class DoctorVisit {
     // RunTask() ignores this once a member's data was altered.
     Expect(!Has(findings::kDigestMismatch), "the replicas are consistent");
     if (diagnosis_.survey.View() != nullptr && SawCommittedMembership()) {
-      CheckDownMembersAreNamed();
-      CheckBrokenLinksAreNamed();
+      CheckDownMembersAreReported();
+      CheckBrokenLinksAreReported();
     }
-    CheckLostQuorumIsNamed();
+    CheckLostQuorumIsReported();
     if (IsSettled()) {
       CheckSettledCluster();
     }
@@ -137,7 +137,7 @@ class DoctorVisit {
                        });
   }
 
-  void CheckDownMembersAreNamed() const {
+  void CheckDownMembersAreReported() const {
     for (const auto& [id, member] : membership_.members) {
       if (WasDownThroughout(id)) {
         // A leader with a slow clock or delayed messages may still consider the node reachable.
@@ -148,7 +148,7 @@ class DoctorVisit {
   }
 
   // Links change while doctor runs, so this compares with the connections that each follower reported.
-  void CheckBrokenLinksAreNamed() const {
+  void CheckBrokenLinksAreReported() const {
     const v1::StatusResponse& view = *diagnosis_.survey.View();
     for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
       if (view.role() != v1::LEADER || status->role() == v1::LEADER ||
@@ -167,7 +167,7 @@ class DoctorVisit {
     }
   }
 
-  void CheckLostQuorumIsNamed() const {
+  void CheckLostQuorumIsReported() const {
     for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
       const std::uint64_t named = status->leader_id();
       if (named != 0 && diagnosis_.survey.Of(named) == nullptr && !WasDownThroughout({named})) {
@@ -281,6 +281,6 @@ class DoctorVisit {
 
 }  // namespace
 
-void RunDoctor(User& user) { DoctorVisit(user).Run(); }
+void RunDoctor(User& user) { DoctorCheck(user).Run(); }
 
 }  // namespace lockstep::sim

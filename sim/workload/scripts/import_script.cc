@@ -36,7 +36,7 @@ constexpr std::string_view kTargetPrefix = "i/";
 std::string InTarget(const std::string& key) { return std::string(kTargetPrefix) + key; }
 
 // Maps a source lease ID to the target's, and vice versa.
-constexpr std::int64_t OtherSideOf(std::int64_t lease) {
+constexpr std::int64_t MapLeaseId(std::int64_t lease) {
   return lease == 0 ? 0 : lease ^ (std::int64_t{0x5A5} << 48);
 }
 
@@ -62,7 +62,7 @@ void Translate(pb::TxnRequest* request) {
       if (operation.has_request_put()) {
         pb::PutRequest& put = *operation.mutable_request_put();
         put.set_key(InTarget(put.key()));
-        put.set_lease(OtherSideOf(put.lease()));
+        put.set_lease(MapLeaseId(put.lease()));
       } else if (operation.has_request_range()) {
         TranslateRange(operation.mutable_request_range());
       } else {
@@ -76,7 +76,7 @@ void Translate(pb::TxnRequest* request) {
 void Translate(pb::RangeResponse* response) {
   for (mvccpb::KeyValue& found : *response->mutable_kvs()) {
     found.mutable_key()->erase(0, kTargetPrefix.size());
-    found.set_lease(OtherSideOf(found.lease()));
+    found.set_lease(MapLeaseId(found.lease()));
   }
 }
 
@@ -90,10 +90,10 @@ void Translate(pb::TxnResponse* response) {
 
 template <class Message>
 requires requires(Message message) { message.id(); }
-void Translate(Message* message) { message->set_id(OtherSideOf(message->id())); }
+void Translate(Message* message) { message->set_id(MapLeaseId(message->id())); }
 
 template <class Message>
-Message Parse(std::string_view bytes) {
+Message ParseMessage(std::string_view bytes) {
   Message message;
   CORE_ASSERT(message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
   return message;
@@ -101,14 +101,14 @@ Message Parse(std::string_view bytes) {
 
 template <class Message>
 std::string Translated(std::string_view bytes) {
-  auto message = Parse<Message>(bytes);
+  auto message = ParseMessage<Message>(bytes);
   Translate(&message);
   return message.SerializeAsString();
 }
 
 template <class Envelope, class Txn>
 std::string TranslatedExecute(std::string_view bytes) {
-  auto envelope = Parse<Envelope>(bytes);
+  auto envelope = ParseMessage<Envelope>(bytes);
   envelope.set_txn(Translated<Txn>(envelope.txn()));
   return envelope.SerializeAsString();
 }
@@ -154,9 +154,10 @@ class KeepAliveStream final : public net::CallStream {
 };
 
 // The target adds the IDs of its leases to `target_leases`, and the source does not list those.
-class Side : public net::StreamingTransport {
+class ImportTransport : public net::StreamingTransport {
  public:
-  Side(std::shared_ptr<net::StreamingTransport> cluster, std::set<std::int64_t>& target_leases)
+  ImportTransport(std::shared_ptr<net::StreamingTransport> cluster,
+                  std::set<std::int64_t>& target_leases)
       : cluster_(std::move(cluster)), target_leases_(target_leases) {}
 
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
@@ -170,9 +171,9 @@ class Side : public net::StreamingTransport {
   std::set<std::int64_t>& target_leases_;
 };
 
-class Target final : public Side {
+class TargetTransport final : public ImportTransport {
  public:
-  using Side::Side;
+  using ImportTransport::ImportTransport;
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
@@ -183,7 +184,7 @@ class Target final : public Side {
       return {{.code = absl::StatusCode::kUnimplemented}};
     }
     if (translation->method == "/LeaseGrant") {
-      target_leases_.insert(OtherSideOf(Parse<pb::LeaseGrantRequest>(request).id()));
+      target_leases_.insert(MapLeaseId(ParseMessage<pb::LeaseGrantRequest>(request).id()));
     }
     net::CallResult result =
         cluster_->Call(address, method, translation->request(request), parameters);
@@ -200,15 +201,15 @@ class Target final : public Side {
   }
 };
 
-class Source final : public Side {
+class SourceTransport final : public ImportTransport {
  public:
-  using Side::Side;
+  using ImportTransport::ImportTransport;
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
     net::CallResult result = cluster_->Call(address, method, request, parameters);
     if (result.status.ok() && method.ends_with("/LeaseLeases")) {
-      auto response = Parse<pb::LeaseLeasesResponse>(result.response);
+      auto response = ParseMessage<pb::LeaseLeasesResponse>(result.response);
       auto& leases = *response.mutable_leases();
       leases.erase(std::remove_if(leases.begin(), leases.end(),
                                   [this](const pb::LeaseStatus& lease) {
@@ -285,7 +286,7 @@ void CheckEqual(const User& user, const ctl::CopyResult& result, Revision end) {
   Revision last_leased;
   for (const kv::KeyValue& key : source) {
     const LeaseId lease{
-        static_cast<std::uint64_t>(OtherSideOf(static_cast<std::int64_t>(key.lease.value)))};
+        static_cast<std::uint64_t>(MapLeaseId(static_cast<std::int64_t>(key.lease.value)))};
     const std::optional<kv::KeyValue> copy = store.Find(InTarget(key.key), end);
     if (!copy.has_value() && lease != LeaseId() && !store.leases().contains(lease)) {
       continue;  // the lease has expired since its last renewal
@@ -316,10 +317,10 @@ void Import(User& user) {
   }
   const auto ended = absl::MakeCleanup([&world] { world.is_importing = false; });
   LibraryClient source(user, [&world](auto cluster) {
-    return std::make_shared<Source>(std::move(cluster), world.imported_leases);
+    return std::make_shared<SourceTransport>(std::move(cluster), world.imported_leases);
   });
   LibraryClient target(user, [&world](auto cluster) {
-    return std::make_shared<Target>(std::move(cluster), world.imported_leases);
+    return std::make_shared<TargetTransport>(std::move(cluster), world.imported_leases);
   });
   const Revision start = user.store().revision();
   const bool resumes = user.store().keys().contains(InTarget(ctl::kCopyMarkKey));

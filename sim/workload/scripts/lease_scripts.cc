@@ -52,7 +52,7 @@ void Revoke(User& user) {
   }
 }
 
-void AskTimeToLive(User& user) {
+void QueryTimeToLive(User& user) {
   pb::LeaseTimeToLiveRequest request;
   request.set_id(user.DrawLease());
   request.set_keys(user.OneIn(2));
@@ -203,7 +203,7 @@ void UseLease(User& user) {
     case 1:
       return ListLeases(user);
     case 2:
-      return AskTimeToLive(user);
+      return QueryTimeToLive(user);
     case 3:
     case 4:
       return KeepAlive(user);

@@ -23,11 +23,11 @@ class Administrator {
   explicit Administrator(User& user) : user_(user), library_(user), starts_(library_.Begin()) {}
 
   void Run() {
-    constexpr void (Administrator::*kCalls[])() = {&Administrator::AskStatus,
+    constexpr void (Administrator::*kCalls[])() = {&Administrator::QueryStatus,
                                                    &Administrator::Save,
                                                    &Administrator::Compact,
                                                    &Administrator::DeleteRange,
-                                                   &Administrator::AskLeases,
+                                                   &Administrator::QueryLeases,
                                                    &Administrator::CloseSession,
                                                    &Administrator::ChangeMissingMember,
                                                    &Administrator::ChangeMissingMember,
@@ -45,51 +45,54 @@ class Administrator {
     return std::cmp_less_equal(revision, user_.store().revision().value);
   }
 
-  void AskStatus() {
+  void QueryStatus() {
     const SimNode& member = user_.node(user_.DrawMember());
     const auto status = library_.Traced(
         "Status", "", [&] { return client().Status(member.addresses().client.ToString()); },
         {.needs_route = true});
     Expect(status.unknown() == nullptr, "a status request has an unknown outcome");
     if (status.done() && !user_.world.judge.WasAnother()) {
-      const v1::StatusResponse& said = status.value();
+      const v1::StatusResponse& reported = status.value();
       const Reference& reference = user_.world.judge.reference();
-      Expect(said.applied_index() <= said.commit_index() &&
-                 said.commit_index() <= said.last_index() &&
-                 said.checkpoint_index() <= said.applied_index() &&
-                 said.applied_index() <= reference.last_index().value &&
-                 reference.RevisionAt({said.applied_index()}).value == said.revision(),
-             "the status contradicts itself or the log: " + ToText(said));
-      if (said.applied_index() != 0) {
-        const raft::Entry& applied = user_.world.judge.canonical().At({said.applied_index()}).entry;
-        Expect(said.applied_term() == applied.term.value && said.term() >= applied.term.value &&
-                   said.cluster_time_ns() == applied.time.value && said.node_id() != 0 &&
-                   said.cluster_id() == member.config().raft.cluster.value &&
-                   said.first_index() - 1 <= said.last_index(),
-               "the status contradicts its last applied entry: " + ToText(said));
+      Expect(reported.applied_index() <= reported.commit_index() &&
+                 reported.commit_index() <= reported.last_index() &&
+                 reported.checkpoint_index() <= reported.applied_index() &&
+                 reported.applied_index() <= reference.last_index().value &&
+                 reference.RevisionAt({reported.applied_index()}).value == reported.revision(),
+             "the status contradicts itself or the log: " + ToText(reported));
+      if (reported.applied_index() != 0) {
+        const raft::Entry& applied =
+            user_.world.judge.canonical().At({reported.applied_index()}).entry;
+        Expect(reported.applied_term() == applied.term.value &&
+                   reported.term() >= applied.term.value &&
+                   reported.cluster_time_ns() == applied.time.value && reported.node_id() != 0 &&
+                   reported.cluster_id() == member.config().raft.cluster.value &&
+                   reported.first_index() - 1 <= reported.last_index(),
+               "the status contradicts its last applied entry: " + ToText(reported));
       }
       if (user_.MustProgress(starts_.front())) {
-        CheckHealthyStatus(member, said);
+        CheckHealthyStatus(member, reported);
       }
     }
   }
 
   // The leader and the members do not change in the liveness phase.
-  void CheckHealthyStatus(const SimNode& member, const v1::StatusResponse& said) const {
+  void CheckHealthyStatus(const SimNode& member, const v1::StatusResponse& reported) const {
     const raft::Membership& members = user_.world.judge.committed_membership();
     // etcd's MemberAdd gives no client address: the member's address keeper adds it later.
-    const bool may_lack_address = said.leader_id() > Founders(user_.settings());
-    const bool leads = said.leader_id() == member.id().value;
-    Expect(members.IsVoter({said.leader_id()}) &&
-               (may_lack_address || !said.leader_address().empty()) &&
-               leads == (said.role() == v1::LEADER) && !said.replaying() && !said.disk_stalled() &&
-               std::cmp_equal(said.members_size(), members.members.size()) &&
-               said.peers_size() == (leads ? said.members_size() - 1 : 0) &&
-               said.origin() == members.origin.value && !said.version().empty() &&
-               said.log_format_version() != 0 && said.state_format_version() != 0 &&
-               said.election_timeout_ns() == member.config().raft.election_timeout.ns &&
-               said.own_peer_address() == member.addresses().peer.ToString(),
-           "this is not the status of a healthy member: " + ToText(said));
+    const bool may_lack_address = reported.leader_id() > Founders(user_.settings());
+    const bool leads = reported.leader_id() == member.id().value;
+    Expect(members.IsVoter({reported.leader_id()}) &&
+               (may_lack_address || !reported.leader_address().empty()) &&
+               leads == (reported.role() == v1::LEADER) && !reported.replaying() &&
+               !reported.disk_stalled() &&
+               std::cmp_equal(reported.members_size(), members.members.size()) &&
+               reported.peers_size() == (leads ? reported.members_size() - 1 : 0) &&
+               reported.origin() == members.origin.value && !reported.version().empty() &&
+               reported.log_format_version() != 0 && reported.state_format_version() != 0 &&
+               reported.election_timeout_ns() == member.config().raft.election_timeout.ns &&
+               reported.own_peer_address() == member.addresses().peer.ToString(),
+           "this is not the status of a healthy member: " + ToText(reported));
   }
 
   void Save() {
@@ -148,7 +151,7 @@ class Administrator {
     }
   }
 
-  void AskLeases() {
+  void QueryLeases() {
     pb::LeaseTimeToLiveRequest request;
     request.set_id(user_.UniqueLease());
     const auto missing =

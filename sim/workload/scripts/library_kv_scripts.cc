@@ -37,9 +37,9 @@ EtcdError EtcdErrorOf(net::ErrorCause cause) {
 }
 
 // One write. It puts a unique value into one of the keys "c-*", by which its executions are counted.
-class Write {
+class LibraryWrite {
  public:
-  Write(User& user, LibraryClient& library)
+  LibraryWrite(User& user, LibraryClient& library)
       : user_(user),
         library_(library),
         client_(library.client()),
@@ -53,12 +53,12 @@ class Write {
   void Run() {
     // Some calls time out or are canceled while an attempt is in flight.
     if (user_.OneIn(8)) {
-      const Duration patience =
+      const Duration timeout =
           user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 50}));
       if (user_.OneIn(2)) {
-        options_.timeout = patience;
+        options_.timeout = timeout;
       } else {
-        options_.cancelled = [this, end = user_.process.Now() + patience] {
+        options_.cancelled = [this, end = user_.process.Now() + timeout] {
           return user_.process.Now() >= end;
         };
       }
@@ -272,7 +272,7 @@ void GetNatively(User& user, LibraryClient& library) {
 }
 
 // Calls one of the native methods that write no key.
-void AskNatively(User& user, LibraryClient& library) {
+void CallNativeMethod(User& user, LibraryClient& library) {
   net::Client& client = library.client();
   const std::uint64_t choice = user.random.Below(6);
   if (choice == 0) {
@@ -301,9 +301,9 @@ void AskNatively(User& user, LibraryClient& library) {
 }
 
 // The events that a watch of one range has yet to receive.
-class ExpectedEvents {
+class PendingEvents {
  public:
-  ExpectedEvents(const User& user, kv::KeyRange keys, std::int64_t from)
+  PendingEvents(const User& user, kv::KeyRange keys, std::int64_t from)
       : user_(user),
         keys_(std::move(keys)),
         seen_{static_cast<std::uint64_t>(from - 1)},
@@ -313,11 +313,11 @@ class ExpectedEvents {
     return ModelStore::IsIn(event.kv().key(), keys_);
   }
 
-  void Take(const mvccpb::Event& event) {
+  void Consume(const mvccpb::Event& event) {
     if (!NextRevision().has_value()) {
       Fail(Mismatch(std::nullopt, KeyChangeOf(event), next_));
     }
-    const ModelStore::Change& change = owed_.front();
+    const ModelStore::Change& change = pending_.front();
     const mvccpb::KeyValue expected = ToProto(
         change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
     if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
@@ -325,7 +325,7 @@ class ExpectedEvents {
       Fail(Mismatch(KeyChangeOf(change), KeyChangeOf(event), next_));
     }
     next_ = change.id.revision;
-    owed_.pop_front();
+    pending_.pop_front();
   }
 
   // Returns nullopt if all committed events have been received.
@@ -334,12 +334,12 @@ class ExpectedEvents {
     if (seen_ < store.revision()) {
       for (const ModelStore::Change& change : store.ChangesBetween(seen_, store.revision())) {
         if (ModelStore::IsIn(change.key, keys_) && store.IsKnown(change)) {
-          owed_.push_back(change);
+          pending_.push_back(change);
         }
       }
       seen_ = store.revision();
     }
-    return owed_.empty() ? std::nullopt : std::optional(owed_.front().id.revision);
+    return pending_.empty() ? std::nullopt : std::optional(pending_.front().id.revision);
   }
 
  private:
@@ -353,12 +353,12 @@ class ExpectedEvents {
   const kv::KeyRange keys_;
   Revision seen_;
   Revision next_;  // no event of an earlier revision is due
-  std::deque<ModelStore::Change> owed_;
+  std::deque<ModelStore::Change> pending_;
 };
 
-class Watch {
+class LibraryWatch {
  public:
-  Watch(User& user, LibraryClient& library, net::WatchOptions options)
+  LibraryWatch(User& user, LibraryClient& library, net::WatchOptions options)
       : user_(user),
         library_(library),
         options_(std::move(options)),
@@ -372,7 +372,7 @@ class Watch {
     const std::vector<CallStart> starts = library_.Begin();
     const auto is_complete = [&] {
       return watcher_.from() != 0 &&
-             std::all_of(expected_.begin(), expected_.end(), [&](ExpectedEvents& one) {
+             std::all_of(expected_.begin(), expected_.end(), [&](PendingEvents& one) {
                const std::optional<Revision> next = one.NextRevision();
                return !next.has_value() || *next > starts.front().revision;
              });
@@ -415,9 +415,9 @@ class Watch {
     }
     for (const mvccpb::Event& event : events) {
       const auto range = std::find_if(expected_.begin(), expected_.end(),
-                                      [&](const ExpectedEvents& one) { return one.Covers(event); });
+                                      [&](const PendingEvents& one) { return one.Covers(event); });
       Require(user_, range != expected_.end(), kResumes, "nobody watches " + ToText(event));
-      range->Take(event);
+      range->Consume(event);
     }
     if (watcher_.begun() > 1) {
       user_.world.probes.Count(Probe::kLibraryWatchResumed);
@@ -437,7 +437,7 @@ class Watch {
   LibraryClient& library_;
   const net::WatchOptions options_;
   net::Watcher watcher_;
-  std::deque<ExpectedEvents> expected_;  // by range, once the start is known
+  std::deque<PendingEvents> expected_;  // by range, once the start is known
 };
 
 }  // namespace
@@ -450,7 +450,7 @@ void WriteWithLibrary(User& user) {
     for (std::int64_t left = Pick(user.random, {1, 1, 3}); left > 0; --left) {
       writers.push_back(user.process.Spawn("writer", [&user, &library] {
         for (std::int64_t writes = user.random.Between(1, 4); writes > 0; --writes) {
-          user.RunTask([&] { Write(user, library).Run(); });
+          user.RunTask([&] { LibraryWrite(user, library).Run(); });
           user.process.Sleep(user.OneIn(3) ? user.DrawTime(user.election_timeout() * 4)
                                            : Duration());
         }
@@ -458,7 +458,7 @@ void WriteWithLibrary(User& user) {
     }
   }
   if (user.OneIn(2)) {
-    AskNatively(user, library);
+    CallNativeMethod(user, library);
   }
   library.Shutdown();
 }
@@ -538,7 +538,7 @@ void WatchWithLibrary(User& user) {
       options.keys = {{"c-", "c."}, {"u", "v"}};
     }
   }
-  Watch(user, library, options).Run();
+  LibraryWatch(user, library, options).Run();
 }
 
 }  // namespace lockstep::sim

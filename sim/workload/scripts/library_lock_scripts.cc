@@ -15,8 +15,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr Property kOneHolder = "lock-exclusion";
-constexpr Property kNotForgotten = "lock-progress";
+constexpr Property kLockProgress = "lock-progress";
 constexpr Property kElections = "etcd-api";
 
 class Contender {
@@ -36,7 +35,7 @@ class Contender {
     options.ttl_seconds = user_.random.Between(1, 3) + election.ns * 8 / Seconds(1).ns;
     options.wait = user_.OneIn(4) ? user_.DrawTime(election) : election * 30;
     options.value = value_;
-    options.cancelled = [this] { return IsForgotten(); };
+    options.cancelled = [this] { return MissedWakeup(); };
     const Instant gives_up = user_.process.Now() + *options.wait;
     const net::Outcome<std::unique_ptr<net::Lock>> acquired = library_.Traced(
         campaigns_ ? "Campaign" : "Lock", name_,
@@ -46,7 +45,7 @@ class Contender {
         },
         {.gives_up = true});
     if (!acquired.done()) {
-      Require(user_, !is_forgotten_, kNotForgotten,
+      Require(user_, !missed_wakeup_, kLockProgress,
               "it is first in the queue of " + name_ + " and still waits");
       const net::Error error = *acquired.error();
       Require(user_, error.kind != net::ErrorKind::kInvalid, "refusal-reason",
@@ -61,7 +60,7 @@ class Contender {
       const bool is_queued =
           std::any_of(queue.begin(), queue.end(),
                       [this](const kv::KeyValue& key) { return key.value.view() == value_; });
-      Require(user_, !is_queued || !library_.IsHealthy(starts), kNotForgotten,
+      Require(user_, !is_queued || !library_.IsHealthy(starts), kLockProgress,
               "it has given up, and is still in the queue of " + name_);
       return;
     }
@@ -71,7 +70,7 @@ class Contender {
     Hold(lock, starts);
     const net::Outcome<bool> released =
         library_.Traced("Release", lock.key(), [&] { return lock.Release(); });
-    Require(user_, !released.done() || !Exists(lock), kOneHolder,
+    Require(user_, !released.done() || !Exists(lock), kLockExclusion,
             lock.key() + " remains after its release");
   }
 
@@ -79,7 +78,7 @@ class Contender {
   bool Exists(const net::Lock& lock) const { return user_.store().keys().contains(lock.key()); }
 
   // Whether another operation of the plan may revoke the lease or delete the key. That excuses no early expiry.
-  bool MayBeTakenAway(const net::LeaseKeeper& lease) const {
+  bool MayBeRevoked(const net::LeaseKeeper& lease) const {
     return absl::c_any_of(user_.world.plan.operations,
                           [](const PlannedOperation& each) {
                             return each.action == ClientAction::kRevokeAny ||
@@ -90,9 +89,9 @@ class Contender {
            });
   }
 
-  bool IsForgotten() {
-    if (const Revision revision = user_.store().revision(); looked_at_ != revision) {
-      looked_at_ = revision;
+  bool MissedWakeup() {
+    if (const Revision revision = user_.store().revision(); checked_revision_ != revision) {
+      checked_revision_ = revision;
       const std::optional<kv::KeyValue> first = FirstInQueue(user_, name_, revision);
       if (!first.has_value() || first->value.view() != value_) {
         turn_.clear();
@@ -100,11 +99,11 @@ class Contender {
         turn_ = library_.Begin();
       }
     }
-    is_forgotten_ = is_forgotten_ || (!turn_.empty() &&
-                                      user_.world.scheduler.now() >
-                                          turn_.front().time + user_.election_timeout() * 6 &&
-                                      library_.IsHealthy(turn_));
-    return is_forgotten_;
+    missed_wakeup_ = missed_wakeup_ || (!turn_.empty() &&
+                                        user_.world.scheduler.now() >
+                                            turn_.front().time + user_.election_timeout() * 6 &&
+                                        library_.IsHealthy(turn_));
+    return missed_wakeup_;
   }
 
   // Only one key is first at any revision, so the tokens of successive holders increase.
@@ -120,7 +119,7 @@ class Contender {
         first.has_value() && first->value.view() == value_ &&
             first->create_revision.value == static_cast<std::uint64_t>(lock.create_revision()) &&
             first->lease.value == static_cast<std::uint64_t>(lock.lease().id()),
-        kOneHolder,
+        kLockExclusion,
         absl::StrCat("the lock ", lock.key(),
                      " differs from the committed key at its fencing token, revision ",
                      token.value));
@@ -138,12 +137,12 @@ class Contender {
       user_.process.wall_clock_error = user_.process.wall_clock_error - lease.time_to_live();
       end = user_.process.Now() + lease.time_to_live() * 2;
     }
-    for (Instant asked = user_.process.Now(); !lease.lost(); asked = user_.process.Now()) {
-      Require(user_, asked < lease.expiry(), kOneHolder,
+    for (Instant polled_at = user_.process.Now(); !lease.lost(); polled_at = user_.process.Now()) {
+      Require(user_, polled_at < lease.expiry(), kLockExclusion,
               "its lease is not reported as lost after its expiry");
-      if (!Exists(lock) && !MayBeTakenAway(lease) && clocks.LeasesHold() &&
+      if (!Exists(lock) && !MayBeRevoked(lease) && clocks.LeasesHold() &&
           user_.process.Now() + drift < lease.expiry()) {
-        user_.Fail(kOneHolder,
+        user_.Fail(kLockExclusion,
                    absl::StrCat("relies on holding ", name_, " for another ",
                                 (lease.expiry() - user_.process.Now()).ns / Milliseconds(1).ns,
                                 " ms, but its key ", lock.key(), " is already deleted"),
@@ -158,7 +157,7 @@ class Contender {
         user_.process.Sleep(user_.election_timeout() / 2);
       }
     }
-    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold() || MayBeTakenAway(lease),
+    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold() || MayBeRevoked(lease),
             "progress", "a lease was lost in a healthy cluster");
   }
 
@@ -193,9 +192,9 @@ class Contender {
   const std::string name_;
   const std::string value_;
   net::Election election_;
-  Revision looked_at_;
+  Revision checked_revision_;
   std::vector<CallStart> turn_;  // when this client became first in the queue, or empty
-  bool is_forgotten_ = false;
+  bool missed_wakeup_ = false;
 };
 
 void Observe(User& user, LibraryClient& library) {

@@ -12,18 +12,17 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr Property kOneHolder = "lock-exclusion";
 constexpr Property kElectionProperty = "etcd-api";
 
 // Opens a blocking call. With authentication, it may present root's token instead of root's certificate.
 class WaitingCall {
  public:
   WaitingCall(User& user, std::string_view method, const google::protobuf::Message& request)
-      : user_(user), judge_(user) {
+      : user_(user), checker_(user) {
     const auto own = user.transport.headers();
-    first_ = judge_.Begin({}, /*is_local=*/false);
+    first_ = checker_.Begin({}, /*is_local=*/false);
     auth_revision_ = user.world.judge.reference().auth().revision;
-    has_token_ = user.settings().auth != 0 && user.OneIn(2) && judge_.LogIn("root", "usual");
+    has_token_ = user.settings().auth != 0 && user.OneIn(2) && checker_.LogIn("root", "usual");
     start = user.Begin(user.DrawMember());
     stream = user.Open(start.member, method);
     user.transport.headers() = own;
@@ -34,7 +33,7 @@ class WaitingCall {
   // Records that the member has authorized the call. An earlier change of users may already have revoked the token.
   void NoteAccepted() {
     if (has_token_ && !std::exchange(is_accepted_, true)) {
-      must_outlive_token_ = !judge_.AnySince(first_, [this](const ModelAuth& auth) {
+      must_outlive_token_ = !checker_.AnySince(first_, [this](const ModelAuth& auth) {
         return !auth.is_enabled || auth.revision != auth_revision_;
       });
     }
@@ -58,7 +57,7 @@ class WaitingCall {
 
  private:
   User& user_;
-  AuthChecker judge_;
+  AuthChecker checker_;
   Index first_;
   std::uint64_t auth_revision_ = 0;
   bool has_token_ = false;
@@ -102,7 +101,7 @@ class Waiter {
                      response)) {
         return true;
       }
-      CheckNotForgotten();
+      CheckNoMissedWakeup();
       if (created_ != Revision() && !stream->status().has_value()) {
         call.NoteAccepted();
       }
@@ -135,7 +134,8 @@ class Waiter {
     user_.Require(held.lease != LeaseId() &&
                       (lease_ == 0 ||
                        (key == key_ && held.lease.value == static_cast<std::uint64_t>(lease_))),
-                  kOneHolder, start_, "the key does not expire with the caller's lease", response);
+                  kLockExclusion, start_, "the key does not expire with the caller's lease",
+                  response);
     user_.world.probes.Count(held.create_revision.value <
                                      static_cast<std::uint64_t>(header.revision())
                                  ? Probe::kLockAcquiredAfterWaiting
@@ -165,7 +165,7 @@ class Waiter {
     return RevisionEvidence(last);
   }
 
-  void CheckNotForgotten() {
+  void CheckNoMissedWakeup() {
     if (const std::optional<kv::KeyValue> own = OwnKey()) {
       created_ = own->create_revision;
     }
@@ -239,7 +239,7 @@ void Release(User& user, std::string_view method, const google::protobuf::Messag
                          !HasAction(user.world.plan, ClientAction::kDeleteAny) &&
                          user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
   if (deletes ? exists : !exists && must_stay) {
-    user.Fail(kOneHolder,
+    user.Fail(kLockExclusion,
               exists
                   ? absl::StrCat("released ", key, ", but the key still exists at revision ",
                                  revision.value)
@@ -284,7 +284,7 @@ bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyVal
   return first.has_value() && ToProto(*first).SerializeAsString() == key.SerializeAsString();
 }
 
-void AskWhoIsElected(User& user, const v3electionpb::LeaderRequest& request) {
+void QueryLeader(User& user, const v3electionpb::LeaderRequest& request) {
   const auto called = user.Call<v3electionpb::LeaderResponse>(
       user.DrawMember(), "/v3electionpb.Election/Leader", request);
   if (called.ok()) {
@@ -331,9 +331,9 @@ void FailAsSecondHolder(const User& user, const std::string& name, const std::st
       absl::StrCat("acquired ", name, " with key ", key, " at revision ", revision.value, ", but ");
   const std::optional<kv::KeyValue> first = FirstInQueue(user, name, revision);
   if (!first.has_value()) {
-    user.Fail(kOneHolder, got + "that key was not in the queue", {LastChangeOf(user, key)});
+    user.Fail(kLockExclusion, got + "that key was not in the queue", {LastChangeOf(user, key)});
   }
-  user.Fail(kOneHolder,
+  user.Fail(kLockExclusion,
             absl::StrCat(got, first->key, ", created at revision ", first->create_revision.value,
                          ", held it at that revision"),
             {RevisionEvidence(first->create_revision), LastChangeOf(user, first->key),
@@ -394,7 +394,7 @@ void Campaign(User& user) {
 void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
   request.set_name(QueueName(user, "election"));
-  AskWhoIsElected(user, request);
+  QueryLeader(user, request);
   WaitingCall call(user, "/v3electionpb.Election/Observe", request);
   const CallStart& start = call.start;
   const std::unique_ptr<net::CallStream>& stream = call.stream;
@@ -426,9 +426,9 @@ void ObserveElection(User& user) {
     return !elected.has_value() ||
            static_cast<std::uint64_t>(last.mod_revision()) >= elected->mod_revision.value;
   };
-  const Instant patience = user.process.Now() + user.election_timeout() * 2;
+  const Instant deadline = user.process.Now() + user.election_timeout() * 2;
   for (v3electionpb::LeaderResponse response;
-       !is_reported() && User::Read(*stream, patience, &response);) {
+       !is_reported() && User::Read(*stream, deadline, &response);) {
     last = response.kv();
   }
   user.Require(is_reported() || stream->status().has_value() ||

@@ -22,8 +22,8 @@ bool MayCheckPermission(const User& user, NodeId member) {
 
 // Checks the status of a call that a member serves locally, whatever the cluster's state. Returns called.ok().
 template <class Response>
-bool IsAnswered(const User& user, const Called<Response>& called,
-                const google::protobuf::Message& request) {
+bool CheckLocalCall(const User& user, const Called<Response>& called,
+                    const google::protobuf::Message& request) {
   if (!called.ok() && MayCheckPermission(user, called.start.member)) {
     user.CheckUnavailable(called, request);
     return false;
@@ -33,11 +33,11 @@ bool IsAnswered(const User& user, const Called<Response>& called,
   return called.ok();
 }
 
-void AskStatus(User& user) {
+void QueryStatus(User& user) {
   const pb::StatusRequest request;
   const auto called =
       user.Call<pb::StatusResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Status", request);
-  if (!IsAnswered(user, called, request)) {
+  if (!CheckLocalCall(user, called, request)) {
     return;
   }
   const pb::StatusResponse& status = called.response;
@@ -59,13 +59,13 @@ void AskStatus(User& user) {
       kStatusProperty, called.start, "the status is not that of a healthy member", status);
 }
 
-void AskAlarms(User& user) {
+void QueryAlarms(User& user) {
   pb::AlarmRequest request;
   request.set_alarm(static_cast<pb::AlarmType>(user.random.Below(3)));
   request.set_memberid(user.OneIn(2) ? 0 : user.DrawMember().value);
   const auto called =
       user.Call<pb::AlarmResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Alarm", request);
-  if (!IsAnswered(user, called, request)) {
+  if (!CheckLocalCall(user, called, request)) {
     return;
   }
   for (const pb::AlarmMember& alarm : called.response.alarms()) {
@@ -76,7 +76,7 @@ void AskAlarms(User& user) {
 }
 
 // The hash depends only on the revision: not on the member, nor on elections and restarts.
-void AskHash(User& user, NodeId member) {
+void QueryHash(User& user, NodeId member) {
   const pb::HashRequest request;
   const auto called =
       user.Call<pb::HashResponse>(member, "/etcdserverpb.Maintenance/Hash", request);
@@ -101,10 +101,10 @@ void CallWithoutEffect(User& user) {
     const pb::DefragmentRequest request;
     const auto called =
         user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
-    user.Require(!IsAnswered(user, called, request) || !called.response.has_header(),
+    user.Require(!CheckLocalCall(user, called, request) || !called.response.has_header(),
                  "response-format", called.start, "etcd's response has no header", called.response);
   } else if (kind == 1) {
-    AskHash(user, member);
+    QueryHash(user, member);
   } else {
     constexpr const char* kVersions[] = {"3.5", "3.5.0", "3.4", "three"};
     const std::uint64_t version = user.random.Below(std::size(kVersions));
@@ -116,7 +116,7 @@ void CallWithoutEffect(User& user) {
     const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
                           (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
     // Downgrade's own errors have no class.
-    if (called.error == EtcdError::kOther || IsAnswered(user, called, request)) {
+    if (called.error == EtcdError::kOther || CheckLocalCall(user, called, request)) {
       user.Require(called.ok() == succeeds, kStatusProperty, called.start,
                    "\"" + called.status.text + "\" is the wrong result of", request);
     }
@@ -185,7 +185,7 @@ void CheckReadiness(User& user) {
 }  // namespace
 
 void Inspect(User& user) {
-  constexpr void (*kScripts[])(User&) = {AskStatus,   AskAlarms,      CallWithoutEffect,
+  constexpr void (*kScripts[])(User&) = {QueryStatus, QueryAlarms,    CallWithoutEffect,
                                          ListMembers, CheckReadiness, CheckReadiness};
   kScripts[user.random.Below(std::size(kScripts))](user);
 }
@@ -233,7 +233,7 @@ void SaveSnapshot(User& user) {
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
   if (!was_another && !member.has_foreign_identity() && (replays || user.OneIn(6)) &&
-      RehearseRestore(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
+      RunRestoreDrill(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
                       user.settings(), judge, Random(user.random.Next()))) {
     user.world.probes.Count(Probe::kRestored);
   }

@@ -19,9 +19,9 @@ void ScanKeys(User& user);
 // Runs a watch stream for a random time.
 void WatchKeys(User& user);
 // Runs watches and resumes them at other members, until its process is killed.
-void WatchUntilTheEnd(User& user);
+void WatchUntilKilled(User& user);
 // Keeps many calls open on one connection and reads no response, until its process is killed.
-void ReadNothing(User& user);
+void RunStalledClient(User& user);
 // Makes one call of the Lease service.
 void UseLease(User& user);
 // Holds an idle keep-alive stream, and opens another one when it ends, until its process is killed.
@@ -57,6 +57,8 @@ void ActAsUser(User& user);
 void RaiseAlarm(User& user);
 
 // ---- Helpers for scripts
+
+inline constexpr Property kLockExclusion = "lock-exclusion";
 
 // Returns a random range of the user's keys. With `may_be_open`, it may be unbounded.
 kv::KeyRange DrawKeys(User& user, bool may_be_open);

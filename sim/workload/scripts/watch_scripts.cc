@@ -88,7 +88,7 @@ class WatchStream {
         user_.process.Sleep(user_.has_faults() || user_.settings().own_limits < 2 ? pause
                                                                                   : Duration());
       }
-      SendSomething();
+      SendRandomRequest();
     }
     if (!stream_->status().has_value() && user_.MustProgress(start_)) {
       Drain();
@@ -118,7 +118,7 @@ class WatchStream {
         Check(response);
       }
       if (user_.has_faults()) {
-        SendSomething();
+        SendRandomRequest();
       } else if (user_.world.judge.committed_membership().Find(start_.member) == nullptr) {
         break;  // the client synchronizes its endpoints with the member list
       }
@@ -165,7 +165,7 @@ class WatchStream {
     }
   }
 
-  void SendSomething() {
+  void SendRandomRequest() {
     const std::uint64_t kind = user_.random.Below(20);
     if (kind < 2 && watches_.size() + creating_.size() < 4) {
       Create(DrawWatch(user_));
@@ -183,7 +183,7 @@ class WatchStream {
       return creating_.empty() &&
              std::all_of(watches_.begin(), watches_.end(), [&](const auto& each) {
                return each.second.is_cancelled || each.second.is_compacted ||
-                      DueTo(each.second, committed).empty();
+                      EventsDue(each.second, committed).empty();
              });
     };
     for (pb::WatchResponse response;
@@ -294,7 +294,7 @@ class WatchStream {
   void CheckProgress(Watch& watch, const pb::WatchResponse& response) {
     const Revision revision = user_.CheckHeader(start_, response.header(), false);
     if (!watch.is_compacted) {
-      if (const std::vector<mvccpb::Event> due = DueTo(watch, revision); !due.empty()) {
+      if (const std::vector<mvccpb::Event> due = EventsDue(watch, revision); !due.empty()) {
         const KeyChange missed = KeyChangeOf(due.front());
         Fail(watch, {absl::StrCat("missed ", Describe(missed),
                                   ": it got a progress notification of revision ", revision.value,
@@ -319,7 +319,7 @@ class WatchStream {
     }
     const std::vector<mvccpb::Event> events = std::exchange(watch.fragments, {});
     user_.world.probes.Count(events.size() >= 100 ? Probe::kWatchToldOfMuch : Probe::kWatchTold);
-    const std::vector<mvccpb::Event> expected = DueTo(watch, revision);
+    const std::vector<mvccpb::Event> expected = EventsDue(watch, revision);
     const auto matches = [this](const mvccpb::Event& event, mvccpb::Event model) {
       if (!event.has_prev_kv() &&
           !user_.store().CanRead({static_cast<std::uint64_t>(event.kv().mod_revision() - 1)})) {
@@ -345,7 +345,7 @@ class WatchStream {
                mismatch.evidence);
   }
 
-  std::vector<mvccpb::Event> DueTo(const Watch& watch, Revision last) const {
+  std::vector<mvccpb::Event> EventsDue(const Watch& watch, Revision last) const {
     return ExpectedEvents(user_.store(), watch.request, watch.next, last);
   }
 
@@ -360,7 +360,7 @@ class WatchStream {
 
 // A get must overtake the unread lists on its connection. The lists must not time out, and must be released when their
 // client disconnects.
-void CheckBesideUnreadLists(User& user) {
+void CheckWithUnreadLists(User& user) {
   user.process.Sleep(user.election_timeout() / 10);
   const CallStart start = user.Begin(user.DrawMember());
   const auto port = [&] {
@@ -408,7 +408,7 @@ KeyChange KeyChangeOf(const mvccpb::Event& event) {
 
 void WatchKeys(User& user) { WatchStream(user).Run(); }
 
-void WatchUntilTheEnd(User& user) {
+void WatchUntilKilled(User& user) {
   user.key_prefix = user.OneIn(2) ? 'k' : 's';
   const bool is_slow = user.OneIn(3);
   // With 20 watches, a slow client soon exceeds its limit of unread bytes.
@@ -444,7 +444,7 @@ void WatchUntilTheEnd(User& user) {
   }
 }
 
-void ReadNothing(User& user) {
+void RunStalledClient(User& user) {
   SimTransport transport(
       user.world.calls, user.process,
       {.client = user.operation.client, .connection = user.number, .is_stalled = true});
@@ -483,7 +483,7 @@ void ReadNothing(User& user) {
       calls.erase(calls.begin() + user.random.Between(0, 24));
     }
     if (user.world.liveness.is_active()) {
-      CheckBesideUnreadLists(user);
+      CheckWithUnreadLists(user);
     }
   }
 }
