@@ -4,11 +4,14 @@
 #ifndef LOCKSTEP_SIM_FAULTS_FAULTS_H_
 #define LOCKSTEP_SIM_FAULTS_FAULTS_H_
 
+#include <cstddef>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "core/random.h"
+#include "core/types.h"
 #include "sim/plan/fault.h"
 
 namespace lockstep::sim {
@@ -81,6 +84,21 @@ std::string Describe(const Fault& fault);
 bool MayLoseFiles(const Plan& plan);
 // Whether a node may stop after the faults have ended: it may find corruption, or learn of its removal, at any time.
 bool MayStopMember(const Plan& plan);
+
+// Whether a fault of this kind may have Fault::lasts == kForever.
+bool MayLast(FaultKind kind);
+
+// The nodes affected by faults that last through the liveness phase (`for=forever`).
+struct LastingFaults {
+  // `node` is the fault's target, if it has one. REQUIRES: MayLast(fault.kind).
+  void Add(const Fault& fault, NodeId node, std::size_t node_count);
+  bool empty() const { return unhealthy.empty() && slowest_disk == Duration(); }
+
+  std::set<NodeId> unhealthy;  // faulty, or on a faulty link; clients avoid these nodes
+  std::set<NodeId> outside;    // subset of `unhealthy` that does not count toward a quorum
+  std::set<NodeId> failed;     // subset of `outside` that cannot lead
+  Duration slowest_disk;       // largest delay that `slow-disk` adds to a write
+};
 
 }  // namespace lockstep::sim
 

@@ -4,7 +4,6 @@ sim_src += files(
   'disks.cc',
   'drills.cc',
   'faults.cc',
-  'lasting.cc',
   'nemesis.cc',
   'network.cc',
   'operators.cc',

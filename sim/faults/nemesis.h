@@ -18,7 +18,7 @@
 #include "sim/base/scheduler.h"
 #include "sim/check/model/judge.h"
 #include "sim/disk/disk.h"
-#include "sim/faults/lasting.h"
+#include "sim/faults/faults.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/plan/fault.h"

@@ -138,8 +138,7 @@ std::size_t Minority(const Settings& settings) {
 
 raft::Membership InitialMembership(const Settings& settings) {
   std::vector<NodeId> voters;
-  for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes - settings.spares);
-       ++id) {
+  for (std::uint64_t id = 1; id <= Founders(settings); ++id) {
     voters.push_back({id});
   }
   return raft::MembershipOf(voters);

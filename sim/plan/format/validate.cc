@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "sim/application.h"
 #include "sim/faults/faults.h"
-#include "sim/faults/lasting.h"
 #include "sim/workload/actions.h"
 #include "storage/sqlite/page_size.h"
 

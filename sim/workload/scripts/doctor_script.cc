@@ -229,9 +229,7 @@ class DoctorCheck {
       return settings.auth == 2;
     }
     if (kind == &findings::kAlarmRaised) {
-      return std::any_of(
-          user_.world.plan.operations.begin(), user_.world.plan.operations.end(),
-          [](const PlannedOperation& each) { return each.action == ClientAction::kAlarm; });
+      return HasAction(user_.world.plan, ClientAction::kAlarm);
     }
     if (kind == &findings::kBackupFailing || kind == &findings::kBackupOverdue) {
       return !user_.node({finding.node}).flags().backup_dir.empty();

@@ -79,11 +79,8 @@ class Contender {
 
   // Whether another operation of the plan may revoke the lease or delete the key. That excuses no early expiry.
   bool MayBeRevoked(const net::LeaseKeeper& lease) const {
-    return absl::c_any_of(user_.world.plan.operations,
-                          [](const PlannedOperation& each) {
-                            return each.action == ClientAction::kRevokeAny ||
-                                   each.action == ClientAction::kDeleteAny;
-                          }) &&
+    return (HasAction(user_.world.plan, ClientAction::kRevokeAny) ||
+            HasAction(user_.world.plan, ClientAction::kDeleteAny)) &&
            absl::c_none_of(user_.world.judge.reference().expiries(), [&](const auto& each) {
              return each.id.value == static_cast<std::uint64_t>(lease.id());
            });
