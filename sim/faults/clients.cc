@@ -10,7 +10,7 @@ std::vector<FaultRow> ClientFaults() {
   return {
       {.kind = FaultKind::kClientPause,
        .name = "client-pause",
-       .help = "The client's process stops.",
+       .help = "The client's process is paused.",
        .client = true,
        .lasts = true,
        .begin =

@@ -339,7 +339,7 @@ std::vector<FaultRow> DiskFaults() {
        .begin = PutForeignLog},
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",
-       .help = "Syncs are acknowledged and not done.",
+       .help = "The disk acknowledges syncs without performing them.",
        .node = true,
        .lasts = true,
        .harms_node = true,

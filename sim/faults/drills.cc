@@ -92,7 +92,7 @@ std::vector<FaultRow> DrillFaults() {
                "`lockstepctl recover` on a copy of the node's files, also with flipped bits.", true,
                "change", RecoverCopy),
       DrillRow(FaultKind::kRestore, "restore",
-               "a snapshot of the node's state is restored, with drawn options.", true, "variant",
+               "a snapshot of the node's state is restored, with random options.", true, "variant",
                BackUpAndRestore),
       DrillRow(FaultKind::kReplaceMember, "replace-member-directory",
                "`member/` is deleted, restored by `etcdutl` or put back, and `wal-dir` is changed, "

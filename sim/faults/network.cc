@@ -117,7 +117,7 @@ std::vector<FaultRow> NetworkFaults() {
        .end = RestoreLinks},
       {.kind = FaultKind::kOneWay,
        .name = "one-way",
-       .help = "What the group sends does not reach the other nodes.",
+       .help = "Messages from the group do not reach the other nodes.",
        .group = true,
        .lasts = true,
        .begin =
@@ -204,7 +204,7 @@ std::vector<FaultRow> NetworkFaults() {
        .end = [](ActiveFault& active) { ForLinksOf(active, &Network::Unclog); }},
       {.kind = FaultKind::kCutSnapshot,
        .name = "cut-snapshot",
-       .help = "The next part of a snapshot that the node sends is lost, and that link is cut.",
+       .help = "The next snapshot chunk that the node sends is lost, and that link is cut.",
        .node = true,
        .lasts = true,
        .harms_node = true,

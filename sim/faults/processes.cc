@@ -47,7 +47,7 @@ std::vector<FaultRow> ProcessFaults() {
            }},
       {.kind = FaultKind::kCrashInWrite,
        .name = "crash-in-write",
-       .help = "A crash just before or just after the next write to `log.db` is stored.",
+       .help = "A crash just before or just after the next write to the log is stored.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -81,8 +81,9 @@ std::vector<FaultRow> ProcessFaults() {
        .begin = CrashAll},
       {.kind = FaultKind::kPause,
        .name = "pause",
-       .help = "The process stops while its clock runs. It then handles all waiting input as one "
-               "batch.",
+       .help =
+           "The process is paused while its clock runs. It then handles all waiting input as one "
+           "batch.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -111,7 +112,7 @@ std::vector<FaultRow> ProcessFaults() {
       {.kind = FaultKind::kCrashInState,
        .name = "crash-in-state",
        .help = "A crash at the n-th change of the next write to `state.db`: a checkpoint, or a "
-               "part of a snapshot.",
+               "snapshot chunk.",
        .node = true,
        .lasts = true,
        .amount = {"change", 1, kMany,

@@ -30,7 +30,7 @@ std::vector<ActionRow> ApiActions() {
        .script = TakeLock},
       {.action = ClientAction::kEtcdCampaign,
        .name = "etcd-campaign",
-       .help = "Script: the same for an election.",
+       .help = "Script: campaigns in an election, proclaims and resigns.",
        .script = Campaign},
       {.action = ClientAction::kEtcdObserve,
        .name = "etcd-observe",
@@ -90,7 +90,7 @@ std::vector<ActionRow> ApiActions() {
        .script = RaiseAlarm},
       {.action = ClientAction::kStalledClient,
        .name = "stalled-client",
-       .help = "Until the liveness phase has ended, one connection asks for lists, watches and "
+       .help = "Until the liveness phase has ended, one connection requests lists, watches and "
                "snapshots, and reads no response.",
        .script = RunStalledClient,
        .lasts = true},
@@ -102,7 +102,7 @@ std::vector<ActionRow> ApiActions() {
        .lasts = true},
       {.action = ClientAction::kApplication,
        .name = "application",
-       .help = "The application's `action=NAME`. `variant=N` seeds what it draws.",
+       .help = "The application's `action=NAME`. `variant=N` seeds its random choices.",
        .keys_min = 0,
        .keys_max = 0},
   };

@@ -111,7 +111,7 @@ void SendChange(User& user, AuthChecker& checker, const kv::AuthChange& change,
   });
   user.Require(fits, kPermissionsHold, called.start,
                name + " for '" + change.user + "' and '" + change.role +
-                   "' does not do what it says: \"" + called.status.text + "\"",
+                   "' contradicts the model: \"" + called.status.text + "\"",
                called.response);
 }
 
@@ -199,7 +199,7 @@ void RaiseAlarm(User& user) {
     user.Require(!called.ok() || checker.AnyDuringCall([&](const ModelAuth& auth) {
       return auth.alarms.contains(alarm) == raises;
     }),
-                 "permissions", called.start, "nothing has come of", request);
+                 "permissions", called.start, "the alarms do not reflect", request);
     pb::PutRequest put;
     put.set_key(DrawGuardedKey(user));
     const auto written =

@@ -101,7 +101,7 @@ bool AuthChecker::LogIn(const std::string& name, const std::string& password) {
     if (error == CommandError::kAuthNotEnabled ||
         absl::StrContains(called.status.text, "authentication failed")) {
       user_.Require(has_reason, kPermissionsHold, called.start,
-                    "\"" + called.status.text + "\" is no true response to", request);
+                    "\"" + called.status.text + "\" is not a valid response to", request);
     } else {
       user_.CheckUnavailable(called, request);
     }

@@ -272,7 +272,7 @@ void UseForeignSession(User& user, AuthChecker& checker) {
         return auth.IsRoot(other.credentials()) || owners.contains(other.credentials().name);
       });
   user.Require(!called.ok() || may_use, kPermissionsHold, called.start,
-               "another user's session responds", called.response);
+               "a request in another user's session returned", called.response);
   v1::CloseSessionRequest close;
   close.set_session_id(opened.response.session_id());
   close.set_forward(true);
@@ -337,8 +337,8 @@ void QueryAuthState(User& user, AuthChecker& checker) {
     const bool fits = !called.ok() || checker.AnyDuringCall([&](const ModelAuth& auth) {
       return is_true(auth) && (is_for_all || !auth.Denies(checker.credentials(), {{Need::kUser}}));
     });
-    user.Require(fits, kPermissionsHold, called.start, "this is not true, or not for this user",
-                 called.response);
+    user.Require(fits, kPermissionsHold, called.start,
+                 "the response is wrong, or not permitted for this user", called.response);
   };
   const auto has_names = [](const auto& reported, const auto& map) {
     return std::equal(reported.begin(), reported.end(), map.begin(), map.end(),
@@ -423,7 +423,8 @@ void KeepTokenAlive(User& user, AuthChecker& checker) {
                               checker.AnySince(first, [revision](const ModelAuth& auth) {
                                 return auth.revision != revision;
                               });
-      user.Require(has_excuse, "permissions", start, "it has expired before", pb::StatusRequest());
+      user.Require(has_excuse, "permissions", start, "a token in use expired before",
+                   pb::StatusRequest());
       return;
     }
   }
