@@ -107,8 +107,8 @@ struct Fault {
   Duration lasts{};
   std::int64_t amount = 0;
   std::uint64_t client = 0;  // from 0
-  // If set, the fault begins when this probe first fires after `at`. With `targets_trigger_node`, its target is the node
-  // that fired the probe instead of `node`.
+  // If set, the fault begins when this probe first fires after `at`. With `targets_trigger_node`, its target is
+  // the node that fired the probe instead of `node`.
   std::optional<Probe> trigger = {};
   bool targets_trigger_node = false;
 
