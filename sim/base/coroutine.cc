@@ -31,7 +31,7 @@ extern "C" [[noreturn]] void UncheckedLongJump(std::jmp_buf registers,
 namespace lockstep::sim {
 namespace {
 
-// As a thread's. Only the pages that are touched take memory.
+// The size of a thread's stack. Only the pages that are touched use memory.
 constexpr std::size_t kStackBytes = 8 << 20;
 constexpr std::size_t kGuardBytes = 64 << 10;
 
@@ -63,7 +63,7 @@ void ReleaseStack(void* stack) {
   }
 }
 
-// AddressSanitizer must be told which stack is in use.
+// AddressSanitizer must know which stack is in use.
 void BeginSwitch([[maybe_unused]] void** saved, [[maybe_unused]] const void* stack,
                  [[maybe_unused]] std::size_t bytes) {
 #ifdef LOCKSTEP_HAS_ASAN

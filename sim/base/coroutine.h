@@ -15,13 +15,12 @@ namespace lockstep::sim {
 class Coroutine {
  public:
   explicit Coroutine(std::function<void()> function);
-  // REQUIRES: it has finished, or was never resumed.
+  // REQUIRES: the coroutine has finished, or was never resumed.
   ~Coroutine();
   Coroutine(const Coroutine&) = delete;
   Coroutine& operator=(const Coroutine&) = delete;
 
-  // Runs it until it yields or returns. Throws what the function has thrown.
-  // REQUIRES: it is suspended.
+  // Runs the function until it yields or returns, and rethrows its exception. REQUIRES: the coroutine is suspended.
   void Resume();
   // Returns from Resume(). REQUIRES: called by the function, outside any exception handler.
   void Yield();

@@ -1,5 +1,4 @@
-// Since when nothing goes wrong: what oracles go by that forbid waste, which is waste only if
-// nothing has called for it.
+// Tracks how long a run has been free of faults. Checks for wasted work or memory apply only in such a period.
 
 #ifndef LOCKSTEP_SIM_BASE_FAULT_FREE_PERIOD_H_
 #define LOCKSTEP_SIM_BASE_FAULT_FREE_PERIOD_H_
@@ -13,16 +12,16 @@ namespace lockstep::sim {
 
 class FaultFreePeriod {
  public:
-  // Something lasting has begun or ended: a fault, or what operators ask for.
+  // Mark the start and the end of a lasting disturbance: a fault or an operator's request. Calls nest.
   void Begins() { ++under_way_; }
   void Ends(SimTime now) {
     --under_way_;
     Disturbed(now);
   }
-  // Something has gone wrong, and does no more from `until` on: a lost message, a late one.
+  // Records a brief disturbance, such as a lost or late message, whose effect is over at `until`.
   void Disturbed(SimTime until) { since_ = std::max(since_, until); }
 
-  // Whether nothing has gone wrong for so long.
+  // Whether there has been no disturbance for `time`.
   bool HasLasted(Duration time, SimTime now) const {
     return under_way_ == 0 && now >= since_ + time;
   }

@@ -1,5 +1,5 @@
-// What clients know of the liveness phase (docs/simulator/model.md): which nodes to call, and which of their
-// requests must succeed in time.
+// The liveness phase is the part of a run in which a healthy quorum must make progress (docs/simulator/model.md). This
+// class gives clients the nodes to call, and decides which requests must succeed in time.
 
 #ifndef LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
 #define LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_

@@ -1,5 +1,3 @@
-// Drawing one of a few values.
-
 #ifndef LOCKSTEP_SIM_BASE_PICK_H_
 #define LOCKSTEP_SIM_BASE_PICK_H_
 
@@ -12,7 +10,7 @@
 
 namespace lockstep::sim {
 
-// One of `choices`, each as likely as it is listed. REQUIRES: there is one.
+// Returns a uniformly random element of `choices`. Repeat a value to weight it. REQUIRES: `choices` is not empty.
 inline std::int64_t Pick(Random& random, std::initializer_list<std::int64_t> choices) {
   return *std::next(choices.begin(), static_cast<std::ptrdiff_t>(random.Below(choices.size())));
 }

@@ -18,7 +18,7 @@ std::string NameInPlans(Probe probe) {
 }
 
 bool MustBeReached(Probe probe) {
-  // What clocks excuse is for the tests to show: it takes a whole chain of faults.
+  // Reads that are stale because of clocks need a long chain of faults, so dedicated tests cover them.
   return probe != Probe::kHistoryTooHardToCheck && probe != Probe::kLeaseReadStaleByClocks &&
          probe != Probe::kBoundedReadTooOldByClocks && probe != Probe::kCount;
 }

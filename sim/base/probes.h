@@ -1,5 +1,5 @@
-// Rare states, by name: how often a run reached each of them. A large hunt that never reaches one
-// has not tested what it was meant to.
+// Coverage probes count how often a run reaches each rare state. If a large hunt (a run of many seeds) never reaches a
+// probe, that state is untested.
 
 #ifndef LOCKSTEP_SIM_BASE_PROBES_H_
 #define LOCKSTEP_SIM_BASE_PROBES_H_
@@ -225,10 +225,10 @@ inline constexpr std::size_t kProbeCount = static_cast<std::size_t>(Probe::kCoun
 // The probe's name, as reports print it.
 const char* Name(Probe probe);
 
-// The same with hyphens for spaces, as plans have it.
+// The probe's name in plans: Name() with hyphens for spaces.
 std::string NameInPlans(Probe probe);
 
-// Whether a large hunt is to reach it. Not so for what is better never seen.
+// Whether a large hunt must reach the probe.
 bool MustBeReached(Probe probe);
 
 // A plain value: it can be sent from one process to another.

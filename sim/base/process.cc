@@ -23,7 +23,7 @@ struct Process::Fiber {
   const FiberId id;
   Coroutine coroutine;
   std::uint64_t resumptions = 0;  // a wake-up that was scheduled before the last one is stale
-  bool is_active = false;         // it runs, or has resumed the task that runs
+  bool is_active = false;         // running, or has resumed the running task
   std::vector<FiberId> joiners;
 };
 
@@ -206,7 +206,7 @@ bool Process::Suspend(Instant deadline) {
     WakeAt(*current_, clock_ == nullptr ? SimTime{deadline.ns}
                                         : clock_->WhenReads(deadline, scheduler_.now()));
   }
-  // A task that unwinds because of a violation must get there, and cannot be suspended on the way.
+  // A task that is unwinding because of a violation cannot be suspended: the exception must reach its handler.
   if (std::uncaught_exceptions() > 0) {
     *alive_ = false;
     return false;
@@ -222,7 +222,7 @@ bool Process::Block(Instant deadline) {
   if (current_ != nullptr && std::uncaught_exceptions() == exceptions_at_kill_) {
     throw ProcessKilled();
   }
-  // Loops that wait for a deadline end.
+  // Advances the clock, so that loops that wait for a deadline terminate.
   constexpr Duration kYear = Seconds(std::int64_t{365} * 24 * 3600);
   latest_ = std::max(latest_, std::min(deadline, Instant{scheduler_.now().ns} + kYear));
   return false;

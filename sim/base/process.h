@@ -1,5 +1,5 @@
-// A simulated process: the net::Environment of the code that runs in it. Its tasks are coroutines, which the
-// scheduler resumes one at a time. What runs outside a task (a port's handlers) must not block.
+// A simulated process: the net::Environment of the code that runs in it. Its tasks are coroutines, which the scheduler
+// resumes one at a time. Code outside a task, such as a port's handlers, must not block.
 
 #ifndef LOCKSTEP_SIM_BASE_PROCESS_H_
 #define LOCKSTEP_SIM_BASE_PROCESS_H_
@@ -38,10 +38,10 @@ class Process final : public net::Environment {
   // Now() stands still at this reading after the clock has stepped back.
   Instant latest_reading() const { return latest_; }
 
-  // What UnixTime() shows beyond the true time.
+  // The offset of UnixTime() from the true time.
   Duration wall_clock_error;
 
-  // Starts a task that nobody joins, and runs it until it first waits. Throws what it throws.
+  // Starts a detached task, and runs it until it first waits. Rethrows the task's exception.
   void Start(std::function<void()> function);
   // Tasks that have not returned.
   std::size_t task_count() const { return fibers_.size(); }
@@ -70,7 +70,7 @@ class Process final : public net::Environment {
 
   FiberId Add(std::function<void()> function);
   void Switch(FiberId id);
-  // Suspends the current task until Wake() or `deadline`. False: it was killed, and must not wait again.
+  // Suspends the current task until Wake() or `deadline`. Returns false if the task was killed: it must not wait again.
   bool Suspend(Instant deadline);
   // As Suspend(), but unwinds a task that was killed.
   bool Block(Instant deadline);
@@ -82,7 +82,7 @@ class Process final : public net::Environment {
   Scheduler& scheduler_;
   const Clock* const clock_;
   Random random_;
-  Instant latest_;  // that Now() has returned: the clock may step back
+  Instant latest_;  // the highest result of Now(); the clock may step back
   // Shared with scheduled callbacks, which may outlive the process.
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 

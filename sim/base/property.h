@@ -1,4 +1,4 @@
-// The registry of all that the simulator checks. docs/simulator/plans.md lists it.
+// The registry of the properties that the simulator checks. docs/simulator/plans.md lists them.
 
 #ifndef LOCKSTEP_SIM_BASE_PROPERTY_H_
 #define LOCKSTEP_SIM_BASE_PROPERTY_H_

@@ -1,4 +1,4 @@
-// What a run throws when a guarantee does not hold, and what proves it.
+// The exception that a run throws when a property does not hold, and its evidence.
 
 #ifndef LOCKSTEP_SIM_BASE_VIOLATION_H_
 #define LOCKSTEP_SIM_BASE_VIOLATION_H_
@@ -14,16 +14,16 @@
 
 namespace lockstep::sim {
 
-// One thing that happened and that a violation rests on, so that the story of the run can point at
-// it (sim/report/proof.h finds the event). Fields that the kind does not name are zero.
+// Identifies a trace event that supports a violation, so that the report can highlight it (sim/report/proof.h finds the
+// event). Fields that the kind does not use are zero.
 struct Evidence {
   enum class Kind : std::uint8_t {
-    kLed = 1,    // `node` became leader of `term`; node 0: whoever did
-    kVoted,      // `node` took this `term` and a vote in it; term 0: when it last did
+    kLed = 1,    // `node` became leader of `term`; node 0 matches any node
+    kVoted,      // `node` adopted `term` and voted in it; term 0 matches its last vote
     kAppended,   // `node` put the entry at `index` into its log; of `term`, if that is not 0
     kCommitted,  // the commit index of `node` reached `index`
     kApplied,    // `node` had applied `index`
-    kStored,     // the last thing that the disk of `node` stored, or was asked to
+    kStored,     // the last writes that `node` began or completed
     kStarted,    // the last start of `node`, and its last crash
     kSent,       // the last message that `node` sent
     kAnswered,   // the last response of `node`, and its request
@@ -31,7 +31,7 @@ struct Evidence {
     kCall,       // the call with the number `operation` (TraceRecorder::NextCall), and its end
     kNote,       // the note with the number `operation`
     kRevision,   // the committed entry that made the revision `operation`
-    kExecuted,   // what the committed entry at `index` did to the data
+    kExecuted,   // the effect of the committed entry at `index` on the data
     kWatch,  // the creation and the last two responses of `watch` on stream `operation` of `node`
   };
   Kind kind = Kind::kLed;
@@ -48,13 +48,13 @@ inline Evidence RevisionEvidence(Revision revision) {
   return {.kind = Evidence::Kind::kRevision, .operation = revision.value};
 }
 
-// A property that was found broken. The world stops at once: what happens after it proves nothing.
+// Reports a broken property. The run stops immediately, because later events prove nothing.
 class Violation : public std::runtime_error {
  public:
-  // The most telling evidence comes first.
+  // The most relevant evidence comes first.
   Violation(Property property, const std::string& text, std::vector<Evidence> evidence = {})
       : std::runtime_error(text), property_(property.id()), evidence_(std::move(evidence)) {}
-  // For a property that an application has named.
+  // Creates a violation of a property that an application defines.
   static Violation OfApplication(std::string property, const std::string& text,
                                  std::vector<Evidence> evidence = {}) {
     Violation violation("assertion", text, std::move(evidence));

@@ -1,5 +1,5 @@
-// A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge has
-// seen each step before the checkers do.
+// A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge, which
+// tracks the committed log and the reference model, sees each step before the checkers do.
 
 #ifndef LOCKSTEP_SIM_CHECK_CHECKER_H_
 #define LOCKSTEP_SIM_CHECK_CHECKER_H_
@@ -39,9 +39,9 @@ class Checker : public NodeListener {
   bool MayReachBacklog() const {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
   }
-  // Whether the node has no excuse to ignore the message, apart from its term. REQUIRES: node.running(), as all below.
+  // Whether only its term could allow the node to ignore the message. This and all below require node.running().
   bool MustHeed(const SimNode& node, const raft::Message& message) const;
-  // What the node knows of the sender, if it leads the message's term and must heed it; else null.
+  // Returns the sender's progress if the node leads the message's term and must accept the message; else null.
   const raft::Progress* SenderOf(const SimNode& node, const raft::Message& message) const;
 
   const CheckContext& context_;
@@ -51,7 +51,7 @@ class Checker : public NodeListener {
 // All checkers of a world.
 class Checkers {
  public:
-  // REQUIRES: the nodes have not started; all that `context` names outlives this.
+  // REQUIRES: the nodes have not started; all that `context` refers to outlives this.
   Checkers(const CheckContext& context, Judge& judge);
 
   // Gives each node a checker of its own.
@@ -97,7 +97,7 @@ class Checkers {
   std::vector<std::unique_ptr<NodeListener>> all_;
 };
 
-// The same as in fail.h, with the node's last event of the kind `kEvidence` as evidence.
+// Throws Violation with the text "node N " and `words`. The evidence is the node's last event of kind `kEvidence`.
 template <Evidence::Kind kEvidence = Evidence::Kind::kSent, class... Words>
 [[noreturn]] void Fail(Property property, const SimNode& node, const Words&... words) {
   Fail(property, {{.kind = kEvidence, .node = node.id()}}, node.id(), words...);
@@ -112,20 +112,20 @@ bool HasEvent(const Effects& effects, raft::Event::Kind kind);
 bool IsLive(const raft::Node& leader, NodeId member);
 // Whether the message is for this node of this cluster.
 bool IsAddressedTo(const SimNode& node, const raft::Message& message);
-// Whether the sender is no member any more, or has other files than the member.
+// Whether the sender was removed, or has a different incarnation (ID of its files) than the member.
 bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message);
-// The same, or the sender is of a twin cluster, or the node itself is about to bootstrap one.
+// Whether IsRemovedOrReplaced(), or either end belongs to another cluster, or the node is waiting to bootstrap.
 bool IsStranger(const SimNode& node, const raft::Message& message);
-// Whether the sender's log ends before the cluster's origin, which is committed here. Such a candidate cannot win.
+// Whether the sender lacks the cluster's origin (its unique ID), which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);
 
-// After so long without a response to a forwarded write, a member must report its outcome as unknown.
+// After this time without a response to a forwarded write, a member must report its outcome as unknown.
 inline Duration ForwardingTimeout(const raft::Config& config) {
   return config.disk_stall_timeout + config.election_timeout * 2;
 }
 
-// After so long without a request or a fault, a node's containers must be back at their base.
+// After this time without a request or a fault, a node's containers must be back at their idle sizes.
 inline Duration RestTime(const Settings& settings) {
   return Microseconds(3 * settings.election_timeout_us);
 }

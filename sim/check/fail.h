@@ -1,4 +1,4 @@
-// How an oracle throws a violation: its sentence and its evidence.
+// Helpers that build the text and the evidence of a Violation.
 
 #ifndef LOCKSTEP_SIM_CHECK_FAIL_H_
 #define LOCKSTEP_SIM_CHECK_FAIL_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::sim {
 
-// Evidence::Kind says what each of these means.
+// Evidence::Kind documents each of these.
 namespace when {
 using enum Evidence::Kind;
 inline Evidence Led(NodeId node, Term term) { return {kLed, node, term}; }

@@ -15,7 +15,7 @@
 namespace lockstep::sim {
 namespace {
 
-// What the data in state.db will be, if the job changes that.
+// Returns the summary of state.db after `write`, or nullopt if the write does not change the data.
 std::optional<kv::Summary> NewSummary(const StateWrite& write) {
   if (const auto* checkpoint = std::get_if<Checkpoint>(&write)) {
     return checkpoint->deltas.back().summary;
@@ -192,7 +192,7 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     role_before_ = replica().node().role();
     commit_before_ = replica().node().commit_index();
   }
-  // Nobody can know of a step back that has ended before the replica looked.
+  // The replica cannot detect a step back if the clock has caught up before the next input.
   if (std::exchange(clock_stepped_back_, false) && LocalTime() >= told_) {
     machine_.clock.StepBackUnnoticed();
     listeners_.Tell(&NodeListener::ClockChanged);
@@ -201,8 +201,8 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
   listeners_.Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, told_);
 }
 
-// Checkers judge effects by the node's state when they are taken. So what a leader or a candidate does must be seen
-// before its role changes.
+// Checkers compare effects with the node's state at the time when they are taken. So the effects of a leader or a
+// candidate must be taken before its role changes.
 bool SimDriver::MayBatchMore() const {
   const raft::Node& node = replica().node();
   const bool leads_on = node.role() == Role::kLeader && role_before_ == Role::kLeader;
@@ -244,7 +244,7 @@ void SimDriver::TraceState() {
   trace.Add(node.log().last_index().value);
   trace.Add(summary.applied_index.value);
   trace.Add(summary.digest);
-  // All of the state now and then: a difference shows before it has changed a message.
+  // Hashes the full state periodically, so that nondeterminism shows before it changes a message.
   if (constexpr std::uint64_t kEvery = 1024; ++steps_ % kEvery == 0) {
     TraceSink sink(trace);
     node.TellState(sink);
@@ -269,7 +269,7 @@ void SimDriver::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse
   ReplicaLoop::RespondAll(std::move(replies), std::move(events));
 }
 
-// ---- The log: one transaction at a time, with all writes that wait
+// ---- The log: one transaction at a time, with all queued writes
 
 void SimDriver::SaveLog(raft::Write write) {
   log_queue_.push_back(std::move(write));
@@ -383,7 +383,7 @@ bool SimDriver::reads_parts() const {
   });
 }
 
-// ---- Loads of values: beside the jobs, and in any order
+// ---- Loads of values: concurrent with the jobs, and in any order
 
 void SimDriver::LoadValues(std::vector<ValuesWanted> wanted) {
   for (ValuesWanted& each : wanted) {

@@ -1,5 +1,5 @@
-// What server::Driver is to lockstepd: the inbox and the threads around the ReplicaLoop. It shows each step to the
-// machine's listeners.
+// Simulates server::Driver: the inbox and the threads around the ReplicaLoop. It reports each step to the machine's
+// listeners.
 
 #ifndef LOCKSTEP_SIM_MACHINE_DRIVER_H_
 #define LOCKSTEP_SIM_MACHINE_DRIVER_H_
@@ -30,9 +30,9 @@ class SimDriver final : public server::ReplicaLoop {
   void Run();
   void ScheduleTimer();
   void PollDiskSpace() override;
-  // lockstepd measures the space with each write. Here that is left out while it cannot matter.
+  // lockstepd measures the free space after each write. This does so only if the disk is low or a quota is set.
   void PollDiskSpaceIfLow();
-  // Admits no more requests, drains for at most `timeout`, and calls `done` with whether all was completed.
+  // Stops admitting requests, drains for at most `timeout`, and calls `done` with whether the drain completed.
   void Stop(Duration timeout, std::function<void(bool)> done);
   // Fails all requests. No input is handled afterwards.
   void Abandon();
@@ -42,11 +42,11 @@ class SimDriver final : public server::ReplicaLoop {
   using Dispatcher::counted_responses;
   bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
   std::size_t loads_in_flight() const { return loads_in_flight_; }
-  // The next write to state.db that is not done; null if there is none.
+  // Returns the next unfinished write to state.db, or null.
   const StateWrite* storing_state() const;
-  // Whether state.db is still to be read, or closed, for followers.
+  // Whether a job is queued that reads a snapshot chunk or closes a snapshot view.
   bool reads_parts() const;
-  // Whether inputs were handled whose effects are not taken yet; and the replica's state before the latest step.
+  // Whether handled inputs have effects that were not taken yet. The next two return the state before those inputs.
   bool effects_wait() const { return effects_wait_; }
   Role role_before() const { return role_before_; }
   Index commit_before() const { return commit_before_; }
@@ -87,7 +87,7 @@ class SimDriver final : public server::ReplicaLoop {
   void DoStateJob(const std::optional<kv::Summary>& summary);
   void LoadValues(std::vector<ValuesWanted> wanted) override;
   void Load(ValuesWanted wanted, std::size_t loader);
-  // Tells the machine's owner of an error, unless the power was cut.
+  // Returns status.ok(). Reports an error to the machine's owner, unless the power was cut.
   bool Succeeded(const absl::Status& status, const char* what);
 
   Machine& machine_;
@@ -96,10 +96,10 @@ class SimDriver final : public server::ReplicaLoop {
   storage::NodeStore store_;
   Files files_{&store_, machine_.disk};
 
-  std::deque<std::vector<Input>> switching_;  // on their way from other threads
+  std::deque<std::vector<Input>> switching_;  // in transit from other threads
   std::vector<Input> inbox_;
   bool is_busy_ = false;     // in Run()
-  bool is_working_ = false;  // the time that the last step costs has not passed
+  bool is_working_ = false;  // the CPU time of the last step has not elapsed
   bool is_stopped_ = false;
   bool is_batch_ = false;  // several inputs may share their effects
   bool effects_wait_ = false;
@@ -107,8 +107,8 @@ class SimDriver final : public server::ReplicaLoop {
   Index commit_before_;
   std::uint64_t steps_ = 0;
   SimTime timer_ = SimTime::Never();  // the earliest one that is scheduled
-  Instant told_;                      // the replica, last
-  bool clock_stepped_back_ = false;   // since then
+  Instant told_;                      // the local time of the replica's last input
+  bool clock_stepped_back_ = false;   // since last_input_at_
   std::function<void(bool)> on_drained_;
 
   std::vector<raft::Write> log_queue_;

@@ -29,14 +29,14 @@ bool IsReadable(const raft::Entry& entry, std::uint32_t rules) {
   }
   const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
   return !command.has_value() ||
-         kv::VersionOf(*command) <= rules;  // what nobody can read is skipped
+         kv::VersionOf(*command) <= rules;  // undecodable commands are skipped
 }
 
 bool IsReadable(const raft::SnapshotPart& part) {
   std::string error;
   std::optional<kv::Image> image = storage::UnpackPart(part, &error);
   if (!image.has_value()) {
-    return true;  // what is damaged is refused
+    return true;  // a corrupt chunk is rejected
   }
   const std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
   return image->membership.membership.IsPlain() && contents.has_value() &&

@@ -1,5 +1,4 @@
-// What members of earlier releases say and can read, so that clusters of two releases can be tried
-// with nodes that all run this one.
+// Emulates the messages of releases 0.1 and 0.2, so that nodes of this release can test a mixed cluster.
 
 #ifndef LOCKSTEP_SIM_MACHINE_FIRST_RELEASE_H_
 #define LOCKSTEP_SIM_MACHINE_FIRST_RELEASE_H_
@@ -8,14 +7,14 @@
 
 namespace lockstep::sim {
 
-// Takes out of `message` what such a member neither says nor hears: what came later is not there.
+// Clears the fields of `message` that release 0.1 does not know.
 void AsFirstRelease(raft::Message* message);
 
-// Throws Violation if `message`, to such a member, holds an entry, a state or a refusal that it
-// cannot read: it would stop, and at every later start again.
+// Throws Violation if `message` holds an entry, a snapshot or a refusal that release 0.1 cannot read. Such a member
+// would exit, and again at every later start.
 void CheckFirstReleaseReads(const raft::Message& message);
 
-// The same for a member of release 0.2, whose messages differ only in the cluster version they know.
+// Throws Violation if `message` holds data of a cluster version that release 0.2 cannot read.
 void CheckRelease02Reads(const raft::Message& message);
 
 }  // namespace lockstep::sim

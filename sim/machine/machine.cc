@@ -69,7 +69,7 @@ Machine::Machine(Owner* machine_owner, NodeId place, const MachineAddresses& whe
 }
 
 Machine::~Machine() {
-  disk.KillProcess();  // or closing the databases would be work for the disk
+  disk.KillProcess();  // so that closing the databases writes nothing
   KillProcess();
 }
 
@@ -133,7 +133,7 @@ void Machine::Resume() {
 }
 
 void Machine::ClockChanged() {
-  // A replica that was told a later time does nothing by time until the clock has caught up.
+  // After a step back, the replica's timers do not fire until the clock has caught up.
   if (const SimTime again = clock.WhenCaughtUp(world.scheduler.now()); again != SimTime::Never()) {
     world.fault_free.Disturbed(again);
   }

@@ -41,7 +41,7 @@ class RpcNetwork;
 class SimLauncher;
 struct ServiceLimits;
 
-// What all machines of a world share.
+// The parts of a simulated world that all machines share.
 struct MachineContext {
   Scheduler& scheduler;
   Network& network;
@@ -58,7 +58,7 @@ enum class CrashPoint : std::uint8_t {
   kAfterStoring,   // it is on the disk, and the replica does not know yet
 };
 
-// How long a machine's disk and processor take.
+// Generates the latencies of a machine's disk and CPU.
 class Latency {
  public:
   static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
@@ -70,15 +70,15 @@ class Latency {
   Duration DrawLogWrite() { return DrawWrite({}); }
   Duration DrawStateWrite() { return DrawWrite(state_stalled_until_); }
   Duration DrawLoad();
-  // From the end of a write until the replica is told.
+  // Returns the delay from the end of a write until the replica is notified.
   Duration DrawLogReport() { return Microseconds(1 + random_.Between(0, settings_.disk_min_us)); }
   Duration InstallationReport() const { return Microseconds(3 * settings_.load_spread_us); }
   Duration OfWork(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
-  // From a port's thread to the core thread, or back. No switch overtakes an earlier one.
+  // Returns the delay from a port's thread to the core thread, or back. No switch overtakes an earlier one.
   Duration OfThreadSwitch(Duration during_faults);
-  // When the disk will have done all that it was given.
+  // The time at which the disk completes its queued work.
   SimTime busy_until() const { return busy_until_; }
   void ForgetWork() { busy_until_ = {}; }
 
@@ -110,31 +110,31 @@ class Machine {
   class Owner {
    public:
     virtual ~Owner() = default;
-    // As server::Launcher::StartNode(). To succeed, it calls Serve().
+    // Implements server::Launcher::StartNode(). On success it must have called Serve().
     virtual std::optional<server::StartFailure> StartNode(const server::Settings& settings) = 0;
     // Called before a starting process contacts other machines. It may block.
     virtual void BeforeFirstCall() {}
     virtual void Send(raft::Message message) = 0;
     virtual bool IsConnected(NodeId peer, const std::string& address) const = 0;
-    // The effects were carried out, unless the replica has diverged. Some fields were moved from.
+    // Called after the effects were carried out, or instead if the replica has diverged. Some fields were moved from.
     virtual void OnEffects(const Effects& effects) = 0;
     // The disk has failed while the process was doing `what`. The process must stop.
     virtual void OnDiskFailure(const absl::Status& status, const char* what) = 0;
   };
 
-  // `place` is the machine's number in the Network, or 0. `owner` must outlive this.
+  // `machine_number` is the machine's number in the Network, or 0. `owner` must outlive this.
   Machine(Owner* owner, NodeId place, const MachineAddresses& where, const Settings& settings,
           const ClockError& error, const Random& random, MachineContext context);
   ~Machine();
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
 
-  // Creates a process that has no task yet. REQUIRES: there is none.
+  // Creates a process without tasks. REQUIRES: !has_process().
   void StartProcess();
   // Lets the process run `replica` on `store`, and serve clients and peers after services().Listen().
   void Serve(const server::Settings& settings, Replica replica, storage::NodeStore store,
              const ServiceLimits& limits, bool keeps_member_file);
-  // Unwinds the process's tasks and closes its files. The disk must have been told first.
+  // Unwinds the process's tasks and closes its files. REQUIRES: disk.Crash() or disk.KillProcess() was called.
   void KillProcess();
   // The process stands still while time passes. Pauses nest, and outlast a process.
   void Pause();
@@ -150,7 +150,7 @@ class Machine {
   bool paused() const { return pauses_ > 0; }
   // Whether the process must be killed after the current event. It handles no more input.
   bool must_stop() const { return is_exiting || (has_process() && disk.crashed()); }
-  // Counts the processes that have ended.
+  // Counts the processes that have exited, and so identifies the current one.
   std::uint32_t life() const { return life_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
@@ -163,7 +163,7 @@ class Machine {
   const MachineContext world;
   NodeListeners listeners;
   MachineAddresses addresses;
-  server::Settings flags;  // of its processes
+  server::Settings flags;  // each process starts with these
   Clock clock;
   Latency latency;
   Disk disk;

@@ -10,10 +10,9 @@
 namespace lockstep::sim {
 namespace {
 
-// A connection's buffers end: what is sent on a clogged link beyond that is lost.
+// A connection's buffers are finite: a clogged link loses the messages beyond this number.
 constexpr std::size_t kHeldMax = 10'000;
 
-// How long `bytes` take at a rate.
 Duration TimeFor(std::uint64_t bytes, std::uint64_t per_second) {
   return Microseconds(static_cast<std::int64_t>(bytes * 1'000'000 / per_second));
 }
@@ -137,7 +136,7 @@ void Network::Send(raft::Message message) {
   }
 }
 
-// Nobody waits for it, so it may take longer than anything else.
+// No node waits for this duplicate, so its delay may exceed all other delays.
 void Network::CopyLate(Link& link, const raft::Message& message) {
   probes_.Count(Probe::kMessageCopiedLate);
   if (listener_ != nullptr) {
@@ -148,8 +147,8 @@ void Network::CopyLate(Link& link, const raft::Message& message) {
   Deliver({message, sent_}, message.to, scheduler_.now() + late);
 }
 
-// A candidate rejects a very late pre-vote, and that overtakes its vote request: the voter has the new
-// term already when it is asked.
+// Injects the candidate's rejection of a very late pre-vote, which overtakes its vote request. The voter then has the
+// new term before the request arrives.
 void Network::RejectLate(Link& link, const raft::Message& vote) {
   const auto* request = std::get_if<raft::RequestVote>(&vote.body);
   if (request == nullptr || request->pre_vote || link.clogs > 0 || !link.random.Chance(1, 2)) {
@@ -165,8 +164,8 @@ void Network::RejectLate(Link& link, const raft::Message& vote) {
   Deliver({std::move(message), number}, target, scheduler_.now());
 }
 
-// An address was given to another machine: what was meant for one node comes to another; or to one
-// of another cluster, whose nodes have the same ids, or of a twin.
+// Simulates a reassigned address. The message reaches the wrong node, or appears to come from another cluster with the
+// same node IDs, or from a twin cluster, which also has the same cluster ID.
 void Network::Stray(Link& link, raft::Message message) {
   const SimTime arrival = scheduler_.now() + DrawDelay(link.random);
   const NodeId target{1 + link.random.Below(nodes_)};
@@ -192,7 +191,7 @@ void Network::Lose(const raft::Message& message, std::uint64_t number, Probe pro
                    const char* why) {
   probes_.Count(probe);
   if (probe != Probe::kMessageRefusedByQueue) {
-    fault_free_.Disturbed(scheduler_.now());  // else it is the sender's own doing
+    fault_free_.Disturbed(scheduler_.now());  // a full queue is the sender's fault
   }
   if (Link& link = LinkOf(message.from, message.to);
       link.cuts > 0 && net::GoesInSequence(message)) {

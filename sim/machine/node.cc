@@ -24,7 +24,7 @@
 namespace lockstep::sim {
 namespace {
 
-// The streams of a node's generator.
+// The random streams of a node.
 enum Stream : std::uint64_t { kElections = 1, kCrashes, kIncarnation, kLimits, kMachine };
 
 bool IsSpare(const Settings& settings, NodeId id) {
@@ -54,7 +54,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
   }
 }
 
-// ---- Life
+// ---- Lifecycle
 
 bool SimNode::awaits_id() const { return repairs_ || (IsSpare(settings_, id_) && !has_started_); }
 
@@ -147,7 +147,7 @@ void SimNode::RunStandalone(std::uint64_t writes) {
                        failure);
   alone.GoOn([&] { return alone.replica().node().commit_index() > Index(); });
   for (std::uint64_t i = 0; i < writes; ++i) {
-    // Keys of clients, too: nobody may be answered with them.
+    // These are the clients' keys, so that a response from this data is detected.
     alone.Ask(kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
   }
   trial_revision_ = alone.replica().machine().summary().revision;
@@ -181,11 +181,11 @@ void SimNode::Receive(const raft::Message& message) {
   }
   if (message.origin == kTwinOrigin &&
       replica().node().committed_membership().membership.origin == Origin()) {
-    return;  // nobody could tell that it is of a twin
+    return;  // no node could detect that it comes from a twin cluster
   }
   if (IsOfFirstRelease() && message.rules_known != 0) {
     if (message.cluster == kCluster && message.to == id_) {
-      CheckFirstReleaseReads(message);  // it looks at no more than the address of others' messages
+      CheckFirstReleaseReads(message);  // a misaddressed message is dropped unread
     }
     raft::Message heard = message;
     AsFirstRelease(&heard);
@@ -233,8 +233,8 @@ void SimNode::MakePerfect() {
   alter_in_start_ = false;
 }
 
-// The process before this one was of an earlier release: so are its files, and whatever happens to
-// this start happens while they are lifted. Files that are damaged stay as they are.
+// Downgrades the files to the release that the previous process emulated, so that faults in this start hit their
+// migration. Corrupt files stay unchanged.
 void SimNode::WriteAsEarlierRelease() {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
@@ -248,21 +248,21 @@ void SimNode::WriteAsEarlierRelease() {
   }
 }
 
-// ---- Data that is not that of the others
+// ---- Divergence
 
 void SimNode::SetAltered(bool altered) {
   has_altered_data_ = altered;
   Tell(&NodeListener::DataAltered);
 }
 
-// A key that no client asks for: until the node is found out, nobody may be answered wrongly. The
-// digest that goes with the data is that of what is in the memory, as if it had been applied so.
+// Adds a key that no client reads, so that responses stay correct until the divergence is detected. The digest is
+// recomputed, as if the key had been applied.
 void SimNode::AlterMemory(kv::Image* image) {
   const Revision revision = image->summary.revision;
   if (revision < Revision{2}) {
     return;
   }
-  // No two alterations are the same: a quorum of them would be the truth.
+  // Each alteration is unique, because a quorum of equal ones would win the comparison.
   const std::string value = std::to_string(id_.value) + "." + std::to_string(life());
   std::string error;
   std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
@@ -278,14 +278,14 @@ void SimNode::AlterMemory(kv::Image* image) {
   SetAltered(true);
 }
 
-// As the server does it: the files count as damaged from now on.
+// As in lockstepd, the files count as corrupt from now on.
 void SimNode::Diverged(const std::string& why) {
   Tell(&NodeListener::Diverged, why);
   Exit(why);
   if (machine_.flags.repair && !has_foreign_identity_) {
     has_diverged_ = true;
     server::MarkDiverged(machine_.files, machine_.flags.data_dir, why)
-        .IgnoreError();  // or it is found again
+        .IgnoreError();  // the divergence would be detected again
     return;
   }
   refusals_ = kRefusalsMax;
@@ -313,7 +313,7 @@ void SimNode::OnEffects(const Effects& effects) {
   if (std::any_of(effects.events.begin(), effects.events.end(), [](const raft::Event& event) {
         return event.kind == raft::Event::Kind::kSnapshotInstalled;
       })) {
-    SetAltered(false);  // all of it is that of others now
+    SetAltered(false);  // the snapshot has replaced all data
   }
   if (effects.expelled.has_value() && !crash_is_due()) {
     Exit(*effects.expelled);
@@ -339,7 +339,7 @@ void SimNode::StopBecause(const absl::Status& status) {
   Tell(&NodeListener::StopsBecause, status);
 }
 
-// One that is all of its cluster finds that everybody knows the latest rules, and writes them.
+// The only member of a cluster raises the cluster version immediately, which ends the emulation.
 bool SimNode::IsOfFirstRelease() const {
   return BeganWithFirstRelease() && life() == 0 && !IsSpare(settings_, id_) &&
          replica().node().membership().membership.IsPlain();

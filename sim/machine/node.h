@@ -20,7 +20,7 @@ namespace lockstep::sim {
 
 class SimNode final : private Machine::Owner {
  public:
-  // `random` is the parent of the node's own streams. REQUIRES: the listeners outlive this.
+  // `random` is the parent of the node's random streams. REQUIRES: the listeners outlive this.
   SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
           MachineContext context, const std::vector<NodeListener*>& listeners);
   SimNode(const SimNode&) = delete;
@@ -32,47 +32,46 @@ class SimNode final : private Machine::Owner {
   // REQUIRES: `listener` outlives this, and no process has started.
   void AddListener(NodeListener* listener) { machine_.listeners.Add(this, listener); }
 
-  // ---- Life
+  // ---- Lifecycle
 
-  // Starts a process on what the disk holds, which runs until it has a replica or has to wait. Throws
-  // Violation if the files are refused without a cause. REQUIRES: !has_process().
+  // Starts a process on the disk's files, and runs it until it has a replica or blocks. Throws Violation if the process
+  // refuses the files although no fault explains that. REQUIRES: !has_process().
   void Start();
-  // The power is cut, or, if the draw says so, only the process dies.
+  // Cuts the power or, at random, only kills the process.
   void Crash();
-  // SIGTERM: the process hands over its leadership and drains, for at most `timeout`. Crash() is then
-  // due. Does nothing to a process that is paused, or has no replica.
+  // Simulates SIGTERM: the process transfers leadership and drains, for at most `timeout`. Crash() is then due. Does
+  // nothing if the process is paused or has no replica.
   void Stop(Duration timeout);
 
   bool running() const { return driver_ != nullptr; }
-  // It runs, or is on its way there: it bootstraps, joins or repairs itself.
+  // Unlike running(), this is also true while the process bootstraps, joins or repairs the node.
   bool has_process() const { return machine_.has_process(); }
   bool paused() const { return machine_.paused(); }
   bool is_stopping() const { return is_stopping_; }
-  // Counts the crashes so far, which tells the processes of one machine apart.
+  // Counts the processes that have exited, and so identifies the current one.
   std::uint32_t life() const { return machine_.life(); }
-  // The power went during the last event, or was planned to: Crash() is due.
+  // Whether the caller must call Crash(), because the power failed or the process exited during the last event.
   bool crash_is_due() const { return machine_.must_stop(); }
-  // It is due because the disk has failed: the process ends without a power cut.
+  // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
   bool stops_by_itself() const { return stops_by_itself_; }
-  // Whether it runs the first release still. REQUIRES: running().
+  // Whether the node still emulates that release. REQUIRES: running().
   bool IsOfFirstRelease() const;
   bool IsOfRelease02() const;
 
-  // It will never run under its ID again: its files are damaged or gone, or it is no member any more.
+  // Whether the node will never run under its ID again: its files are corrupt or lost, or it was removed.
   bool given_up() const { return repairs_ || is_down_for_good(); }
-  // Whether it is to run: it is not given up, and was a member from the beginning or has joined.
+  // Whether the node should be running: it is an initial member or has joined, and is not given up.
   bool is_in_service() const { return joined_ && !given_up(); }
   // Whether Start() is due.
   bool may_start() const { return joined_ && !has_process() && !is_down_for_good(); }
-  // Whether it has ever opened its files as the member of its ID.
+  // Whether the node has ever opened its files under its ID.
   bool has_started() const { return has_started_; }
-  // Whether it is on its way to an ID. Its disk is then neither corrupted nor wiped, for the ID that it
-  // would get next is another machine's.
+  // Whether the machine is waiting for a node ID. Faults must then neither corrupt nor wipe its disk, because the ID
+  // that it would get next belongs to another machine.
   bool awaits_id() const;
-  // Whether it gave up because its files are damaged, so that another machine may take its place.
+  // Whether the node was given up because of corrupt files, so that another machine may replace it.
   bool has_lost_files() const { return refusals_ >= kRefusalsMax && !has_foreign_identity_; }
 
-  // What its processes are started with, and where they listen.
   const server::Settings& flags() const { return machine_.flags; }
   const MachineAddresses& addresses() const { return machine_.addresses; }
   // Starts the first process of a spare machine.
@@ -83,25 +82,24 @@ class SimNode final : private Machine::Owner {
   void MovePeerPort();
   bool has_moved() const { return addresses().peer.port != AddressesOf(id_).peer.port; }
 
-  // It has moved its corrupt files aside, and asks for a new ID after AllowRejoin().
+  // Whether the node has moved its corrupt files aside. It requests a new ID after AllowRejoin().
   bool repairs() const { return repairs_; }
   void AllowRejoin();
-  // The ID that its repair has got; 0 until then. Its process then ends.
+  // The new ID that the repair has obtained, after which the process exits; 0 until then.
   NodeId successor() const { return successor_; }
-  // A SimNode's ID is fixed: this spare takes over the disk, the flags and the addresses of the machine
-  // that has got its ID. REQUIRES: neither has a process.
+  // Moves the disk, flags and addresses of `repaired` to this spare, whose ID the repair has obtained. This is needed
+  // because a SimNode's ID is fixed. REQUIRES: neither node has a process.
   void Succeed(SimNode& repaired);
 
-  // Makes it a cluster by itself, which gets so many writes and is stopped. What then starts here
-  // on its files is not the member of its number. Does nothing if it has ever started.
+  // Runs a single-node cluster on the disk, applies `writes` puts, and stops it. A process that starts on these files
+  // has a foreign identity. Does nothing if the node has ever started.
   void RunStandalone(std::uint64_t writes);
-  // Stops it and empties its disk: it is the member from its next start on. REQUIRES:
-  // ran_standalone().
+  // Stops the node and wipes its disk, so that it next starts as the real member. REQUIRES: ran_standalone().
   void ForgetTrial();
   bool ran_standalone() const { return trial_revision_ != Revision(); }
-  // The revision of the data that it got then.
+  // The revision that RunStandalone() reached.
   Revision trial_revision() const { return trial_revision_; }
-  // Why it last stopped by itself or did not start; for people.
+  // A human-readable reason for the last voluntary exit or failed start.
   const std::string& stop_reason() const { return stop_reason_; }
 
   // All three do nothing unless the node runs.
@@ -113,39 +111,38 @@ class SimNode final : private Machine::Owner {
 
   // Cuts the power at the nth change of the disk, counted from the beginning of its next start.
   void CutPowerInStart(std::uint64_t nth) { cut_in_start_ = nth; }
-  // Lets an operation of its next start fail.
+  // Makes a disk operation of the next start fail.
   void FailInStart(DiskFault fault) { fault_in_start_ = fault; }
   void DisarmCrashes();
-  // To make it fail. A node whose disk fails stops: Crash() is due then.
+  // Faults are injected here. After a disk error the node exits, and Crash() is due.
   Disk& disk() { return machine_.disk; }
   const Disk& disk() const { return machine_.disk; }
-  // Whether its disk was replaced, with what the node had promised.
+  // Whether the disk was replaced, so that the node has lost its votes and acknowledged entries.
   bool disk_is_gone() const { return disk_is_gone_; }
-  // The power is cut and the disk is replaced by an empty one.
+  // Crashes the node and replaces its disk with an empty one.
   void Wipe();
-  // The same, and whoever starts it next does so as if it had never been there: it makes new files.
+  // Calls Wipe(). The next start creates new files under the old ID, as if the node had never run.
   void WipeAndForget();
-  // As Wipe(). Its next start has auto-join, and gets a new ID as a repair does.
+  // Calls Wipe(). The next start uses auto-join, and gets a new ID as a repair does.
   void LoseVolume();
-  // Whether what runs under its id is not the member of that id, by WipeAndForget() or RunStandalone().
+  // Whether the node uses a member's ID without being that member, after WipeAndStartFresh() or RunStandalone().
   bool has_foreign_identity() const { return has_foreign_identity_; }
-  // Puts a key that nobody wrote into what the node reads in its next start, on the way from its
-  // disk to its memory. Not if nothing was ever written.
+  // Corrupts the data that the next start loads into memory, by adding a key. Does nothing to an unwritten store.
   void AlterMemoryInStart() { alter_in_start_ = true; }
-  // Whether that was done, and its data is still not that of the others.
+  // Whether AlterMemoryInStart() took effect, and the node's data still differs from that of its peers.
   bool has_altered_data() const { return has_altered_data_; }
   // From now on the disk is fast unless a fault slows it down, and work takes no time.
   void MakePerfect();
 
-  // To be followed by Machine::ClockChanged().
+  // Call Machine::ClockChanged() after changing the clock.
   Clock& clock() { return machine_.clock; }
   const Clock& clock() const { return machine_.clock; }
   void StepClockBack(Duration by);
-  // What its clock shows, and the true time.
+  // LocalTime() reads the node's clock; now() is the true time.
   Instant LocalTime() const { return clock().Read(now()); }
   SimTime now() const { return world_.scheduler.now(); }
 
-  // What its process was last started with.
+  // The configuration of the latest process.
   const ReplicaConfig& config() const { return config_; }
   // REQUIRES, for these three: running().
   const SimDriver& driver() const { return *driver_; }
@@ -171,7 +168,7 @@ class SimNode final : private Machine::Owner {
   server::StartFailure Failed(const server::StartFailure& failure);
   absl::Status StatusOf(const server::StartFailure& failure) const;
   void StopNotJoined(const server::StartFailure& failure);
-  // The process exits by itself after the current event.
+  // Makes the process exit after the current event.
   void Exit(std::string reason);
   template <typename... Arguments>
   void Tell(const Arguments&... arguments) {
@@ -185,9 +182,9 @@ class SimNode final : private Machine::Owner {
   void SetAltered(bool altered);
   void Diverged(const std::string& why);
 
-  // A read that went wrong does so once: damage is what is found again.
+  // A read error is transient. Files count as corrupt only if a second start refuses them too.
   static constexpr int kRefusalsMax = 2;
-  // Somebody may not notice that a node was removed, and start it again.
+  // An operator may miss that a node was removed, and start it again.
   static constexpr int kExpulsionsMax = 2;
 
   const NodeId id_;
@@ -200,26 +197,26 @@ class SimNode final : private Machine::Owner {
   Random limits_random_;
 
   bool is_stopping_ = false;
-  bool stops_by_itself_ = false;  // crash_is_due(), and the process ends without a power cut
+  bool stops_by_itself_ = false;
   std::string stop_reason_;
-  bool has_started_ = false;  // ever, with success
+  bool has_started_ = false;
   bool joined_ = true;
-  std::optional<std::string> judged_failure_;  // of this start, which listeners know already
-  bool has_diverged_ = false;                  // and has noted that on its disk
+  std::optional<std::string> judged_failure_;  // listeners know of this start failure
+  bool has_diverged_ = false;                  // and has marked its disk
   bool repairs_ = false;
   bool may_rejoin_ = false;
   NodeId successor_;
   int expulsions_ = 0;
-  int refusals_ = 0;           // of its files since they were last accepted
-  bool disk_is_gone_ = false;  // with what it had promised
+  int refusals_ = 0;  // starts that have refused the files since the last success
+  bool disk_is_gone_ = false;
   bool has_foreign_identity_ = false;
-  Revision trial_revision_;  // of the data that it was tried alone with; 0: it was not
+  Revision trial_revision_;  // 0 without RunStandalone()
   bool alter_in_start_ = false;
   bool has_altered_data_ = false;
   std::uint64_t cut_in_start_ = 0;
   std::optional<DiskFault> fault_in_start_;
   std::unique_ptr<net::Monitor> repair_turn_;
-  SimDriver* driver_ = nullptr;  // the machine's, while it has one
+  SimDriver* driver_ = nullptr;  // null unless the machine serves
   Machine machine_;              // last: its tasks use the other members
 };
 

@@ -1,5 +1,5 @@
-// What a simulated machine tells of itself. The story, the oracles and the probes listen; the
-// machine does not know who they are, and nothing that they do changes it.
+// The callbacks through which a simulated node reports its events to the trace recorder, the checkers and the coverage
+// probes. A listener cannot change the node.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
@@ -26,8 +26,7 @@ namespace lockstep::sim {
 
 class SimNode;
 
-// Each function is called where the fact happens, with the machine as it is then. A listener that
-// finds something wrong throws Violation.
+// Callbacks are synchronous, and see the node's state at the event. A listener may throw Violation.
 class NodeListener {
  public:
   NodeListener() = default;
@@ -57,106 +56,103 @@ class NodeListener {
 
   // A process knows which member it is, and is about to open that member's files.
   virtual void Identified(const SimNode&, const server::Settings&) {}
-  // It has found them corrupt.
+  // The process has found its files corrupt.
   virtual void FoundCorruption(const SimNode&) {}
-  // It exits because the cluster refuses it: SimNode::stop_reason() says why.
+  // The process exits because the cluster refuses it, for SimNode::stop_reason().
   virtual void NotJoined(const SimNode&) {}
-  // A process has read `stored` from its files; then: its replica runs.
+  // The process has read `stored` from its files. Started() follows once its replica runs.
   virtual void Loaded(const SimNode&, const StoredState& /*stored*/) {}
   virtual void Started(const SimNode&) {}
-  // It could not start on its files, or was `cut` off on purpose.
+  // The start has failed. `cut` is true if a power cut was planned for it.
   virtual void DidNotStart(const SimNode&, const absl::Status&, bool /*cut*/) {}
-  // The process ends, by itself or by force. What it holds is there for the last time.
+  // The process is about to exit or be killed. Its state can still be read.
   virtual void Stops(const SimNode&, bool /*power_cut*/) {}
-  // It will not run under its ID again: SimNode::stop_reason() says why.
+  // The node will never run under its ID again, for SimNode::stop_reason().
   virtual void GivenUp(const SimNode&) {}
   virtual void Paused(const SimNode&) {}
   virtual void Resumed(const SimNode&) {}
   virtual void ClockChanged(const SimNode&) {}
   // SimNode::has_foreign_identity() has changed.
   virtual void IdentityChanged(const SimNode&) {}
-  // SimNode::has_altered_data() has been decided anew.
+  // SimNode::has_altered_data() may have changed.
   virtual void DataAltered(const SimNode&) {}
-  // What was tried alone on it is about to be forgotten.
+  // The files of SimNode::RunStandalone() are about to be wiped.
   virtual void TrialEnds(const SimNode&) {}
   virtual void DiskEmptied(const SimNode&) {}
-  // It logs a warning or an error.
+  // The process logs a warning or an error.
   virtual void Warns(const SimNode&, std::string_view /*event*/,
                      const std::vector<server::Field>&) {}
 
   // ---- Inputs. The effects of several may be taken together.
 
-  // The replica is about to be told that it is `local`, and something else.
+  // The replica is about to get an input at the local time `local`.
   virtual void BeforeInput(const SimNode&, Instant /*local*/) { Ignore(kBeforeInput); }
-  // A message arrives; the replica has handled it; and what it wants done for that is done, or
-  // waits for more inputs.
+  // Called before the replica handles a message, after it has, and after the effects were carried out or deferred to
+  // the end of a batch.
   virtual void MessageArrives(const SimNode&, const raft::Message&) { Ignore(kMessageArrives); }
   virtual void MessageHandled(const SimNode&, const raft::Message&) { Ignore(kMessageHandled); }
   virtual void MessageDone(const SimNode&, const raft::Message&) { Ignore(kMessageDone); }
-  // The replica has been told that a peer refuses connections.
+  // The replica was notified that a peer refuses connections.
   virtual void ConnectionRefused(const SimNode&, NodeId /*peer*/) {}
-  // A request arrives; the replica has handled it.
+  // Called before and after the replica handles a request.
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
   virtual void RequestCanceled(const SimNode&, RequestId) {}
   virtual void ResponseTaken(const SimNode&, RequestId) {}
-  // A request on a stream of watches arrives; its client has taken responses; it ends.
+  // A watch stream gets a request, its client has consumed responses, or it closes.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
   virtual void WatchTaken(const SimNode&, WatchStreamId, std::uint64_t /*bytes*/) {}
   virtual void WatchEnds(const SimNode&, WatchStreamId) {}
-  // A time has come that the replica had asked to be told of, and it was.
+  // The replica has handled the expiry of its deadline.
   virtual void DidWhatWasDue(const SimNode&) { Ignore(kDidWhatWasDue); }
-  // The replica is about to be told what room there is.
+  // Called before and after the replica handles a measurement of disk space.
   virtual void SawSpace(const SimNode&, const DiskSpace&) {}
-  // And the replica has been told.
   virtual void MeasuredSpace(const SimNode&, const DiskSpace&) {}
 
   // ---- Effects
 
-  // What the replica wants done, before anything is made of it. The story of a violation thus holds
-  // what broke it.
+  // Called before the effects are carried out, so that the trace of a violation includes its cause.
   virtual void EffectsTaken(const SimNode&, const Effects&) { Ignore(kEffectsTaken); }
-  // It sends a message, the run's `number`th; it answers a request.
+  // The node sends the run's `number`th message, or responds to a request.
   virtual void Sends(const SimNode&, const raft::Message&, std::uint64_t /*number*/) {
     Ignore(kSends);
   }
   virtual void Answers(const SimNode&, const Reply&) { Ignore(kAnswers); }
-  // All of it is done or under way.
+  // All effects of the step are complete or in flight.
   virtual void Rested(const SimNode&) { Ignore(kRested); }
-  // The replica says that its data is not that of the others, or that it is no member any more.
+  // The replica reports that its data differs from that of its peers, or that it was removed from the cluster.
   virtual void Diverged(const SimNode&, const std::string& /*why*/) {}
   virtual void Expelled(const SimNode&) {}
 
   // ---- The disk
 
-  // A transaction of log.db is to hold these writes; it begins; it has returned success; and the
-  // replica is about to be told so.
+  // The stages of a log transaction: it is queued, it begins, it has succeeded, and the replica is about to be
+  // notified.
   virtual void LogWaits(const SimNode&, std::span<const raft::Write>) {}
   virtual void StoresLog(const SimNode&, std::span<const raft::Write>) {}
   virtual void LogStored(const SimNode&, WriteId /*last*/) {}
   virtual void LogReported(const SimNode&, WriteId /*last*/) {}
 
-  // A write to state.db, and what the data there is to be of after it, if that changes.
+  // A write to state.db. `summary` describes the data after the write, if the write changes the data.
   struct StateWork {
     const StateWrite& write;
     const std::optional<kv::Summary>& summary;
   };
-  // It is to be done; it begins; it has returned success, and `outcome` tells of a part; or it
-  // failed.
+  // The stages of a write to state.db: it is queued, it begins, and it has succeeded or failed. `outcome` applies only
+  // to a snapshot chunk.
   virtual void StateWaits(const SimNode&, const StateWork&) {}
   virtual void StoresState(const SimNode&, const StateWork&) {}
   virtual void StateStored(const SimNode&, const StateWork&, const PartOutcome& /*outcome*/) {}
   virtual void StateNotStored(const SimNode&) {}
 
-  // Its files were written in the format of the first release, without what was received of a
-  // snapshot.
+  // The files were rewritten in the format of an earlier release, without any partly received snapshot.
   virtual void FilesLowered(const SimNode&) {}
 
-  // It has read a part of state.db for a follower; it has closed what such parts are read from.
+  // The node has read a snapshot chunk for a follower, or has closed the view of state.db that chunks are read from.
   virtual void PartRead(const SimNode&, const PartWanted&) {}
   virtual void ViewClosed(const SimNode&) {}
 
-  // The disk has refused `what` the process wanted; the process is to end because of `status`.
+  // The storage operation `what` has failed. StopsBecause() follows when the process exits with `status`.
   virtual void StorageFailed(const SimNode&, const absl::Status&, const char* /*what*/) {}
   virtual void StopsBecause(const SimNode&, const absl::Status& /*status*/) {}
 
@@ -184,7 +180,7 @@ class NodeListeners {
       (listener->*fact)(*node_, told...);
     }
   }
-  // The same, but skips the listeners that do not override `fact`, which `callback` names.
+  // Skips the listeners that do not override `method`. REQUIRES: `callback` names `method`.
   template <typename... Facts, typename... Told>
   void Tell(NodeListener::FrequentCallback callback,
             void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) {

@@ -111,7 +111,7 @@ void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
     CountIf(event.kind == kind, probe);
   }
   if (event.kind == raft::Event::Kind::kBecamePreCandidate) {
-    // Nobody won its election in time.
+    // The candidate's election timed out without a winner.
     CountIf(node.driver().role_before() == Role::kCandidate, Probe::kSplitVote);
   } else if (event.kind == raft::Event::Kind::kSteppedDown) {
     for (const auto& [reason, probe] : kStepDownProbes) {
@@ -124,7 +124,7 @@ void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
   }
 }
 
-// The replica goes by another configuration than before this step.
+// Called when a step has changed the replica's configuration.
 void NodeProbes::NoticeMembership(const raft::Node& node) {
   const raft::MembershipAt& now = node.membership();
   CountIf(now.index < membership_before_.index, Probe::kMembershipTruncated);

@@ -1,4 +1,4 @@
-// Counts the rare states that one node gets into.
+// Counts the coverage probes that one node reaches.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
@@ -48,10 +48,10 @@ class NodeProbes : public NodeListener {
   void NoticeMembership(const raft::Node& node);
 
   ProbeCounts& counts_;
-  raft::MembershipAt membership_before_;  // the last change
-  bool has_stored_parts_ = false;         // in this life
-  PartWanted last_read_;                  // in this life
-  std::uint64_t failed_syncs_ = 0;        // of the disk, when the node last stopped because of it
+  raft::MembershipAt membership_before_;  // before the current step
+  bool has_stored_parts_ = false;         // by the current process
+  PartWanted last_read_;                  // by the current process
+  std::uint64_t failed_syncs_ = 0;        // the disk's count at the last exit for a disk error
 };
 
 }  // namespace lockstep::sim

@@ -49,7 +49,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   if (random.Child(0).Chance(1, 2)) {
     limits.thread_switch = election / 100;
   }
-  // Half of them keep their default.
+  // Each limit keeps its default with probability 1/2.
   const auto draw = [&random](auto* limit, std::initializer_list<std::int64_t> tiny) {
     if (random.Chance(1, 2)) {
       *limit = static_cast<std::uint64_t>(Pick(random, tiny));
@@ -141,7 +141,7 @@ void NodeServices::ClosePorts() {
   }
 }
 
-// Nothing here reaches a client. It frees the calls that the callbacks own.
+// Frees the calls that the callbacks own. No response reaches a client.
 NodeServices::~NodeServices() {
   ClosePorts();
   services_.AfterTurn();

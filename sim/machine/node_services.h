@@ -1,5 +1,5 @@
-// What a simulated process serves while it has a replica: the same server::Services as lockstepd, behind two
-// RpcPorts, and the driver of that replica.
+// The services of a simulated process that has a replica: the same server::Services as in lockstepd, behind two
+// RpcPorts, and the replica's driver.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
@@ -26,7 +26,7 @@
 
 namespace lockstep::sim {
 
-// What a process is given beside its settings.
+// The parameters of a process that server::Settings does not cover.
 struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
@@ -36,7 +36,7 @@ struct ServiceLimits {
   bool uses_jwt = false;
   bool verifies_peers = false;
 };
-// Times follow the plan's election timeout. With Settings::tiny_thresholds, sizes are drawn tiny.
+// Scales times to the plan's election timeout. With Settings::tiny_thresholds, sizes are tiny at random.
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
 
 class NodeServices final : private server::PeerLinks, private server::RequestMetrics {
@@ -58,7 +58,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   const SimDriver& driver() const { return driver_; }
   const server::Settings& settings() const { return settings_; }
   const server::ServiceContext& context() const { return context_; }
-  // What is still held for clients, in words; empty if nothing is.
+  // Describes a resource that is still held for clients. Returns "" if there is none.
   std::string Leftovers() const;
 
  private:

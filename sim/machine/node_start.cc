@@ -1,4 +1,4 @@
-// How a simulated process starts: through server::StartMember(), as lockstepd does.
+// The startup of a SimNode. It goes through server::StartMember(), as lockstepd does.
 
 #include <memory>
 #include <optional>
@@ -82,7 +82,7 @@ void SimNode::StopNotJoined(const server::StartFailure& failure) {
     refusals_ = kRefusalsMax;
     Tell(&NodeListener::GivenUp);
   }
-  // Otherwise its operator starts it again, and lets it replace nobody.
+  // Otherwise the operator restarts the machine without a member to replace.
   machine_.flags.join_replaces = {};
 }
 
@@ -173,8 +173,8 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
       config_, std::move(stored), election_random_.Child(life()), LocalTime(), &error);
   if (!replica.has_value() &&
       (disk().may_have_forgotten() || disk().may_have_lost_transactions() || has_altered_data_)) {
-    // Each file, or each row, may be whole by itself, and one of them older than it was; or a
-    // checkpoint has summed up what was in the memory.
+    // Each file or row may be valid although one of them is outdated. Or a checkpoint has stored the digest of altered
+    // memory.
     return Failed({server::ExitCode::kDataFolder, error, true});
   }
   if (!replica.has_value()) {
@@ -191,7 +191,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
                  DrawServiceLimits(settings_, limits_random_.Child(life()).Child(100)),
                  settings_.node_tasks != 0 || settings_.repair != 0);
   driver_ = &machine_.services().driver();
-  // Clients are told where the cluster is, and not of a machine that is tried alone.
+  // Clients know only the addresses of the real cluster, so a standalone node does not listen.
   if (!ran_standalone()) {
     machine_.services().Listen();
   }
@@ -236,7 +236,7 @@ void SimNode::MovePeerPort() {
   Exit("its peer port moves to " + machine_.addresses.peer.ToString());
 }
 
-// What has refused the files for good is told from what may pass.
+// A start counts towards giving up only if no transient disk fault explains its failure.
 void SimNode::CountFailedStart(const absl::Status& status, bool cut) {
   Tell(&NodeListener::DidNotStart, status, cut);
   if (!disk().crashed() && !disk().has_failed() && ++refusals_ >= kRefusalsMax) {

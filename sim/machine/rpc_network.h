@@ -28,21 +28,21 @@
 
 namespace lockstep::sim {
 
-// Where machine `id` listens unless it is told otherwise.
+// Return the default addresses of machine `id`.
 std::string PeerAddressOf(NodeId id);
 std::string ClientAddressOf(NodeId id);
 
-// Stands for the certificate that a client shows. Without this header, its common name is root.
+// Simulates the certificate that a client presents. Without this header, the common name is root.
 inline constexpr char kCommonNameHeader[] = "simulated-common-name";
 inline constexpr char kNoCertificate[] = "-";
 
 enum class CallStage : std::uint8_t { kArrived, kAnswered, kLost };
 
-// Where calls come from: one of the plan's clients, a machine, or else an operator.
+// The source of calls: one of the plan's clients, a machine, or else an operator.
 struct Caller {
   std::optional<std::size_t> client = {};
   NodeId machine = {};
-  // Servers take its calls with the same number for those of one connection.
+  // Servers treat a client's calls with the same number as calls on one connection.
   std::uint64_t connection = 0;
   bool is_stalled = false;  // it reads nothing, and its flow-control window is empty
   std::function<void(CallStage)> on_stage = nullptr;  // for the trace
@@ -57,7 +57,7 @@ class RpcNetwork {
                                                                         const std::string& domain)>;
   using Observer = std::function<void(std::string_view method, std::string_view request)>;
 
-  // A broken connection is noticed within `keepalive`. REQUIRES: everything named outlives this.
+  // A broken connection is noticed within `keepalive`. REQUIRES: the first three arguments outlive this.
   RpcNetwork(Scheduler& scheduler, Network& network, Trace& trace, const Random& random,
              Duration keepalive)
       : scheduler_(scheduler),
@@ -66,13 +66,13 @@ class RpcNetwork {
         random_(random),
         keepalive_(keepalive) {}
 
-  // The name server. Without one, no name is found.
+  // Sets the DNS resolver. Without one, every lookup fails.
   void SetLookUp(LookUp look_up) { look_up_ = std::move(look_up); }
   // `observer` sees each request that reaches a method.
   void Observe(Observer observer) { observer_ = std::move(observer); }
-  // Counts what clients have sent.
+  // Counts the frames that servers have received.
   std::uint64_t frames() const { return frames_; }
-  // Null if nobody listens at `address`.
+  // Returns null if no port listens at `address`.
   const RpcPort* PortAt(const std::string& address) const;
 
  private:
@@ -100,7 +100,7 @@ class RpcNetwork {
   std::uint64_t frames_ = 0;
 };
 
-// What both ends of a call know of it.
+// The state of a call that both ends share.
 struct RpcConnection {
   std::uint64_t id = 0;
   Caller caller;
@@ -109,7 +109,7 @@ struct RpcConnection {
   SimTime last_to_server;
   SimTime last_to_client;
   bool is_broken = false;
-  bool has_left_client = false;  // its first frame
+  bool has_left_client = false;  // the first frame was sent
 
   // The client's end.
   net::Monitor* reader = nullptr;  // null once the client has left
@@ -117,7 +117,7 @@ struct RpcConnection {
   std::optional<net::CallStatus> end;
 };
 
-// The calls of one process. For its tasks only.
+// The client transport of one process. Only that process's tasks may use it.
 class SimTransport final : public net::StreamingTransport {
  public:
   SimTransport(RpcNetwork& network, Process& process, const Caller& caller)
@@ -127,7 +127,7 @@ class SimTransport final : public net::StreamingTransport {
                        std::string_view request, const net::CallParameters& parameters) override {
     return CallUntil(Instant::Never(), address, method, request, parameters);
   }
-  // Cancels the call at `until`, which the server does not know.
+  // Cancels the call at `until`. Unlike a deadline, that time is not sent to the server.
   net::CallResult CallUntil(Instant until, const std::string& address, std::string_view method,
                             std::string_view request, const net::CallParameters& parameters);
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,

@@ -21,7 +21,7 @@ class RpcPort::ServerCall final : public rpc::Client {
         peer_(caller().client.has_value()
                   ? absl::StrCat("ipv4:10.0.1.", *caller().client + 1, ":", caller().connection)
                   : absl::StrCat("ipv4:10.0.0.", caller().machine.value, ":0")) {}
-  // The exchange may use the rest.
+  // Destroys the exchange first, because it may use the other members.
   ~ServerCall() override {
     finished_ = true;
     exchange.reset();

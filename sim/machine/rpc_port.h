@@ -1,4 +1,4 @@
-// The server's end of simulated calls (rpc_network.h): what server/shell/rpc/port.h is to lockstepd.
+// The server's end of simulated gRPC calls (rpc_network.h). It replaces server/shell/rpc/port.h.
 
 #ifndef LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
 #define LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
@@ -20,7 +20,7 @@
 
 namespace lockstep::sim {
 
-// Listens for as long as it lives.
+// Listens from construction until Close() or destruction.
 class RpcPort final : public server::rpc::CallReturn {
  public:
   struct Options {
@@ -28,12 +28,12 @@ class RpcPort final : public server::rpc::CallReturn {
     std::string address;
     server::rpc::Methods methods;
     std::function<void()> after_turn = [] {};
-    // What a client may leave unread before a service has to wait for it.
+    // The flow-control window: a service waits once a client has this many unread bytes.
     std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   };
 
-  // REQUIRES: nobody listens at the address; `network` and `process` outlive the port; every unary call
-  // is returned before the port is destroyed.
+  // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the
+  // port is destroyed.
   RpcPort(RpcNetwork& network, Process& process, Options options);
   ~RpcPort() override;
   RpcPort(const RpcPort&) = delete;
@@ -47,7 +47,7 @@ class RpcPort final : public server::rpc::CallReturn {
   std::string FindWaitingCall(bool requires_leader) const;
   // The Range calls that a service still works on although their clients have left.
   std::set<std::uint64_t> AbandonedReads() const;
-  // When the Range of a stalled client, which has no deadline, last timed out.
+  // The last time that a Range of a stalled client, which sets no deadline, timed out.
   SimTime last_timeout() const { return last_timeout_; }
 
   // Resets all connections, and destroys their exchanges. No new call arrives.
@@ -61,7 +61,7 @@ class RpcPort final : public server::rpc::CallReturn {
   class ServerCall;
   using Headers = std::vector<std::pair<std::string, std::string>>;
 
-  // The client's frames.
+  // These handle the client's frames.
   void Open(const RpcNetwork::Connection& connection, const std::string& method,
             const Headers& headers, std::optional<Duration> timeout);
   void Receive(std::uint64_t id, std::string message);

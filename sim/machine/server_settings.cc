@@ -57,7 +57,7 @@ MachineAddresses AddressesOf(NodeId id) {
 
 server::Settings FounderSettings(const Settings& settings, NodeId id) {
   server::Settings server = CommonSettings(settings, id);
-  // Each machine lists them in another order.
+  // Each machine lists the peers in a different order.
   std::vector<server::Address> peers;
   const std::uint64_t founders = Founders(settings);
   for (std::uint64_t i = 0; i < founders; ++i) {
@@ -69,7 +69,7 @@ server::Settings FounderSettings(const Settings& settings, NodeId id) {
       server.discover = peers;
       return server;
     case kBootstrapByDns:
-      // It has to find out which of the addresses is its own.
+      // The node must discover which of the addresses is its own.
       server.bootstrap_expect = founders;
       server.discovery_srv = kDomain;
       server.listen_peer->host = "0.0.0.0";

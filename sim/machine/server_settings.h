@@ -13,28 +13,27 @@
 
 namespace lockstep::sim {
 
-// Where a machine is reached.
 struct MachineAddresses {
   server::Address peer;
   server::Address client;
 };
 
-// Those that machine `id` has at first.
+// Returns the initial addresses of machine `id`.
 MachineAddresses AddressesOf(NodeId id);
 
-// For one of the first members, as Settings::bootstrap says.
+// Returns the settings of an initial member, which bootstraps as Settings::bootstrap specifies.
 server::Settings FounderSettings(const Settings& settings, NodeId id);
 
-// For a spare machine with --join or --discovery-srv. `replaces` is 0 or a member.
+// Returns the settings of a spare machine with --join or --discovery-srv. `replaces` is 0 or a member.
 server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces, Random& random);
-// Of the machine at `own`, with auto-join and the addresses of all machines.
+// Returns the settings of the machine at `own`, with auto-join and the addresses of all machines.
 server::Settings AutoJoinSettings(const Settings& settings, NodeId id, const MachineAddresses& own);
 
-// For a spare machine that MemberAdd has added to the members at `peers`.
+// Returns the settings of a spare machine that MemberAdd has added to the members at `peers`.
 server::Settings AddedMemberSettings(const Settings& settings, NodeId id,
                                      const std::vector<server::Address>& peers);
 
-// What an operator changes when the machine's peer port moves to `peer`.
+// Updates `server` as an operator would when the peer port moves to `peer`.
 void SetPeerAddress(const server::Address& peer, server::Settings* server);
 
 // The ID of the plan's cluster.

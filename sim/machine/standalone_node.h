@@ -1,5 +1,5 @@
-// A node that is the only voter of its cluster and has nobody to talk to, driven by whoever holds
-// it: what it wants stored is stored at once, and its time passes as quickly as it can.
+// A single-node cluster that its caller drives synchronously. Writes are stored immediately, and time jumps to the next
+// deadline. Drills, the simulated restores and recoveries, use it to check the files that they produce.
 
 #ifndef LOCKSTEP_SIM_MACHINE_STANDALONE_NODE_H_
 #define LOCKSTEP_SIM_MACHINE_STANDALONE_NODE_H_
@@ -22,30 +22,27 @@
 
 namespace lockstep::sim {
 
-// Makes the violation that reports a text.
+// Builds the violation for an error text.
 using DrillFailure = std::function<Violation(const std::string&)>;
 
-// So that a drill can look at them. REQUIRES: `machine` was just loaded from `state`.
+// Loads all values into memory, so that a drill can inspect them. REQUIRES: `machine` was just loaded from `state`.
 absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state);
 
 class StandaloneNode {
  public:
-  // Starts on what `store` has read, which is `stored` if the caller has taken it. Throws what `failure` makes of words if anything goes wrong,
-  // now and later.
+  // Starts from `stored`, or else from the state that `store` has read. All methods throw `failure(text)` on an error.
   StandaloneNode(ReplicaConfig config, storage::NodeStore store, Random random,
                  DrillFailure failure, std::optional<StoredState> stored = std::nullopt);
 
   const Replica& replica() const { return *replica_; }
 
-  // Lets time pass until it is `done`.
   void GoOn(absl::FunctionRef<bool()> done);
 
-  // Commands that are all asked for at once, and their results in the same order. What is refused
-  // because there is too much is asked for again.
+  // Submits all commands concurrently, and returns their results in order. Retries those refused as overloaded.
   std::vector<kv::CommandResult> Ask(const std::vector<kv::Command>& commands);
   kv::CommandResult Ask(const kv::Command& command);
 
-  // What a new watch gets without further writes.
+  // Creates a watch, and returns the responses that it gets without further writes.
   std::vector<WatchResponse> Watch(CreateWatch request);
 
  private:
@@ -55,7 +52,7 @@ class StandaloneNode {
   Instant now_;
   std::uint64_t requests_ = 0;
   std::vector<WatchResponse> watch_answers_;
-  std::vector<Reply> replies_;  // that nobody has looked at
+  std::vector<Reply> replies_;  // not consumed yet
 };
 
 }  // namespace lockstep::sim

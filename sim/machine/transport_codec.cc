@@ -89,7 +89,7 @@ void DecodeMangled(const raft::Message& message, Random& random) {
   }
   const absl::StatusOr<raft::Message> decoded = net::DecodeMessage(bytes);
   if (decoded.ok()) {
-    // What the decoder lets through it must be able to say again.
+    // Any message that the decoder accepts must survive a round trip.
     (void)ThroughCodec(*decoded);
   }
 }

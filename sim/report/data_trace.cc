@@ -43,7 +43,7 @@ bool InvokesStateMachine(const raft::Entry& entry) {
   return transact != nullptr && transact->invocation.has_value();
 }
 
-// What differs between the kinds of watch requests and responses.
+// The fields that differ between the kinds of watch requests and responses.
 struct WatchWords {
   const char* what;
   std::optional<WatchId> watch;

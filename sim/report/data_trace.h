@@ -1,5 +1,4 @@
-// Makes the trace events of the data: what committed entries do to it, and what watches get of it.
-// Teller records them.
+// Builds the trace events for the execution of committed entries and for watches. TraceRecorder records them.
 
 #ifndef LOCKSTEP_SIM_REPORT_DATA_TRACE_H_
 #define LOCKSTEP_SIM_REPORT_DATA_TRACE_H_

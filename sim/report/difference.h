@@ -1,4 +1,4 @@
-// Where two runs of one plan begin to differ.
+// Finds the first event in which two runs of one plan differ.
 
 #ifndef LOCKSTEP_SIM_REPORT_DIFFERENCE_H_
 #define LOCKSTEP_SIM_REPORT_DIFFERENCE_H_
@@ -13,8 +13,8 @@
 namespace lockstep::sim::story {
 
 struct Divergence {
-  std::size_t position = 0;  // of the first event that differs
-  std::string text;          // names that event of both runs
+  std::size_t position = 0;
+  std::string text;  // describes the event in both runs
 };
 
 // Nullopt if the events are the same. REQUIRES: each run ends with its verdict.

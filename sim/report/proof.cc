@@ -15,7 +15,7 @@ namespace {
 
 using Positions = std::vector<std::size_t>;
 
-// Matches the events that have all the values that it has.
+// Matches the events that agree with every field that is set.
 struct Pattern {
   std::vector<Kind> kinds{};  // one of these
   std::optional<std::string_view> what{};
@@ -45,7 +45,6 @@ Positions All(const std::vector<Event>& events, const Pattern& pattern) {
   return found;
 }
 
-// At most the last `count`.
 Positions Tail(const Positions& positions, std::ptrdiff_t count) {
   return Positions(positions.end() - std::min(count, std::ssize(positions)), positions.end());
 }
@@ -56,7 +55,7 @@ Positions Last(const std::vector<Event>& events, const Pattern& pattern) {
 
 void Append(Positions& to, const Positions& more) { to.insert(to.end(), more.begin(), more.end()); }
 
-// The node of evidence in which node 0 stands for any.
+// Returns nullopt for node 0, which matches any node.
 std::optional<NodeId> NodeOrAny(const Evidence& evidence) {
   return evidence.node == NodeId() ? std::nullopt : std::optional(evidence.node);
 }
@@ -78,8 +77,7 @@ Positions Notices(const std::vector<Event>& events, raft::Event::Kind kind, Patt
   return All(events, pattern);
 }
 
-// The first and the last time that an index of the node's state came up to the evidence's. It does
-// so again after each restart.
+// Finds the first and the last time that the index `reached` rose to the evidence's. That recurs after each restart.
 Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
                     Index State::*reached) {
   Positions found;
@@ -97,7 +95,7 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
   return found;
 }
 
-// If the node still acts as the leader although another was elected since: both elections.
+// Finds both elections if the node still acts as leader although another was elected since.
 Positions StaleLeadership(const std::vector<Event>& events, NodeId node) {
   const Positions state = Last(events, {.kinds = {Kind::kState}, .node = node});
   if (state.empty() || events[state.front()].state->role != Role::kLeader) {
@@ -136,7 +134,7 @@ Positions LastResponse(const std::vector<Event>& events, NodeId node) {
   return found;
 }
 
-// If the election itself is the violation, also the votes that the leader has received.
+// Finds the election and, if the election itself is the violation, the votes that the leader received.
 Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
   Positions found = Notices(events, raft::Event::Kind::kBecameLeader,
                             {.node = NodeOrAny(evidence), .term = evidence.term});
@@ -149,7 +147,7 @@ Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
   return found;
 }
 
-// With its possible causes in the same entry: expired or revoked leases, or a state machine's command.
+// Finds the revision's event, and its possible causes in the same entry: lease expiry or revocation, or a command.
 Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision) {
   Positions found = Last(events, {.kinds = {Kind::kExecute}, .number = revision});
   if (revision == 0 || found.empty()) {
@@ -193,7 +191,7 @@ Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidenc
 }
 
 Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
-  // Of each list of kinds, the node's last event.
+  // Finds the node's last event for each list of kinds.
   const auto last_of_each = [&](const std::vector<std::vector<Kind>>& lists) {
     Positions found;
     for (const std::vector<Kind>& kinds : lists) {
@@ -211,7 +209,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
                  : All(events, {.kinds = {kVote}, .node = evidence.node, .term = evidence.term});
     case Evidence::Kind::kAppended: {
       const Positions found = WritesOf(events, NodeOrAny(evidence), evidence.index, evidence.term);
-      // Of any node: the first had it from a client.
+      // Without a node, uses the first append, which is the leader's.
       return evidence.node == NodeId() && !found.empty() ? Positions{found.front()}
                                                          : Tail(found, 1);
     }
@@ -220,13 +218,13 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
     case Evidence::Kind::kApplied:
       return Crossings(events, evidence, &State::applied);
     case Evidence::Kind::kStored:
-      // The last writes to the log and to the data, and what the node handed out last.
+      // The last writes to the log and to the data, and the last write that the replica issued.
       return last_of_each(
           {{kLogBegin, kLogEnd}, {kStateBegin, kStateEnd}, {kVote, kReset, kAppend, kCompact}});
     case Evidence::Kind::kStarted:
       return last_of_each({{kCrash}, {kStart}});
     case Evidence::Kind::kSent: {
-      // With the message or the end of a pause that the node was handling at the violation, if any.
+      // Includes the message or the end of a pause that the node was handling at the violation, if any.
       Positions found = Last(
           events, {.kinds = {kReceive, kResume}, .node = evidence.node, .at = events.back().at});
       Append(found, Last(events, {.kinds = {kSend}, .node = evidence.node}));
@@ -265,7 +263,7 @@ std::vector<std::uint64_t> NamedIn(std::string_view text, std::string_view noun)
   return numbers;
 }
 
-// For a verdict without evidence: the last event before it, and the last ones of whom it names.
+// For a verdict without evidence, finds the preceding event, and the last events of the nodes and clients in its text.
 Positions LastEventsOfNamed(const std::vector<Event>& events) {
   Positions found;
   const auto add_last = [&](const std::string& who, const std::vector<Kind>& kinds) {

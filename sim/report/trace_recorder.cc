@@ -45,7 +45,6 @@ std::string VoteText(NodeId vote) {
   return vote == NodeId() ? "no vote" : "vote for " + NodeName(vote);
 }
 
-// What has changed, in words.
 std::string Difference(const State& before, const State& now) {
   std::string text;
   const auto add = [&](bool changed, const std::string& what) {
@@ -65,7 +64,7 @@ std::string Difference(const State& before, const State& now) {
   return text;
 }
 
-// Without its outcome, which is told apart: an operation under way is not of unknown outcome yet.
+// Omits an unknown outcome: outcomes are recorded separately, and an operation in flight has none yet.
 std::string InWords(const history::Operation& record) {
   constexpr std::string_view kSuffix = " (unknown)";
   std::string text = history::Describe(record);
@@ -79,7 +78,7 @@ Event CrashEvent(const SimNode& node, const char* what, std::string text) {
   return {.kind = Kind::kCrash, .what = what, .node = node.id(), .text = std::move(text)};
 }
 
-// Says of a message that reaches `target` why it should not have; of any other nothing.
+// Explains why the message should not have reached `target`. Returns "" for a correctly addressed message.
 std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId target) {
   if (message.cluster != cluster) {
     return ", which is another cluster's";
@@ -98,8 +97,8 @@ void TraceRecorder::Tell(Event event) {
   trace_.Tell(event);
 }
 
-// The judge executes entries while it checks a node's effects, after this has seen them. So they are
-// recorded before the next event, or when the node has rested.
+// The Judge executes entries while it checks a node's effects, after the recorder has seen those. So executions are
+// recorded before the next event, or at the end of the step.
 void TraceRecorder::RecordExecutions() {
   if (judge_ == nullptr) {
     return;
@@ -171,7 +170,7 @@ void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects)
     TellWrite(node, *effects.write);
   }
   TellState(node, StateOf(machine.replica()));
-  // Last, so that who looks at the moment of a notice sees what the node has become.
+  // Notices come last, so that the report shows the node's new state at each of them.
   for (const raft::Event& event : effects.events) {
     Tell({.kind = Kind::kNotice,
           .what = sim::Name(event.kind),
@@ -192,7 +191,7 @@ void TraceRecorder::RequestArrives(const SimNode& node, const Request& request) 
   }
 }
 
-// Before the oracles judge the reply, so that the trace of a violation holds it.
+// Runs before the checkers see the reply, so that the trace of a violation includes it.
 void TraceRecorder::Answers(const SimNode& node, const Reply& reply) {
   if (!on()) {
     return;
@@ -250,7 +249,7 @@ void TraceRecorder::TellWrite(NodeId node, const raft::Write& write) {
 }
 
 void TraceRecorder::TellState(NodeId node, const State& state) {
-  // What a node that starts is, is told in full.
+  // The first state of a process is recorded in full.
   constexpr State kNothing{.role = raft::Role{0}};
   std::optional<State>& told = At(node).told;
   if (told == state) {
@@ -293,7 +292,7 @@ void TraceRecorder::StateStored(const SimNode& node, const StateWork& work,
   }
 }
 
-// A checkpoint, or the last part of a snapshot, which installs it.
+// Records a checkpoint, or the last chunk of a snapshot, which installs it.
 void TraceRecorder::TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb) {
   if (!on() || !work.summary.has_value()) {
     return;

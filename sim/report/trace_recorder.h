@@ -1,5 +1,5 @@
-// Makes events of what the world, its nodes, its network and its clients do. Each function is
-// called where the fact happens and changes nothing. Frequent ones return early if nobody listens.
+// Records the actions of nodes, the network and clients as trace events. Recording never affects the run. Frequent
+// callbacks return early while tracing is off.
 
 #ifndef LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
 #define LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
@@ -29,11 +29,11 @@ class Judge;
 
 namespace lockstep::sim::story {
 
-// What the events of one call have in common.
+// The fields that the events of one call share.
 struct Call {
   std::uint64_t number = 0;               // from TraceRecorder::NextCall()
   std::optional<std::uint64_t> client{};  // none: an operator
-  NodeId node{};                          // that is called; 0: any
+  NodeId node{};                          // the target, or 0 for any
 };
 
 // One request of a client's operation.
@@ -48,13 +48,13 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   TraceRecorder(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
       : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
 
-  // Where it finds the committed data and the counts of the verdict. REQUIRES: both outlive all events.
+  // Sets the sources of the committed data and of the verdict's counts. REQUIRES: both outlive all events.
   void Follow(const Judge& judge, const OperationCounts& operations) {
     judge_ = &judge;
     operations_ = &operations;
   }
 
-  // For events that others put into words. Nothing is recorded after the verdict.
+  // Whether Record() has an effect. Check it before formatting an event. Nothing is recorded after the verdict.
   bool on() const { return trace_.on() && !has_verdict_; }
   void Tell(Event event);
   std::size_t node_count() const { return nodes_.size(); }
@@ -98,7 +98,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
 
   // ---- Calls outside the history, and notes
 
-  // The number of the next call or note, from 1. It does not depend on whether anybody listens.
+  // Returns the number of the next call or note, from 1. The numbers do not depend on whether tracing is on.
   std::uint64_t NextCall() { return ++calls_; }
   // REQUIRES, for these two: on(). `action` names the kind of call; `result` may be empty.
   void Called(const Call& call, const std::string& action, const std::string& text);
@@ -117,7 +117,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
     bool runs = false;
     bool paused = false;
     std::optional<State> told;
-    std::map<RequestId, std::string> serving;  // in words
+    std::map<RequestId, std::string> serving;  // descriptions of pending requests
   };
 
   // Records what the entries that were committed since the last call did to the data.

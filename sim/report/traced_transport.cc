@@ -47,7 +47,7 @@ std::string TakeHeader(protobuf::Message& message) {
   return revision.empty() || revision == "0" ? "" : " at revision " + revision;
 }
 
-// Takes the serialized transaction out of a message of Kv.Execute, and returns it in words.
+// Removes the serialized transaction from a message of Kv.Execute, and returns it as text.
 template <class Execute, class Txn>
 std::string TakeTransaction(protobuf::Message& message) {
   auto* const execute = dynamic_cast<Execute*>(&message);
@@ -117,7 +117,7 @@ class TracedMethod {
   const std::string path_;
 };
 
-// Who listens at `address`, or else whose client port it is by default; 0 if nobody's.
+// Returns the node that listens at `address`, or else the one whose default client address it is, or else 0.
 NodeId NodeAt(const RpcNetwork& network, const std::string& address, std::size_t nodes) {
   if (const RpcPort* const port = network.PortAt(address)) {
     return port->machine();
@@ -150,7 +150,7 @@ void RecordIfKilled(story::TraceRecorder& story, const Process& process, const s
   }
 }
 
-// Takes its numbers whether or not anybody listens, so that those of other calls do not depend on that.
+// Allocates event numbers even while tracing is off, so that the numbers of other calls stay the same.
 class TracedTransport::Stream final : public net::CallStream {
  public:
   Stream(const TracedTransport& transport, const story::Call& call, std::string_view method,
@@ -170,7 +170,7 @@ class TracedTransport::Stream final : public net::CallStream {
       return;
     }
     RecordIfKilled(story_, process_, call_);
-    // A violation that unwinds the task is not the caller's doing.
+    // If a violation unwinds the task, the caller has not closed the stream.
     if (process_.alive() && std::uncaught_exceptions() == 0) {
       story_.CallEnded(call_,
                        numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,

@@ -1,5 +1,5 @@
-// The gRPC calls of a simulated process, as events of the trace: a call and its end for each, and a
-// note for each message on a stream.
+// Records the gRPC calls of a simulated process in the trace: the start and end of each call, and a note for each
+// message on a stream.
 
 #ifndef LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_
 #define LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_
@@ -21,17 +21,17 @@
 
 namespace lockstep::sim {
 
-// On one line.
+// Both format a message on one line.
 std::string ToText(const google::protobuf::Message& message);
 
 std::string ResponseText(std::string_view method, std::string_view response);
 
-// For a task that is unwound in the middle of `call`: ends the call if its process was killed.
+// Records the end of `call` if its process was killed. Call it when a task unwinds in the middle of the call.
 void RecordIfKilled(story::TraceRecorder& story, const Process& process, const story::Call& call);
 
 class TracedTransport final : public net::StreamingTransport {
  public:
-  // REQUIRES: everything named outlives this and its streams.
+  // REQUIRES: `network`, `process` and `recorder` outlive this and its streams.
   TracedTransport(RpcNetwork& network, Process& process, const Caller& caller,
                   story::TraceRecorder& story)
       : network_(network),
@@ -52,8 +52,7 @@ class TracedTransport final : public net::StreamingTransport {
     return transport_.LookUp(service, domain, timeout);
   }
 
-  // The call that has returned or was read from last. Of a stream, also its first request and its
-  // latest response.
+  // Returns the call that last returned or was read from. For a stream, adds its first request and latest response.
   std::vector<Evidence> LastCall() const;
 
   // Added to each call.

@@ -167,7 +167,7 @@ std::string Words(const kv::GrantLease& grant) {
          " s";
 }
 
-// Without hashes and digests.
+// Omits hashes and digests.
 std::string Words(const kv::AuthChange& change) {
   return std::string(kv::NameOf(change.action)) + (change.user.empty() ? "" : " " + change.user) +
          (change.role.empty() ? "" : " " + change.role);

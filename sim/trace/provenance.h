@@ -1,4 +1,4 @@
-// Where a run comes from, so that a report of it can be passed on and replayed.
+// Records the source of a run, so that the reader of a report can replay it.
 
 #ifndef LOCKSTEP_SIM_TRACE_PROVENANCE_H_
 #define LOCKSTEP_SIM_TRACE_PROVENANCE_H_
@@ -9,9 +9,9 @@
 
 namespace lockstep::sim {
 
-// What is empty is left out of a report.
+// Reports omit empty fields.
 struct Provenance {
-  // The seed that the plan was drawn from. Not Plan::seed, which shrinking changes.
+  // The seed that generated the plan. It may differ from Plan::seed, which shrinking changes.
   std::optional<std::uint64_t> seed{};
   std::string version{};
   std::string command{};  // replays this run

@@ -1,4 +1,4 @@
-// Adds Raft's messages and state to a trace. Of a payload it adds only the size: index and term fix the
+// Hashes Raft's messages and state into a trace. A payload contributes only its size: index and term determine the
 // content, since Log Matching is checked.
 
 #ifndef LOCKSTEP_SIM_TRACE_TRACE_SINK_H_

@@ -1,4 +1,4 @@
-// Text of an application's, as it may stand in a line of a report or of a command.
+// Escapes an application's text for a line of a report or for a command line.
 
 #ifndef LOCKSTEP_SIM_TRACE_USER_TEXT_H_
 #define LOCKSTEP_SIM_TRACE_USER_TEXT_H_
@@ -8,11 +8,11 @@
 
 namespace lockstep::sim {
 
-// On one line: control characters are escaped.
+// Escapes control characters, so that the result is one line.
 std::string Printable(std::string_view text);
-// Any bytes in double quotes, as C would write them. A long value is abbreviated.
+// Returns `bytes` as a C string literal. A long value is truncated.
 std::string Quoted(std::string_view bytes);
-// As one word of a POSIX shell.
+// Quotes `text` as one word of a POSIX shell.
 std::string ShellWord(std::string_view text);
 
 }  // namespace lockstep::sim

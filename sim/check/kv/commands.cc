@@ -43,7 +43,7 @@ class CommandChecker : public Checker {
     if (error == nullptr && RaftOf(node).role() == Role::kFollower) {
       context_.probes.Count(Probe::kCommandForwarded);
     }
-    // A denial needs no entry, and is checked by the user who gets it. A range may hold the key that alter-memory adds.
+    // A denial needs no entry, and the workloads check it. A range may hold the key that alter-memory adds.
     if ((error != nullptr && *error >= kv::CommandError::kNoCredentials) ||
         judge_.HasSeenAlteredData()) {
       return;

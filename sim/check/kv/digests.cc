@@ -15,7 +15,7 @@ bool NamesDispute(const raft::Message& message) {
   return append != nullptr && append->disputed != Index();
 }
 
-// Whether a leader hears of another digest than its current one, and no majority does without either.
+// Whether the message reports a digest that differs from the leader's current one, and every majority needs both nodes.
 bool ShowsDispute(const Replica& replica, const ReplicaConfig& config,
                   const raft::Message& message) {
   const raft::Node& node = replica.node();
@@ -66,11 +66,11 @@ class MismatchChecker : public Checker {
   }
 };
 
-// Of the latest indexes so many must be remembered.
+// A leader must keep at least this many of the latest digests.
 constexpr std::size_t kRemembered = 6;
 
-// A leader tells its followers the latest digest that a quorum has reported, and that digests differ
-// where none has a quorum (core/replica/digest_watch.h). An idle follower reports its current digest.
+// A leader sends its followers the latest digest that a quorum has reported, and reports a mismatch if no digest has a
+// quorum (core/replica/digest_watch.h). An idle follower reports its current digest.
 class DigestChecker : public Checker {
  public:
   using Checker::Checker;
@@ -80,7 +80,7 @@ class DigestChecker : public Checker {
     idle_ = {};
   }
 
-  // A slice of applying may follow the message, and is too late for it.
+  // Entries that the same step applies after the message do not count for it.
   void MessageArrives(const SimNode& node, const raft::Message&) override {
     applied_before_ = node.replica().machine().applied_index();
   }
@@ -164,7 +164,7 @@ class DigestChecker : public Checker {
   }
 
  private:
-  // Whether the leader surely remembers a digest of its own of that index.
+  // Whether the leader must still have its own digest for `index`.
   bool HasOwn(const SimNode& node, Index index) const {
     const std::uint64_t interval = node.config().digest_interval;
     const Index applied = node.replica().machine().applied_index();
@@ -177,10 +177,10 @@ class DigestChecker : public Checker {
   struct State {
     std::map<Index, std::map<NodeId, std::uint64_t>> reports;
     std::map<Index, std::uint64_t> own;
-    Index agreed;  // if all digests are equal
+    Index agreed;  // valid if all digests are equal
   };
 
-  // As of the last message.
+  // The applied index as of the last message, and how long it has been unchanged.
   struct Idle {
     Index at;
     Instant since;

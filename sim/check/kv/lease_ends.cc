@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::int64_t kMillion = 1'000'000;
 
-// By how much a clock that keeps the bound may be wrong after `span`.
+// Returns the maximum error after `span` of a clock that keeps the drift bound.
 Duration Error(Duration span, std::int64_t drift_ppm) {
   return {(span.ns / kMillion + 1) * drift_ppm};
 }
@@ -76,7 +76,7 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
     if (clocks.TimeGoesOn()) {
       delays.push_back(std::max(lived, promised) - promised);
     }
-    // The entry before has not ended it.
+    // The lease has survived the previous entry.
     const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
     if (clocks.TimeGoesOn() && overdue - Error(overdue, drift_ppm) > promised) {
       throw Violation("lease-expiry",

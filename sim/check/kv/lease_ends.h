@@ -1,8 +1,8 @@
-// Leases of clients end when they should, in true time: none before its time to live has passed since
-// it was granted or renewed, also if leaders have changed; and each with the first entry that a leader
-// adds once that has passed, not counting the time from one leader's last entry to the next leader's
-// first. That leaders add an entry every second is for sessions.cc to check. Judged as long as all clocks
-// keep the bound, and what is late only as long as none was set back.
+// Checks the expiry of client leases in true time. No lease expires before its TTL has passed since its grant or
+// renewal, even across leader changes. Each expires with the first entry that a leader appends after that, not counting
+// the gap between one leader's last entry and the next leader's first. The checks need all clocks to keep their drift
+// bound; the check for lateness also needs that no clock has stepped back. sessions.cc checks that leaders append an
+// entry every second.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_
 #define LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_
@@ -29,19 +29,18 @@ LeaseId LeaseOf(const Reference::Expiry& expiry, const Reference& reference,
 
 class LeaseEnds {
  public:
-  // A node has written this entry. The first to do so is the leader that has made it.
+  // Records when the entry was first written, which is by the leader that created it.
   void Wrote(const raft::Entry& entry, SimTime now) {
     written_.try_emplace({entry.index, entry.term}, now);
   }
 
-  // Whether a lease has ended since the last call of one of the others.
+  // Whether a lease has expired since the last call of Committed() or Skip().
   bool HasNew(const Reference& reference) const { return looked_at_ < reference.expiries().size(); }
-  // `reference` has executed more of `log`. Throws Violation if a lease has ended too early or too late
-  // for clocks that keep their bound. Returns how long after its time each has ended, in true time,
-  // unless a clock was set back.
+  // Checks the new expiries of `reference`, which has executed `log`. Throws Violation if one is too early or too late.
+  // Returns the delay of each past its TTL in true time, or nothing if a clock has stepped back.
   std::vector<Duration> Committed(const Reference& reference, const CanonicalLog& log,
                                   const ClockBounds& clocks);
-  // The same, without a judgement.
+  // Skips the new expiries without checking them.
   void Pass(const Reference& reference) { looked_at_ = reference.expiries().size(); }
 
  private:
@@ -50,7 +49,7 @@ class LeaseEnds {
   Duration TimeLed(Index first, Index last, const CanonicalLog& log) const;
 
   std::map<std::pair<Index, Term>, SimTime> written_;
-  std::size_t looked_at_ = 0;  // of the reference's expiries
+  std::size_t looked_at_ = 0;  // a position in Reference::expiries()
 };
 
 }  // namespace lockstep::sim

@@ -18,7 +18,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Those that the ranges of either branch name.
+// Appends the revisions that the ranges of either branch read.
 void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& revisions) {
   for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
     for (const kv::Operation& operation : *branch) {
@@ -31,7 +31,7 @@ void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& rev
   }
 }
 
-// What distinguishes `range` from `other`: its first different key, or else its counts.
+// Describes the first key of `range` that differs from `other`, or else its counts.
 std::string RangeDistinction(const kv::RangeResult& range, const kv::RangeResult& other) {
   const auto found =
       std::mismatch(range.found.begin(), range.found.end(), other.found.begin(), other.found.end())
@@ -99,7 +99,7 @@ class ReadChecker : public Checker {
     if (const auto* result = std::get_if<ReadResult>(&reply.result)) {
       CheckRevision(node, asked, *result);
       CheckData(node, asked.read, *result);
-      // After several inputs the node's state need not be that of the response any more.
+      // After a batch of inputs, the node's state may be newer than the response.
       if (!is_batch_ && !node.has_altered_data()) {
         CheckRest(node, asked.read, *result);
       }
@@ -232,7 +232,7 @@ class ReadChecker : public Checker {
 
   // The Judge compares the node's leases and sessions with the model's.
   void CheckRest(const SimNode& node, const Read& read, const ReadResult& result) const {
-    // A new field of ReadResult must be checked in this file. `auth` is checked by the users.
+    // A new field of ReadResult must be checked in this file. The workloads check `auth`.
     const auto& [revision, keys, path, sessions, range, transaction, leases, now, auth] = result;
     const kv::Machine& machine = node.replica().machine();
     const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
@@ -268,7 +268,7 @@ class ReadChecker : public Checker {
     }
   }
 
-  // A node may know less than what is committed, and never more. Denials are checked by the users who get them.
+  // A node may lag behind the committed state, but is never ahead of it. The workloads check permission denials.
   void CheckError(const SimNode& node, const Asked& asked, kv::CommandError error) const {
     const ModelStore& store = reference().store();
     std::vector<Revision> wanted;
@@ -299,7 +299,7 @@ class ReadChecker : public Checker {
 
   std::map<RequestId, Asked> reads_;
   bool is_batch_ = false;
-  raft::LogPosition last_;  // of the log, before the step
+  raft::LogPosition last_;  // the end of the log before the step
   Instant appended_;
 };
 
@@ -334,7 +334,7 @@ class ReplayChecker : public Checker {
   }
 
  private:
-  Index highest_;  // that any of its processes has applied
+  Index highest_;  // the highest index that any process of the node has applied
 };
 
 // A leader confirms a read only by a majority's responses to heartbeats that it sent after the read arrived (§6.4). The
@@ -396,7 +396,7 @@ class ReadQuorumChecker : public Checker {
     std::map<RequestId, Arrival> reads = {};
   };
 
-  // Forgets an earlier term.
+  // Also discards the state of an earlier term.
   bool Leads(const SimNode& node) {
     if (state_.term != RaftOf(node).current_term()) {
       state_ = {.term = RaftOf(node).current_term()};

@@ -1,4 +1,4 @@
-// Refusals of reads and commands.
+// Checks the refusals of reads and commands.
 
 #include <algorithm>
 #include <cstdint>
@@ -17,7 +17,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Of what Limits bound, the most that a request has.
+// Measures a request in each dimension that Limits bounds.
 struct Extent {
   void Key(const std::string& key, std::uint64_t allowance = 0) {
     key_bytes = std::max(key_bytes, key.size() - std::min<std::uint64_t>(key.size(), allowance));
@@ -100,7 +100,7 @@ bool IsInvalid(const Request& request, const Limits& limits) {
          extent.bytes > limits.request_bytes_max;
 }
 
-// Without the fields that only save work, and that a member omits in an older cluster.
+// Ignores the fields that are only optimizations, which a member omits at an older cluster version.
 std::uint32_t VersionNeededBy(kv::Command command) {
   if (auto* open = std::get_if<kv::OpenSession>(&command)) {
     open->owner.clear();
@@ -116,8 +116,8 @@ std::uint32_t VersionNeededBy(kv::Command command) {
   return kv::VersionOf(command);
 }
 
-// Whether it is for another state machine than the node's, or may change the rows of that. Users judge the refusals
-// of writes to their own keys.
+// Whether the request is for a state machine that the node does not host, or may change the rows of the hosted one. The
+// workloads check the refusals of writes to their own keys.
 bool MayConflict(const Request& request, const StateMachineType* type) {
   const auto is_foreign = [type](const std::optional<kv::Invocation>& invocation) {
     return invocation.has_value() && (type == nullptr || type->name != invocation->machine);
@@ -150,8 +150,8 @@ std::uint64_t UncommittedBytes(const SimNode& node) {
   return bytes;
 }
 
-// Every refusal has a true reason, which held at some step while the request waited; and what is beyond
-// the node's limits is refused. Changes of members and of the leader: membership/changes.cc.
+// Every refusal has a reason that held at some step while the request waited, and a request beyond the node's limits is
+// refused. membership/changes.cc covers membership changes and leadership transfers.
 class RefusalChecker : public Checker {
  public:
   using Checker::Checker;
@@ -200,7 +200,7 @@ class RefusalChecker : public Checker {
         kind == RefusalKind::kNotLeader
             ? std::max(state_.followed, state_.transferred) >= arrival.step
         : kind == RefusalKind::kInvalid
-            ? true  // the member that has forwarded it judges that
+            ? true  // checked at the forwarding member
             : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
                   LeaderHasReason(node, command.value(), credentials, kind, arrival);
     if (!is_true) {
@@ -251,7 +251,7 @@ class RefusalChecker : public Checker {
     if (refusal == nullptr) {
       return;
     }
-    // A new field of Refusal must be judged here.
+    // A new field of Refusal must be checked here.
     const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large, is_disk_stalled] =
         *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
@@ -281,7 +281,7 @@ class RefusalChecker : public Checker {
   // The node's state when a request or a forwarded command arrived.
   struct Arrival {
     std::uint64_t step = 0;
-    std::uint32_t version = 0;  // of the cluster, as applied
+    std::uint32_t version = 0;  // the applied cluster version
     std::uint64_t uncommitted_bytes = 0;
   };
   struct Pending {
@@ -289,7 +289,7 @@ class RefusalChecker : public Checker {
     Arrival arrival;
     Instant arrived;
     bool is_invalid = false;
-    bool finds_no_room = false;  // or no time
+    bool finds_no_room = false;  // the queue was full, or the deadline had passed
   };
   struct State {
     std::map<RequestId, Pending> pending;
@@ -300,7 +300,7 @@ class RefusalChecker : public Checker {
     NodeId leader;
     bool transfers = false;
     bool is_short = false;
-    // The last step in which each was so.
+    // The last step in which each condition held.
     std::uint64_t followed = 0;
     std::uint64_t leader_changed = 0;  // or none was known
     std::uint64_t transferred = 0;

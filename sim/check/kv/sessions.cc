@@ -1,7 +1,6 @@
-// Sessions live for as long as they were promised, in true time: the cluster's time, which ends
-// them, runs no faster than clocks do, also from one leader to the next; and while nothing is
-// written, a leader writes one or two entries a second as long as a session or lease exists, one
-// when it is due to expire, and no others. Judged as long as all clocks keep the bound.
+// Checks that sessions last for their TTL in true time. Cluster time, which expires them, runs no faster than the
+// clocks, even across leader changes. An idle leader appends one or two entries a second while a session or lease
+// exists, one at each expiry, and no others. The checks apply while all clocks keep their drift bound.
 
 #include <algorithm>
 #include <cstdint>
@@ -17,13 +16,13 @@ namespace {
 constexpr std::int64_t kMillion = 1'000'000;
 constexpr Duration kNothingEnds = Seconds(1'000'000);
 
-// The most that a clock which keeps the bound shows after `span` of true time.
+// Returns the highest reading, after `span_ns` of true time, of a clock that keeps the drift bound.
 std::uint64_t MostShown(std::int64_t span_ns, std::int64_t drift_ppm) {
   return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
 }
 
-// Until the first session, lease or token ends, in cluster time from the last entry that was applied. While
-// compacted history is forgotten, entries are due all the time.
+// Returns the cluster time from the last applied entry until the next session, lease or token expires. Returns zero
+// while compacted history is being deleted, which needs entries continuously.
 Duration UntilFirstEnd(const kv::Machine& machine) {
   if (machine.store().history().is_sweeping()) {
     return {};
@@ -42,14 +41,14 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
   return left;
 }
 
-// How long a leader may write nothing: an election loses that time (docs/reference/etcd-compatibility.md).
+// Returns how long a leader may append nothing. An election loses that time (docs/reference/etcd-compatibility.md).
 Duration SilenceMax(const kv::Machine& machine) {
   const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
                           !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
   return needs_time ? Seconds(1) : kNothingEnds;
 }
 
-// What a leader writes so that time passes: a command that does nothing.
+// Whether the entry is the empty command with which a leader advances the cluster time.
 bool OnlyTellsTime(const raft::Entry& entry) {
   constexpr std::size_t kShort = 16;
   return entry.kind == raft::EntryKind::kCommand && entry.payload.size() < kShort &&
@@ -66,7 +65,7 @@ class ClusterTimeChecker : public Checker {
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (node.LocalTime() < raft.now()) {
-      stepped_back_in_ = raft.current_term();  // it measures too little, or too much
+      stepped_back_in_ = raft.current_term();  // its time measurements are wrong
     }
     if (raft.role() == Role::kLeader && !node.has_foreign_identity() &&
         judge_.clocks().LeasesHold() && stepped_back_in_ != raft.current_term()) {
@@ -111,7 +110,7 @@ class ClusterTimeChecker : public Checker {
     if (node.now() < *due_) {
       return;
     }
-    // A process that was paused may be told of the time after other things.
+    // After a pause, a process may handle other inputs before its timer.
     overdue_ = std::min(overdue_, node.now());
     if (node.now() > overdue_ + raft.config().election_timeout) {
       Fail("lease-expiry", node, "led and appended nothing for ",
@@ -120,7 +119,7 @@ class ClusterTimeChecker : public Checker {
     }
   }
 
-  // REQUIRES: none of them is applied.
+  // REQUIRES: none of the new entries is applied.
   void CheckNewEntries(const SimNode& node) const {
     const raft::Log& log = RaftOf(node).log();
     const kv::Machine& machine = node.replica().machine();
@@ -140,10 +139,10 @@ class ClusterTimeChecker : public Checker {
   Term term_;
   Term stepped_back_in_;
   Index applied_;
-  Index last_;                  // of the log
+  Index last_;                  // the log's last index
   SimTime silent_;              // since then the log is unchanged, and all of it is applied
-  std::optional<SimTime> due_;  // the next entry
-  SimTime overdue_;             // since it was seen to be
+  std::optional<SimTime> due_;  // the deadline for the next entry
+  SimTime overdue_;             // the first step after due_
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Watches and their events in words, for the trace and for the verdicts of all oracles of watches.
+// Describes watches and their events, for the trace and for the texts of violations.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_
 #define LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_
@@ -23,7 +23,7 @@ inline Evidence WatchEvidence(NodeId node, WatchStreamId stream, WatchId watch) 
   return {.kind = Evidence::Kind::kWatch, .node = node, .operation = stream.value, .watch = watch};
 }
 
-// What identifies an event of a watch.
+// Identifies a watch event.
 struct KeyChange {
   bool is_delete = false;
   std::string key;
@@ -43,8 +43,8 @@ struct WatchMismatch {
   std::vector<Evidence> evidence;  // the revisions of both sides
 };
 
-// How the `observed` event of a watch differs from the `expected` one. The watch was due the events
-// from revision `next` on. REQUIRES: at least one of the two is set.
+// Describes how the `observed` event differs from the `expected` one, for a watch whose next revision was `next`.
+// REQUIRES: at least one of the two events is set.
 WatchMismatch Mismatch(const std::optional<KeyChange>& expected,
                        const std::optional<KeyChange>& observed, Revision next);
 

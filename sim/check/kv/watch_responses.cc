@@ -34,7 +34,7 @@ std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& asked, Revi
   return changes;
 }
 
-// Such denials are judged by the users who get them (sim/workload/scripts/auth_scripts.cc).
+// The workloads check such denials (sim/workload/scripts/auth_scripts.cc).
 bool MayBeDenied(const CreateWatch& asked) {
   const kv::Credentials& sender = asked.credentials;
   return sender != kv::Credentials::Member() &&
@@ -54,7 +54,7 @@ Violation WrongWatch(Property property, NodeId node, WatchStreamId stream, Watch
                    std::move(evidence));
 }
 
-// What is to be said of a change, with what was there before if that is known.
+// Returns the expected event for `change`.
 WatchEvent EventOf(const ModelStore::Change& change, bool with_previous, const ModelStore& store) {
   WatchEvent event;
   event.is_delete = !change.made.has_value();
@@ -82,7 +82,7 @@ struct WatchResponseChecker::Answer {
                   std::vector<Evidence> evidence = {}) const {
     return WrongWatch(property, node, stream, watch, text, std::move(evidence));
   }
-  // Of a response that belongs to no watch.
+  // Builds the violation for a response that belongs to no watch.
   Violation Wrong(Property property, const std::string& text) const {
     return Violation(property,
                      absl::StrCat("on node ", node.value, ", ", StreamName(stream), " ", text));
@@ -93,7 +93,7 @@ struct WatchResponseChecker::Answer {
                                       ", but the last committed one is " + At(store.revision()));
     }
   }
-  // The watch has got all events up to the revision of a progress notification.
+  // Checks that the watch has received all events up to the revision of a progress notification.
   void CheckProgress(WatchId id, const Watch& watch, Revision revision) const {
     const auto due = ChangesFor(watch.asked, watch.told, revision, store);
     if (!due.empty()) {
@@ -118,7 +118,7 @@ void WatchResponseChecker::Answered(NodeId node, const WatchResponse& answer, Re
                                     const ModelStore& store) {
   const auto stream = streams_.find(answer.stream);
   if (stream == streams_.end()) {
-    return;  // it has ended since
+    return;  // the stream has closed
   }
   stream->second.sent_bytes += answer.bytes;
   const Answer context{node, answer.stream, compacted, store};
@@ -142,7 +142,7 @@ void WatchResponseChecker::CheckResumable(NodeId node, Revision compacted,
                                           const ModelStore& store) const {
   for (const auto& [number, stream] : streams_) {
     for (const auto& [id, watch] : stream.watches) {
-      // One that has just asked for compacted history is about to be canceled.
+      // A new watch that starts in compacted history is about to be canceled.
       const bool may_be_new = watch.heard.Next() == watch.asked.start;
       if (watch.asked.tells_progress && !watch.is_forgotten && !may_be_new &&
           watch.heard.Next() < compacted &&

@@ -1,5 +1,5 @@
-// What those who watch are told (core/watch.h): each change of their keys once, in order, revisions as a
-// whole, and nothing left out up to any revision that was named.
+// Checks watch responses (core/watch.h). A watch gets each change of its keys once, in order, in whole revisions, and
+// without gaps up to any revision that a response reports.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_RESPONSES_H_
 #define LOCKSTEP_SIM_CHECK_KV_WATCH_RESPONSES_H_
@@ -17,12 +17,11 @@ namespace lockstep::sim {
 // Checks one node.
 class WatchResponseChecker {
  public:
-  // The node gets a request; a stream ends there.
   void Asked(WatchStreamId stream, const WatchRequest& request);
   void Ended(WatchStreamId stream) { streams_.erase(stream); }
 
-  // The node, which keeps the history from `compacted` on, gives this answer. `store` has all that is
-  // committed. Throws Violation if that is not what it should say.
+  // Throws Violation if the response is wrong. The node has the history from `compacted` on, and `store` has all
+  // committed changes.
   void Answered(NodeId node, const WatchResponse& answer, Revision compacted,
                 const ModelStore& store);
 
@@ -37,9 +36,9 @@ class WatchResponseChecker {
  private:
   struct Watch {
     CreateWatch asked;
-    Revision told;              // all changes up to this one
-    Revision heard;             // of its last event or progress notification
-    bool is_forgotten = false;  // nothing more is said of it
+    Revision told;              // all changes up to this revision were sent
+    Revision heard;             // the revision of the last event or progress notification
+    bool is_forgotten = false;  // canceled by a compaction
     bool keeps_up = false;
   };
   struct Stream {

@@ -1,4 +1,4 @@
-// Watches, as a node serves them.
+// Checks how a node serves watches.
 
 #include <cstdint>
 #include <map>

@@ -1,4 +1,4 @@
-// A node does no work that nobody has asked for.
+// Checks that a node does no unrequested work.
 
 #include <algorithm>
 #include <cstdint>

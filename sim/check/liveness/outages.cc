@@ -100,7 +100,7 @@ class OutageChecker : public Checker {
     Duration leaderless = {};
     Duration stalled = {};
     bool is_writing = false;
-    std::set<std::string> events = {};  // of its warnings
+    std::set<std::string> events = {};  // the warnings that were logged
   };
 
   State state_;

@@ -1,4 +1,4 @@
-// Bounds of memory and of work.
+// Checks the bounds on memory and work.
 
 #include <algorithm>
 #include <cstdint>
@@ -25,8 +25,7 @@ void Bound(const SimNode& node, const char* what, std::uint64_t size, std::uint6
   }
 }
 
-// What the leader has appended in its term and not committed. A command of any size is admitted if
-// it is the only one.
+// Bounds the uncommitted commands of the leader's term. A single command may have any size.
 void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t bytes_max) {
   std::uint64_t bytes = 0;
   std::uint64_t commands = 0;
@@ -56,9 +55,9 @@ Index LowestMatchIndex(const raft::Node& raft) {
   return lowest;
 }
 
-// What the checkpoint covers is only kept for followers: for those that lag, and for those that are sent a
-// snapshot. A leader removes it at its first timer after they have caught up. `match_at_timer` is LowestMatchIndex()
-// when the timer expired, or nullopt after any other input.
+// Entries that the checkpoint covers are kept only for followers that lag or are receiving a snapshot. A leader removes
+// them at its first timer after these have caught up. `match_at_timer` is LowestMatchIndex() when the timer expired, or
+// nullopt after any other input.
 void CheckCovered(const SimNode& node, Index checkpoint, std::optional<Index> match_at_timer) {
   const raft::Node& raft = RaftOf(node);
   const raft::Config& config = raft.config();
@@ -85,7 +84,7 @@ void CheckCovered(const SimNode& node, Index checkpoint, std::optional<Index> ma
   Bound(node, "bytes of log retained only for lagging followers", bytes, raft.log_bytes_max());
 }
 
-// `checkpoint` is what its state.db durably holds. While it `is_starting`, none is due.
+// `checkpoint` is the durable index of state.db. No checkpoint is due while the node `is_starting`.
 void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
   const ReplicaConfig& config = node.config();
   const Replica& replica = node.replica();
@@ -106,15 +105,15 @@ void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
   }
   CheckCovered(node, checkpoint, std::nullopt);
   if (is_starting || replica.machine().is_applying()) {
-    return;  // BoundedWorkChecker checks that one begins after this entry
+    return;  // BoundedWorkChecker checks that a checkpoint follows this entry
   }
   const Index applied = replica.machine().applied_index();
   Bound(node, "entries applied since its last checkpoint with no checkpoint in progress",
         applied > checkpoint ? applied.value - checkpoint.value : 0, config.checkpoint_entries);
 }
 
-// No container of a replica grows without a bound, and at rest all are back at their base, in every
-// role. What is applied and not stored is bounded too, and counts against the room on the disk.
+// Every container of a replica is bounded, and returns to its idle size at rest, in every role. Data that is applied
+// but not checkpointed is bounded too, and counts against the free disk space.
 class SizeChecker : public Checker {
  public:
   using Checker::Checker;
@@ -238,7 +237,7 @@ class SizeChecker : public Checker {
     return !node.has_foreign_identity() && !judge_.promises_are_void();
   }
 
-  // A finished compaction leaves, of earlier revisions, only values that were current at its own.
+  // Below the compaction revision, a finished compaction keeps only the versions that were current at that revision.
   void CheckHistory(const SimNode& node) {
     const kv::History& history = node.replica().machine().store().history();
     const Revision compacted = history.compacted();
@@ -263,21 +262,21 @@ class SizeChecker : public Checker {
 
   struct State {
     SimTime started;
-    SimTime busy;  // with a request, last
+    SimTime busy;  // the last time that a request was pending
     Index checkpoint;
-    Instant led = {};              // last
-    Index highest = {};            // in its log
-    std::size_t requests_max = 0;  // that waited at a time
+    Instant led = {};              // the last time as leader
+    Index highest = {};            // the highest index that the log has had
+    std::size_t requests_max = 0;  // the peak of pending requests
     std::set<WatchStreamId> watch_streams = {};
-    Revision compacted = {};  // that was checked last
+    Revision compacted = {};  // the last compaction that was checked
     Index match_before_input = {};
   };
 
   State state_;
 };
 
-// The large lists that a client has not taken stay within its share, but for one of any size. A read may double after
-// its admission. Of all clients together, only one list is beyond exclusive_read_bytes.
+// A client's unread large lists stay within its share, except for one of any size. A read may double after its
+// admission. Across all clients, at most one list exceeds exclusive_read_bytes.
 class UnreadListChecker : public Checker {
  public:
   using Checker::Checker;
@@ -321,7 +320,7 @@ class UnreadListChecker : public Checker {
  private:
   struct List {
     std::uint64_t client = 0;
-    std::uint64_t bytes = 0;  // once it is answered
+    std::uint64_t bytes = 0;  // 0 until the response
   };
   std::map<RequestId, List> lists_;
 };
@@ -337,7 +336,7 @@ class BoundedWorkChecker : public Checker {
     // A new kind of work must get a bound here.
     const auto [applied, read, watched, units] = effects.work;
     BoundWork(node, "applied entries and keys", applied, slice);
-    // A read may start with a slice of its own while anything is left of that of the short reads, or of the long ones.
+    // A read may start a full slice while any budget is left for its class, short reads or long reads.
     BoundWork(node, "reads and keys", read, 4 * slice - 2);
     BoundWork(node, "watch events", watched, 2 * slice);
     if (node.replica().machine().store().history().untaken_rows() >= slice) {

@@ -134,11 +134,11 @@ class BacklogChecker : public Checker {
   // Times are readings of the node's clock.
   struct State {
     Instant last_step;
-    Instant began = {};                         // the latest checkpoint, at the earliest
-    std::optional<Index> in_flight = {};        // its applied index, until the disk has stored it
+    Instant began = {};                   // a lower bound for the start of the latest checkpoint
+    std::optional<Index> in_flight = {};  // that checkpoint's index, until it is stored
     std::optional<Index> withholds_after = {};  // the durable index of a follower with a backlog
     Instant blocked_since = Instant::Never();
-    Instant due_since = Instant::Never();  // a transfer
+    Instant due_since = Instant::Never();  // a leadership transfer is due
     Instant backlog_since = Instant::Never();
     std::set<RequestId> must_refuse = {};
   };

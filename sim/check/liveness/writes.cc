@@ -57,9 +57,9 @@ class WriteTimeoutChecker : public Checker {
 
  private:
   struct State {
-    std::map<RequestId, Instant> writes;  // and their arrivals
+    std::map<RequestId, Instant> writes;  // arrival times
     Index applied;
-    Instant applied_at;  // at the earliest
+    Instant applied_at;  // a lower bound
     Instant last_step;
     bool is_progressing = false;
     bool has_changed_clock = false;
@@ -91,7 +91,7 @@ class LostWriteChecker : public Checker {
     }
   }
   void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
-  // Time that passes at once gives a write that was not sent yet no chance to time out.
+  // After a jump in time, a write that was not sent yet has had no chance to time out.
   void ClockChanged(const SimNode&) override { leadership_ = {}; }
   void Resumed(const SimNode&) override { leadership_ = {}; }
 
@@ -127,8 +127,8 @@ class LostWriteChecker : public Checker {
   Instant since_;  // the last reason to forward a write again
 };
 
-// A write that a leader has appended ends once that node has applied an entry of a later term: it is then applied, or
-// can never be committed.
+// A write that a leader has appended completes once that node has applied an entry of a later term: the write is then
+// applied, or can never be committed.
 class DeposedWriteChecker : public Checker {
  public:
   using Checker::Checker;
@@ -159,10 +159,10 @@ class DeposedWriteChecker : public Checker {
   }
 
  private:
-  // Of the last request, if it is appended immediately.
+  // The entry of the last request, if it is appended immediately.
   Bytes payload_;
   Index index_;
-  std::map<RequestId, Term> terms_;  // of the pending writes that were appended
+  std::map<RequestId, Term> terms_;  // pending writes that were appended
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Changes of the members and of the leader.
+// Checks membership changes and leadership transfers.
 
 #include <algorithm>
 #include <deque>
@@ -18,7 +18,7 @@ using raft::Membership;
 using raft::MembershipChange;
 using raft::Standing;
 
-// Once a joint configuration is left.
+// Returns the member's standing after any joint configuration.
 Standing StandingOf(const Member* member) {
   if (member != nullptr && member->voter) {
     return Standing::kVoter;
@@ -26,8 +26,7 @@ Standing StandingOf(const Member* member) {
   return member != nullptr && member->learner ? Standing::kLearner : Standing::kNone;
 }
 
-// The members as `change` asks for them, with only the standings that they end with; nullopt if that
-// makes no sense.
+// Returns the final membership that `change` requests, or nullopt if the change is invalid.
 std::optional<Membership> Asked(const Membership& from, const MembershipChange& change) {
   Membership to = from;
   std::set<NodeId> named;
@@ -93,8 +92,8 @@ std::optional<Membership> Asked(const Membership& from, const MembershipChange& 
   return to != from && raft::Validate(to).empty() ? std::optional(to) : std::nullopt;
 }
 
-// Whether `result` has the members of `asked`. Those whom a learner is to replace follow rules of
-// their own (raft::ChangeStandings()): they may leave with it, and its task may end.
+// Whether `result` has the members of `requested`. Replacements are special (raft::ChangeStandings()): a member may be
+// removed together with the learner that was to replace it, and a learner's replacement may be canceled.
 bool Matches(const Membership& before, Membership asked, Membership result) {
   std::erase_if(result.members,
                 [](const auto& each) { return StandingOf(&each.second) == Standing::kNone; });
@@ -129,8 +128,8 @@ bool HasLiveQuorum(const raft::Node& leader, const Membership& membership) {
   return 2 * live > voters;
 }
 
-// A change of members does what was asked for and nothing else, whoever asks. If a leader refuses one,
-// or a transfer of leadership, a plain model knows the reason.
+// A membership change does exactly what was requested. A leader refuses a change or a leadership transfer only for a
+// reason that the model confirms.
 class MemberChangeChecker : public Checker {
  public:
   using Checker::Checker;
@@ -152,7 +151,7 @@ class MemberChangeChecker : public Checker {
                               Pending{.request = request,
                                       .before = raft.membership(),
                                       .is_judged = raft.role() == Role::kLeader && is_alone,
-                                      // Events tell of a transfer only with the effects.
+                                      // The event of a transfer appears only with the effects.
                                       .is_busy = transfers_ || node.driver().effects_wait()});
   }
 
@@ -194,7 +193,7 @@ class MemberChangeChecker : public Checker {
 
   void Rested(const SimNode&) override {
     for (auto& [id, pending] : pending_) {
-      // Not refused at once, and not in the log: it waits for a transfer, which may fail.
+      // A request that is neither refused nor appended waits for a transfer, which may fail.
       pending.is_deferred = !pending.asked.has_value();
     }
   }
@@ -203,8 +202,8 @@ class MemberChangeChecker : public Checker {
   struct Pending {
     Request request;
     raft::MembershipAt before;
-    bool is_judged = false;  // else the node did not lead, which refusals.cc looks at
-    bool is_busy = false;    // "not now" is true
+    bool is_judged = false;  // false at a non-leader, which refusals.cc covers
+    bool is_busy = false;    // a kNotReady refusal is justified
     bool is_invalid = false;
     bool is_deferred = false;
     std::optional<Membership> asked = {};  // if the leader has appended it
@@ -297,7 +296,7 @@ class MemberChangeChecker : public Checker {
     }
   }
 
-  // Whether the denial is right, AuthChecker decides.
+  // AuthChecker checks whether the denial is correct.
   static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
     if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {
@@ -355,7 +354,7 @@ class PromotionChecker : public Checker {
   }
 
  private:
-  std::deque<std::pair<Instant, Index>> ends_;  // of the log while it leads, and since when
+  std::deque<std::pair<Instant, Index>> ends_;  // the leader's last index over time
   raft::Membership before_;
 };
 

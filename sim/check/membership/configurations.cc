@@ -1,4 +1,4 @@
-// Which configuration a node uses, and which cluster it belongs to.
+// Checks which configuration a node uses, and which cluster it belongs to.
 
 #include <optional>
 #include <set>
@@ -12,7 +12,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Of the entries up to `last`. REQUIRES: `last` is not before what is applied.
+// Checks that `used` is the last configuration up to `last`. REQUIRES: `last` is at least the applied index.
 void CheckIsLastConfiguration(const SimNode& node, const char* which,
                               const raft::MembershipAt& used, Index last) {
   const Replica& replica = node.replica();
@@ -34,8 +34,8 @@ void CheckIsLastConfiguration(const SimNode& node, const char* which,
   }
 }
 
-// A node goes by the last configuration in its log (§4.1). A leader makes an origin the cluster's only
-// after a committed proposal, and whoever has another origin is known for a stranger.
+// A node uses the last configuration in its log (§4.1). A leader sets the cluster's origin (its unique ID) only after a
+// committed proposal, and a node with another origin is recognized as foreign.
 class ConfigurationChecker : public Checker {
  public:
   using Checker::Checker;
@@ -96,7 +96,7 @@ class IdentityChecker : public Checker {
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     for (const raft::Event& event : effects.events) {
-      // A node that was removed before it had any entry cannot tell its cluster from another.
+      // A node that was removed before it had any entry cannot distinguish its cluster from another.
       if (event.kind == raft::Event::Kind::kOtherCluster && !twins_.contains(event.peer) &&
           !judge_.WasAnother() && judge_.committed_membership().Find(node.id()) != nullptr) {
         Fail("cluster-identity", node, "treats node ", event.peer,
@@ -131,7 +131,7 @@ class IdentityChecker : public Checker {
   }
 
  private:
-  std::set<NodeId> twins_;  // the members whose twins it has heard from
+  std::set<NodeId> twins_;  // senders of messages from a twin cluster
 };
 
 std::optional<server::BootstrapState> StoredBootstrap(const SimNode& node) {
@@ -140,7 +140,7 @@ std::optional<server::BootstrapState> StoredBootstrap(const SimNode& node) {
              : server::BootstrapState();
 }
 
-// A machine takes a bootstrap for decided only when all first members have stored the same proposal
+// A machine treats a bootstrap as decided only when all initial members have stored the same proposal
 // (server/node/membership/bootstrap_protocol.h).
 class BootstrapDecisionChecker : public Checker {
  public:
@@ -164,11 +164,11 @@ class BootstrapDecisionChecker : public Checker {
   }
 
  private:
-  bool is_over_ = false;  // the first decision was judged, or a machine has lost its state
+  bool is_over_ = false;  // the first decision was checked, or a machine has lost its state
 };
 
 // In a cluster without members of older releases, the first leader writes the newest cluster version before any
-// command, and within an election timeout, whoever is absent.
+// command, and within an election timeout, even if members are down.
 class VersionChecker : public Checker {
  public:
   using Checker::Checker;

@@ -104,7 +104,7 @@ void Identities::Loaded(const SimNode& node, const StoredState& stored) {
   }
 }
 
-// Machines that have lost their disks no longer count: the others may have begun again without them.
+// Machines that have lost their disks no longer count: the others may have bootstrapped again without them.
 void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beginning) {
   const raft::Member* const self = beginning.Find(node.id());
   if (self == nullptr || beginning.members.size() != Founders(settings_) ||
@@ -151,7 +151,7 @@ void Identities::Stops(const SimNode& node, bool power_cut) {
 }
 
 void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
-  // A machine whose lying disk has lost the record of its join asks again, as another one.
+  // A machine whose disk has dropped the synced record of its join joins again, as a new member.
   const auto may_have_asked_twice = [](const auto& each) {
     return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
   };
@@ -190,7 +190,7 @@ bool Identities::MayBeRefused(const SimNode& node) const {
           flags.join_replaces.value > Founders(settings_));
 }
 
-// The join record and the bootstrap state can be rebuilt, or done without.
+// A corrupt join record or bootstrap state is no reason to give up: each can be rebuilt or ignored.
 void Identities::GivenUp(const SimNode& node) {
   const Disk& disk = node.disk();
   if (node.has_started() && !node.repairs() && !node.has_foreign_identity() &&

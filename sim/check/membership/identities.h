@@ -1,6 +1,6 @@
-// Who the machines become when they start:
-//   - the first members agree on one cluster and one first configuration;
-//   - a machine that is added gets one ID, and keeps its incarnation;
+// Checks the identities with which machines start:
+//   - the initial members agree on one cluster and one initial configuration;
+//   - a machine that is added gets one ID, and keeps its incarnation (the random ID of its files);
 //   - a repair keeps the corrupt files, and gives the node a new ID and a new incarnation;
 //   - a machine is refused only for a reason, and one with intact data is not given up.
 
@@ -22,13 +22,13 @@ namespace lockstep::sim {
 
 class Disk;
 
-// Listens to all machines, before the oracles that take their IDs for granted.
+// Listens to all machines, before the checkers that rely on their IDs.
 class Identities final : public NodeListener {
  public:
   // REQUIRES: both outlive this.
   Identities(const Settings& settings, const Judge& judge);
 
-  // `machine` is about to ask for an ID, or to be added: it is to get `id`.
+  // Records that `machine`, which is about to join or be added, must get `id`.
   void Expect(NodeId machine, NodeId id);
 
   void Identified(const SimNode& node, const server::Settings& server) override;
@@ -42,8 +42,8 @@ class Identities final : public NodeListener {
 
  private:
   struct Machine {
-    NodeId expected;                            // as its new ID; 0: none
-    std::optional<raft::Membership> beginning;  // that a first member has started with
+    NodeId expected;                            // its next ID, or 0
+    std::optional<raft::Membership> beginning;  // set for an initial member
     std::vector<std::string> corrupt_files;     // when corruption was last found
     bool was_wiped = false;
     const Disk* disk_at_join = nullptr;  // if it lost power while it awaited its ID
@@ -57,7 +57,7 @@ class Identities final : public NodeListener {
   const Settings& settings_;
   const Judge& judge_;
   const ClusterId cluster_;
-  NodeId last_id_;  // that any machine is to have
+  NodeId last_id_;  // the highest expected ID
   std::map<NodeId, Machine> machines_;
 };
 

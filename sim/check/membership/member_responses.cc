@@ -9,7 +9,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Addresses are left out: a node also reports where its own settings say that members are.
+// Ignores addresses, because a node also reports those from its own settings.
 bool Equals(const v1::Member& told, const std::pair<const NodeId, raft::Member>& committed) {
   const auto& [id, member] = committed;
   return told.node_id() == id.value && (told.standing() == v1::Member::VOTER) == member.voter &&

@@ -1,4 +1,4 @@
-// What an operator is told about a membership change equals what was committed.
+// Checks the responses to membership changes against the committed configurations.
 
 #ifndef LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_
 #define LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_
@@ -15,7 +15,7 @@
 
 namespace lockstep::sim {
 
-// Judges the responses to one request, which may be sent several times. All functions throw Violation.
+// Checks the responses to one request, which may be sent several times. All functions may throw Violation.
 class MemberResponses {
  public:
   using Condition = std::function<bool(const raft::Membership&)>;
@@ -26,7 +26,7 @@ class MemberResponses {
 
   void Succeeded(const v1::MembersResponse& response) const;
   void Succeeded(const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const;
-  // etcd's "member not found".
+  // Checks etcd's error "member not found".
   void NotFound(NodeId id) const;
 
  private:
@@ -38,7 +38,7 @@ class MemberResponses {
   const Judge& judge_;
   const std::string request_;
   const Condition is_done_;
-  const Index begun_at_;  // the last committed entry then
+  const Index begun_at_;  // the commit index at construction
 };
 
 }  // namespace lockstep::sim

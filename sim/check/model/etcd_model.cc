@@ -171,7 +171,7 @@ Revision BoundOf(std::int64_t revision) {
 
 void Select(const pb::RangeRequest& request, std::vector<kv::KeyValue> keys,
             pb::RangeResponse* response) {
-  // By etcd's numbers.
+  // Both tables are indexed by etcd's enum values.
   using enum kv::SortOrder;
   using enum kv::SortTarget;
   constexpr kv::SortOrder kOrders[] = {kNone, kAscending, kDescending};
@@ -217,7 +217,7 @@ class Executor {
     });
   }
 
-  // With the changes so far.
+  // Includes the transaction's changes so far.
   std::vector<kv::KeyValue> Current(const kv::KeyRange& range) const {
     std::map<std::string, kv::KeyValue> keys;
     for (const kv::KeyValue& key : KeysAt(store_, range, revision_)) {
@@ -325,7 +325,7 @@ EtcdError Classify(const net::CallStatus& status, bool has_code) {
   const std::string_view text =
       std::string_view(status.text).substr(is_prefixed ? kServerPrefix.size() : 0);
   for (const ErrorText& known : kErrorTexts) {
-    // This one goes on to name the limit.
+    // The text of kResponseTooLarge continues with the limit.
     const bool matches = known.error == EtcdError::kResponseTooLarge ? text.starts_with(known.text)
                                                                      : known.text == text;
     if (matches && is_prefixed == (known.code != StatusCode::kUnknown)) {

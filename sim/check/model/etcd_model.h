@@ -1,5 +1,5 @@
-// What etcd's KV service responds, given the committed data. It works on etcd's own messages and shares no
-// code with server/node/etcd, so that it judges the translation in both directions.
+// A model of etcd's KV service over the committed data. It works on etcd's own messages and shares no code with
+// server/node/etcd, so that it checks the translation in both directions.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_
@@ -63,7 +63,7 @@ mvccpb::KeyValue ToProto(const kv::KeyValue& key_value);
 std::vector<kv::KeyValue> KeysAt(const ModelStore& store, const kv::KeyRange& range,
                                  Revision revision);
 
-// Errors of the request by itself.
+// The errors of a request that do not depend on the data.
 struct RequestErrors {
   std::set<EtcdError> possible;
   bool is_invalid = false;  // one of them must be reported
@@ -73,7 +73,7 @@ RequestErrors Validate(const pb::TxnRequest& request, int operations_max);
 struct EtcdExecution {
   pb::TxnResponse response;                 // without its own header
   std::vector<ModelStore::Change> changes;  // without their IDs
-  // Of the branches that were taken: what they need beside the keys.
+  // The revisions and leases that the executed branches require.
   std::vector<Revision> revisions_read;
   std::vector<LeaseId> leases_used;
   bool lacks_key = false;  // a put was to keep the value or lease of an absent key

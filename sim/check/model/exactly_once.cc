@@ -42,7 +42,7 @@ std::string Words(const kv::Command& command) {
   return Sentence("sequence ", transact->sequence, " of session ", transact->session);
 }
 
-// After `applied`, a node holds what it should not, because of the entry at `index` or of one before.
+// Reports that the node's state at `applied` is wrong, because of the entry at `index` or an earlier one.
 [[noreturn]] void FailAsDifferent(NodeId node, Index index, Index applied, const std::string& held,
                                   const std::string& expected) {
   Fail("reference-state",
@@ -68,7 +68,7 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
       const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
       std::optional<kv::KeyValue> held;
       if (const kv::Version* const version = machine.store().history().Find(key)) {
-        // Looking must not change what is cached. A value that is only on disk is judged when it is read.
+        // The check must not change the cache. A value that is only on disk is checked when it is read.
         held = version->ToKeyValue(/*with_value=*/false);
         if (version->has_value()) {
           held->value = version->value();
@@ -85,13 +85,12 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
     FailAsDifferent(node, applied, applied, Sentence("revision ", machine.revision()),
                     Sentence("revision ", reference_.RevisionAt(applied)));
   }
-  // Whoever commits an entry first has applied no more than the reference.
+  // The model keeps the rest of the state only for its last index.
   if (applied == reference_.last_index()) {
     CheckOthers(node, machine);
   }
 }
 
-// All that a store holds beside its keys.
 void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
   const ModelStore& store = reference_.store();
@@ -125,7 +124,7 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   }
 }
 
-// The answer, and the entries that hold the command.
+// Returns the response, and the entries that hold the command.
 std::vector<Evidence> ExactlyOnce::AnswerEvidence(NodeId node, const kv::Command& command) const {
   std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kAnswered, .node = node}};
   const std::vector<Index>* entries = reference_.EntriesWith(command);
@@ -139,7 +138,7 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
                            const kv::CommandResult& result) const {
   const auto* transact = std::get_if<kv::Transact>(&command);
   const auto* done = std::get_if<kv::TransactionResult>(&result);
-  // What only reads may be executed again: then any of its executions gave the answer.
+  // A read-only command may be executed again, so its response may come from any execution.
   if (transact != nullptr && transact->session != SessionId() && done != nullptr &&
       kv::CanWrite(*transact)) {
     const Reference::Execution* executed =

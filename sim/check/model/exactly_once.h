@@ -1,5 +1,5 @@
-// What replicas hold and answer is what the committed commands say, each executed exactly once; and
-// an answer that says "certainly not done" is never contradicted by the log.
+// Checks that replicas' data and responses equal the result of executing each committed command exactly once, and that
+// a command reported as "certainly not done" is never executed.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
@@ -26,28 +26,25 @@ class ExactlyOnce {
   void SetBounds(const kv::Bounds& bounds) { reference_.SetBounds(bounds); }
   void Host(const StateMachineType* type) { reference_.Host(type); }
 
-  // `canonical` has grown, at this time: executes what is new in the reference.
+  // Executes the new entries of `canonical`, committed at `now`, in the reference model.
   void Committed(const CanonicalLog& canonical, SimTime now);
 
-  // `node` has applied (before, applied]; its state is `machine`. Throws Violation if a key that
-  // was changed, a lease or the length of the history is not as the reference has it.
+  // Checks `machine` after `node` has applied the entries after `before`. Throws Violation if a changed key, a lease or
+  // the compaction revision differs from the reference model.
   void Applied(NodeId node, Index before, const kv::Machine& machine) const;
 
-  // `node` has answered this command. Throws Violation if no committed entry gave that result, or
-  // if the command is answered before any such entry is committed.
+  // Checks a response of `node`. Throws Violation unless an entry that is already committed gave that result.
   void Answered(NodeId node, const kv::Command& command, const kv::CommandResult& result) const;
 
-  // The operation, at this position of the history if it is part of it, was reported as certainly not done. Throws
-  // Violation if its command was executed. A command outside a session must be one of a kind.
+  // Throws Violation if `command`, which was reported as certainly not done, was executed. `operation` is its position
+  // in the history, if any. A command outside a session must be unique.
   void CheckNotExecuted(const kv::Transact& command, std::optional<std::uint64_t> operation) const;
 
-  // What executing this command gave; null if no committed entry has executed it. A command outside
-  // a session must be one of a kind.
+  // Returns null if no committed entry has executed the command. A command outside a session must be unique.
   const kv::TransactionResult* ResultOf(const kv::Transact& command) const;
 
-  // When that was committed: from then on every linearizable read shows what it did, and none did
-  // before. Of commands that were committed together, each has a time of its own, in their order.
-  // REQUIRES: ResultOf(command) is not null.
+  // Returns the commit time of the command, which is its linearization point. Commands that were committed together get
+  // distinct times, in log order. REQUIRES: ResultOf(command) is not null.
   SimTime TimeOf(const kv::Transact& command) const;
 
   // The revision that was committed before `time`.

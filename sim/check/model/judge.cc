@@ -67,8 +67,7 @@ void Judge::Believe(Node& node, const StoredState& stored) {
   node.state = stored.image.summary;
 }
 
-// A transaction that had not returned may have happened or not, but not by half; everything else is
-// there unchanged.
+// A transaction that was in flight is stored entirely or not at all. Everything else is unchanged.
 void Judge::CheckLogLoaded(NodeId id, const raft::DurableState& log) {
   Node& node = At(id);
   const std::string difference = node.durable.DifferenceFrom(log);
@@ -108,7 +107,7 @@ void Judge::CheckStateLoaded(NodeId id, const kv::Summary& summary) {
 void Judge::Configured(NodeId id, const raft::Node& raft) {
   Node& node = At(id);
   node.membership = raft.membership().membership;
-  // A change of members takes nothing away from what a leader knows of those that stay.
+  // A membership change preserves the leader's progress records of the remaining followers.
   for (const auto& [follower, match] : node.matches) {
     const raft::Progress* progress = raft.progress(follower);
     if (raft.current_term() == node.led && progress != nullptr && progress->match_index() < match) {
@@ -169,8 +168,7 @@ void Judge::NoteVoters(const raft::Membership& membership) {
   }
 }
 
-// Which configurations may still be in force where is the core's to know; none of them has a node
-// that never voted anywhere.
+// Only the core knows which configurations may still apply. This weaker check holds for all of them.
 void Judge::Campaigns(NodeId id) const {
   if (!At(id).has_been_voter) {
     Fail("campaigning", {when::Sent(id)}, id,
@@ -194,17 +192,17 @@ void Judge::Stepped(NodeId id, const Replica& replica) {
     election_safety_.Elected(id, view.current_term, node.membership);
     CheckLeaderIsComplete(id, view.current_term, node.memory, canonical_);
   }
-  // A node that starts has committed what it had applied; Started() has looked at that.
+  // A starting node's commit index is its applied index, which Started() has checked.
   const Index commit_before = node.view.has_value() ? node.view->commit_index : node.applied;
   if (view.commit_index > commit_before) {
-    // A leader that is not a voter any more gives up in the step in which it commits that.
+    // A leader steps down in the same step in which it commits its own removal.
     CheckCommit(node, view, commit_before, /*leads=*/led || view.role == raft::Role::kLeader);
   }
   CheckApplied(node, id, replica);
   node.view = view;
 }
 
-// What a node does must be what it says: oracles judge by what it writes.
+// A node's state in memory must match its writes, on which the other checks rely.
 void Judge::CheckShadow(const Node& node, const raft::View& view) const {
   const raft::HardState hard_state{view.current_term, view.voted_for};
   if (node.memory.hard_state() != hard_state || node.memory.last() != view.last ||
@@ -259,7 +257,7 @@ void Judge::CheckCommit(Node& node, const raft::View& view, Index before, bool l
 }
 
 void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
-  // In the middle of an entry the keys are those of no index.
+  // In the middle of an entry, the keys correspond to no index.
   if (replica.machine().applied_index() == node.applied || replica.machine().is_applying()) {
     return;
   }

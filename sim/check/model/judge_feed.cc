@@ -1,4 +1,4 @@
-// Tells the Judge what the nodes do. What runs under a member's ID without being that member is left out.
+// Forwards the nodes' events to the Judge, except those of a node with a foreign identity.
 
 #include <cstdint>
 #include <map>
@@ -112,7 +112,7 @@ class JudgeFeed : public Checker {
 
  private:
   Judge& fed_;
-  std::map<NodeId, std::uint64_t> reverts_;  // of each disk, at the last start
+  std::map<NodeId, std::uint64_t> reverts_;  // each disk's count at the last start
 };
 
 }  // namespace

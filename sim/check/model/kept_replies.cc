@@ -114,7 +114,7 @@ std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command)
   if (session.forgotten.contains(command.sequence)) {
     return kv::CommandError::kReplyForgotten;
   }
-  // The oldest that its client waits for ends the refusals, and so is none of them.
+  // The oldest unacknowledged command is never refused, because its reply lets the client free the others.
   const bool oldest = command.sequence == session.acknowledged + 1 && rules_ > 1;
   if (IsKept(command) && !oldest &&
       (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
@@ -151,7 +151,7 @@ std::vector<kv::SessionInfo> KeptReplies::List() const {
   return list;
 }
 
-// What only reads may be executed again.
+// A read-only command may be executed again.
 bool KeptReplies::IsKept(const kv::Transact& command) const {
   return rules_ < 2 || kv::CanWrite(command);
 }
@@ -195,7 +195,7 @@ void KeptReplies::ForgetOfIdle() {
   }
 }
 
-// First those that have never written, then those that were idle for longest.
+// Evicts sessions that have never written first, then those that were idle for longest.
 void KeptReplies::MakeRoom() {
   std::vector<std::tuple<bool, std::uint64_t, SessionId>> unused;
   for (const auto& [id, session] : sessions_) {

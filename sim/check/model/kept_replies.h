@@ -1,6 +1,5 @@
-// What the cluster must remember of its clients, reckoned from the committed log by the rules that
-// core/kv/machine/sessions.h states, without a line of its code: who has a session, which replies are kept
-// for it, and so which commands may be refused. Part of the Reference.
+// The model of client sessions: which exist, which replies each keeps for retries, and so which commands are refused.
+// It follows the specification in core/kv/machine/sessions.h, and shares no code with it.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_
@@ -22,26 +21,23 @@ class KeptReplies {
  public:
   void SetBounds(const kv::Bounds& bounds) { bounds_ = bounds; }
 
-  // The cluster goes by these rules from now on (raft::Membership::rules).
   void SetRules(std::uint32_t rules);
 
-  // The next entry is of this time: ends the sessions whose time has come.
+  // Advances to the time of the next entry, and expires sessions.
   void Advance(ClusterTime now);
 
-  // What an entry that opens or closes a session is answered.
   kv::CommandResult Open(SessionId id, const kv::OpenSession& command);
   kv::CommandResult Close(SessionId id);
 
-  // What an entry with this command of a session is answered without being executed; nullopt if it
-  // is to be executed. What it acknowledges counts from here on, not from when it was sent.
+  // Returns the kept reply or the error for a session's command, or nullopt if the command must be executed. The
+  // command's acknowledgement takes effect now, not when it was sent.
   std::optional<kv::CommandResult> Admit(const kv::Transact& command);
-  // It was executed.
+  // Records the result of an executed command.
   void Keep(const kv::Transact& command, const kv::TransactionResult& result);
 
-  // All sessions, as a read of them is answered.
   std::vector<kv::SessionInfo> List() const;
 
-  // How often a command was answered with a reply that was kept.
+  // Counts the commands that got a kept reply.
   std::uint64_t replays() const { return replays_; }
 
  private:
@@ -51,8 +47,8 @@ class KeptReplies {
     std::uint64_t last_used = 0;
     std::uint64_t acknowledged = 0;
     std::map<std::uint64_t, kv::TransactionResult> replies;  // by sequence
-    std::uint64_t bytes = 0;                                 // of `replies`
-    std::set<std::uint64_t> forgotten;                       // executed, without a reply
+    std::uint64_t bytes = 0;                                 // the size of `replies`
+    std::set<std::uint64_t> forgotten;  // executed sequences whose reply was dropped
   };
 
   bool IsKept(const kv::Transact& command) const;

@@ -1,4 +1,4 @@
-// A key and its state, as the text of a violation names them.
+// Formats a key and its state for the text of a violation.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_KEY_VALUE_TEXT_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_KEY_VALUE_TEXT_H_

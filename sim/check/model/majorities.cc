@@ -20,7 +20,7 @@ std::string LacksMajority(const raft::Membership& membership,
                : absl::StrCat(having, " of ", voters,
                               leaving ? " voters that are leaving" : " voters");
   };
-  // `has` is asked about every voter, for it may record that.
+  // Calls `has` for every voter, because it may have side effects.
   const std::string of_voters = lacks(false);
   const std::string of_leaving = lacks(true);
   return of_voters.empty() ? of_leaving : of_voters;

@@ -1,4 +1,4 @@
-// Users, roles, tokens and alarms in the plainest way, from the rules in docs/reference/auth.md. Shares no code with
+// The model of users, roles, tokens and alarms, as docs/reference/auth.md specifies them. It shares no code with
 // core/kv/auth/auth.h and core/kv/auth/authorize.h.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_AUTH_H_
@@ -18,16 +18,16 @@
 
 namespace lockstep::sim {
 
-// One thing that a request needs.
+// One permission that a request needs.
 struct Need {
   enum Kind : std::uint8_t { kValidToken, kUser, kRoot, kMember, kRead, kWrite };
   Kind kind = kUser;
-  kv::KeyRange keys = {};    // of kRead and kWrite
-  bool is_of_lease = false;  // the key is attached to one: root is not even asked for a current JWT
+  kv::KeyRange keys = {};    // for kRead and kWrite
+  bool is_of_lease = false;  // the key is attached to a lease; root's JWT may be outdated
 };
 using Needs = std::vector<Need>;
 
-// In the order in which etcd checks them. `store` has the keys of leases.
+// Returns the command's needs in the order in which etcd checks them. `store` provides the keys of leases.
 Needs NeedsOf(const kv::Command& command, const ModelStore& store);
 
 struct ModelAuth {
@@ -47,7 +47,7 @@ struct ModelAuth {
   };
   using Error = std::optional<kv::CommandError>;
 
-  // Empty if the credentials name nobody.
+  // Returns "" if the credentials identify no user.
   std::string NameOf(const kv::Credentials& sender) const;
   bool IsRoot(const kv::Credentials& sender) const;
   Error Denies(const kv::Credentials& sender, const Needs& needs) const;
@@ -57,7 +57,7 @@ struct ModelAuth {
   Error Execute(const kv::LogIn& log_in, Index index, ClusterTime now);
   Error Renew(const kv::Credentials& token, ClusterTime now);
 
-  // How a replica's state differs, in words; empty if it does not.
+  // Describes how a replica's state differs from this one. Returns "" if they are equal.
   std::string DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const;
 
   friend bool operator==(const ModelAuth&, const ModelAuth&) = default;

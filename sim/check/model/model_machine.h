@@ -1,5 +1,5 @@
-// What a user's state machine is to do to the store (core/kv/machine/hosted_machine.h), in the plainest way: one instance
-// applies all commands. It also checks the user's code: an instance that is loaded from the rows must behave the same.
+// The model of a hosted state machine (core/kv/machine/hosted_machine.h): one instance applies all commands. It also
+// checks the user's code: an instance that is loaded from the rows must behave the same.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_
@@ -36,7 +36,7 @@ class ModelMachine {
 
  private:
   struct Effect {
-    std::optional<std::string> response;  // nullopt: it has failed
+    std::optional<std::string> response;  // nullopt if the call failed
     RowChanges changes = {};
     friend bool operator==(const Effect&, const Effect&) = default;
   };

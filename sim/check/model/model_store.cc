@@ -43,7 +43,7 @@ bool IsLess(const KeyValue& a, const KeyValue& b, SortTarget target) {
   return false;
 }
 
-// As types.h says: it takes the place of what the transaction has deleted too.
+// Returns the key after `put`. `old` is nullopt also if the same transaction has deleted the key (types.h).
 KeyValue Made(const kv::Put& put, const std::optional<KeyValue>& old, Revision revision) {
   KeyValue made{.key = put.key,
                 .value = Bytes(put.value),
@@ -384,7 +384,7 @@ kv::OperationResult ModelStore::Perform(const kv::Operation& operation) {
     return kv::GetResult{Find(get->key)};
   }
   if (const auto* range = std::get_if<kv::Range>(&operation)) {
-    // It sees what the transaction has done so far, which no revision has yet.
+    // A range sees the transaction's earlier changes, which belong to the next revision.
     return Select(*range, next_.revision);
   }
   if (const auto* put = std::get_if<kv::Put>(&operation)) {
@@ -434,7 +434,7 @@ kv::CommandResult ModelStore::Execute(const kv::Compact& command) {
 kv::CommandResult ModelStore::Execute(const kv::GrantLease& command, Index index, ClusterTime now) {
   LeaseId lease = command.lease;
   if (lease == LeaseId()) {
-    // Any id that is free would do. All replicas must choose the same one, and so must this.
+    // Any free ID is valid, but the model must choose the same one as the replicas.
     kv::Hasher hasher(index.value);
     do {
       lease = {hasher.Number(now.value).Finish() & std::numeric_limits<std::int64_t>::max()};

@@ -12,8 +12,8 @@
 namespace lockstep::sim {
 namespace {
 
-// What tells a command from others. Sent again, one of a session may acknowledge more than before;
-// and a leader may make it fit for members of the first release.
+// Returns a key that is equal for all copies of a command. A retry in a session may acknowledge more than the original,
+// and a leader may rewrite a command for members of release 0.1.
 std::string IdentityOf(const kv::Command& command) {
   if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
     return kv::EncodeCommand(kv::OpenSession{open->time_to_live});
@@ -36,7 +36,7 @@ std::string IdentityOf(const kv::Command& command) {
 void Reference::Apply(const raft::Entry& entry) {
   CORE_ASSERT(entry.index.value == results_.size());
   now_ = entry.time;
-  // Whatever the entry is, what was due by then has ended before.
+  // Expiries precede the entry, whatever its kind.
   kept_replies_.Advance(now_);
   for (const auto& [id, lease] : store_.EndLeases(now_)) {
     expiries_.push_back({entry.index, id, lease});
@@ -176,7 +176,7 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
   return result;
 }
 
-// What is refused is not remembered: sent again, it may be executed.
+// A refusal is not kept, so a retry may be executed.
 kv::CommandResult Reference::ExecuteOnce(const kv::Transact& command, Index index) {
   const bool is_in_session = command.session != SessionId();
   if (is_in_session) {

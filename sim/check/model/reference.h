@@ -1,6 +1,6 @@
-// A second, plain implementation of the data: what the committed commands do, from types.h and
-// sessions.h as they are written, without a line of core/kv's stores. The simulator executes every
-// committed entry in it once, and compares what replicas hold and tell their clients.
+// The reference model: a simple second implementation of the state machine, written from types.h and sessions.h without
+// code of core/kv's stores. The simulator executes every committed entry in it once, and compares the replicas' data
+// and responses with it.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
@@ -31,7 +31,7 @@ class Reference {
     store_.SetReplyBytesMax(bounds.reply_bytes_max);
   }
 
-  // The same for the user's state machine, or null.
+  // Sets the hosted state machine, or null. To be called before the first entry.
   void Host(const StateMachineType* type) {
     if (type != nullptr) {
       machine_.emplace(*type);
@@ -47,18 +47,16 @@ class Reference {
   const ModelStore& store() const { return store_; }
   std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
   const ModelAuth& auth() const { return auth_history_.rbegin()->second; }
-  // Each state of it, by the index that made it.
+  // Every auth state so far, by the index of the entry that produced it.
   const std::map<Index, ModelAuth>& auth_history() const { return auth_history_; }
   Revision revision() const { return store_.revision(); }
   Index last_index() const { return {results_.size() - 1}; }
 
-  // The revision that the data had after the entry at `index`, and a key then; nullopt if it was
-  // absent. REQUIRES: `index` was applied.
+  // Return the revision, and a key (nullopt if absent), after the entry at `index`. REQUIRES: `index` was applied.
   Revision RevisionAt(Index index) const { return revisions_[index.value]; }
   std::optional<kv::KeyValue> At(const std::string& key, Index index) const {
     return store_.Find(key, RevisionAt(index));
   }
-  // What the entry at `index` has changed.
   std::span<const ModelStore::Change> ChangesBy(Index index) const {
     return store_.ChangesBetween(RevisionAt(index.Previous()), RevisionAt(index));
   }
@@ -82,19 +80,18 @@ class Reference {
   };
   const Execution* ExecutedInSession(SessionId session, std::uint64_t sequence) const;
 
-  // The entries with this command, in order; of a session those with its sequence. Null if there
-  // are none.
+  // Returns the entries with this command in order, or null. A session's command matches by session and sequence.
   const std::vector<Index>* EntriesWith(const kv::Command& command) const;
 
-  // The leases that have ended because their time had come, in order.
+  // A lease that has expired. expiries() lists them in order.
   struct Expiry {
-    Index by;  // the entry that was that late
+    Index by;  // the entry whose time expired it
     LeaseId id;
     ModelStore::Lease lease;
   };
   const std::vector<Expiry>& expiries() const { return expiries_; }
 
-  // How often an entry was answered with a reply that was saved before.
+  // Counts the entries that got a kept reply.
   std::uint64_t replays() const { return kept_replies_.replays(); }
 
  private:
@@ -104,22 +101,22 @@ class Reference {
   kv::CommandResult Execute(const kv::Command& command, Index index);
   kv::CommandResult ExecuteOnce(const kv::Transact& command, Index index);
 
-  std::uint32_t rules_ = 1;  // raft::Membership::rules
-  ClusterTime now_;          // of the last entry
+  std::uint32_t rules_ = 1;
+  ClusterTime now_;  // the time of the last entry
   ModelStore store_;
   std::optional<ModelMachine> machine_;
   KeptReplies kept_replies_;
   ModelAuth auth_;
   std::map<Index, ModelAuth> auth_history_{{Index(), ModelAuth()}};
-  kv::Credentials sender_;  // of the entry that is being applied
+  kv::Credentials sender_;  // the sender of the entry being applied
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
   std::vector<Sender> senders_;
 
-  std::vector<Revision> revisions_{Revision{1}};                         // after it, by index
+  std::vector<Revision> revisions_{Revision{1}};  // after each entry, by index
   std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index
   std::map<std::pair<SessionId, std::uint64_t>, Execution> executed_;
-  std::map<std::string, std::vector<Index>> by_command_;  // as IdentityOf() has it
+  std::map<std::string, std::vector<Index>> by_command_;  // by IdentityOf()
 };
 
 }  // namespace lockstep::sim

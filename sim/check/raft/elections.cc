@@ -1,4 +1,4 @@
-// When nodes may campaign and vote.
+// Checks when nodes campaign and vote.
 
 #include <algorithm>
 #include <optional>
@@ -17,9 +17,9 @@ Duration PatienceAfterRefusal(const raft::Config& config) {
                                                      : config.election_timeout;
 }
 
-// A vote goes only to a log that is as up-to-date (§3.6.1), and not within an election timeout of
-// hearing from another leader (§4.2.3), on which leases rest; less if that leader refuses connections. It is refused for no other reason than
-// these, or a vote or a leader in the term.
+// A node votes only for an up-to-date log (§3.6.1), and not within an election timeout of hearing from another leader
+// (§4.2.3), on which leases rely. That wait is shorter if the leader refuses connections. The only other reason to
+// refuse a vote is an earlier vote or a known leader in the term.
 class VoteChecker : public Checker {
  public:
   using Checker::Checker;
@@ -134,14 +134,14 @@ class VoteChecker : public Checker {
     }
   }
 
-  Before before_;               // the message
-  std::optional<Heard> heard_;  // for certain
+  Before before_;               // the state before the current message
+  std::optional<Heard> heard_;  // the last certain contact with a leader
   Instant may_have_heard_;
-  bool is_released_ = false;  // its leader has refused a connection since
+  bool is_released_ = false;  // the leader has refused a connection since may_have_heard_
   std::set<std::pair<NodeId, Term>> may_pre_vote_;
 };
 
-// A term exists only if somebody has campaigned in it: a pre-vote raises nobody's (§9.6).
+// A term exists only if a node has campaigned in it: a pre-vote raises no node's term (§9.6).
 class TermChecker : public Checker {
  public:
   using Checker::Checker;
@@ -164,8 +164,8 @@ class TermChecker : public Checker {
 };
 
 // A node that hears a leader, or has just voted, waits an election timeout before it campaigns (§3.4); less if that
-// leader refuses connections. After that time it adopts a candidate's term. If its clock has stepped back, it may go
-// by the earlier reading or by the current one.
+// leader refuses connections. After that time it adopts a candidate's term. If its clock has stepped back, it may use
+// either the earlier reading or the current one.
 class CampaignChecker : public Checker {
  public:
   using Checker::Checker;
@@ -175,9 +175,9 @@ class CampaignChecker : public Checker {
     heard_.reset();
     const auto is_self = [&node](NodeId id) { return id == node.id(); };
     if (raft.config().lease_reads && raft.current_term() != Term()) {
-      Hear(node, {});  // it keeps what it may have promised before
+      Hear(node, {});  // it may have promised a lease before the restart
       if (LacksMajority(raft.committed_membership().membership, is_self).empty()) {
-        heard_->patience = {};  // the only voter campaigns at once
+        heard_->patience = {};  // the only voter campaigns immediately
       }
     }
   }
@@ -204,7 +204,7 @@ class CampaignChecker : public Checker {
     } else if ((std::holds_alternative<raft::AppendEntries>(message.body) ||
                 std::holds_alternative<raft::InstallSnapshot>(message.body)) &&
                message.term == raft.current_term() &&
-               // A node that waits for a bootstrap, and votes for nobody, may follow a leader.
+               // A node that waits for a bootstrap does not vote, but may follow a leader.
                (!IsStranger(node, message) ||
                 (raft.leader() == message.from && !IsRemovedOrAnother(node, message)))) {
       Hear(node, message.from);
@@ -236,8 +236,8 @@ class CampaignChecker : public Checker {
  private:
   struct Heard {
     Instant at;
-    Instant latest;  // reading of the clock until then
-    NodeId leader;   // 0: it has voted
+    Instant latest;  // the highest clock reading until then
+    NodeId leader;   // 0 after a vote
     Duration patience;
   };
 
@@ -269,8 +269,8 @@ bool HoldsData(const raft::Log& log) {
   return log.base().index != Index();
 }
 
-// A voter campaigns within two election timeouts (§3.4). Only a leader, a vote that it grants or a
-// change of its role restarts its timer; only its disk or an installation puts a campaign off.
+// A voter campaigns within two election timeouts (§3.4). Only a leader's message, a granted vote or a role change
+// restarts its timer. Only its disk or a snapshot installation postpones a campaign.
 class ElectionTimerChecker : public Checker {
  public:
   using Checker::Checker;
@@ -329,11 +329,11 @@ class ElectionTimerChecker : public Checker {
 
  private:
   struct State {
-    bool restarts = true;  // the timer may, in this step
-    Instant due;           // the campaign, at the latest
+    bool restarts = true;  // this step may restart the timer
+    Instant due;           // the deadline for the campaign
     WriteId written;
     WriteId stored;
-    Instant busy_since;  // the disk
+    Instant busy_since;  // the start of the disk's pending writes
   };
   State state_;
 };

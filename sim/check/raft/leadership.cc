@@ -1,4 +1,4 @@
-// When a leader must step down, how it transfers leadership, and when it has a lease.
+// Checks when a leader steps down, how it transfers leadership, and when it has a lease.
 
 #include <algorithm>
 #include <cstdint>
@@ -58,9 +58,9 @@ class QuorumChecker : public Checker {
   }
 
  private:
-  Term term_;  // that it led last
-  std::map<NodeId, Instant>
-      heard_;  // of a voter that was not heard in that term: when it was first seen
+  Term term_;  // the last term that the node led
+  // The last contact in term_. A silent voter counts from its first check.
+  std::map<NodeId, Instant> heard_;
 };
 
 // During a transfer (§3.10) a leader accepts no command, for at most an election timeout. Only the target campaigns
@@ -135,11 +135,11 @@ class TransferChecker : public Checker {
 
  private:
   std::optional<Instant> began_;
-  Term asked_;              // of the latest TimeoutNow
-  bool has_cause_ = false;  // since its start
+  Term asked_;              // the term of the latest TimeoutNow
+  bool has_cause_ = false;  // since the process started
 };
 
-// While all clocks keep their bound, nobody is elected during a leader's lease, and a majority's promises are a lease.
+// While all clocks keep their bound, no node is elected during a leader's lease, and a majority's promises are a lease.
 class LeaderLeaseChecker : public Checker {
  public:
   using Checker::Checker;
@@ -193,7 +193,7 @@ class LeaderLeaseChecker : public Checker {
     }
   }
 
-  Term latest_;  // that anybody has led
+  Term latest_;  // the highest term that has had a leader
 };
 
 // A leader relies on a follower's promise for no longer than clock drift allows, and on none once it has asked

@@ -1,4 +1,4 @@
-// What a leader knows of its followers, and what it sends them.
+// Checks a leader's progress records of its followers, and the messages that it sends them.
 
 #include <algorithm>
 #include <cstdint>
@@ -16,8 +16,8 @@
 namespace lockstep::sim {
 namespace {
 
-// A leader believes each acknowledgement, sends only what follows it, and tells a follower that has
-// lost what it acknowledged. A follower installs no snapshot of what its log holds (§5.1).
+// A leader counts each acknowledgement, sends only later entries, and notifies a follower that has lost acknowledged
+// entries. A follower installs no snapshot whose last entry is in its log (§5.1).
 class ReplicationChecker : public Checker {
  public:
   using Checker::Checker;
@@ -82,13 +82,13 @@ class ReplicationChecker : public Checker {
  private:
   struct Match {
     Index index;
-    std::uint64_t round = 0;  // the last that had begun when it was known
+    std::uint64_t round = 0;  // the latest heartbeat round when `index` was set
   };
   struct OfTerm {
     Term term;
     std::uint64_t round = 0;
     std::map<NodeId, Match> matches = {};
-    std::optional<NodeId> forgetful = {};  // and not told yet
+    std::optional<NodeId> forgetful = {};  // a follower that must be notified
   };
 
   void Check(const SimNode& node, NodeId from, const raft::AppendEntriesReply& response,
@@ -124,7 +124,7 @@ class StaleTermChecker : public Checker {
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const raft::Progress* const after =
         before_.has_value() ? RaftOf(node).progress(message.from) : nullptr;
-    // Promises are forgotten when the clock steps back.
+    // Promises are discarded when the clock steps back.
     if (after != nullptr && (after->match_index() != before_->match_index() ||
                              after->acknowledged_round() != before_->acknowledged_round() ||
                              after->last_contact() != before_->last_contact() ||
@@ -139,8 +139,7 @@ class StaleTermChecker : public Checker {
   std::optional<raft::Progress> before_;
 };
 
-// Whether the part would be over the limit also without its last row. What a row has beside its
-// key and value is left out of account.
+// Whether the chunk would exceed the limit even without its last row. The margin allows for the overhead of rows.
 bool IsOverLimit(const raft::SnapshotPart& part, std::uint64_t bytes_max) {
   const std::uint64_t allowed = 2 * bytes_max + 4096;
   if (part.data.size() <= allowed && !storage::IsCompressed(part.data.view())) {

@@ -11,7 +11,7 @@
 namespace lockstep::sim {
 namespace {
 
-// What a log has compacted away it holds in a checkpoint.
+// A compacted entry counts as held, because a checkpoint covers it.
 bool Holds(const LogShadow& log, Index index, Term term) {
   return index <= log.base().index || log.TermAt(index) == term;
 }
@@ -35,7 +35,7 @@ void CheckAcknowledgement(const raft::Message& message, Index match, const LogSh
   }
 }
 
-// What distinguishes `summary` from another one of the same index.
+// Describes the fields in which `summary` differs from `other`, which has the same index.
 std::string Distinction(const kv::Summary& summary, const kv::Summary& other) {
   if (summary.digest != other.digest) {
     return absl::StrCat("digest ", absl::Hex(summary.digest));
@@ -130,7 +130,7 @@ void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
 
 void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
                            const CanonicalLog& canonical) {
-  // Late votes may elect a leader after another has committed in a later term. It need not know.
+  // Late votes may elect a leader after another has committed in a later term. It may lack those entries.
   const Index last = canonical.LastCommittedIn(term);
   // Given Log Matching, the last entry stands for all before it.
   if (!Holds(log, last, canonical.TermAt(last))) {
@@ -219,7 +219,7 @@ void HeardRounds::Heard(Term term, std::uint64_t round) {
 
 void HeardRounds::CheckCounted(NodeId leader, Term term, NodeId follower,
                                std::uint64_t round) const {
-  // One that follows another by now may have answered before.
+  // A follower that is in a later term now may have responded earlier.
   if (round > 0 && (term_ < term || (term_ == term && round_ < round))) {
     throw Violation(
         "follower-progress",

@@ -18,20 +18,19 @@
 
 namespace lockstep::sim {
 
-// ---- Election Safety (Raft §3.2): at most one leader in a term, over the whole run. And what it rests
-// on: a vote, once on disk, is never forgotten and never given twice (§3.4, §3.8), and a leader was
-// elected by votes that are on disk.
+// ---- Election Safety (Raft §3.2): a term has at most one leader. This also checks its premises: a stored vote is
+// never lost or changed (§3.4, §3.8), and a leader was elected by stored votes.
 
 class ElectionSafety {
  public:
   explicit ElectionSafety(std::size_t nodes) : nodes_(nodes) {}
 
-  // `node` leads `term` now; `membership` is the one in its log. Throws Violation if another one
-  // leads or has led the term, or if fewer than a majority have a vote for it on disk.
+  // Records that `node`, whose log has `membership`, leads `term`. Throws Violation if another node has led the term,
+  // or if no majority has stored a vote for `node`.
   void Elected(NodeId node, Term term, const raft::Membership& membership);
 
-  // The disk of `node` holds this now: after a write, or when it was read at a start. Throws
-  // Violation if an earlier term or vote is forgotten.
+  // Records the hard state on the disk of `node`, after a write or at a start. Throws Violation if an earlier term or
+  // vote is lost.
   void HardStateDurable(NodeId node, const raft::HardState& state);
 
   std::size_t terms_led() const { return leaders_.size(); }
@@ -39,52 +38,48 @@ class ElectionSafety {
  private:
   struct Voter {
     raft::HardState durable;
-    std::map<Term, NodeId> votes;  // ever on disk
+    std::map<Term, NodeId> votes;  // all that were ever stored
   };
 
   std::vector<Voter> nodes_;  // by id - 1
   std::map<Term, NodeId> leaders_;
 };
 
-// ---- Log Matching (Raft §3.5): two logs that hold an entry with the same index and term hold the same
-// entry there, and the same entries before it. Over every log there ever was: what a node appends
-// is compared with all that was appended before, by any node.
+// ---- Log Matching (Raft §3.5): two logs with an entry of the same index and term are identical up to that entry. Each
+// append is compared with all earlier appends of all nodes.
 
 class LogMatching {
  public:
-  // `node` has appended to its log the entries that `log` holds from `first` on. Equal entries with
-  // equal predecessors at every index make whole logs equal, by induction. Throws Violation.
+  // Checks the entries from `first` on, which `node` has appended to `log`. Equal entries with equal predecessors at
+  // every index make whole logs equal, by induction. Throws Violation.
   void Appended(NodeId node, const LogShadow& log, Index first);
 
  private:
   struct Seen {
     Term term;
-    Term previous_term;  // of the entry before it
+    Term previous_term;
     std::uint64_t hash = 0;
     NodeId node;  // the first to append it
   };
   std::vector<std::vector<Seen>> seen_;  // by index; few terms ever meet at one index
 };
 
-// ---- Leader Completeness (Raft §3.6): what is committed is in the log of every later leader. And the
-// commit rule (§3.6.2): a leader decides only by counting copies of an entry of its own term, and
-// only when a majority of disks holds it.
+// ---- Leader Completeness (Raft §3.6): a committed entry is in the log of every later leader. The commit rule
+// (§3.6.2): a leader commits only by counting replicas of an entry of its own term, stored on a majority of disks.
 
 // `node` was just elected with `log`. Throws Violation unless that holds all that was committed in
 // `term` and the terms before it.
 void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
                            const CanonicalLog& canonical);
 
-// `node` has just been the first to commit everything in (before, canonical.last_index()].
-// `membership` is the one that it counts by, `durable` the logs on all disks, by id, also of nodes
-// that are down. Throws Violation if the node does not lead `term`, if the last entry is not of
-// that term, or if any entry is not on a majority of the disks.
+// Checks that `node` may be the first to commit (before, canonical.last_index()] under `membership`. `durable` has the
+// logs on all disks by ID, including nodes that are down. Throws Violation if the node does not lead `term`, if the
+// last entry is of another term, or if any entry is not on a majority of the disks.
 void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
                             const CanonicalLog& canonical, const raft::Membership& membership,
                             const std::vector<const LogShadow*>& durable);
 
-// ---- Nothing is promised before it is durable: every message that a node sends is compared with what
-// its disk holds at that moment.
+// ---- Durable before send: every message is compared with its sender's disk at the time of sending.
 
 // The sender's disk holds `durable`, and its state.db everything up to `checkpoint`.
 // Throws Violation
@@ -92,27 +87,23 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
 //   - if an append or a snapshot is acknowledged in a term that is not on disk, or beyond what is.
 void CheckPromise(const raft::Message& message, const LogShadow& durable, Index checkpoint);
 
-// ---- What a leader believes of a follower's log is so: the other half of CheckPromise(), which looks at
-// what is said.
+// ---- A leader's match indexes are true. CheckDurableBeforeSend() checks the follower's side of this.
 
-// `leader` leads `term` and counts `entry` as stored by `follower`, whose disk holds `durable`, and
-// whose state.db everything up to `checkpoint`. Throws Violation if the entry is not there. One
-// that has a later term on disk is its leader's no more.
+// Throws Violation if `leader` of `term` counts `entry` as stored by `follower`, but it is neither in the follower's
+// `durable` log nor covered by its `checkpoint`. A follower that has stored a later term is exempt.
 void CheckAcknowledged(NodeId leader, Term term, NodeId follower, raft::LogPosition entry,
                        const LogShadow& durable, Index checkpoint);
 
-// ---- A leader counts a round of heartbeats as answered by those only who have heard of it: that it
-// still leads, that its reads are fresh, and its lease rest on that. An answer to something older,
-// also of an earlier term that the same node led, says nothing about the round.
+// ---- A leader counts a heartbeat round as acknowledged only by followers that received it. Check-quorum, reads and
+// leases rely on that. A response to an older round does not count, even from an earlier term of the same leader.
 
-// What one follower has heard.
+// The latest heartbeat round that one follower has received.
 class HeardRounds {
  public:
-  // It follows the leader of `term`, and has heard of its `round`.
+  // Records that the follower has received `round` from the leader of `term`.
   void Heard(Term term, std::uint64_t round);
 
-  // `leader` leads `term`, and counts `round` as answered by the `follower` whose object this is.
-  // Throws Violation if it has not heard of it.
+  // Throws Violation if this follower has not received `round`, which `leader` of `term` counts as acknowledged.
   void CheckCounted(NodeId leader, Term term, NodeId follower, std::uint64_t round) const;
 
  private:
@@ -120,17 +111,16 @@ class HeardRounds {
   std::uint64_t round_ = 0;  // the last one of term_
 };
 
-// ---- Replicas that have applied the same entries hold the same state: equal digests at equal applied
-// index, over everything that any replica ever was.
+// ---- Replicas have equal digests at equal applied indexes, over the whole run.
 
 class Digests {
  public:
-  // `node` has this state now. Throws Violation if some node had another one at the same index.
+  // Records the state of `node`. Throws Violation if any node had a different state at the same index.
   void Applied(NodeId node, const kv::Summary& summary);
 
  private:
   struct Seen {
-    NodeId node;  // the first
+    NodeId node;  // the first to apply the index
     kv::Summary summary;
   };
   std::vector<std::optional<Seen>> seen_;  // by applied index

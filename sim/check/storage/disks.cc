@@ -1,4 +1,4 @@
-// Errors of a disk, its free space, and the size of the log file.
+// Checks the handling of disk errors and free space, and the size of the log file.
 
 #include <algorithm>
 #include <cstdint>
@@ -136,7 +136,7 @@ class SpaceChecker : public Checker {
 
  private:
   static void CheckQuota(const SimNode& node) {
-    // What a key costs beside its value, at least and at most.
+    // The bounds of a key's size without its value.
     constexpr std::uint64_t kOverheadMin = 64;
     constexpr std::uint64_t kOverheadMax = 80;
     const std::uint64_t quota = node.config().data_bytes_max;
@@ -159,17 +159,18 @@ class SpaceChecker : public Checker {
 
   struct State {
     bool is_short = false;
-    std::map<NodeId, Term> short_in;    // the term in which a follower's latest response said so
+    // The term of a follower's latest response, if it reported low space.
+    std::map<NodeId, Term> short_in;
     std::map<NodeId, SimTime> wronged;  // since when a follower with space counts as full
   };
   State state_;
-  Index last_;  // of the log, before a request
+  Index last_;  // the log's last index before the request
 };
 
 constexpr char kFile[] = "log.db-entries";
 constexpr std::uint64_t kBlockBytes = 512;
 
-// With generous headers.
+// Overestimates the headers.
 std::uint64_t BlocksFor(std::span<const raft::Write> writes) {
   std::uint64_t bytes = 64;
   for (const raft::Write& write : writes) {
@@ -184,8 +185,7 @@ std::uint64_t FileBlocks(const SimNode& node) {
   return node.disk().Exists(kFile) ? node.disk().Content(kFile).size() / kBlockBytes : 0;
 }
 
-// The log's file reuses the space of what is compacted or reset: it grows only with what it must hold at
-// one time.
+// The log file reuses the space of compacted or reset entries, so it grows only with the peak of live entries.
 class LogFileChecker : public Checker {
  public:
   using Checker::Checker;
@@ -231,14 +231,14 @@ class LogFileChecker : public Checker {
  private:
   struct Save {
     std::uint64_t blocks = 0;
-    Index last;  // of its entries
+    Index last;  // the last entry
   };
 
   std::deque<Save> saves_;    // from the first one that has an entry after `base_`
-  std::uint64_t needed_ = 0;  // their blocks
+  std::uint64_t needed_ = 0;  // the blocks of saves_
   std::uint64_t peak_ = 0;
   Index base_;
-  Index highest_;  // that any process has written
+  Index highest_;  // the highest index that any process has written
 };
 
 // A follower that hears its leader has no other reason to wake up, and must still begin to scrub.

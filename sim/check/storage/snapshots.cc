@@ -1,4 +1,4 @@
-// When a follower needs a snapshot, and its transfer at both ends.
+// Checks when a follower needs a snapshot, and both ends of its transfer.
 
 #include <algorithm>
 #include <cstdint>
@@ -69,11 +69,11 @@ class SnapshotSenderChecker : public Checker {
 
  private:
   struct State {
-    Instant wanted;  // a chunk, last
+    Instant wanted;  // the time of the last chunk read
     Instant paced_until;
     raft::LogPosition snapshot;
-    std::set<std::uint64_t> offsets;  // of its chunks that were sent
-    std::uint64_t bytes = 0;          // of these
+    std::set<std::uint64_t> offsets;  // the chunks of `snapshot` that were sent
+    std::uint64_t bytes = 0;          // the size of those chunks
   };
 
   void Note(const raft::Node& raft, const raft::SnapshotPart& part) {
@@ -145,7 +145,7 @@ class SnapshotReceiverChecker : public Checker {
 };
 
 // A leader's compaction keeps entries_retained entries, those that a live follower lacks, and those after the snapshot
-// that such a follower is receiving. What a follower has is taken from the messages, not from the leader's records.
+// that such a follower is receiving. Followers' progress is derived from messages, not from the leader's records.
 class CompactionChecker : public Checker {
  public:
   using Checker::Checker;
@@ -168,7 +168,7 @@ class CompactionChecker : public Checker {
     }
   }
 
-  // It may save space from now on, until it is told of plenty.
+  // The leader may compact early from a low measurement until it has handled a high one.
   void SawSpace(const SimNode&, const DiskSpace& space) override {
     told_of_room_ = space.free_bytes >= std::uint64_t{1} << 30;
     has_room_ &= told_of_room_;
@@ -202,12 +202,12 @@ class CompactionChecker : public Checker {
   }
 
  private:
-  // In the leader's term.
+  // A follower's state in the leader's current term.
   struct Follower {
     Index match;
     Instant live_until;
-    Index snapshot;  // of the last chunk that it was sent
-    Instant sent;    // that chunk, at the earliest
+    Index snapshot;  // the snapshot of the last chunk that was sent
+    Instant sent;    // a lower bound for the time of that chunk
   };
   using Followers = std::map<NodeId, Follower>;
 
@@ -276,9 +276,9 @@ class CompactionChecker : public Checker {
     }
   }
 
-  // Before the step.
+  // The state before the step.
   struct {
-    Term term;  // that it led; 0 if none
+    Term term;  // 0 unless the node was leader
     Instant now;
     Index base;
     std::uint64_t bytes = 0;

@@ -36,7 +36,7 @@
 //   about             the index that the evidence is about; 0 if none
 namespace lockstep::sim::story {
 
-// The page is head, data, tail. embed.py makes them of page.html, the style sheet and the scripts.
+// The report consists of head, data and tail. embed.py builds these two from page.html, the CSS and the scripts.
 extern const std::string_view kPageHead;
 extern const std::string_view kPageTail;
 
@@ -99,8 +99,7 @@ class Packer {
     std::string pattern;
     for (std::size_t at = 0; at < text.size();) {
       std::size_t end = std::min(text.find_first_not_of("0123456789", at), text.size());
-      // What would not come back as it was stays text: leading zeros, and what JavaScript's numbers
-      // cannot hold.
+      // Numbers that would not survive a round trip stay text: those with leading zeros, or too large for JavaScript.
       if (end == at || end - at > 15 || (text[at] == '0' && end - at > 1)) {
         end = std::max(end, at + 1);
         pattern += text[at] == kHole ? std::string("?") : text.substr(at, end - at);

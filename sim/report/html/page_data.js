@@ -1,8 +1,7 @@
-// The data of the page: unpacks what page.cc packed, and derives from it what is drawn. Nothing here
-// touches the document.
+// The report's data model: unpacks the data of page.cc, and derives the objects to draw. It does not use the DOM.
 'use strict';
 
-// Where each text's numbers begin in a row of all numbers.
+// Returns the offset of each text's first number in the array of all numbers.
 function numberOffsets(templateOf, holes) {
   const offsets = new Uint32Array(templateOf.length + 1);
   for (let i = 0; i < templateOf.length; ++i) offsets[i + 1] = offsets[i] + holes[templateOf[i]];
@@ -93,7 +92,7 @@ class Story {
     for (let i = 0; i < this.count; ++i) {
       this.number[i] = last[this.kind[i]] += this.packed.number[i];
     }
-    // Of each event with a state: role, term, vote, leader, last, durable, commit, applied.
+    // A state has eight numbers: role, term, vote, leader, last, durable, commit, applied.
     this.stateAt = new Int32Array(this.count).fill(-1);
     const states = Float64Array.from(this.packed.states);
     const before = Array.from({length: this.nodes + 1}, () => new Float64Array(8));
@@ -107,7 +106,7 @@ class Story {
     this.states = states;
   }
 
-  // The entries that a start or an append brings, by event.
+  // Maps each start or append event to its entries.
   unpackLogs() {
     const {logs} = this.packed;
     this.entriesOf = new Map();
@@ -162,7 +161,7 @@ class Story {
     }
   }
   nodeLane(node) { return 1 + node; }
-  // Client -1: none, as of an operator's call.
+  // Client -1 is the operator.
   clientLane(client) { return 4 + this.nodes + client; }
   isClientLane(i) { return this.lanes[this.laneOf[i]].kind === 'client'; }
 
@@ -195,8 +194,8 @@ class Story {
     return events;
   }
 
-  // By node: events with a state; spells of one role and term; of being down; of a pause; of disk
-  // work. A spell is {from, to, event, endEvent, ...}, with times in microseconds.
+  // Derives each node's state events, and its spans of one role and term, of downtime, of pauses and of disk writes. A
+  // span is {from, to, event, endEvent, ...}, with times in microseconds.
   deriveNodes() {
     const K = this.KIND;
     this.byNode = Array.from({length: this.nodes + 1}, () => ({
@@ -207,7 +206,7 @@ class Story {
         if (of.open[kind]) Object.assign(of.open[kind], {to: now, endEvent: i});
         of.open[kind] = null;
       };
-      // Unless it is closed, it lasts to the end of the run.
+      // A span that is never closed lasts to the end of the run.
       const begin = (kind, list, fields) => {
         close(kind);
         list.push(of.open[kind] = {from: now, to: this.end, event: i, endEvent: this.count, ...fields});
@@ -260,7 +259,7 @@ class Story {
 
   deriveRelations() {
     const K = this.KIND;
-    this.related = new Map();  // by key: its events; of an operation or a call also its requests and notes
+    this.related = new Map();  // events by key; an operation or a call includes its requests and notes
     this.arrows = [];          // {from, to: lanes, sent, arrived: times, sendEvent, endEvent, what, lost}
     this.calls = new Map();    // by key: {lane, row, from, to, outcome, invoke, return}
     // The kinds of event that end an arrow, and those that begin it.
@@ -281,7 +280,7 @@ class Story {
       // Only the first event of a request knows its operation.
       relate(this.keyOfParent(key?.startsWith('r') ? this.related.get(key)[0] : i), i);
     }
-    // Notes, and what else happens at a client outside its calls.
+    // Notes, and a client's other events outside its calls.
     this.notes = this.eventsOfKind(K.note, K.watch).filter((i) => this.isClientLane(i));
     this.arrows.sort((a, b) => a.sent - b.sent);
     this.arrowSent = Float64Array.from(this.arrows, (arrow) => arrow.sent);
@@ -296,7 +295,7 @@ class Story {
   deriveFaults() {
     this.faults = this.eventsOfKind(this.KIND.fault).map((i) => {
       const from = this.time[i], text = this.text(i);
-      // Until the event of its end; those that end by themselves as long as they say.
+      // A fault lasts until its end event, or else for the duration in its text.
       const end = this.related.get(this.keyOf(i)).findLast((j) => this.kind[j] === this.KIND.fault_end);
       const lasts = / for=([0-9.]+)/.exec(text);
       const to = end > i ? this.time[end] : lasts ? Math.min(this.end, from + Number(lasts[1]) * 1e6) : from;
@@ -318,8 +317,8 @@ class Story {
                       endEvent, what, lost});
   }
 
-  // Events that belong together with event i: the same message; the request and its operation; the
-  // write and what made it durable; the same fault.
+  // Returns the events related to event i: those of the same message or fault, a request's operation, or a write's
+  // sync.
   relatedTo(i) {
     return [...new Set(this.findRelated(i))].filter((j) => j !== i && j >= 0).sort((a, b) => a - b);
   }
@@ -350,7 +349,7 @@ class Story {
     }
   }
 
-  // Of the events of a stream, the first and those near event i.
+  // Returns the first two of a stream's events, and those near event i.
   around(events, i) {
     const at = upperBound(events, i);
     return [...events.slice(0, 2), ...events.slice(Math.max(0, at - 8), at + 4)];
@@ -366,8 +365,8 @@ class Story {
     return -1;
   }
 
-  // What a node was just after event i: its state, its log in memory and what of it is on its disk.
-  // Logs are {base, entries}, of which entries[0] has index base + 1.
+  // Returns a node's state, its log in memory and its log on disk just after event i. Logs are {base, entries}, where
+  // entries[0] has index base + 1.
   nodeAt(node, i) {
     const K = this.KIND, {starts, logEvents} = this.byNode[node];
     const memory = {base: 0, entries: []}, disk = {base: 0, entries: []};
@@ -386,7 +385,7 @@ class Story {
     return {...this.nodeSummaryAt(node, i), node, memory, disk};
   }
 
-  // The same without the log, which takes longer.
+  // A faster nodeAt() without the logs.
   nodeSummaryAt(node, i) {
     const of = this.byNode[node];
     if (i < 0) return {state: null, down: null, paused: false};

@@ -1,13 +1,12 @@
-// Draws the timeline on a canvas: only what is visible, and densities instead of arrows where arrows
-// would be a blur. Draws what `view` says and decides nothing. This file has the layout, the frame and
-// the nodes; page_draw_*.js add the rest to Timeline.
+// Draws the visible part of the timeline on a canvas, as `view` specifies, with densities where arrows would blur. This
+// file has the layout, the frame and the nodes; page_draw_*.js add the rest to Timeline.
 'use strict';
 
 const GUTTER = 124;        // pixels for the lanes' names
 const NODE_LANE_MIN = 70, NODE_LANE_MAX = 110, NODE_LANE_COMPACT = 22;
 const CALL_ROW = 15, CLIENT_LANE_COMPACT = 13, DATA_LANE = 22, FAULT_ROW = 15;
-const ARROWS_MAX = 2500;   // more than so many visible arrows are drawn as a density
-const POINTS_MAX = 1500;   // the same for events as points
+const ARROWS_MAX = 2500;  // more visible arrows are drawn as a density
+const POINTS_MAX = 1500;  // with more visible events, no points are drawn
 const BAND = 17;           // height of a role's band
 
 const ROLE_SIGN = {'leader': '★', 'candidate': '◆', 'pre-candidate': '◇', 'follower': '●'};
@@ -62,10 +61,9 @@ class Timeline {
     this.drawn = {arrows: 0, density: false, points: 0, lanes: 0, frame_ms: 0};
   }
 
-  // ---- Where things are
+  // ---- Layout
 
-  // Lanes without any event are left out. While the view is on the proof and room is short, the lanes
-  // that the proof is not about are compact.
+  // Omits lanes without events. While the view shows the proof and space is short, unrelated lanes are compact.
   layout() {
     const {story, view} = this;
     const lanes = story.lanes.filter((lane) => lane.kind !== 'end' && lane.isUsed && !view.hiddenLanes.has(lane.name))
@@ -110,7 +108,7 @@ class Timeline {
     return call ? this.callRow(lane, call).middle : lane.anchor;
   }
 
-  // ---- Colours, as the style sheet has them
+  // ---- Colours from the style sheet
 
   readColours() {
     const style = getComputedStyle(document.documentElement);
@@ -131,7 +129,7 @@ class Timeline {
     return this.colours['m' + (kinds.indexOf(what) % MESSAGE_COLOURS.length + 1)];
   }
 
-  // Stripes in a direction: what is shaded is told apart without its colour too.
+  // Returns a stripe pattern, so that shaded areas differ by more than colour.
   stripes(g, colour, direction, gap) {
     const key = colour + direction + gap;
     if (!this.patterns[key]) {
@@ -207,7 +205,7 @@ class Timeline {
     const wanted = span / Math.max(2, (this.width - GUTTER) / 110);
     let step = Math.pow(10, Math.ceil(Math.log10(Math.max(1, wanted))));
     for (const smaller of [step / 5, step / 2]) if (smaller >= wanted && smaller >= 1) { step = smaller; break; }
-    this.ticks = [];  // their x
+    this.ticks = [];  // x coordinates
     g.fillStyle = colours.ink;
     g.fillText('seconds', 8, 11);
     g.textAlign = 'center';
@@ -236,7 +234,7 @@ class Timeline {
     }
   }
 
-  // Beside the lane: who it is, and what it was at the chosen moment.
+  // Draws the node's name beside its lane, and its state at event `at`.
   drawNodeName(lane, at) {
     const {colours, story} = this;
     const now = story.nodeSummaryAt(lane.node, at);
@@ -257,13 +255,13 @@ class Timeline {
 
   visible(spell) { return spell.to >= this.view.t0 && spell.from <= this.view.t1; }
 
-  // Left and right edge in pixels, kept within the lane so that labels can be.
+  // Returns the left and right edge in pixels, clamped so that labels stay within the lane.
   edges(spell) {
     const left = Math.max(GUTTER, this.x(spell.from));
     return [left, Math.max(left + 1.5, Math.min(this.width, this.x(spell.to)))];
   }
 
-  // [spell, left edge, right edge] of those that are visible.
+  // Returns [span, left edge, right edge] for each visible span.
   inView(spells) { return spells.filter((spell) => this.visible(spell)).map((spell) => [spell, ...this.edges(spell)]); }
 
   // A label between two edges, in the first of the rows `ys` that is free.
@@ -302,7 +300,7 @@ class Timeline {
     }
   }
 
-  // Writes to log.db, and to state.db above; those that share a pixel are drawn once.
+  // Draws the writes to log.db, and above them those to state.db. Writes that share a pixel are drawn once.
   drawDisk(g, lane, spells) {
     const ends = {log: -1, state: -1};
     for (const [{file}, left, right] of this.inView(spells)) {
@@ -313,14 +311,14 @@ class Timeline {
     }
   }
 
-  // The last, committed and applied index as steps, one value for each pixel at most.
+  // Plots the last, committed and applied index as steps, with at most one value for each pixel.
   drawIndexes(g, lane, of) {
     const {story, colours, view} = this;
     const bottom = lane.y + lane.height - 13, height = lane.height - BAND - 38;
     const low = this.indexLow, range = Math.max(1, this.indexHigh - low);
     const first = upperBound(of.stateTime, view.t0) - 1, last = upperBound(of.stateTime, view.t1) - 1;
     if (last < 0) return;
-    const steps = [];  // places, and the state that holds from there
+    const steps = [];  // each x, and the state from there on
     const add = (x, at) => steps.push({x, state: story.state(of.stateEvent[at])});
     if (first >= 0) add(GUTTER, first);
     if (last - first <= this.width - GUTTER) {
@@ -347,7 +345,7 @@ class Timeline {
     }
   }
 
-  // The indexes between which the steps are drawn: those of all nodes within the view.
+  // Finds the range of the index plots, over all nodes within the view.
   findIndexRange() {
     const {story, view} = this;
     let low = Infinity, high = 0;
@@ -365,7 +363,7 @@ class Timeline {
     this.indexHigh = high;
   }
 
-  // Events as points once they are few enough, except those that other marks show.
+  // Draws events as points if they are few enough, except those that other marks show.
   drawPoints(g) {
     const {story, view, colours} = this;
     const first = upperBound(story.time, view.t0 - 1), last = upperBound(story.time, view.t1);
@@ -416,7 +414,7 @@ class Timeline {
     for (const i of chain) this.ring(g, i, colours.cursor, i === view.cursor ? 6 : 4.5);
   }
 
-  // Nothing is known of what would come after.
+  // Blanks the area after the end of the run.
   drawEnd(g) {
     const x = this.x(this.story.end);
     if (x >= this.width) return;
@@ -430,9 +428,9 @@ class Timeline {
     if (view.cursor >= 0) strokeLines(g, [this.vertical(this.x(story.time[view.cursor]))], {colour: colours.cursor, width: 1.5});
   }
 
-  // ---- What is at a place
+  // ---- Hit testing
 
-  // The event nearest to a place, preferring what is drawn there; -1 if nothing is.
+  // Returns the event that is drawn nearest to a point, or -1.
   eventAt(px, py) {
     const {story, view} = this;
     let best = -1, distance = 81;

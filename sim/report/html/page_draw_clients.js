@@ -12,7 +12,7 @@ Object.assign(Timeline.prototype, {
 
   drawCalls(g) {
     const {story, colours} = this;
-    const ends = new Map();  // by row: up to where it is drawn; calls that share a pixel are drawn once
+    const ends = new Map();  // the right edge drawn in each row; calls that share a pixel are drawn once
     for (const [call, left, right] of this.inView(story.callList)) {
       const lane = this.laneOf[call.lane];
       if (!lane) continue;
@@ -31,7 +31,7 @@ Object.assign(Timeline.prototype, {
     }
   },
 
-  // A diamond for each of these events, and its text if there is room before the next one of its lane.
+  // Draws a diamond for each event, and its text if that fits before the next mark of the lane.
   drawMarks(g, events, colour) {
     const {story, view} = this;
     const next = new Map();  // by y: the x of the mark that follows

@@ -24,8 +24,8 @@ Object.assign(Timeline.prototype, {
     }
   },
 
-  // A fault lies over the lanes that it concerns: the groups of a partition are told apart by the
-  // direction of their stripes, everything else by its label.
+  // Shades the lanes that a fault affects. The groups of a partition differ in the direction of their stripes, other
+  // faults in their labels.
   shadeLanes(g, fault, left, right) {
     const {colours} = this, clock = fault.what.startsWith('clock');
     const band = (node, colour, direction, text) => {

@@ -2,7 +2,7 @@
 'use strict';
 
 Object.assign(Timeline.prototype, {
-  // Keeps in `this.arrows` those that touch the view and pass the filters.
+  // Also stores the visible arrows that pass the filters in `this.arrows`.
   drawArrows(g) {
     const {story, view} = this;
     const near = story.arrows.slice(upperBound(story.arrowSent, view.t0 - story.longestArrow - 1), upperBound(story.arrowSent, view.t1));
@@ -21,7 +21,7 @@ Object.assign(Timeline.prototype, {
     let x1 = this.x(arrow.arrived), y1 = to.anchor;
     const x0 = this.x(arrow.sent), y0 = from.anchor;
     if (arrow.lost) {
-      // Ends in a cross where it was lost: a part of the way if it never left, nearly there else.
+      // A lost message ends in a cross: near the sender if it never left, else near the receiver.
       const way = arrow.arrived > arrow.sent ? 0.85 : 0.3;
       y1 = y0 + (y1 - y0) * way;
       if (arrow.arrived === arrow.sent) x1 = x0 + 9;
@@ -36,7 +36,7 @@ Object.assign(Timeline.prototype, {
     strokeLines(g, tip, {colour, width, alpha});
   },
 
-  // How many messages each lane sent and received, by columns of four pixels; what was lost below.
+  // Draws a histogram of each lane's messages in columns of four pixels, with lost messages below the axis.
   drawDensity(g, list) {
     const {colours} = this;
     const columns = Math.ceil((this.width - GUTTER) / 4) + 1;

@@ -2,7 +2,7 @@
 'use strict';
 
 Object.assign(Timeline.prototype, {
-  // The whole run in a strip: how much happened, who led, faults, the proof, and what is in view.
+  // Draws the whole run as a strip: event density, leaders, faults, the proof and the visible range.
   drawOverview() {
     const g = this.prepare(this.overview, 46);
     const {story, view, colours} = this;

@@ -20,7 +20,7 @@ Object.assign(Timeline.prototype, {
     });
   },
 
-  // A ring, a faint line through all lanes, and a frame around the event's call.
+  // Draws a ring, a faint line through all lanes, and a frame around the event's call.
   markProofEvent(g, i, x) {
     const {story, colours} = this;
     strokeLines(g, [this.vertical(x)], {colour: colours.proof, alpha: 0.5, dash: [4, 3]});
@@ -33,8 +33,8 @@ Object.assign(Timeline.prototype, {
     this.labels.reserve(x - 9, x + 9, this.eventY(i), 14);
   },
 
-  // A badge beside (x, y), followed by `text` if there is room in one of the rows at `offsets`. Without
-  // an x, it stands at the left edge for something earlier.
+  // Draws a badge beside (x, y), followed by `text` if that fits in one of the rows at `offsets`. If x is null, the
+  // event precedes the view, and the badge is at the left edge.
   callOut(badge, text, x, y, colour, offsets) {
     const {colours} = this;
     if (x === null) badge = '◀ ' + badge;

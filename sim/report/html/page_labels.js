@@ -20,19 +20,18 @@ class Labels {
     this.taken = [];
   }
 
-  // `places` are tried in order; each is {x, y, align}: y is the middle of the text, and align is
-  // 0 if x is its left end, 0.5 if its middle, 1 if its right end. Options: font, rank, room (it is
-  // cut to so many pixels), left (it stays right of this), backing and border (colours of a box),
-  // otherwise (a label that is tried if this one finds no place).
+  // `places` are tried in order. Each is {x, y, align}: y is the middle of the text, and align is 0 if x is its left
+  // end, 0.5 if its middle, 1 if its right end. Options: font, rank, maxWidth (in pixels), left (the minimum x),
+  // backing and border (colours of a box), otherwise (a fallback label if this one fits nowhere).
   static make(text, colour, places, options) {
     return Object.assign({text, colour, places, font: FONTS.normal, rank: RANK.normal, room: Infinity, left: 0}, options);
   }
   add(...label) { this.wanted.push(Labels.make(...label)); }
 
-  // No label is written here.
+  // Keeps an area free of labels.
   reserve(left, right, y, height) { this.taken.push({left, right, y, height}); }
 
-  // Null if too little of it would be left.
+  // Truncates `text` to `maxWidth`. Returns null if too little would remain.
   static cut(g, text, room) {
     let width = g.measureText(text).width;
     if (width <= room) return {text, width};

@@ -1,5 +1,5 @@
-// What explains a violation: the events of its proof, the faults near them, and the time that the
-// page opens at. Nothing here touches the document.
+// Explains a violation: its proof (the events that its evidence refers to), the faults near them, and the initial view.
+// It does not use the DOM.
 'use strict';
 
 const SUSPECTS_MAX = 5;
@@ -13,7 +13,7 @@ class Explanation {
     if (!proof.length) return;
     const timeout = story.packed.election_timeout_us;
     this.last = story.time[proof[proof.length - 1]];
-    // What is older stays out of the first view: it would leave no room for the rest.
+    // Older events stay out of the initial view, because they would squeeze the rest.
     const horizon = Math.min(this.last - 8 * timeout, story.time[Math.max(0, proof[proof.length - 1] - 1500)]);
     this.first = story.time[proof.find((i) => story.time[i] >= horizon)];
     for (const i of proof) {
@@ -35,8 +35,8 @@ class Explanation {
     return !fault.node || [fault.node, fault.peer].some((node) => node && lanes.has(story.nodeLane(node)));
   }
 
-  // Faults on the lanes of the proof that were active during it, or up to `shortly` before; a clock
-  // stays wrong. Of very few faults, as in a shrunk plan, each counts.
+  // Finds the faults on the proof's lanes that were active during it, or up to `margin` before. A clock fault never
+  // ends. If there are very few faults, as in a shrunk plan, all are suspects.
   findSuspects(shortly) {
     const begun = this.story.faults.filter((fault) => fault.from <= this.last);
     const near = begun.length <= SUSPECTS_MAX ? begun : begun.filter((fault) =>
