@@ -13,21 +13,19 @@ namespace lockstep::sim {
 class FaultFreePeriod {
  public:
   // Mark the start and the end of a lasting disturbance: a fault or an operator's request. Calls nest.
-  void Begins() { ++under_way_; }
+  void Begins() { ++active_; }
   void Ends(SimTime now) {
-    --under_way_;
+    --active_;
     Disturbed(now);
   }
   // Records a brief disturbance, such as a lost or late message, whose effect is over at `until`.
   void Disturbed(SimTime until) { since_ = std::max(since_, until); }
 
   // Whether there has been no disturbance for `time`.
-  bool HasLasted(Duration time, SimTime now) const {
-    return under_way_ == 0 && now >= since_ + time;
-  }
+  bool HasLasted(Duration time, SimTime now) const { return active_ == 0 && now >= since_ + time; }
 
  private:
-  int under_way_ = 0;
+  int active_ = 0;
   SimTime since_;
 };
 

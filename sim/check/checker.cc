@@ -30,16 +30,17 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddIdlenessCheckers();
 }
 
-bool Checker::MustHeed(const SimNode& node, const raft::Message& message) const {
+bool Checker::MustAccept(const SimNode& node, const raft::Message& message) const {
   return IsAddressedTo(node, message) && message.from != message.to && !RaftOf(node).expelled() &&
          !judge_.WasAnother() && judge_.committed_membership().Find(message.to) != nullptr &&
-         !IsStranger(node, message) && !LacksOrigin(node, message);
+         !IsForeign(node, message) && !LacksOrigin(node, message);
 }
 
-const raft::Progress* Checker::SenderOf(const SimNode& node, const raft::Message& message) const {
+const raft::Progress* Checker::SenderProgress(const SimNode& node,
+                                              const raft::Message& message) const {
   const raft::Progress* progress = RaftOf(node).progress(message.from);
   return progress != nullptr && message.term == RaftOf(node).current_term() &&
-                 MustHeed(node, message)
+                 MustAccept(node, message)
              ? progress
              : nullptr;
 }
@@ -61,20 +62,21 @@ bool IsAddressedTo(const SimNode& node, const raft::Message& message) {
          message.origin != kTwinOrigin;
 }
 
-bool IsStranger(const SimNode& node, const raft::Message& message) {
+bool IsForeign(const SimNode& node, const raft::Message& message) {
   return message.origin == kTwinOrigin || node.ran_standalone() ||
-         !node.replica().node().WhyItWaits().empty() || IsRemovedOrAnother(node, message);
+         !node.replica().node().WhyItWaits().empty() || IsRemovedOrReplaced(node, message);
 }
 
-bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message) {
+bool IsRemovedOrReplaced(const SimNode& node, const raft::Message& message) {
   const raft::Node& raft = node.replica().node();
-  const auto has_other_files = [&](const raft::MembershipAt& at) {
+  const auto has_other_incarnation = [&](const raft::MembershipAt& at) {
     const raft::Member* sender = at.membership.Find(message.from);
     return sender != nullptr && sender->incarnation != Incarnation() &&
            sender->incarnation != message.incarnation;
   };
   return raft.committed_membership().membership.IsRemoved(message.from) ||
-         has_other_files(raft.committed_membership()) || has_other_files(raft.membership());
+         has_other_incarnation(raft.committed_membership()) ||
+         has_other_incarnation(raft.membership());
 }
 
 bool LacksOrigin(const SimNode& node, const raft::Message& message) {

@@ -40,9 +40,9 @@ class Checker : public NodeListener {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
   }
   // Whether only its term could allow the node to ignore the message. This and all below require node.running().
-  bool MustHeed(const SimNode& node, const raft::Message& message) const;
+  bool MustAccept(const SimNode& node, const raft::Message& message) const;
   // Returns the sender's progress if the node leads the message's term and must accept the message; else null.
-  const raft::Progress* SenderOf(const SimNode& node, const raft::Message& message) const;
+  const raft::Progress* SenderProgress(const SimNode& node, const raft::Message& message) const;
 
   const CheckContext& context_;
   const Judge& judge_;
@@ -113,9 +113,9 @@ bool IsLive(const raft::Node& leader, NodeId member);
 // Whether the message is for this node of this cluster.
 bool IsAddressedTo(const SimNode& node, const raft::Message& message);
 // Whether the sender was removed, or has a different incarnation (ID of its files) than the member.
-bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message);
+bool IsRemovedOrReplaced(const SimNode& node, const raft::Message& message);
 // Whether IsRemovedOrReplaced(), or either end belongs to another cluster, or the node is waiting to bootstrap.
-bool IsStranger(const SimNode& node, const raft::Message& message);
+bool IsForeign(const SimNode& node, const raft::Message& message);
 // Whether the sender lacks the cluster's origin (its unique ID), which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);

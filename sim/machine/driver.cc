@@ -40,7 +40,7 @@ SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store
       store_(std::move(store)),
       role_before_(this->replica().node().role()),
       commit_before_(this->replica().node().commit_index()),
-      told_(LocalTime()) {}
+      last_input_at_(LocalTime()) {}
 
 // ---- The inbox
 
@@ -63,7 +63,7 @@ void SimDriver::SwitchThreads(std::vector<Input> inputs) {
     return;
   }
   switching_.push_back(std::move(inputs));
-  machine_.process().Post(machine_.latency.OfThreadSwitch(thread_switch_), [this] {
+  machine_.process().Post(machine_.latency.ThreadSwitchDelay(thread_switch_), [this] {
     if (!is_stopped_) {
       std::move(switching_.front().begin(), switching_.front().end(), std::back_inserter(inbox_));
       switching_.pop_front();
@@ -146,7 +146,7 @@ void SimDriver::Feed(ReplicaInput& input) {
   } else if (const auto* refused = std::get_if<RefusedConnection>(&input)) {
     listeners_.Tell(&NodeListener::ConnectionRefused, refused->peer);
   } else if (const auto* space = std::get_if<DiskSpace>(&input); space && !was_applying) {
-    listeners_.Tell(&NodeListener::MeasuredSpace, *space);
+    listeners_.Tell(&NodeListener::DiskSpaceHandled, *space);
   }
   effects_wait_ = true;
   const bool is_tick = std::holds_alternative<Tick>(input);
@@ -179,9 +179,9 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
   } else if (const auto* taken = std::get_if<ConsumedResponses>(&input)) {
     listeners_.Tell(&NodeListener::WatchTaken, taken->stream, taken->bytes);
   } else if (const auto* ended = std::get_if<EndedWatch>(&input)) {
-    listeners_.Tell(&NodeListener::WatchEnds, ended->stream);
+    listeners_.Tell(&NodeListener::WatchStreamCloses, ended->stream);
   } else if (const auto* space = std::get_if<DiskSpace>(&input)) {
-    listeners_.Tell(&NodeListener::SawSpace, *space);
+    listeners_.Tell(&NodeListener::DiskSpaceArrives, *space);
   } else if (std::holds_alternative<ValuesLoaded>(input)) {
     --loads_in_flight_;
   } else if (std::holds_alternative<storage::StateResult>(input)) {
@@ -193,24 +193,25 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     commit_before_ = replica().node().commit_index();
   }
   // The replica cannot detect a step back if the clock has caught up before the next input.
-  if (std::exchange(clock_stepped_back_, false) && LocalTime() >= told_) {
+  if (std::exchange(clock_stepped_back_, false) && LocalTime() >= last_input_at_) {
     machine_.clock.StepBackUnnoticed();
     listeners_.Tell(&NodeListener::ClockChanged);
   }
-  told_ = LocalTime();
-  listeners_.Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, told_);
+  last_input_at_ = LocalTime();
+  listeners_.Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, last_input_at_);
 }
 
 // Checkers compare effects with the node's state at the time when they are taken. So the effects of a leader or a
 // candidate must be taken before its role changes.
 bool SimDriver::MayBatchMore() const {
   const raft::Node& node = replica().node();
-  const bool leads_on = node.role() == Role::kLeader && role_before_ == Role::kLeader;
-  return node.commit_index() == commit_before_ && (node.role() == Role::kFollower || leads_on);
+  const bool still_leads = node.role() == Role::kLeader && role_before_ == Role::kLeader;
+  return node.commit_index() == commit_before_ && (node.role() == Role::kFollower || still_leads);
 }
 
 bool SimDriver::HoldsLease() const {
-  return !(clock_stepped_back_ && LocalTime() >= told_) && replica().node().HoldsLease(LocalTime());
+  return !(clock_stepped_back_ && LocalTime() >= last_input_at_) &&
+         replica().node().HoldsLease(LocalTime());
 }
 
 void SimDriver::CarryOut(Effects& effects) {
@@ -223,7 +224,7 @@ void SimDriver::CarryOut(Effects& effects) {
   }
   listeners_.Tell(NodeListener::kEffectsTaken, &NodeListener::EffectsTaken, effects);
   TraceState();
-  if (const Duration work = machine_.latency.OfWork(effects.work.units);
+  if (const Duration work = machine_.latency.CpuTime(effects.work.units);
       work > Duration() && !std::exchange(is_working_, true)) {
     machine_.process().Post(work, [this] {
       is_working_ = false;
@@ -323,7 +324,7 @@ void SimDriver::BeginStateJob() {
   std::optional<kv::Summary> summary;
   if (const auto* write = std::get_if<StateWrite>(&state_queue_.front())) {
     summary = NewSummary(*write);
-    listeners_.Tell(&NodeListener::StateWaits, NodeListener::StateWork{*write, summary});
+    listeners_.Tell(&NodeListener::StateWriteQueued, NodeListener::StateWork{*write, summary});
   }
   machine_.process().Post(machine_.latency.DrawStateWrite(),
                           [this, summary] { DoStateJob(summary); });
@@ -362,7 +363,8 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
   }
   // Loads may see an installed snapshot before the replica knows of it.
   machine_.process().Post(
-      Microseconds(1) + (stored != nullptr ? machine_.latency.InstallationReport() : Duration()),
+      Microseconds(1) +
+          (stored != nullptr ? machine_.latency.InstallationReportDelay() : Duration()),
       [this, done = std::make_shared<storage::StateResult>(*std::move(result))] {
         Deliver(std::move(*done));
       });
@@ -377,7 +379,7 @@ const StateWrite* SimDriver::storing_state() const {
   return nullptr;
 }
 
-bool SimDriver::reads_parts() const {
+bool SimDriver::reads_chunks() const {
   return std::any_of(state_queue_.begin(), state_queue_.end(), [](const storage::StateJob& job) {
     return !std::holds_alternative<StateWrite>(job) && !std::holds_alternative<Maintenance>(job);
   });
@@ -426,11 +428,12 @@ bool SimDriver::Succeeded(const absl::Status& status, const char* what) {
 // ---- Space
 
 DiskSpace SimDriver::Files::Space() const {
-  const std::uint64_t room = disk_.room();
+  const std::uint64_t free_bytes = disk_.room();
   constexpr char kLog[] = "/log.db-entries";
-  DiskSpace space = WithState(
-      {.free_bytes = room, .log_file_bytes = disk_.Exists(kLog) ? disk_.Content(kLog).size() : 0});
-  space.free_bytes = room == sim::Disk::kPlenty ? room : space.free_bytes;
+  DiskSpace space =
+      WithState({.free_bytes = free_bytes,
+                 .log_file_bytes = disk_.Exists(kLog) ? disk_.Content(kLog).size() : 0});
+  space.free_bytes = free_bytes == sim::Disk::kPlenty ? free_bytes : space.free_bytes;
   return space;
 }
 

@@ -45,7 +45,7 @@ class SimDriver final : public server::ReplicaLoop {
   // Returns the next unfinished write to state.db, or null.
   const StateWrite* storing_state() const;
   // Whether a job is queued that reads a snapshot chunk or closes a snapshot view.
-  bool reads_parts() const;
+  bool reads_chunks() const;
   // Whether handled inputs have effects that were not taken yet. The next two return the state before those inputs.
   bool effects_wait() const { return effects_wait_; }
   Role role_before() const { return role_before_; }
@@ -107,7 +107,7 @@ class SimDriver final : public server::ReplicaLoop {
   Index commit_before_;
   std::uint64_t steps_ = 0;
   SimTime timer_ = SimTime::Never();  // the earliest one that is scheduled
-  Instant told_;                      // the local time of the replica's last input
+  Instant last_input_at_;             // the local time of the replica's last input
   bool clock_stepped_back_ = false;   // since last_input_at_
   std::function<void(bool)> on_drained_;
 

@@ -18,23 +18,23 @@
 namespace lockstep::sim {
 namespace {
 
-bool IsReadable(const raft::Entry& entry, std::uint32_t rules) {
+bool IsReadable(const raft::Entry& entry, std::uint32_t cluster_version) {
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     return membership.has_value() &&
-           (rules == 1 ? membership->IsPlain() : membership->rules <= rules);
+           (cluster_version == 1 ? membership->IsPlain() : membership->rules <= cluster_version);
   }
   if (entry.kind != raft::EntryKind::kCommand) {
     return true;
   }
   const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
   return !command.has_value() ||
-         kv::VersionOf(*command) <= rules;  // undecodable commands are skipped
+         kv::VersionOf(*command) <= cluster_version;  // undecodable commands are skipped
 }
 
-bool IsReadable(const raft::SnapshotPart& part) {
+bool IsReadable(const raft::SnapshotPart& chunk) {
   std::string error;
-  std::optional<kv::Image> image = storage::UnpackPart(part, &error);
+  std::optional<kv::Image> image = storage::UnpackPart(chunk, &error);
   if (!image.has_value()) {
     return true;  // a corrupt chunk is rejected
   }
@@ -46,8 +46,8 @@ bool IsReadable(const raft::SnapshotPart& part) {
                      });
 }
 
-[[noreturn]] void Fail(const raft::Message& message, const std::string& what,
-                       const char* release = "the first release") {
+[[noreturn]] void FailUnreadable(const raft::Message& message, const std::string& what,
+                                 const char* release = "the first release") {
   throw Violation("compatibility",
                   absl::StrCat("node ", message.from.value, " sent node ", message.to.value, " ",
                                what, ", but that node runs ", release, " and cannot read it"),
@@ -69,16 +69,16 @@ void CheckFirstReleaseReads(const raft::Message& message) {
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     for (const raft::Entry& entry : append->entries) {
       if (!IsReadable(entry, 1)) {
-        Fail(message, "the entry at index " + std::to_string(entry.index.value));
+        FailUnreadable(message, "the entry at index " + std::to_string(entry.index.value));
       }
     }
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     if (!IsReadable(snapshot->part)) {
-      Fail(message, "a snapshot chunk in a later format");
+      FailUnreadable(message, "a snapshot chunk in a later format");
     }
   } else if (const auto* refused = std::get_if<raft::Refused>(&message.body)) {
     if (refused->reason > raft::Refused::Reason::kForgotten) {
-      Fail(message, "a refusal with a reason of a later release");
+      FailUnreadable(message, "a refusal with a reason of a later release");
     }
   }
 }
@@ -97,7 +97,7 @@ void CheckRelease02Reads(const raft::Message& message) {
                                !storage::IsCompressed(snapshot->part.data.view()));
   }
   if (!is_readable) {
-    Fail(message, "data of a later cluster version", "release 0.2");
+    FailUnreadable(message, "data of a later cluster version", "release 0.2");
   }
 }
 

@@ -38,7 +38,7 @@ Duration Latency::Occupy(Duration usual, Duration extra) {
   return usual + extra;
 }
 
-Duration Latency::OfThreadSwitch(Duration during_faults) {
+Duration Latency::ThreadSwitchDelay(Duration during_faults) {
   const SimTime now = world_.scheduler.now();
   switched_ = std::max(switched_, now + (is_perfect_ ? kPerfectThreadSwitch : during_faults));
   return switched_ - now;
@@ -53,16 +53,17 @@ void Latency::MakePerfect() {
   stalled_until_ = state_stalled_until_ = {};
 }
 
-Machine::Machine(Owner* machine_owner, NodeId place, const MachineAddresses& where,
-                 const Settings& settings, const ClockError& error, const Random& random,
-                 MachineContext context)
+Machine::Machine(Owner* machine_owner, NodeId machine_number,
+                 const MachineAddresses& initial_addresses, const Settings& settings,
+                 const ClockError& error, const Random& random, MachineContext context)
     : owner(*machine_owner),
-      number(place),
+      number(machine_number),
       world(context),
-      addresses(where),
+      addresses(initial_addresses),
       clock(error.offset, error.drift_ppm),
       latency(settings, context, random.Child(0)),
-      vfs(disk, (place == NodeId() ? "deployed-" : "simulated-") + where.peer.host,
+      vfs(disk,
+          (machine_number == NodeId() ? "deployed-" : "simulated-") + initial_addresses.peer.host,
           random.Child(1)),
       process_random_(random.Child(2)) {
   disk.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
@@ -77,7 +78,8 @@ void Machine::StartProcess() {
   if (!disk.alive()) {
     disk.StartProcess();
   }
-  process_ = std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(life_));
+  process_ =
+      std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(restart_count_));
   process_->wall_clock_error = wall_clock_error_;
   for (int i = 0; i < pauses_; ++i) {
     process_->Pause();
@@ -105,10 +107,10 @@ void Machine::KillProcess() {
   member_file_.reset();
   launcher_.reset();
   process_.reset();
-  latency.ForgetWork();
+  latency.DropQueuedWork();
   is_exiting = false;
   crash_point = CrashPoint::kNone;
-  ++life_;
+  ++restart_count_;
 }
 
 void Machine::Pause() {

@@ -72,15 +72,15 @@ class Latency {
   Duration DrawLoad();
   // Returns the delay from the end of a write until the replica is notified.
   Duration DrawLogReport() { return Microseconds(1 + random_.Between(0, settings_.disk_min_us)); }
-  Duration InstallationReport() const { return Microseconds(3 * settings_.load_spread_us); }
-  Duration OfWork(std::uint64_t units) const {
+  Duration InstallationReportDelay() const { return Microseconds(3 * settings_.load_spread_us); }
+  Duration CpuTime(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
   // Returns the delay from a port's thread to the core thread, or back. No switch overtakes an earlier one.
-  Duration OfThreadSwitch(Duration during_faults);
+  Duration ThreadSwitchDelay(Duration during_faults);
   // The time at which the disk completes its queued work.
   SimTime busy_until() const { return busy_until_; }
-  void ForgetWork() { busy_until_ = {}; }
+  void DropQueuedWork() { busy_until_ = {}; }
 
   void SlowDown(Duration by) { slower_ = slower_ + by; }
   // No operation that begins before `until` ends before it.
@@ -123,8 +123,9 @@ class Machine {
   };
 
   // `machine_number` is the machine's number in the Network, or 0. `owner` must outlive this.
-  Machine(Owner* owner, NodeId place, const MachineAddresses& where, const Settings& settings,
-          const ClockError& error, const Random& random, MachineContext context);
+  Machine(Owner* owner, NodeId machine_number, const MachineAddresses& initial_addresses,
+          const Settings& settings, const ClockError& error, const Random& random,
+          MachineContext context);
   ~Machine();
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
@@ -151,7 +152,7 @@ class Machine {
   // Whether the process must be killed after the current event. It handles no more input.
   bool must_stop() const { return is_exiting || (has_process() && disk.crashed()); }
   // Counts the processes that have exited, and so identifies the current one.
-  std::uint32_t life() const { return life_; }
+  std::uint32_t life() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
   SimLauncher& launcher() { return *launcher_; }
@@ -178,7 +179,7 @@ class Machine {
 
  private:
   const Random process_random_;
-  std::uint32_t life_ = 0;
+  std::uint32_t restart_count_ = 0;
   int pauses_ = 0;
   Duration wall_clock_error_;
   std::unique_ptr<Process> process_;

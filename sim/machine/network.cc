@@ -13,7 +13,7 @@ namespace {
 // A connection's buffers are finite: a clogged link loses the messages beyond this number.
 constexpr std::size_t kHeldMax = 10'000;
 
-Duration TimeFor(std::uint64_t bytes, std::uint64_t per_second) {
+Duration TransmissionTime(std::uint64_t bytes, std::uint64_t per_second) {
   return Microseconds(static_cast<std::int64_t>(bytes * 1'000'000 / per_second));
 }
 
@@ -256,21 +256,21 @@ bool Network::Queue(Link& link, const raft::Message& message, SimTime& leaves) {
   if (rate == 0) {
     return true;
   }
-  const Duration takes = TimeFor(net::EncodedBytesBound(message), rate);
+  const Duration transmission = TransmissionTime(net::EncodedBytesBound(message), rate);
   if (!net::GoesInSequence(message)) {
-    leaves = leaves + takes * 2;  // two connections share the link
+    leaves = leaves + transmission * 2;  // two connections share the link
     return true;
   }
   const bool is_idle = link.free_at <= leaves;
-  const Duration queue = TimeFor(settings_.queue_bytes, rate);
-  if (!link.refuses && !is_idle && link.free_at + takes > leaves + queue) {
+  const Duration queue = TransmissionTime(settings_.queue_bytes, rate);
+  if (!link.refuses && !is_idle && link.free_at + transmission > leaves + queue) {
     link.refuses = true;
     NoticeLossAt(link.free_at - queue / 2, message.from, message.to);
   }
   if (link.refuses) {
     return false;
   }
-  link.free_at = std::max(link.free_at, leaves) + takes;
+  link.free_at = std::max(link.free_at, leaves) + transmission;
   leaves = link.free_at;
   return true;
 }

@@ -25,7 +25,7 @@ namespace lockstep::sim {
 namespace {
 
 // The random streams of a node.
-enum Stream : std::uint64_t { kElections = 1, kCrashes, kIncarnation, kLimits, kMachine };
+enum NodeRandomStream : std::uint64_t { kElections = 1, kCrashes, kIncarnation, kLimits, kMachine };
 
 bool IsSpare(const Settings& settings, NodeId id) {
   return id.value > static_cast<std::uint64_t>(settings.nodes - settings.spares);
@@ -38,7 +38,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
     : id_(id),
       settings_(settings),
       config_(ReplicaConfigOf(settings, id)),
-      trial_incarnation_{(random.Child(kIncarnation).Next() >> 1) | 1},
+      standalone_incarnation_{(random.Child(kIncarnation).Next() >> 1) | 1},
       world_(context),
       election_random_(random.Child(kElections)),
       crash_random_(random.Child(kCrashes)),
@@ -47,7 +47,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       machine_(this, id, AddressesOf(id), settings, clock, random.Child(kMachine), context) {
   config_.raft.cluster = ClusterOf(settings);
   if (joined_) {
-    machine_.flags = FounderSettings(settings, id);
+    machine_.flags = InitialMemberSettings(settings, id);
   }
   for (NodeListener* const listener : listeners) {
     AddListener(listener);
@@ -56,7 +56,9 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
 
 // ---- Lifecycle
 
-bool SimNode::awaits_id() const { return repairs_ || (IsSpare(settings_, id_) && !has_started_); }
+bool SimNode::awaits_id() const {
+  return is_repairing_ || (IsSpare(settings_, id_) && !has_started_);
+}
 
 void SimNode::Stop(Duration timeout) {
   if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
@@ -71,7 +73,7 @@ void SimNode::Stop(Duration timeout) {
 
 void SimNode::Exit(std::string reason) {
   stop_reason_ = std::move(reason);
-  stops_by_itself_ = true;
+  exits_voluntarily_ = true;
   machine_.is_exiting = true;
 }
 
@@ -81,20 +83,20 @@ void SimNode::Crash() {
   }
   world_.fault_free.Disturbed(now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
-  const bool power_cut = disk().crashed() || (!stops_by_itself_ && how != 0);
+  const bool power_cut = disk().crashed() || (!exits_voluntarily_ && how != 0);
   Tell(&NodeListener::Stops, power_cut);
   if (power_cut) {
     disk().Crash(crash_random_, how <= 1 ? CrashMode::kDropAll : CrashMode::kRandom);
   } else {
     disk().KillProcess();
   }
-  if (stops_by_itself_) {
+  if (exits_voluntarily_) {
     disk().DisarmFaults();
   }
   driver_ = nullptr;
   machine_.KillProcess();
   repair_turn_.reset();
-  stops_by_itself_ = false;
+  exits_voluntarily_ = false;
 }
 
 void SimNode::Wipe() {
@@ -135,7 +137,7 @@ void SimNode::RunStandalone(std::uint64_t writes) {
     return Violation("drill-setup", "with node " + std::to_string(id_.value) +
                                         " as a single-node cluster, " + why);
   };
-  const storage::FirstStart first{.incarnation = trial_incarnation_,
+  const storage::FirstStart first{.incarnation = standalone_incarnation_,
                                   .membership = raft::MembershipOf({id_})};
   absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
       "", machine_.vfs.name(), {kCluster, id_}, first, storage::Expect::kFilesOrNone,
@@ -143,14 +145,15 @@ void SimNode::RunStandalone(std::uint64_t writes) {
   if (!store.ok()) {
     throw failure("its files could not be opened: " + store.status().ToString());
   }
-  StandaloneNode alone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_,
-                       failure);
-  alone.GoOn([&] { return alone.replica().node().commit_index() > Index(); });
+  StandaloneNode standalone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_,
+                            failure);
+  standalone.GoOn([&] { return standalone.replica().node().commit_index() > Index(); });
   for (std::uint64_t i = 0; i < writes; ++i) {
     // These are the clients' keys, so that a response from this data is detected.
-    alone.Ask(kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
+    standalone.Ask(
+        kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
   }
-  trial_revision_ = alone.replica().machine().summary().revision;
+  standalone_revision_ = standalone.replica().machine().summary().revision;
   has_started_ = true;
   has_foreign_identity_ = true;
   Tell(&NodeListener::IdentityChanged);
@@ -158,7 +161,7 @@ void SimNode::RunStandalone(std::uint64_t writes) {
 }
 
 void SimNode::ForgetTrial() {
-  Tell(&NodeListener::TrialEnds);
+  Tell(&NodeListener::StandaloneRunEnds);
   if (has_process()) {
     Crash();
   }
@@ -166,10 +169,10 @@ void SimNode::ForgetTrial() {
   has_started_ = false;
   disk_is_gone_ = false;
   has_foreign_identity_ = false;
-  trial_revision_ = Revision();
+  standalone_revision_ = Revision();
   refusals_ = 0;
   has_diverged_ = false;
-  expulsions_ = 0;
+  removal_exits_ = 0;
   alter_in_start_ = false;
   SetAltered(false);
   Tell(&NodeListener::IdentityChanged);
@@ -187,17 +190,18 @@ void SimNode::Receive(const raft::Message& message) {
     if (message.cluster == kCluster && message.to == id_) {
       CheckFirstReleaseReads(message);  // a misaddressed message is dropped unread
     }
-    raft::Message heard = message;
-    AsFirstRelease(&heard);
-    return Receive(heard);
+    raft::Message downgraded = message;
+    AsFirstRelease(&downgraded);
+    return Receive(downgraded);
   }
   if (IsOfRelease02() && message.rules_known > raft::kRulesOfRelease02) {
     if (message.cluster == kCluster && message.to == id_) {
       CheckRelease02Reads(message);
     }
-    raft::Message heard = message;
-    heard.rules_known = raft::kRulesOfRelease02;  // as a leader it raises the version no further
-    return Receive(heard);
+    raft::Message downgraded = message;
+    downgraded.rules_known =
+        raft::kRulesOfRelease02;  // as a leader it raises the version no further
+    return Receive(downgraded);
   }
   driver_->Deliver(message);
 }
@@ -235,7 +239,7 @@ void SimNode::MakePerfect() {
 
 // Downgrades the files to the release that the previous process emulated, so that faults in this start hit their
 // migration. Corrupt files stay unchanged.
-void SimNode::WriteAsEarlierRelease() {
+void SimNode::DowngradeFiles() {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));
@@ -244,7 +248,7 @@ void SimNode::WriteAsEarlierRelease() {
                               BeganWithRelease02() ? storage::Release::k02 : storage::Release::k01)
           .ok()) {
     world_.probes.Count(Probe::kFilesLifted);
-    Tell(&NodeListener::FilesLowered);
+    Tell(&NodeListener::FilesDowngraded);
   }
 }
 
@@ -318,7 +322,7 @@ void SimNode::OnEffects(const Effects& effects) {
   if (effects.expelled.has_value() && !crash_is_due()) {
     Exit(*effects.expelled);
     Tell(&NodeListener::Expelled);
-    ++expulsions_;
+    ++removal_exits_;
   }
 }
 

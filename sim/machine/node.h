@@ -53,17 +53,17 @@ class SimNode final : private Machine::Owner {
   // Whether the caller must call Crash(), because the power failed or the process exited during the last event.
   bool crash_is_due() const { return machine_.must_stop(); }
   // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
-  bool stops_by_itself() const { return stops_by_itself_; }
+  bool stops_by_itself() const { return exits_voluntarily_; }
   // Whether the node still emulates that release. REQUIRES: running().
   bool IsOfFirstRelease() const;
   bool IsOfRelease02() const;
 
   // Whether the node will never run under its ID again: its files are corrupt or lost, or it was removed.
-  bool given_up() const { return repairs_ || is_down_for_good(); }
+  bool given_up() const { return is_repairing_ || is_permanently_down(); }
   // Whether the node should be running: it is an initial member or has joined, and is not given up.
   bool is_in_service() const { return joined_ && !given_up(); }
   // Whether Start() is due.
-  bool may_start() const { return joined_ && !has_process() && !is_down_for_good(); }
+  bool may_start() const { return joined_ && !has_process() && !is_permanently_down(); }
   // Whether the node has ever opened its files under its ID.
   bool has_started() const { return has_started_; }
   // Whether the machine is waiting for a node ID. Faults must then neither corrupt nor wipe its disk, because the ID
@@ -83,7 +83,7 @@ class SimNode final : private Machine::Owner {
   bool has_moved() const { return addresses().peer.port != AddressesOf(id_).peer.port; }
 
   // Whether the node has moved its corrupt files aside. It requests a new ID after AllowRejoin().
-  bool repairs() const { return repairs_; }
+  bool repairs() const { return is_repairing_; }
   void AllowRejoin();
   // The new ID that the repair has obtained, after which the process exits; 0 until then.
   NodeId successor() const { return successor_; }
@@ -96,9 +96,9 @@ class SimNode final : private Machine::Owner {
   void RunStandalone(std::uint64_t writes);
   // Stops the node and wipes its disk, so that it next starts as the real member. REQUIRES: ran_standalone().
   void ForgetTrial();
-  bool ran_standalone() const { return trial_revision_ != Revision(); }
+  bool ran_standalone() const { return standalone_revision_ != Revision(); }
   // The revision that RunStandalone() reached.
-  Revision trial_revision() const { return trial_revision_; }
+  Revision standalone_revision() const { return standalone_revision_; }
   // A human-readable reason for the last voluntary exit or failed start.
   const std::string& stop_reason() const { return stop_reason_; }
 
@@ -161,8 +161,9 @@ class SimNode final : private Machine::Owner {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
   }
   bool BeganWithRelease02() const { return settings_.upgrade == 3 && id_.value % 2 == 0; }
-  bool is_down_for_good() const {
-    return refusals_ >= kRefusalsMax || expulsions_ >= kExpulsionsMax || successor_ != NodeId();
+  bool is_permanently_down() const {
+    return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax ||
+           successor_ != NodeId();
   }
   void Launch(bool cut);
   server::StartFailure Failed(const server::StartFailure& failure);
@@ -178,39 +179,39 @@ class SimNode final : private Machine::Owner {
   void CountFailedStart(const absl::Status& status, bool cut);
   void EmptyDisk();
   void AlterMemory(kv::Image* image);
-  void WriteAsEarlierRelease();
+  void DowngradeFiles();
   void SetAltered(bool altered);
   void Diverged(const std::string& why);
 
   // A read error is transient. Files count as corrupt only if a second start refuses them too.
   static constexpr int kRefusalsMax = 2;
   // An operator may miss that a node was removed, and start it again.
-  static constexpr int kExpulsionsMax = 2;
+  static constexpr int kRemovalExitsMax = 2;
 
   const NodeId id_;
   const Settings settings_;
   ReplicaConfig config_;
-  const Incarnation trial_incarnation_;
+  const Incarnation standalone_incarnation_;
   MachineContext world_;
   Random election_random_;
   Random crash_random_;
   Random limits_random_;
 
   bool is_stopping_ = false;
-  bool stops_by_itself_ = false;
+  bool exits_voluntarily_ = false;
   std::string stop_reason_;
   bool has_started_ = false;
   bool joined_ = true;
-  std::optional<std::string> judged_failure_;  // listeners know of this start failure
-  bool has_diverged_ = false;                  // and has marked its disk
-  bool repairs_ = false;
+  std::optional<std::string> reported_failure_;  // listeners know of this start failure
+  bool has_diverged_ = false;                    // and has marked its disk
+  bool is_repairing_ = false;
   bool may_rejoin_ = false;
   NodeId successor_;
-  int expulsions_ = 0;
+  int removal_exits_ = 0;
   int refusals_ = 0;  // starts that have refused the files since the last success
   bool disk_is_gone_ = false;
   bool has_foreign_identity_ = false;
-  Revision trial_revision_;  // 0 without RunStandalone()
+  Revision standalone_revision_;  // 0 without RunStandalone()
   bool alter_in_start_ = false;
   bool has_altered_data_ = false;
   std::uint64_t cut_in_start_ = 0;

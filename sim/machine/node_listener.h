@@ -64,7 +64,7 @@ class NodeListener {
   virtual void Loaded(const SimNode&, const StoredState& /*stored*/) {}
   virtual void Started(const SimNode&) {}
   // The start has failed. `cut` is true if a power cut was planned for it.
-  virtual void DidNotStart(const SimNode&, const absl::Status&, bool /*cut*/) {}
+  virtual void StartFailed(const SimNode&, const absl::Status&, bool /*cut*/) {}
   // The process is about to exit or be killed. Its state can still be read.
   virtual void Stops(const SimNode&, bool /*power_cut*/) {}
   // The node will never run under its ID again, for SimNode::stop_reason().
@@ -77,7 +77,7 @@ class NodeListener {
   // SimNode::has_altered_data() may have changed.
   virtual void DataAltered(const SimNode&) {}
   // The files of SimNode::RunStandalone() are about to be wiped.
-  virtual void TrialEnds(const SimNode&) {}
+  virtual void StandaloneRunEnds(const SimNode&) {}
   virtual void DiskEmptied(const SimNode&) {}
   // The process logs a warning or an error.
   virtual void Warns(const SimNode&, std::string_view /*event*/,
@@ -102,12 +102,12 @@ class NodeListener {
   // A watch stream gets a request, its client has consumed responses, or it closes.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
   virtual void WatchTaken(const SimNode&, WatchStreamId, std::uint64_t /*bytes*/) {}
-  virtual void WatchEnds(const SimNode&, WatchStreamId) {}
+  virtual void WatchStreamCloses(const SimNode&, WatchStreamId) {}
   // The replica has handled the expiry of its deadline.
   virtual void DidWhatWasDue(const SimNode&) { Ignore(kDidWhatWasDue); }
   // Called before and after the replica handles a measurement of disk space.
-  virtual void SawSpace(const SimNode&, const DiskSpace&) {}
-  virtual void MeasuredSpace(const SimNode&, const DiskSpace&) {}
+  virtual void DiskSpaceArrives(const SimNode&, const DiskSpace&) {}
+  virtual void DiskSpaceHandled(const SimNode&, const DiskSpace&) {}
 
   // ---- Effects
 
@@ -140,13 +140,13 @@ class NodeListener {
   };
   // The stages of a write to state.db: it is queued, it begins, and it has succeeded or failed. `outcome` applies only
   // to a snapshot chunk.
-  virtual void StateWaits(const SimNode&, const StateWork&) {}
+  virtual void StateWriteQueued(const SimNode&, const StateWork&) {}
   virtual void StoresState(const SimNode&, const StateWork&) {}
   virtual void StateStored(const SimNode&, const StateWork&, const PartOutcome& /*outcome*/) {}
   virtual void StateNotStored(const SimNode&) {}
 
   // The files were rewritten in the format of an earlier release, without any partly received snapshot.
-  virtual void FilesLowered(const SimNode&) {}
+  virtual void FilesDowngraded(const SimNode&) {}
 
   // The node has read a snapshot chunk for a follower, or has closed the view of state.db that chunks are read from.
   virtual void PartRead(const SimNode&, const PartWanted&) {}
@@ -174,19 +174,21 @@ class NodeListeners {
     }
   }
 
-  template <typename... Facts, typename... Told>
-  void Tell(void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) const {
+  template <typename... Parameters, typename... Arguments>
+  void Tell(void (NodeListener::*method)(const SimNode&, Parameters...),
+            const Arguments&... arguments) const {
     for (NodeListener* listener : all_) {
-      (listener->*fact)(*node_, told...);
+      (listener->*method)(*node_, arguments...);
     }
   }
   // Skips the listeners that do not override `method`. REQUIRES: `callback` names `method`.
-  template <typename... Facts, typename... Told>
+  template <typename... Parameters, typename... Arguments>
   void Tell(NodeListener::FrequentCallback callback,
-            void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) {
+            void (NodeListener::*method)(const SimNode&, Parameters...),
+            const Arguments&... arguments) {
     std::vector<NodeListener*>& subscribers = subscribers_[callback];
     for (auto listener = subscribers.begin(); listener != subscribers.end();) {
-      ((*listener)->*fact)(*node_, told...);
+      ((*listener)->*method)(*node_, arguments...);
       listener = (*listener)->Ignores(callback) ? subscribers.erase(listener) : listener + 1;
     }
   }

@@ -39,7 +39,7 @@ void NodeProbes::Started(const SimNode& node) {
   membership_before_ = node.replica().node().membership();
 }
 
-void NodeProbes::DidNotStart(const SimNode& node, const absl::Status& status, bool cut) {
+void NodeProbes::StartFailed(const SimNode& node, const absl::Status& status, bool cut) {
   if (node.disk().crashed()) {
     CountIf(cut, Probe::kNodeCrashedInStart);
   } else if (!node.disk().has_failed()) {
@@ -65,7 +65,7 @@ void NodeProbes::Stops(const SimNode& node, bool) {
                   : received->part.next == 0 ? Probe::kNodeCrashedWhileInstalling
                                              : Probe::kNodeCrashedWhileReceiving);
   }
-  has_stored_parts_ = false;
+  has_stored_chunks_ = false;
   last_read_ = {};
 }
 
@@ -102,11 +102,11 @@ void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
     CountIf(read != nullptr && read->revision < machine.revision(), Probe::kReadOutlastedWrite);
   }
   for (const raft::Event& event : effects.events) {
-    Notice(node, event);
+    CountEvent(node, event);
   }
 }
 
-void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
+void NodeProbes::CountEvent(const SimNode& node, const raft::Event& event) {
   for (const auto& [kind, probe] : kEventProbes) {
     CountIf(event.kind == kind, probe);
   }
@@ -120,12 +120,12 @@ void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
   } else if (event.kind == raft::Event::Kind::kTransferEnded) {
     CountIf(event.reason != raft::Event::Reason::kLeadsNoMore, Probe::kTransferFailed);
   } else if (event.kind == raft::Event::Kind::kMembershipChanged) {
-    NoticeMembership(node.replica().node());
+    CountMembershipChange(node.replica().node());
   }
 }
 
 // Called when a step has changed the replica's configuration.
-void NodeProbes::NoticeMembership(const raft::Node& node) {
+void NodeProbes::CountMembershipChange(const raft::Node& node) {
   const raft::MembershipAt& now = node.membership();
   CountIf(now.index < membership_before_.index, Probe::kMembershipTruncated);
   if (node.role() == Role::kLeader) {
@@ -172,14 +172,15 @@ void NodeProbes::LogWaits(const SimNode&, std::span<const raft::Write> writes) {
 
 void NodeProbes::StoresState(const SimNode&, const StateWork& work) {
   if (const auto* received = std::get_if<ReceivedPart>(&work.write)) {
-    CountIf(received->part.offset != 0 && !has_stored_parts_, Probe::kSnapshotResumedAfterRestart);
-    has_stored_parts_ = true;
+    CountIf(received->part.offset != 0 && !has_stored_chunks_, Probe::kSnapshotResumedAfterRestart);
+    has_stored_chunks_ = true;
   }
 }
 
-void NodeProbes::PartRead(const SimNode&, const PartWanted& part) {
-  CountIf(part.view == last_read_.view && part.peer != last_read_.peer, Probe::kSnapshotViewShared);
-  last_read_ = part;
+void NodeProbes::PartRead(const SimNode&, const PartWanted& chunk) {
+  CountIf(chunk.view == last_read_.view && chunk.peer != last_read_.peer,
+          Probe::kSnapshotViewShared);
+  last_read_ = chunk;
 }
 
 void NodeProbes::StopsBecause(const SimNode& node, const absl::Status& status) {

@@ -22,7 +22,7 @@ class NodeProbes : public NodeListener {
   explicit NodeProbes(ProbeCounts& counts) : counts_(counts) {}
 
   void Started(const SimNode& node) override;
-  void DidNotStart(const SimNode& node, const absl::Status& status, bool cut) override;
+  void StartFailed(const SimNode& node, const absl::Status& status, bool cut) override;
   void Stops(const SimNode& node, bool power_cut) override;
   void GivenUp(const SimNode& node) override;
   void Paused(const SimNode& node) override;
@@ -35,7 +35,7 @@ class NodeProbes : public NodeListener {
   void Expelled(const SimNode& node) override;
   void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
   void StoresState(const SimNode& node, const StateWork& work) override;
-  void PartRead(const SimNode& node, const PartWanted& part) override;
+  void PartRead(const SimNode& node, const PartWanted& chunk) override;
   void StopsBecause(const SimNode& node, const absl::Status& status) override;
 
  private:
@@ -44,12 +44,12 @@ class NodeProbes : public NodeListener {
       counts_.Count(probe);
     }
   }
-  void Notice(const SimNode& node, const raft::Event& event);
-  void NoticeMembership(const raft::Node& node);
+  void CountEvent(const SimNode& node, const raft::Event& event);
+  void CountMembershipChange(const raft::Node& node);
 
   ProbeCounts& counts_;
   raft::MembershipAt membership_before_;  // before the current step
-  bool has_stored_parts_ = false;         // by the current process
+  bool has_stored_chunks_ = false;        // by the current process
   PartWanted last_read_;                  // by the current process
   std::uint64_t failed_syncs_ = 0;        // the disk's count at the last exit for a disk error
 };

@@ -108,7 +108,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                .started = process_.Now(),
                .log = &log_},
       services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
-        process_.Post(machine_.latency.OfThreadSwitch(delay), [this, task = std::move(task)] {
+        process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();
           services_.AfterTurn();
         });

@@ -25,7 +25,7 @@ namespace lockstep::sim {
 void SimNode::Start() {
   machine_.StartProcess();
   if ((BeganWithFirstRelease() || BeganWithRelease02()) && life() == 1 && has_started_) {
-    WriteAsEarlierRelease();
+    DowngradeFiles();
   }
   const std::uint64_t cut = std::exchange(cut_in_start_, 0);
   if (cut > 0) {
@@ -39,9 +39,9 @@ void SimNode::Start() {
 
 void SimNode::Launch(bool cut) {
   server::Settings server = machine_.flags;
-  server.expects_data = has_started_ && !(repairs_ && disk_is_gone_);
+  server.expects_data = has_started_ && !(is_repairing_ && disk_is_gone_);
   server.repair = server.repair && !has_foreign_identity_;
-  judged_failure_.reset();
+  reported_failure_.reset();
   const auto result = server::StartMember(machine_.launcher(), &server);
   const auto* failure = std::get_if<server::StartFailure>(&result);
   // A task that is killed while it joins another one runs on, with a disk that fails.
@@ -54,7 +54,7 @@ void SimNode::Launch(bool cut) {
   const absl::Status status = StatusOf(*failure);
   if (!disk().crashed()) {
     // A refused repair quotes the failure that led to it.
-    if (!judged_failure_.has_value() || !failure->text.starts_with(*judged_failure_)) {
+    if (!reported_failure_.has_value() || !failure->text.starts_with(*reported_failure_)) {
       Tell(&NodeListener::StorageFailed, status, "starting");
     }
     StopBecause(status);
@@ -78,7 +78,7 @@ void SimNode::StopNotJoined(const server::StartFailure& failure) {
   if (disk().has_failed()) {
     return;
   }
-  if (repairs_ || machine_.flags.bootstraps()) {
+  if (is_repairing_ || machine_.flags.bootstraps()) {
     refusals_ = kRefusalsMax;
     Tell(&NodeListener::GivenUp);
   }
@@ -93,10 +93,10 @@ void SimNode::BeforeFirstCall() {
           ? server::ParseJoinRecord(disk().Content(server::kJoinRecordName))
           : std::nullopt;
   if (!record.has_value() || record->files_made ||
-      (record->repairs == NodeId() && !(repairs_ && disk_is_gone_))) {
+      (record->repairs == NodeId() && !(is_repairing_ && disk_is_gone_))) {
     return;
   }
-  if (!std::exchange(repairs_, true)) {
+  if (!std::exchange(is_repairing_, true)) {
     refusals_ = 0;
     stop_reason_ = record->damage;
     Tell(&NodeListener::GivenUp);
@@ -110,7 +110,7 @@ void SimNode::LoseVolume() {
   Wipe();
   world_.probes.Count(Probe::kVolumeLost);
   machine_.flags = AutoJoinSettings(settings_, id_, machine_.addresses);
-  repairs_ = true;
+  is_repairing_ = true;
   refusals_ = 0;
   stop_reason_ = "its volume is lost";
   Tell(&NodeListener::GivenUp);
@@ -124,18 +124,18 @@ void SimNode::AllowRejoin() {
 }
 
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
-  const bool has_old_id = repairs_ ? server.node_id == id_ : server.node_id != id_;
+  const bool has_old_id = is_repairing_ ? server.node_id == id_ : server.node_id != id_;
   // Until a leader accepts the repair, the old files are in place and name the old ID.
-  if (has_old_id &&
-      (disk().may_have_forgotten() || (repairs_ && disk().MayBeCorrupt(server::kJoinRecordName)))) {
+  if (has_old_id && (disk().may_have_forgotten() ||
+                     (is_repairing_ && disk().MayBeCorrupt(server::kJoinRecordName)))) {
     Exit(std::string(server::kJoinRecordName) + ": the record of its repair is lost");
     refusals_ = kRefusalsMax;
     return server::StartFailure{.text = stop_reason_};
   }
-  if (!disk_is_gone_ || repairs_) {
+  if (!disk_is_gone_ || is_repairing_) {
     Tell(&NodeListener::Identified, server);
   }
-  if (repairs_) {
+  if (is_repairing_) {
     successor_ = server.node_id;
     Exit("it is node " + std::to_string(successor_.value) + " from now on");
     return server::StartFailure{.text = stop_reason_};
@@ -206,7 +206,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
 }
 
 server::StartFailure SimNode::Failed(const server::StartFailure& failure) {
-  judged_failure_ = failure.text;
+  reported_failure_ = failure.text;
   if (failure.damaged) {
     Tell(&NodeListener::FoundCorruption);
   }
@@ -238,7 +238,7 @@ void SimNode::MovePeerPort() {
 
 // A start counts towards giving up only if no transient disk fault explains its failure.
 void SimNode::CountFailedStart(const absl::Status& status, bool cut) {
-  Tell(&NodeListener::DidNotStart, status, cut);
+  Tell(&NodeListener::StartFailed, status, cut);
   if (!disk().crashed() && !disk().has_failed() && ++refusals_ >= kRefusalsMax) {
     Tell(&NodeListener::GivenUp);
   }

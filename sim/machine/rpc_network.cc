@@ -10,7 +10,7 @@ namespace {
 constexpr int kTransmissionsMax = 3;
 constexpr Duration kCancelPollInterval = Milliseconds(50);
 
-void Report(const RpcConnection& connection, CallStage stage) {
+void ReportStage(const RpcConnection& connection, CallStage stage) {
   if (connection.caller.on_stage != nullptr && connection.reader != nullptr) {
     connection.caller.on_stage(stage);
   }
@@ -49,7 +49,7 @@ std::optional<SimTime> RpcNetwork::Arrival(const Connection& connection, bool to
 
 void RpcNetwork::Break(const Connection& connection) {
   connection->is_broken = true;
-  Report(*connection, CallStage::kLost);
+  ReportStage(*connection, CallStage::kLost);
   const auto noticed = [this](SimTime last_frame) {
     return std::max(last_frame, scheduler_.now() + Duration{random_.Between(0, keepalive_.ns)});
   };
@@ -81,7 +81,7 @@ void RpcNetwork::ToServer(const Connection& connection, std::function<void(RpcPo
   const bool is_first = !std::exchange(connection->has_left_client, true);
   scheduler_.Call(*arrival, [this, connection, is_first, deliver = std::move(deliver)]() mutable {
     if (is_first) {
-      Report(*connection, CallStage::kArrived);
+      ReportStage(*connection, CallStage::kArrived);
     }
     const auto found = ports_.find(connection->address);
     if (found == ports_.end()) {
@@ -121,7 +121,7 @@ void RpcNetwork::ToClient(const Connection& connection, std::function<void()> de
 }
 
 void RpcNetwork::EndAtClient(const Connection& connection, net::CallStatus status) {
-  Report(*connection, CallStage::kAnswered);
+  ReportStage(*connection, CallStage::kResponded);
   ToClient(connection, [connection, status = std::move(status)] { connection->end = status; });
 }
 

@@ -36,7 +36,7 @@ std::string ClientAddressOf(NodeId id);
 inline constexpr char kCommonNameHeader[] = "simulated-common-name";
 inline constexpr char kNoCertificate[] = "-";
 
-enum class CallStage : std::uint8_t { kArrived, kAnswered, kLost };
+enum class CallStage : std::uint8_t { kArrived, kResponded, kLost };
 
 // The source of calls: one of the plan's clients, a machine, or else an operator.
 struct Caller {

@@ -13,7 +13,7 @@ namespace {
 
 constexpr char kDomain[] = "cluster.test";
 
-std::string NameOf(const server::Address& peer) { return "etcd-" + peer.host; }
+std::string EtcdNameOf(const server::Address& peer) { return "etcd-" + peer.host; }
 
 server::Settings CommonSettings(const Settings& settings, NodeId id) {
   server::Settings server;
@@ -40,10 +40,10 @@ server::Settings EtcdSettings(const Settings& settings, NodeId id,
   server.advertise_peer = own.peer;
   server.advertise_client = own.client;
   server::StartedAsEtcd& etcd = server.etcd.emplace();
-  etcd.name = NameOf(own.peer);
+  etcd.name = EtcdNameOf(own.peer);
   etcd.client_urls = {"http://" + own.client.ToString()};
   for (const server::Address& peer : peers) {
-    etcd.initial_cluster.push_back({NameOf(peer), peer});
+    etcd.initial_cluster.push_back({EtcdNameOf(peer), peer});
   }
   return server;
 }
@@ -55,22 +55,22 @@ MachineAddresses AddressesOf(NodeId id) {
           .client = *server::ParseAddress(ClientAddressOf(id))};
 }
 
-server::Settings FounderSettings(const Settings& settings, NodeId id) {
+server::Settings InitialMemberSettings(const Settings& settings, NodeId id) {
   server::Settings server = CommonSettings(settings, id);
   // Each machine lists the peers in a different order.
   std::vector<server::Address> peers;
-  const std::uint64_t founders = Founders(settings);
-  for (std::uint64_t i = 0; i < founders; ++i) {
-    peers.push_back(AddressesOf({1 + (id.value + i) % founders}).peer);
+  const std::uint64_t initial_members = Founders(settings);
+  for (std::uint64_t i = 0; i < initial_members; ++i) {
+    peers.push_back(AddressesOf({1 + (id.value + i) % initial_members}).peer);
   }
   switch (settings.bootstrap) {
     case kBootstrapByList:
-      server.bootstrap_expect = founders;
+      server.bootstrap_expect = initial_members;
       server.discover = peers;
       return server;
     case kBootstrapByDns:
       // The node must discover which of the addresses is its own.
-      server.bootstrap_expect = founders;
+      server.bootstrap_expect = initial_members;
       server.discovery_srv = kDomain;
       server.listen_peer->host = "0.0.0.0";
       server.listen_client->host = "0.0.0.0";
@@ -82,7 +82,7 @@ server::Settings FounderSettings(const Settings& settings, NodeId id) {
       server.node_id = id;
       server.listen_peer.reset();
       server.listen_client.reset();
-      for (NodeId each{1}; each.value <= founders; each = each.Next()) {
+      for (NodeId each{1}; each.value <= initial_members; each = each.Next()) {
         server.members[each] = {.peer = AddressesOf(each).peer, .client = AddressesOf(each).client};
       }
   }
@@ -150,7 +150,7 @@ ClusterId ClusterOf(const Settings& settings) {
   if (settings.bootstrap != kBootstrapAsEtcd) {
     return kCluster;
   }
-  const auto identity = server::IdentityInNewCluster(FounderSettings(settings, NodeId{1}));
+  const auto identity = server::IdentityInNewCluster(InitialMemberSettings(settings, NodeId{1}));
   return std::get<server::InitialIdentity>(identity).cluster;
 }
 

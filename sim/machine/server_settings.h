@@ -22,7 +22,7 @@ struct MachineAddresses {
 MachineAddresses AddressesOf(NodeId id);
 
 // Returns the settings of an initial member, which bootstraps as Settings::bootstrap specifies.
-server::Settings FounderSettings(const Settings& settings, NodeId id);
+server::Settings InitialMemberSettings(const Settings& settings, NodeId id);
 
 // Returns the settings of a spare machine with --join or --discovery-srv. `replaces` is 0 or a member.
 server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces, Random& random);

@@ -60,13 +60,13 @@ void StandaloneNode::GoOn(absl::FunctionRef<bool()> done) {
     Effects effects = replica_->TakeEffects();
     std::move(effects.replies.begin(), effects.replies.end(), std::back_inserter(replies_));
     std::move(effects.watch_answers.begin(), effects.watch_answers.end(),
-              std::back_inserter(watch_answers_));
+              std::back_inserter(watch_responses_));
     if (effects.write.has_value()) {
       if (const absl::Status saved = store_.log().Save({&*effects.write, 1}); !saved.ok()) {
         throw failure_("the node failed to save its log: " + saved.ToString());
       }
       replica_->Persisted(effects.write->id, now_);
-    } else if (replies_.empty() && watch_answers_.empty()) {
+    } else if (replies_.empty() && watch_responses_.empty()) {
       if (step >= kStepsMax || effects.deadline == Instant::Never()) {
         throw failure_("the only voter must elect itself and commit, but made no progress");
       }
@@ -78,10 +78,10 @@ void StandaloneNode::GoOn(absl::FunctionRef<bool()> done) {
 
 std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command>& commands) {
   std::vector<kv::CommandResult> results(commands.size());
-  std::map<RequestId, std::size_t> under_way;
+  std::map<RequestId, std::size_t> in_flight;
   const auto submit = [&](std::size_t position) {
     const RequestId id{++requests_};
-    under_way.emplace(id, position);
+    in_flight.emplace(id, position);
     Request request{.id = id,
                     .deadline = Instant::Never(),
                     .body = {},
@@ -92,21 +92,21 @@ std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command
   for (std::size_t i = 0; i < commands.size(); ++i) {
     submit(i);
   }
-  while (!under_way.empty()) {
+  while (!in_flight.empty()) {
     GoOn([&] { return !replies_.empty(); });
     for (const Reply& reply : std::exchange(replies_, {})) {
-      const auto asked = under_way.find(reply.id);
+      const auto pending = in_flight.find(reply.id);
       const auto* result = std::get_if<kv::CommandResult>(&reply.result);
       const auto* refusal = std::get_if<Refusal>(&reply.result);
-      if (asked == under_way.end() ||
+      if (pending == in_flight.end() ||
           (result == nullptr &&
            (refusal == nullptr || refusal->kind != RefusalKind::kOverloaded))) {
         throw failure_(
             "the only voter must execute request " + std::to_string(reply.id.value) +
             (refusal != nullptr ? ", but refused it: " + refusal->text : ", but responded twice"));
       }
-      const std::size_t position = asked->second;
-      under_way.erase(asked);
+      const std::size_t position = pending->second;
+      in_flight.erase(pending);
       if (result != nullptr) {
         results[position] = *result;
       } else {
@@ -126,9 +126,9 @@ std::vector<WatchResponse> StandaloneNode::Watch(CreateWatch request) {
   const WatchStreamId stream{++requests_};
   replica_->Watch(stream, request, now_);
   replica_->Advance(now_);
-  GoOn([&] { return !watch_answers_.empty(); });
+  GoOn([&] { return !watch_responses_.empty(); });
   replica_->EndWatch(stream);
-  return std::exchange(watch_answers_, {});
+  return std::exchange(watch_responses_, {});
 }
 
 }  // namespace lockstep::sim

@@ -51,7 +51,7 @@ class StandaloneNode {
   std::optional<Replica> replica_;
   Instant now_;
   std::uint64_t requests_ = 0;
-  std::vector<WatchResponse> watch_answers_;
+  std::vector<WatchResponse> watch_responses_;
   std::vector<Reply> replies_;  // not consumed yet
 };
 

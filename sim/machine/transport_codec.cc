@@ -14,7 +14,7 @@ namespace {
 constexpr std::uint64_t kTooLarge = std::uint64_t{1} << 63;
 
 // Makes one field invalid. `first` chooses, if the kind of message has two such fields.
-void Spoil(raft::Message& message, bool first) {
+void InvalidateField(raft::Message& message, bool first) {
   if (auto* vote = std::get_if<raft::RequestVote>(&message.body)) {
     if (first) {
       vote->pre_vote = vote->transfer = true;
@@ -48,7 +48,7 @@ void Spoil(raft::Message& message, bool first) {
 }
 
 void DecodeInvalid(raft::Message message, Random& random) {
-  Spoil(message, random.Chance(1, 2));
+  InvalidateField(message, random.Chance(1, 2));
   if (net::DecodeMessage(net::EncodeMessage(message)).ok()) {
     throw Violation(
         "request-validation",

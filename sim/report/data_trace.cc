@@ -44,13 +44,13 @@ bool InvokesStateMachine(const raft::Entry& entry) {
 }
 
 // The fields that differ between the kinds of watch requests and responses.
-struct WatchWords {
+struct WatchDescription {
   const char* what;
   std::optional<WatchId> watch;
   std::string text;
 };
 
-WatchWords WatchWordsOf(const CreateWatch& request) {
+WatchDescription DescribeWatch(const CreateWatch& request) {
   return {"create", std::nullopt,
           absl::StrCat(
               "request to watch ", Describe(request.keys), " from ",
@@ -61,23 +61,23 @@ WatchWords WatchWordsOf(const CreateWatch& request) {
               request.tells_progress ? ", with progress notifications" : "")};
 }
 
-WatchWords WatchWordsOf(const CancelWatch& request) {
+WatchDescription DescribeWatch(const CancelWatch& request) {
   return {"cancel", request.id, "request to cancel"};
 }
 
-WatchWords WatchWordsOf(const RequestWatchProgress&) {
+WatchDescription DescribeWatch(const RequestWatchProgress&) {
   return {"progress-request", std::nullopt, "progress request"};
 }
 
-WatchWords WatchWordsOf(const WatchCreated& response) {
+WatchDescription DescribeWatch(const WatchCreated& response) {
   return {"created", response.id, absl::StrCat("created at revision ", response.revision.value)};
 }
 
-WatchWords WatchWordsOf(const WatchRefused& response) {
+WatchDescription DescribeWatch(const WatchRefused& response) {
   return {"refused", std::nullopt, absl::StrCat("watch refused: ", Describe(response.reason))};
 }
 
-WatchWords WatchWordsOf(const WatchEvents& response) {
+WatchDescription DescribeWatch(const WatchEvents& response) {
   constexpr std::size_t kListedMax = 3;
   const std::size_t count = response.events.size();
   std::string text =
@@ -88,7 +88,7 @@ WatchWords WatchWordsOf(const WatchEvents& response) {
   return {"events", response.id, count > kListedMax ? text + ", ..." : text};
 }
 
-WatchWords WatchWordsOf(const WatchCanceled& response) {
+WatchDescription DescribeWatch(const WatchCanceled& response) {
   return {"canceled", response.id,
           response.denial.has_value() ? "canceled: permission denied"
           : response.compacted == Revision()
@@ -96,7 +96,7 @@ WatchWords WatchWordsOf(const WatchCanceled& response) {
               : absl::StrCat("canceled: compacted at revision ", response.compacted.value)};
 }
 
-WatchWords WatchWordsOf(const WatchProgress& response) {
+WatchDescription DescribeWatch(const WatchProgress& response) {
   return {"progress", response.id,
           absl::StrCat("progress notification of revision ", response.revision.value)};
 }
@@ -104,16 +104,17 @@ WatchWords WatchWordsOf(const WatchProgress& response) {
 template <class Variant>
 Event WatchEventOf(NodeId node, WatchStreamId stream, const Variant& message,
                    const std::string& direction) {
-  const WatchWords words = std::visit([](const auto& body) { return WatchWordsOf(body); }, message);
-  return {
-      .kind = Kind::kWatch,
-      .what = words.what,
-      .node = node,
-      .number = stream.value,
-      .watch = words.watch,
-      .text = absl::StrCat(
-          direction, words.watch.has_value() ? WatchName(stream, *words.watch) : StreamName(stream),
-          ": ", words.text)};
+  const WatchDescription description =
+      std::visit([](const auto& body) { return DescribeWatch(body); }, message);
+  return {.kind = Kind::kWatch,
+          .what = description.what,
+          .node = node,
+          .number = stream.value,
+          .watch = description.watch,
+          .text = absl::StrCat(direction,
+                               description.watch.has_value() ? WatchName(stream, *description.watch)
+                                                             : StreamName(stream),
+                               ": ", description.text)};
 }
 
 }  // namespace

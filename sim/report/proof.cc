@@ -35,7 +35,7 @@ struct Pattern {
   }
 };
 
-Positions All(const std::vector<Event>& events, const Pattern& pattern) {
+Positions FindAll(const std::vector<Event>& events, const Pattern& pattern) {
   Positions found;
   for (std::size_t i = 0; i < events.size(); ++i) {
     if (pattern.Matches(events[i])) {
@@ -49,8 +49,8 @@ Positions Tail(const Positions& positions, std::ptrdiff_t count) {
   return Positions(positions.end() - std::min(count, std::ssize(positions)), positions.end());
 }
 
-Positions Last(const std::vector<Event>& events, const Pattern& pattern) {
-  return Tail(All(events, pattern), 1);
+Positions FindLast(const std::vector<Event>& events, const Pattern& pattern) {
+  return Tail(FindAll(events, pattern), 1);
 }
 
 void Append(Positions& to, const Positions& more) { to.insert(to.end(), more.begin(), more.end()); }
@@ -68,13 +68,13 @@ Positions WritesOf(const std::vector<Event>& events, std::optional<NodeId> node,
       return entry.index == index && (term == Term{} || entry.term == term);
     });
   };
-  return All(events, {.kinds = {Kind::kAppend}, .node = node, .also = holds_entry});
+  return FindAll(events, {.kinds = {Kind::kAppend}, .node = node, .also = holds_entry});
 }
 
 Positions Notices(const std::vector<Event>& events, raft::Event::Kind kind, Pattern pattern) {
   pattern.kinds = {Kind::kNotice};
   pattern.what = sim::Name(kind);
-  return All(events, pattern);
+  return FindAll(events, pattern);
 }
 
 // Finds the first and the last time that the index `reached` rose to the evidence's. That recurs after each restart.
@@ -82,7 +82,7 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
                     Index State::*reached) {
   Positions found;
   Index before;
-  for (const std::size_t i : All(events, {.kinds = {Kind::kState}, .node = evidence.node})) {
+  for (const std::size_t i : FindAll(events, {.kinds = {Kind::kState}, .node = evidence.node})) {
     const Index now = (*events[i].state).*reached;
     if (before < evidence.index && now >= evidence.index) {
       found.push_back(i);
@@ -97,7 +97,7 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
 
 // Finds both elections if the node still acts as leader although another was elected since.
 Positions StaleLeadership(const std::vector<Event>& events, NodeId node) {
-  const Positions state = Last(events, {.kinds = {Kind::kState}, .node = node});
+  const Positions state = FindLast(events, {.kinds = {Kind::kState}, .node = node});
   if (state.empty() || events[state.front()].state->role != Role::kLeader) {
     return {};
   }
@@ -123,13 +123,13 @@ Positions WritesOfEntry(const std::vector<Event>& events, NodeId node, Index ind
 
 // The last response of a node's replica, and the last request of a client that had arrived there.
 Positions LastResponse(const std::vector<Event>& events, NodeId node) {
-  Positions found = Last(events, {.kinds = {Kind::kServe}, .node = node});
-  Append(found, Last(events, {.kinds = {Kind::kArrive}, .node = node}));
+  Positions found = FindLast(events, {.kinds = {Kind::kServe}, .node = node});
+  Append(found, FindLast(events, {.kinds = {Kind::kArrive}, .node = node}));
   // A paused node begins a request only when it resumes.
   const auto is_later = [&](const Event& event) {
     return !found.empty() && event.at > events[found.back()].at;
   };
-  Append(found, Last(events, {.kinds = {Kind::kResume}, .node = node, .also = is_later}));
+  Append(found, FindLast(events, {.kinds = {Kind::kResume}, .node = node, .also = is_later}));
   Append(found, StaleLeadership(events, node));
   return found;
 }
@@ -139,23 +139,23 @@ Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
   Positions found = Notices(events, raft::Event::Kind::kBecameLeader,
                             {.node = NodeOrAny(evidence), .term = evidence.term});
   if (!found.empty() && evidence.node != NodeId() && events[found.back()].at == events.back().at) {
-    Append(found, All(events, {.kinds = {Kind::kReceive},
-                               .what = "RequestVoteReply",
-                               .node = evidence.node,
-                               .term = evidence.term}));
+    Append(found, FindAll(events, {.kinds = {Kind::kReceive},
+                                   .what = "RequestVoteReply",
+                                   .node = evidence.node,
+                                   .term = evidence.term}));
   }
   return found;
 }
 
 // Finds the revision's event, and its possible causes in the same entry: lease expiry or revocation, or a command.
-Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision) {
-  Positions found = Last(events, {.kinds = {Kind::kExecute}, .number = revision});
+Positions RevisionEvents(const std::vector<Event>& events, std::uint64_t revision) {
+  Positions found = FindLast(events, {.kinds = {Kind::kExecute}, .number = revision});
   if (revision == 0 || found.empty()) {
     return {};
   }
   const Index index = events[found.front()].index;
   for (const char* cause : {"expire", "revoke", "command"}) {
-    Append(found, All(events, {.kinds = {Kind::kExecute}, .what = cause, .index = index}));
+    Append(found, FindAll(events, {.kinds = {Kind::kExecute}, .what = cause, .index = index}));
   }
   return found;
 }
@@ -165,7 +165,7 @@ Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidenc
   std::deque<std::size_t> creating;  // responses to these come in their order
   Positions found;
   Positions responses;
-  for (const std::size_t i : All(events, {.node = evidence.node})) {
+  for (const std::size_t i : FindAll(events, {.node = evidence.node})) {
     const Event& event = events[i];
     if (event.kind == Kind::kStart) {
       creating.clear();  // a new process numbers its streams from the start
@@ -195,7 +195,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
   const auto last_of_each = [&](const std::vector<std::vector<Kind>>& lists) {
     Positions found;
     for (const std::vector<Kind>& kinds : lists) {
-      Append(found, Last(events, {.kinds = kinds, .node = evidence.node}));
+      Append(found, FindLast(events, {.kinds = kinds, .node = evidence.node}));
     }
     return found;
   };
@@ -205,8 +205,9 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
       return Election(events, evidence);
     case Evidence::Kind::kVoted:
       return evidence.term == Term{}
-                 ? Last(events, {.kinds = {kVote}, .node = evidence.node})
-                 : All(events, {.kinds = {kVote}, .node = evidence.node, .term = evidence.term});
+                 ? FindLast(events, {.kinds = {kVote}, .node = evidence.node})
+                 : FindAll(events,
+                           {.kinds = {kVote}, .node = evidence.node, .term = evidence.term});
     case Evidence::Kind::kAppended: {
       const Positions found = WritesOf(events, NodeOrAny(evidence), evidence.index, evidence.term);
       // Without a node, uses the first append, which is the leader's.
@@ -225,23 +226,23 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
       return last_of_each({{kCrash}, {kStart}});
     case Evidence::Kind::kSent: {
       // Includes the message or the end of a pause that the node was handling at the violation, if any.
-      Positions found = Last(
+      Positions found = FindLast(
           events, {.kinds = {kReceive, kResume}, .node = evidence.node, .at = events.back().at});
-      Append(found, Last(events, {.kinds = {kSend}, .node = evidence.node}));
+      Append(found, FindLast(events, {.kinds = {kSend}, .node = evidence.node}));
       return found;
     }
     case Evidence::Kind::kAnswered:
       return LastResponse(events, evidence.node);
     case Evidence::Kind::kOperation:
-      return Last(events, {.kinds = {kInvoke, kReturn}, .number = evidence.operation});
+      return FindLast(events, {.kinds = {kInvoke, kReturn}, .number = evidence.operation});
     case Evidence::Kind::kCall:
     case Evidence::Kind::kNote:
       // Calls and notes are numbered together.
-      return All(events, {.kinds = {kCall, kCallEnd, kNote}, .number = evidence.operation});
+      return FindAll(events, {.kinds = {kCall, kCallEnd, kNote}, .number = evidence.operation});
     case Evidence::Kind::kRevision:
-      return MadeRevision(events, evidence.operation);
+      return RevisionEvents(events, evidence.operation);
     case Evidence::Kind::kExecuted:
-      return All(events, {.kinds = {kExecute}, .index = evidence.index});
+      return FindAll(events, {.kinds = {kExecute}, .index = evidence.index});
     case Evidence::Kind::kWatch:
       return WatchHistory(events, evidence);
   }
@@ -249,7 +250,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
 }
 
 // The first two numbers that follow `noun` in the first line of a verdict.
-std::vector<std::uint64_t> NamedIn(std::string_view text, std::string_view noun) {
+std::vector<std::uint64_t> NumbersAfter(std::string_view text, std::string_view noun) {
   text = text.substr(0, text.find('\n'));
   std::vector<std::uint64_t> numbers;
   for (std::size_t at = text.find(noun); at != std::string_view::npos && numbers.size() < 2;
@@ -268,14 +269,14 @@ Positions LastEventsOfNamed(const std::vector<Event>& events) {
   Positions found;
   const auto add_last = [&](const std::string& who, const std::vector<Kind>& kinds) {
     const auto is_in_lane = [&](const Event& event) { return Who(event) == who; };
-    Append(found, Last(events, {.kinds = kinds, .also = is_in_lane}));
+    Append(found, FindLast(events, {.kinds = kinds, .also = is_in_lane}));
   };
-  for (const std::uint64_t node : NamedIn(events.back().text, "node ")) {
+  for (const std::uint64_t node : NumbersAfter(events.back().text, "node ")) {
     add_last(NodeName({node}), {});
     add_last(NodeName({node}), {Kind::kState});
     add_last(NodeName({node}), {Kind::kReceive});
   }
-  for (const std::uint64_t client : NamedIn(events.back().text, "client ")) {
+  for (const std::uint64_t client : NumbersAfter(events.back().text, "client ")) {
     add_last("c" + std::to_string(client), {});
   }
   if (events.size() > 1 && (found.empty() || events[events.size() - 2].at == events.back().at)) {
@@ -294,15 +295,15 @@ std::vector<std::size_t> ProofOf(const std::vector<Event>& events) {
   for (const Evidence& evidence : events.back().evidence) {
     Append(proof, EventsOf(events, evidence));
     // Errors of the storage name a corrupt entry this way.
-    for (const std::uint64_t index : NamedIn(events.back().text, "log_index ")) {
+    for (const std::uint64_t index : NumbersAfter(events.back().text, "log_index ")) {
       Append(proof, WritesOfEntry(events, evidence.node, {index}));
     }
   }
   if (proof.empty()) {
     proof = LastEventsOfNamed(events);
   }
-  for (const std::uint64_t revision : NamedIn(events.back().text, "revision ")) {
-    Append(proof, MadeRevision(events, revision));
+  for (const std::uint64_t revision : NumbersAfter(events.back().text, "revision ")) {
+    Append(proof, RevisionEvents(events, revision));
   }
   std::sort(proof.begin(), proof.end());
   proof.erase(std::unique(proof.begin(), proof.end()), proof.end());

@@ -15,12 +15,12 @@ namespace {
 
 std::string Number(std::uint64_t number) { return std::to_string(number); }
 
-std::vector<LogEntry> InWords(const std::vector<raft::Entry>& entries) {
-  std::vector<LogEntry> words;
+std::vector<LogEntry> DescribeEntries(const std::vector<raft::Entry>& entries) {
+  std::vector<LogEntry> described;
   for (const raft::Entry& entry : entries) {
-    words.push_back({entry.index, entry.term, Describe(entry)});
+    described.push_back({entry.index, entry.term, Describe(entry)});
   }
-  return words;
+  return described;
 }
 
 State StateOf(const Replica& replica) {
@@ -45,7 +45,7 @@ std::string VoteText(NodeId vote) {
   return vote == NodeId() ? "no vote" : "vote for " + NodeName(vote);
 }
 
-std::string Difference(const State& before, const State& now) {
+std::string DescribeStateChange(const State& before, const State& now) {
   std::string text;
   const auto add = [&](bool changed, const std::string& what) {
     if (changed) {
@@ -65,7 +65,7 @@ std::string Difference(const State& before, const State& now) {
 }
 
 // Omits an unknown outcome: outcomes are recorded separately, and an operation in flight has none yet.
-std::string InWords(const history::Operation& record) {
+std::string DescribeOperation(const history::Operation& record) {
   constexpr std::string_view kSuffix = " (unknown)";
   std::string text = history::Describe(record);
   if (record.outcome == history::Outcome::kUnknown && text.ends_with(kSuffix)) {
@@ -121,7 +121,7 @@ void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
   }
   const NodeId node = machine.id();
   At(node).runs = true;
-  At(node).told.reset();
+  At(node).recorded.reset();
   At(node).serving.clear();
   const raft::DurableState& log = stored.log;
   Tell({.kind = Kind::kStart,
@@ -130,7 +130,7 @@ void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
         .term = log.hard_state.current_term,
         .index = log.base.index,
         .base_term = log.base.term,
-        .entries = InWords(log.entries),
+        .entries = DescribeEntries(log.entries),
         .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
                 Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
                 ", term " + Number(log.hard_state.current_term.value)});
@@ -167,9 +167,9 @@ void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects)
   }
   const NodeId node = machine.id();
   if (effects.write.has_value()) {
-    TellWrite(node, *effects.write);
+    RecordWrite(node, *effects.write);
   }
-  TellState(node, StateOf(machine.replica()));
+  RecordState(node, StateOf(machine.replica()));
   // Notices come last, so that the report shows the node's new state at each of them.
   for (const raft::Event& event : effects.events) {
     Tell({.kind = Kind::kNotice,
@@ -210,7 +210,7 @@ void TraceRecorder::WatchArrives(const SimNode& node, WatchStreamId stream,
   }
 }
 
-void TraceRecorder::WatchEnds(const SimNode& node, WatchStreamId stream) {
+void TraceRecorder::WatchStreamCloses(const SimNode& node, WatchStreamId stream) {
   Tell(WatchClosed(node.id(), stream));
 }
 
@@ -220,47 +220,47 @@ void TraceRecorder::Rested(const SimNode&) {
   }
 }
 
-void TraceRecorder::TellWrite(NodeId node, const raft::Write& write) {
-  const auto tell = [&](Event event, const std::string& text) {
+void TraceRecorder::RecordWrite(NodeId node, const raft::Write& write) {
+  const auto record = [&](Event event, const std::string& text) {
     event.node = node;
     event.number = write.id.value;
     event.text = "write " + Number(write.id.value) + ": " + text;
     Tell(std::move(event));
   };
   if (const auto& state = write.hard_state) {
-    tell({.kind = Kind::kVote, .peer = state->voted_for, .term = state->current_term},
-         "term " + Number(state->current_term.value) + ", " + VoteText(state->voted_for));
+    record({.kind = Kind::kVote, .peer = state->voted_for, .term = state->current_term},
+           "term " + Number(state->current_term.value) + ", " + VoteText(state->voted_for));
   }
   if (const auto& base = write.reset_to) {
-    tell({.kind = Kind::kReset, .index = base->index, .base_term = base->term},
-         "the log begins after " + Describe(*base));
+    record({.kind = Kind::kReset, .index = base->index, .base_term = base->term},
+           "the log begins after " + Describe(*base));
   }
   if (!write.entries.empty()) {
     const raft::Entry& first = write.entries.front();
-    tell({.kind = Kind::kAppend, .index = first.index, .entries = InWords(write.entries)},
-         "entries from " + Describe(raft::LogPosition{first.index, first.term}) + ", " +
-             Number(write.entries.size()) + " of them: " + Describe(first) +
-             (write.entries.size() > 1 ? " …" : ""));
+    record({.kind = Kind::kAppend, .index = first.index, .entries = DescribeEntries(write.entries)},
+           "entries from " + Describe(raft::LogPosition{first.index, first.term}) + ", " +
+               Number(write.entries.size()) + " of them: " + Describe(first) +
+               (write.entries.size() > 1 ? " …" : ""));
   }
   if (const auto& base = write.compact_to) {
-    tell({.kind = Kind::kCompact, .index = base->index, .base_term = base->term},
-         "the log is not needed up to " + Describe(*base));
+    record({.kind = Kind::kCompact, .index = base->index, .base_term = base->term},
+           "the log is not needed up to " + Describe(*base));
   }
 }
 
-void TraceRecorder::TellState(NodeId node, const State& state) {
+void TraceRecorder::RecordState(NodeId node, const State& state) {
   // The first state of a process is recorded in full.
   constexpr State kNothing{.role = raft::Role{0}};
-  std::optional<State>& told = At(node).told;
-  if (told == state) {
+  std::optional<State>& recorded = At(node).recorded;
+  if (recorded == state) {
     return;
   }
   Tell({.kind = Kind::kState,
         .node = node,
         .term = state.term,
         .state = state,
-        .text = "now " + Difference(told.value_or(kNothing), state)});
-  told = state;
+        .text = "now " + DescribeStateChange(recorded.value_or(kNothing), state)});
+  recorded = state;
 }
 
 void TraceRecorder::LogWaits(const SimNode& node, std::span<const raft::Write> writes) {
@@ -281,19 +281,20 @@ void TraceRecorder::LogStored(const SimNode& node, WriteId last) {
   }
 }
 
-void TraceRecorder::StateWaits(const SimNode& node, const StateWork& work) {
-  TellStateWork(Kind::kStateBegin, node.id(), work, "begins to store");
+void TraceRecorder::StateWriteQueued(const SimNode& node, const StateWork& work) {
+  RecordStateWork(Kind::kStateBegin, node.id(), work, "begins to store");
 }
 
 void TraceRecorder::StateStored(const SimNode& node, const StateWork& work,
                                 const PartOutcome& outcome) {
   if (outcome.rejected.empty()) {
-    TellStateWork(Kind::kStateEnd, node.id(), work, "has stored");
+    RecordStateWork(Kind::kStateEnd, node.id(), work, "has stored");
   }
 }
 
 // Records a checkpoint, or the last chunk of a snapshot, which installs it.
-void TraceRecorder::TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb) {
+void TraceRecorder::RecordStateWork(Kind kind, NodeId node, const StateWork& work,
+                                    const char* verb) {
   if (!on() || !work.summary.has_value()) {
     return;
   }
@@ -312,8 +313,8 @@ void TraceRecorder::TellStateWork(Kind kind, NodeId node, const StateWork& work,
 
 // ---- Messages
 
-void TraceRecorder::TellMessage(Kind kind, const raft::Message& message, std::uint64_t number,
-                                std::string text) {
+void TraceRecorder::RecordMessage(Kind kind, const raft::Message& message, std::uint64_t number,
+                                  std::string text) {
   const bool at_receiver = kind == Kind::kReceive;
   Tell({.kind = kind,
         .what = NameOf(message),
@@ -326,8 +327,8 @@ void TraceRecorder::TellMessage(Kind kind, const raft::Message& message, std::ui
 
 void TraceRecorder::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
   if (on()) {
-    TellMessage(Kind::kSend, message, number,
-                "-> " + NodeName(message.to) + " " + Describe(message));
+    RecordMessage(Kind::kSend, message, number,
+                  "-> " + NodeName(message.to) + " " + Describe(message));
   }
 }
 
@@ -335,7 +336,7 @@ void TraceRecorder::Straying(const raft::Message& message, std::uint64_t number,
   if (on()) {
     raft::Message stray = message;
     stray.to = target;
-    TellMessage(
+    RecordMessage(
         Kind::kSend, stray, number,
         "-> " + NodeName(target) + " " + Describe(message) + StrayNote(message, cluster_, target));
   }
@@ -343,15 +344,15 @@ void TraceRecorder::Straying(const raft::Message& message, std::uint64_t number,
 
 void TraceRecorder::Duplicated(const raft::Message& message, std::uint64_t number) {
   if (on()) {
-    TellMessage(Kind::kDuplicate, message, number,
-                "message to " + NodeName(message.to) + " is duplicated: " + Describe(message));
+    RecordMessage(Kind::kDuplicate, message, number,
+                  "message to " + NodeName(message.to) + " is duplicated: " + Describe(message));
   }
 }
 
 void TraceRecorder::Lost(const raft::Message& message, std::uint64_t number, const char* why) {
   if (on()) {
-    TellMessage(Kind::kLost, message, number,
-                "message to " + NodeName(message.to) + " " + why + ": " + Describe(message));
+    RecordMessage(Kind::kLost, message, number,
+                  "message to " + NodeName(message.to) + " " + why + ": " + Describe(message));
   }
 }
 
@@ -364,10 +365,10 @@ void TraceRecorder::Delivered(const raft::Message& message, std::uint64_t number
   if (!At(target).runs) {
     return Lost(arrived, number, "reaches nobody, it is down");
   }
-  TellMessage(Kind::kReceive, arrived, number,
-              "<- " + NodeName(message.from) + " " + Describe(message) +
-                  StrayNote(message, cluster_, target) +
-                  (At(target).paused ? ", which waits for the end of the pause" : ""));
+  RecordMessage(Kind::kReceive, arrived, number,
+                "<- " + NodeName(message.from) + " " + Describe(message) +
+                    StrayNote(message, cluster_, target) +
+                    (At(target).paused ? ", which waits for the end of the pause" : ""));
 }
 
 // ---- Clients
@@ -379,7 +380,7 @@ void TraceRecorder::Invoked(std::size_t client, std::uint64_t operation,
           .what = history::Name(record.action),
           .client = client,
           .number = operation,
-          .text = "begins " + InWords(record)});
+          .text = "begins " + DescribeOperation(record)});
   }
 }
 
@@ -390,7 +391,7 @@ void TraceRecorder::Returned(std::size_t client, std::uint64_t operation,
           .what = history::Name(record.outcome),
           .client = client,
           .number = operation,
-          .text = "ends " + InWords(record) + ": " + history::Name(record.outcome)});
+          .text = "ends " + DescribeOperation(record) + ": " + history::Name(record.outcome)});
   }
 }
 
@@ -412,26 +413,26 @@ void TraceRecorder::Reached(const Attempt& attempt, CallStage stage) {
   const Node& node = At(attempt.node);
   switch (stage) {
     case CallStage::kArrived:
-      return TellAttempt(Kind::kArrive, attempt,
-                         "<- " + client + " " + request +
-                             (!node.runs    ? ", and is down"
-                              : node.paused ? ", and is paused"
-                                            : ""));
-    case CallStage::kAnswered:
-      return TellAttempt(Kind::kAnswer, attempt, "-> " + client + " to " + request);
+      return RecordAttempt(Kind::kArrive, attempt,
+                           "<- " + client + " " + request +
+                               (!node.runs    ? ", and is down"
+                                : node.paused ? ", and is paused"
+                                              : ""));
+    case CallStage::kResponded:
+      return RecordAttempt(Kind::kAnswer, attempt, "-> " + client + " to " + request);
     case CallStage::kLost:
-      return TellAttempt(Kind::kLost, attempt,
-                         "the connection for " + request + " of " + client + " breaks");
+      return RecordAttempt(Kind::kLost, attempt,
+                           "the connection for " + request + " of " + client + " breaks");
   }
 }
 
 void TraceRecorder::Replied(const Attempt& attempt, const std::string& response) {
-  TellAttempt(Kind::kReply, attempt,
-              "<- " + NodeName(attempt.node) + " to request " + Number(attempt.number) + ": " +
-                  Abridged(response));
+  RecordAttempt(Kind::kReply, attempt,
+                "<- " + NodeName(attempt.node) + " to request " + Number(attempt.number) + ": " +
+                    Abridged(response));
 }
 
-void TraceRecorder::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
+void TraceRecorder::RecordAttempt(Kind kind, const Attempt& attempt, std::string text) {
   Tell({.kind = kind,
         .node = attempt.node,
         .client = attempt.client,

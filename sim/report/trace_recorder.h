@@ -71,11 +71,11 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   void Answers(const SimNode& node, const Reply& reply) override;
   void WatchArrives(const SimNode& node, WatchStreamId stream,
                     const WatchRequest& request) override;
-  void WatchEnds(const SimNode& node, WatchStreamId stream) override;
+  void WatchStreamCloses(const SimNode& node, WatchStreamId stream) override;
   void Rested(const SimNode& node) override;
   void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
   void LogStored(const SimNode& node, WriteId last) override;
-  void StateWaits(const SimNode& node, const StateWork& work) override;
+  void StateWriteQueued(const SimNode& node, const StateWork& work) override;
   void StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) override;
 
   // ---- Messages, each with a number of its own
@@ -116,18 +116,19 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   struct Node {
     bool runs = false;
     bool paused = false;
-    std::optional<State> told;
+    std::optional<State> recorded;
     std::map<RequestId, std::string> serving;  // descriptions of pending requests
   };
 
   // Records what the entries that were committed since the last call did to the data.
   void RecordExecutions();
   void RecordVerdict(Event verdict);
-  void TellWrite(NodeId node, const raft::Write& write);
-  void TellState(NodeId node, const State& state);
-  void TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
-  void TellMessage(Kind kind, const raft::Message& message, std::uint64_t number, std::string text);
-  void TellAttempt(Kind kind, const Attempt& attempt, std::string text);
+  void RecordWrite(NodeId node, const raft::Write& write);
+  void RecordState(NodeId node, const State& state);
+  void RecordStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
+  void RecordMessage(Kind kind, const raft::Message& message, std::uint64_t number,
+                     std::string text);
+  void RecordAttempt(Kind kind, const Attempt& attempt, std::string text);
   Node& At(NodeId node) { return nodes_[node.value - 1]; }
 
   Trace& trace_;

@@ -144,9 +144,10 @@ std::string ResponseText(std::string_view method, std::string_view response) {
   return TracedMethod(method).Response(response);
 }
 
-void RecordIfKilled(story::TraceRecorder& story, const Process& process, const story::Call& call) {
-  if (story.on() && !process.alive()) {
-    story.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");
+void RecordIfKilled(story::TraceRecorder& recorder, const Process& process,
+                    const story::Call& call) {
+  if (recorder.on() && !process.alive()) {
+    recorder.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");
   }
 }
 
@@ -155,7 +156,7 @@ class TracedTransport::Stream final : public net::CallStream {
  public:
   Stream(const TracedTransport& transport, const story::Call& call, std::string_view method,
          std::unique_ptr<net::CallStream> stream)
-      : story_(transport.story_),
+      : recorder_(transport.recorder_),
         process_(transport.process_),
         last_(transport.last_),
         call_(call),
@@ -166,24 +167,24 @@ class TracedTransport::Stream final : public net::CallStream {
   Stream& operator=(const Stream&) = delete;
 
   ~Stream() override {
-    if (!story_.on() || has_ended_) {
+    if (!recorder_.on() || has_ended_) {
       return;
     }
-    RecordIfKilled(story_, process_, call_);
+    RecordIfKilled(recorder_, process_, call_);
     // If a violation unwinds the task, the caller has not closed the stream.
     if (process_.alive() && std::uncaught_exceptions() == 0) {
-      story_.CallEnded(call_,
-                       numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,
-                       method_.name(), "closed by the caller");
+      recorder_.CallEnded(
+          call_, numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,
+          method_.name(), "closed by the caller");
     }
   }
 
   void Write(std::string_view request) override {
-    const std::uint64_t number = story_.NextCall();
+    const std::uint64_t number = recorder_.NextCall();
     if (numbers_.request == 0) {
       numbers_.request = number;
     }
-    if (story_.on()) {
+    if (recorder_.on()) {
       Note(number, "request", "-> ", method_.Request(request));
     }
     stream_->Write(request);
@@ -194,14 +195,14 @@ class TracedTransport::Stream final : public net::CallStream {
   std::optional<std::string> Read(Instant until) override {
     std::optional<std::string> response = stream_->Read(until);
     if (response.has_value()) {
-      numbers_.response = story_.NextCall();
-      if (story_.on()) {
+      numbers_.response = recorder_.NextCall();
+      if (recorder_.on()) {
         Note(numbers_.response, "response", "<- ", method_.Response(*response));
       }
     }
     if (const std::optional<net::CallStatus>& end = status();
-        story_.on() && end.has_value() && !std::exchange(has_ended_, true)) {
-      story_.CallEnded(call_, method_.OutcomeOf(*end), method_.name(), end->text);
+        recorder_.on() && end.has_value() && !std::exchange(has_ended_, true)) {
+      recorder_.CallEnded(call_, method_.OutcomeOf(*end), method_.name(), end->text);
     }
     *last_ = numbers_;
     return response;
@@ -212,16 +213,16 @@ class TracedTransport::Stream final : public net::CallStream {
  private:
   void Note(std::uint64_t number, const char* what, const char* direction,
             const std::string& text) {
-    story_.Tell({.kind = story::Kind::kNote,
-                 .what = what,
-                 .node = call_.node,
-                 .client = call_.client,
-                 .number = number,
-                 .call = call_.number,
-                 .text = absl::StrCat(direction, method_.name(), " ", text)});
+    recorder_.Tell({.kind = story::Kind::kNote,
+                    .what = what,
+                    .node = call_.node,
+                    .client = call_.client,
+                    .number = number,
+                    .call = call_.number,
+                    .text = absl::StrCat(direction, method_.name(), " ", text)});
   }
 
-  story::TraceRecorder& story_;
+  story::TraceRecorder& recorder_;
   const Process& process_;
   const std::shared_ptr<Numbers> last_;
   const story::Call call_;
@@ -232,27 +233,27 @@ class TracedTransport::Stream final : public net::CallStream {
 };
 
 story::Call TracedTransport::NewCall(const std::string& address) {
-  return {.number = story_.NextCall(),
+  return {.number = recorder_.NextCall(),
           .client = caller_.client,
-          .node = story_.on() ? NodeAt(network_, address, story_.node_count()) : NodeId()};
+          .node = recorder_.on() ? NodeAt(network_, address, recorder_.node_count()) : NodeId()};
 }
 
 net::CallResult TracedTransport::Call(const std::string& address, std::string_view method,
                                       std::string_view request,
                                       const net::CallParameters& parameters) {
   const story::Call call = NewCall(address);
-  if (story_.on()) {
+  if (recorder_.on()) {
     const TracedMethod traced(method);
-    story_.Called(call, traced.name(),
-                  traced.name() + " " + traced.Request(request) + Destination(call, address));
+    recorder_.Called(call, traced.name(),
+                     traced.name() + " " + traced.Request(request) + Destination(call, address));
   }
-  absl::Cleanup if_killed = [&] { RecordIfKilled(story_, process_, call); };
+  absl::Cleanup if_killed = [&] { RecordIfKilled(recorder_, process_, call); };
   net::CallResult result = transport_.Call(address, method, request, parameters);
   std::move(if_killed).Cancel();
-  if (story_.on()) {
+  if (recorder_.on()) {
     const TracedMethod traced(method);
-    story_.CallEnded(call, traced.OutcomeOf(result.status), traced.name(),
-                     result.status.ok() ? traced.Response(result.response) : result.status.text);
+    recorder_.CallEnded(call, traced.OutcomeOf(result.status), traced.name(),
+                        result.status.ok() ? traced.Response(result.response) : result.status.text);
   }
   *last_ = {.call = call.number};
   return result;
@@ -262,9 +263,9 @@ std::unique_ptr<net::CallStream> TracedTransport::Open(const std::string& addres
                                                        std::string_view method,
                                                        const net::CallParameters& parameters) {
   const story::Call call = NewCall(address);
-  if (story_.on()) {
+  if (recorder_.on()) {
     const std::string name = TracedMethod(method).name();
-    story_.Called(call, name, name + Destination(call, address));
+    recorder_.Called(call, name, name + Destination(call, address));
   }
   return std::make_unique<Stream>(*this, call, method,
                                   transport_.Open(address, method, parameters));

@@ -27,17 +27,18 @@ std::string ToText(const google::protobuf::Message& message);
 std::string ResponseText(std::string_view method, std::string_view response);
 
 // Records the end of `call` if its process was killed. Call it when a task unwinds in the middle of the call.
-void RecordIfKilled(story::TraceRecorder& story, const Process& process, const story::Call& call);
+void RecordIfKilled(story::TraceRecorder& recorder, const Process& process,
+                    const story::Call& call);
 
 class TracedTransport final : public net::StreamingTransport {
  public:
   // REQUIRES: `network`, `process` and `recorder` outlive this and its streams.
   TracedTransport(RpcNetwork& network, Process& process, const Caller& caller,
-                  story::TraceRecorder& story)
+                  story::TraceRecorder& recorder)
       : network_(network),
         process_(process),
         caller_(caller),
-        story_(story),
+        recorder_(recorder),
         transport_(network, process, caller) {}
   TracedTransport(const TracedTransport&) = delete;
   TracedTransport& operator=(const TracedTransport&) = delete;
@@ -72,7 +73,7 @@ class TracedTransport final : public net::StreamingTransport {
   RpcNetwork& network_;
   Process& process_;
   const Caller caller_;
-  story::TraceRecorder& story_;
+  story::TraceRecorder& recorder_;
   SimTransport transport_;
   const std::shared_ptr<Numbers> last_ = std::make_shared<Numbers>();  // streams may outlive this
 };

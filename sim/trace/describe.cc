@@ -19,61 +19,63 @@ std::string Number(std::uint64_t number) { return std::to_string(number); }
 
 // ---- Messages. The first word is the name of the kind.
 
-std::string Words(const raft::RequestVote& body) {
+std::string BodyText(const raft::RequestVote& body) {
   return std::string(body.pre_vote ? "PreVote" : "RequestVote") +
          " last=" + Describe(body.last_log) + (body.transfer ? " transfer" : "");
 }
 
-std::string Words(const raft::RequestVoteReply& body) {
+std::string BodyText(const raft::RequestVoteReply& body) {
   return std::string(body.pre_vote ? "PreVoteReply " : "RequestVoteReply ") +
          (body.granted ? "granted" : "refused");
 }
 
-std::string Words(const raft::AppendEntries& body) {
+std::string BodyText(const raft::AppendEntries& body) {
   return "AppendEntries previous=" + Describe(body.previous) +
          " entries=" + Number(body.entries.size()) + " commit=" + Number(body.leader_commit.value) +
          " round=" + Number(body.round);
 }
 
-std::string Words(const raft::AppendEntriesReply& body) {
+std::string BodyText(const raft::AppendEntriesReply& body) {
   return std::string("AppendEntriesReply ") + (body.success ? "success" : "refused") +
          " match=" + Number(body.match.value) +
          (body.success ? "" : " hint=" + Describe(body.hint)) + " round=" + Number(body.round);
 }
 
-std::string Words(const raft::InstallSnapshot& body) {
-  const raft::SnapshotPart& part = body.part;
-  return "InstallSnapshot last=" + Describe(part.last_included) + " offset=" + Number(part.offset) +
-         " next=" + Number(part.next) + " bytes=" + Number(part.data.size()) +
-         " round=" + Number(body.round);
+std::string BodyText(const raft::InstallSnapshot& body) {
+  const raft::SnapshotPart& chunk = body.part;
+  return "InstallSnapshot last=" + Describe(chunk.last_included) +
+         " offset=" + Number(chunk.offset) + " next=" + Number(chunk.next) +
+         " bytes=" + Number(chunk.data.size()) + " round=" + Number(body.round);
 }
 
-std::string Words(const raft::InstallSnapshotReply& body) {
+std::string BodyText(const raft::InstallSnapshotReply& body) {
   return body.match != Index()
              ? "InstallSnapshotReply match=" + Number(body.match.value)
              : "InstallSnapshotReply last=" + Describe(body.last_included) +
                    " offset=" + Number(body.offset) + " next=" + Number(body.next);
 }
 
-std::string Words(const raft::TimeoutNow&) { return "TimeoutNow"; }
-std::string Words(const raft::Knock&) { return "Knock"; }
+std::string BodyText(const raft::TimeoutNow&) { return "TimeoutNow"; }
+std::string BodyText(const raft::Knock&) { return "Knock"; }
 
-std::string Words(const raft::ReadIndex& body) { return "ReadIndex number=" + Number(body.number); }
+std::string BodyText(const raft::ReadIndex& body) {
+  return "ReadIndex number=" + Number(body.number);
+}
 
-std::string Words(const raft::Forward& body) {
+std::string BodyText(const raft::Forward& body) {
   return "Forward number=" + Number(body.number) + " bytes=" + Number(body.command.size());
 }
 
-std::string Words(const raft::ForwardReply& body) {
+std::string BodyText(const raft::ForwardReply& body) {
   return "ForwardReply number=" + Number(body.number) +
          (body.refusal == 0 ? " position=" + Describe(body.position) : " refused: " + body.text);
 }
 
-std::string Words(const raft::ReadIndexReply& body) {
+std::string BodyText(const raft::ReadIndexReply& body) {
   return "ReadIndexReply number=" + Number(body.number) + " index=" + Number(body.read_index.value);
 }
 
-std::string Words(const raft::Refused& body) {
+std::string BodyText(const raft::Refused& body) {
   switch (body.reason) {
     case raft::Refused::Reason::kRemoved:
       return "Refused removed";
@@ -89,7 +91,7 @@ std::string Words(const raft::Refused& body) {
 
 // ---- Transactions
 
-std::string Words(const kv::Condition& condition) {
+std::string BodyText(const kv::Condition& condition) {
   const char* sign = condition.comparison == kv::Comparison::kEqual      ? " = "
                      : condition.comparison == kv::Comparison::kNotEqual ? " != "
                      : condition.comparison == kv::Comparison::kLess     ? " < "
@@ -109,45 +111,45 @@ std::string Words(const kv::Condition& condition) {
   return "?";
 }
 
-std::string Words(const kv::Range& range) {
+std::string BodyText(const kv::Range& range) {
   return "range " + Describe(range.keys) +
          (range.revision == Revision() ? "" : " at revision " + Number(range.revision.value)) +
          (range.limit == 0 ? "" : ", limit " + Number(range.limit));
 }
 
-std::string Words(const kv::Put& put) {
+std::string BodyText(const kv::Put& put) {
   return "put " + put.key + " " + history::Quote(put.value) +
          (put.lease == LeaseId() ? "" : " with " + LeaseName(put.lease));
 }
 
-std::string Words(const kv::Get& get) { return "get " + get.key; }
-std::string Words(const kv::Delete& removal) { return "delete " + removal.key; }
-std::string Words(const kv::DeleteRange& removal) { return "delete " + Describe(removal.keys); }
-std::string Words(const kv::Nested&) { return "a transaction"; }
+std::string BodyText(const kv::Get& get) { return "get " + get.key; }
+std::string BodyText(const kv::Delete& removal) { return "delete " + removal.key; }
+std::string BodyText(const kv::DeleteRange& removal) { return "delete " + Describe(removal.keys); }
+std::string BodyText(const kv::Nested&) { return "a transaction"; }
 
-std::string Words(const std::vector<kv::Operation>& operations) {
+std::string BodyText(const std::vector<kv::Operation>& operations) {
   std::string text;
   for (const kv::Operation& operation : operations) {
     text += (text.empty() ? "" : ", ") +
-            std::visit([](const auto& body) { return Words(body); }, operation);
+            std::visit([](const auto& body) { return BodyText(body); }, operation);
   }
   return text.empty() ? "nothing" : text;
 }
 
 // ---- Commands and other requests
 
-std::string Words(const kv::Transact& transact) {
+std::string BodyText(const kv::Transact& transact) {
   if (transact == kv::Transact()) {
     return "let time pass";
   }
   const kv::Transaction& transaction = transact.transaction;
   std::string text;
   for (const kv::Condition& condition : transaction.conditions) {
-    text += (text.empty() ? "if " : " and ") + Words(condition);
+    text += (text.empty() ? "if " : " and ") + BodyText(condition);
   }
-  text += (text.empty() ? "" : " then ") + Words(transaction.then);
+  text += (text.empty() ? "" : " then ") + BodyText(transaction.then);
   if (!transaction.otherwise.empty()) {
-    text += " else " + Words(transaction.otherwise);
+    text += " else " + BodyText(transaction.otherwise);
   }
   if (transact.invocation.has_value()) {
     text = "command " + Quoted(transact.invocation->input);
@@ -157,38 +159,38 @@ std::string Words(const kv::Transact& transact) {
                                                         ", sequence ", transact.sequence, ")");
 }
 
-std::string Words(const kv::Compact& compact) {
+std::string BodyText(const kv::Compact& compact) {
   return (compact.advances ? "advance to revision " : "compact up to revision ") +
          Number(compact.revision.value);
 }
 
-std::string Words(const kv::GrantLease& grant) {
+std::string BodyText(const kv::GrantLease& grant) {
   return "grant " + LeaseName(grant.lease) + " for " + FormatTime(SimTime{} + grant.time_to_live) +
          " s";
 }
 
 // Omits hashes and digests.
-std::string Words(const kv::AuthChange& change) {
+std::string BodyText(const kv::AuthChange& change) {
   return std::string(kv::NameOf(change.action)) + (change.user.empty() ? "" : " " + change.user) +
          (change.role.empty() ? "" : " " + change.role);
 }
 
-std::string Words(const kv::SetAlarm& set) {
+std::string BodyText(const kv::SetAlarm& set) {
   return set.is_active ? "raise an alarm" : "disarm an alarm";
 }
 
-std::string Words(const kv::CloseSession& close) {
+std::string BodyText(const kv::CloseSession& close) {
   return "close session " + Number(close.session.value);
 }
 
-std::string Words(const kv::OpenSession&) { return "open a session"; }
-std::string Words(const kv::RevokeLease& revoke) { return "revoke " + LeaseName(revoke.lease); }
-std::string Words(const kv::RenewLease& renew) { return "renew " + LeaseName(renew.lease); }
-std::string Words(const kv::LogIn& log_in) { return "log in as " + log_in.user; }
-std::string Words(const kv::RenewToken&) { return "renew a token"; }
-std::string Words(const Read& read) { return Describe(read); }
-std::string Words(const raft::MembershipChange&) { return "change the membership"; }
-std::string Words(const TransferLeadership&) { return "transfer leadership"; }
+std::string BodyText(const kv::OpenSession&) { return "open a session"; }
+std::string BodyText(const kv::RevokeLease& revoke) { return "revoke " + LeaseName(revoke.lease); }
+std::string BodyText(const kv::RenewLease& renew) { return "renew " + LeaseName(renew.lease); }
+std::string BodyText(const kv::LogIn& log_in) { return "log in as " + log_in.user; }
+std::string BodyText(const kv::RenewToken&) { return "renew a token"; }
+std::string BodyText(const Read& read) { return Describe(read); }
+std::string BodyText(const raft::MembershipChange&) { return "change the membership"; }
+std::string BodyText(const TransferLeadership&) { return "transfer leadership"; }
 
 // ---- Replies
 
@@ -212,7 +214,7 @@ const char* RefusalName(RefusalKind kind) {
   return "?";
 }
 
-std::string Words(const kv::TransactionResult& result) {
+std::string BodyText(const kv::TransactionResult& result) {
   const std::string revision = " at revision " + Number(result.revision.value);
   if (const Bytes* const output = kv::OutputOf(result)) {
     return (result.succeeded ? "returned " : "failed with ") + Quoted(output->view()) + revision;
@@ -220,39 +222,43 @@ std::string Words(const kv::TransactionResult& result) {
   return (result.succeeded ? "succeeded" : "conditions failed") + revision;
 }
 
-std::string Words(const kv::SessionOpened& opened) {
+std::string BodyText(const kv::SessionOpened& opened) {
   return "session " + Number(opened.session.value);
 }
 
-std::string Words(const kv::SessionClosed& closed) {
+std::string BodyText(const kv::SessionClosed& closed) {
   return closed.existed ? "session closed" : "no such session";
 }
 
-std::string Words(const kv::Compacted& compacted) {
+std::string BodyText(const kv::Compacted& compacted) {
   return "compacted at revision " + Number(compacted.revision.value);
 }
 
-std::string Words(const kv::LeaseGranted& granted) { return LeaseName(granted.lease) + " granted"; }
-std::string Words(const kv::LeaseRevoked&) { return "lease revoked"; }
-std::string Words(const kv::LeaseRenewed&) { return "lease renewed"; }
-std::string Words(const kv::AuthChanged&) { return "done"; }
-std::string Words(const kv::TokenIssued&) { return "done"; }
-std::string Words(const kv::AlarmSet&) { return "done"; }
-std::string Words(kv::CommandError error) { return "error: " + net::FromCommandError(error).text; }
+std::string BodyText(const kv::LeaseGranted& granted) {
+  return LeaseName(granted.lease) + " granted";
+}
+std::string BodyText(const kv::LeaseRevoked&) { return "lease revoked"; }
+std::string BodyText(const kv::LeaseRenewed&) { return "lease renewed"; }
+std::string BodyText(const kv::AuthChanged&) { return "done"; }
+std::string BodyText(const kv::TokenIssued&) { return "done"; }
+std::string BodyText(const kv::AlarmSet&) { return "done"; }
+std::string BodyText(kv::CommandError error) {
+  return "error: " + net::FromCommandError(error).text;
+}
 
 template <class... Bodies>
-std::string WordsOfAny(const std::variant<Bodies...>& any) {
-  return std::visit([](const auto& body) { return Words(body); }, any);
+std::string VariantText(const std::variant<Bodies...>& any) {
+  return std::visit([](const auto& body) { return BodyText(body); }, any);
 }
 
 // ---- Raft's events
 
-struct EventWords {
+struct RaftEventText {
   const char* name;
   const char* text;
 };
 
-EventWords WordsOfEvent(raft::Event::Kind kind) {
+RaftEventText TextOfRaftEvent(raft::Event::Kind kind) {
   using enum raft::Event::Kind;
   switch (kind) {
     case kBecameFollower:
@@ -347,8 +353,8 @@ std::string Describe(const raft::Entry& entry) {
   return command.has_value() ? Describe(*command) : "unreadable";
 }
 
-std::string Describe(const kv::Command& command) { return WordsOfAny(command); }
-std::string Describe(const Request& request) { return WordsOfAny(request.body); }
+std::string Describe(const kv::Command& command) { return VariantText(command); }
+std::string Describe(const Request& request) { return VariantText(request.body); }
 
 std::string Describe(const kv::KeyRange& keys) {
   return history::Quote(keys.key) + (keys.end.empty()         ? ""
@@ -362,9 +368,9 @@ std::string Describe(const Read& read) {
     text += (text.empty() ? "get " : ", ") + key;
   }
   if (read.range.has_value()) {
-    text = Words(*read.range);
+    text = BodyText(*read.range);
   } else if (read.transaction.has_value()) {
-    text = Words(kv::Transact{.transaction = *read.transaction});
+    text = BodyText(kv::Transact{.transaction = *read.transaction});
   } else if (read.query.has_value()) {
     text = "query " + Quoted(read.query->input);
   } else if (read.lease.has_value()) {
@@ -395,12 +401,12 @@ const char* Describe(WatchRefused::Reason reason) {
 }
 
 std::string Describe(const raft::Message& message) {
-  return WordsOfAny(message.body) + " term=" + Number(message.term.value);
+  return VariantText(message.body) + " term=" + Number(message.term.value);
 }
 
 std::string NameOf(const raft::Message& message) {
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-  const std::string text = WordsOfAny(message.body);
+  const std::string text = VariantText(message.body);
   return append != nullptr && append->entries.empty() ? "Heartbeat"
                                                       : text.substr(0, text.find(' '));
 }
@@ -419,10 +425,10 @@ const char* Name(raft::Role role) {
   return "?";
 }
 
-const char* Name(raft::Event::Kind kind) { return WordsOfEvent(kind).name; }
+const char* Name(raft::Event::Kind kind) { return TextOfRaftEvent(kind).name; }
 
 std::string Describe(const raft::Event& event) {
-  std::string text = absl::StrCat(WordsOfEvent(event.kind).text, ", term ", event.term.value);
+  std::string text = absl::StrCat(TextOfRaftEvent(event.kind).text, ", term ", event.term.value);
   if (event.peer != NodeId()) {
     text += ", " + NodeName(event.peer);
   }
@@ -446,7 +452,7 @@ std::string Describe(const Reply& reply) {
   if (const auto* transferred = std::get_if<LeadershipTransferred>(&reply.result)) {
     return "leadership handed to " + NodeName(transferred->target);
   }
-  return WordsOfAny(std::get<kv::CommandResult>(reply.result));
+  return VariantText(std::get<kv::CommandResult>(reply.result));
 }
 
 }  // namespace lockstep::sim

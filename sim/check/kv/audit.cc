@@ -17,7 +17,7 @@ namespace lockstep::sim {
 namespace {
 
 // The action, subject and detail of a successful command's audit record. Empty if it gets none.
-std::string AdministrationOf(const kv::Command& command) {
+std::string AdminRecordOf(const kv::Command& command) {
   if (const auto* const compact = std::get_if<kv::Compact>(&command)) {
     return absl::StrCat("compact ", compact->revision.value, " ");
   }
@@ -85,7 +85,7 @@ class AuditChecker : public Checker {
     const std::optional<kv::CommandResult>& result = reference().ResultAt(index);
     if (result.has_value() && !std::holds_alternative<kv::CommandError>(*result)) {
       kv::Credentials credentials;
-      const std::string action = AdministrationOf(
+      const std::string action = AdminRecordOf(
           kv::DecodeCommand(judge_.canonical().At(index).entry.payload.view(), &credentials)
               .value());
       if (!action.empty()) {

@@ -10,14 +10,14 @@
 namespace lockstep::sim {
 namespace {
 
-bool NamesDispute(const raft::Message& message) {
+bool ReportsMismatch(const raft::Message& message) {
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
   return append != nullptr && append->disputed != Index();
 }
 
 // Whether the message reports a digest that differs from the leader's current one, and every majority needs both nodes.
-bool ShowsDispute(const Replica& replica, const ReplicaConfig& config,
-                  const raft::Message& message) {
+bool RevealsMismatch(const Replica& replica, const ReplicaConfig& config,
+                     const raft::Message& message) {
   const raft::Node& node = replica.node();
   const Index index = message.state.index;
   if (node.role() != raft::Role::kLeader || index != replica.machine().applied_index() ||
@@ -41,10 +41,10 @@ class MismatchChecker : public Checker {
   void MessageDone(const SimNode& node, const raft::Message& message) override {
     const Replica& replica = node.replica();
     if (judge_.HasSeenAlteredData() && message.term == RaftOf(node).current_term() &&
-        IsAddressedTo(node, message) && !IsStranger(node, message) &&
+        IsAddressedTo(node, message) && !IsForeign(node, message) &&
         !node.driver().effects_wait() && !node.crash_is_due() &&
-        ((NamesDispute(message) && RaftOf(node).leader() == message.from) ||
-         ShowsDispute(replica, node.config(), message)) &&
+        ((ReportsMismatch(message) && RaftOf(node).leader() == message.from) ||
+         RevealsMismatch(replica, node.config(), message)) &&
         replica.GetStatus({}).inconsistency.empty()) {
       Fail("replica-digest", node, "learned of a digest mismatch from node ", message.from,
            ", but its status reports no inconsistency");
@@ -52,7 +52,7 @@ class MismatchChecker : public Checker {
   }
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
-    if (NamesDispute(message) && !judge_.HasSeenAlteredData() && !judge_.WasAnother()) {
+    if (ReportsMismatch(message) && !judge_.HasSeenAlteredData() && !judge_.WasAnother()) {
       Fail("replica-digest", node, "reported a digest mismatch, but no node's data was altered");
     }
   }
@@ -67,7 +67,7 @@ class MismatchChecker : public Checker {
 };
 
 // A leader must keep at least this many of the latest digests.
-constexpr std::size_t kRemembered = 6;
+constexpr std::size_t kDigestsKept = 6;
 
 // A leader sends its followers the latest digest that a quorum has reported, and reports a mismatch if no digest has a
 // quorum (core/replica/digest_watch.h). An idle follower reports its current digest.
@@ -95,17 +95,17 @@ class DigestChecker : public Checker {
       return;
     }
     state_.agreed = {};
-    if (SenderOf(node, message) == nullptr) {
+    if (SenderProgress(node, message) == nullptr) {
       return;
     }
     state_.reports[message.state.index][message.from] = message.state.digest;
-    if (state_.reports.size() > kRemembered) {
+    if (state_.reports.size() > kDigestsKept) {
       state_.reports.erase(state_.reports.begin());
     }
     for (auto at = state_.reports.rbegin(); at != state_.reports.rend() && state_.agreed == Index();
          ++at) {
       const auto has_reported = [&](NodeId id) {
-        return id == message.to ? HasOwn(node, at->first) && at->first <= applied_before_
+        return id == message.to ? HasOwnDigest(node, at->first) && at->first <= applied_before_
                                 : at->second.contains(id);
       };
       if (LacksMajority(RaftOf(node).membership().membership, has_reported).empty()) {
@@ -118,10 +118,10 @@ class DigestChecker : public Checker {
     const kv::Machine& machine = node.replica().machine();
     if (RaftOf(node).role() != Role::kLeader) {
       state_ = {};
-    } else if (HasOwn(node, machine.applied_index()) &&
+    } else if (HasOwnDigest(node, machine.applied_index()) &&
                !state_.own.contains(machine.applied_index())) {
       state_.own[machine.applied_index()] = machine.summary().digest;
-      if (state_.own.size() > kRemembered) {
+      if (state_.own.size() > kDigestsKept) {
         state_.own.erase(state_.own.begin());
       }
     }
@@ -149,7 +149,7 @@ class DigestChecker : public Checker {
     for (const auto& [index, reports] : state_.reports) {
       const auto own = state_.own.find(index);
       if (append->disputed != Index() || index <= message.state.index || own == state_.own.end() ||
-          !HasOwn(node, index)) {
+          !HasOwnDigest(node, index)) {
         continue;
       }
       for (const auto& [id, digest] : reports) {
@@ -165,11 +165,11 @@ class DigestChecker : public Checker {
 
  private:
   // Whether the leader must still have its own digest for `index`.
-  bool HasOwn(const SimNode& node, Index index) const {
+  bool HasOwnDigest(const SimNode& node, Index index) const {
     const std::uint64_t interval = node.config().digest_interval;
     const Index applied = node.replica().machine().applied_index();
     return index.value % interval == 0 && index <= applied &&
-           applied.value - index.value < kRemembered * interval &&
+           applied.value - index.value < kDigestsKept * interval &&
            index <= judge_.canonical().last_index() &&
            judge_.canonical().TermAt(index) == RaftOf(node).current_term();
   }

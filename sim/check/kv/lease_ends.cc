@@ -14,11 +14,11 @@ namespace {
 constexpr std::int64_t kMillion = 1'000'000;
 
 // Returns the maximum error after `span` of a clock that keeps the drift bound.
-Duration Error(Duration span, std::int64_t drift_ppm) {
+Duration DriftMax(Duration span, std::int64_t drift_ppm) {
   return {(span.ns / kMillion + 1) * drift_ppm};
 }
 
-std::string Milliseconds(Duration span) { return std::to_string(span.ns / kMillion) + " ms"; }
+std::string MillisecondsText(Duration span) { return std::to_string(span.ns / kMillion) + " ms"; }
 
 }  // namespace
 
@@ -54,35 +54,35 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
                                            const ClockBounds& clocks) {
   std::vector<Duration> delays;
   const std::int64_t drift_ppm = clocks.drift_ppm();
-  for (; looked_at_ < reference.expiries().size(); ++looked_at_) {
-    const Reference::Expiry& expiry = reference.expiries()[looked_at_];
-    const Duration promised = expiry.lease.time_to_live;
+  for (; checked_ < reference.expiries().size(); ++checked_) {
+    const Reference::Expiry& expiry = reference.expiries()[checked_];
+    const Duration ttl = expiry.lease.time_to_live;
     const std::optional<SimTime> renewed = WrittenAt(expiry.lease.entry, log);
-    const std::optional<SimTime> ended = WrittenAt(expiry.by, log);
-    if (!renewed.has_value() || !ended.has_value()) {
+    const std::optional<SimTime> expired = WrittenAt(expiry.by, log);
+    if (!renewed.has_value() || !expired.has_value()) {
       continue;
     }
     const std::vector<Evidence> evidence = {
         when::Appended(NodeId(), expiry.by), when::Appended(NodeId(), expiry.lease.entry),
         when::Executed(expiry.by), when::Executed(expiry.lease.entry)};
-    const Duration lived = *ended - *renewed;
-    if (lived + Error(lived, drift_ppm) < promised) {
+    const Duration lived = *expired - *renewed;
+    if (lived + DriftMax(lived, drift_ppm) < ttl) {
       throw Violation("lease-expiry",
-                      LeaseName(expiry.id) + " expired " + Milliseconds(lived) +
+                      LeaseName(expiry.id) + " expired " + MillisecondsText(lived) +
                           " after its grant or last renewal, but its TTL is " +
-                          Milliseconds(promised),
+                          MillisecondsText(ttl),
                       evidence);
     }
     if (clocks.TimeGoesOn()) {
-      delays.push_back(std::max(lived, promised) - promised);
+      delays.push_back(std::max(lived, ttl) - ttl);
     }
     // The lease has survived the previous entry.
     const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
-    if (clocks.TimeGoesOn() && overdue - Error(overdue, drift_ppm) > promised) {
+    if (clocks.TimeGoesOn() && overdue - DriftMax(overdue, drift_ppm) > ttl) {
       throw Violation("lease-expiry",
-                      LeaseName(expiry.id) + " has a TTL of " + Milliseconds(promised) +
-                          ", but outlived its grant or last renewal by " + Milliseconds(overdue) +
-                          " in which there was a leader",
+                      LeaseName(expiry.id) + " has a TTL of " + MillisecondsText(ttl) +
+                          ", but outlived its grant or last renewal by " +
+                          MillisecondsText(overdue) + " in which there was a leader",
                       evidence);
     }
   }

@@ -35,13 +35,13 @@ class LeaseEnds {
   }
 
   // Whether a lease has expired since the last call of Committed() or Skip().
-  bool HasNew(const Reference& reference) const { return looked_at_ < reference.expiries().size(); }
+  bool HasNew(const Reference& reference) const { return checked_ < reference.expiries().size(); }
   // Checks the new expiries of `reference`, which has executed `log`. Throws Violation if one is too early or too late.
   // Returns the delay of each past its TTL in true time, or nothing if a clock has stepped back.
   std::vector<Duration> Committed(const Reference& reference, const CanonicalLog& log,
                                   const ClockBounds& clocks);
   // Skips the new expiries without checking them.
-  void Pass(const Reference& reference) { looked_at_ = reference.expiries().size(); }
+  void Skip(const Reference& reference) { checked_ = reference.expiries().size(); }
 
  private:
   std::optional<SimTime> WrittenAt(Index index, const CanonicalLog& log) const;
@@ -49,7 +49,7 @@ class LeaseEnds {
   Duration TimeLed(Index first, Index last, const CanonicalLog& log) const;
 
   std::map<std::pair<Index, Term>, SimTime> written_;
-  std::size_t looked_at_ = 0;  // a position in Reference::expiries()
+  std::size_t checked_ = 0;  // a position in Reference::expiries()
 };
 
 }  // namespace lockstep::sim

@@ -32,7 +32,7 @@ void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& rev
 }
 
 // Describes the first key of `range` that differs from `other`, or else its counts.
-std::string RangeDistinction(const kv::RangeResult& range, const kv::RangeResult& other) {
+std::string DescribeRangeDifference(const kv::RangeResult& range, const kv::RangeResult& other) {
   const auto found =
       std::mismatch(range.found.begin(), range.found.end(), other.found.begin(), other.found.end())
           .first;
@@ -95,21 +95,21 @@ class ReadChecker : public Checker {
     if (found.empty()) {
       return;
     }
-    const Asked& asked = found.mapped();
+    const PendingRead& pending = found.mapped();
     if (const auto* result = std::get_if<ReadResult>(&reply.result)) {
-      CheckRevision(node, asked, *result);
-      CheckData(node, asked.read, *result);
+      CheckRevision(node, pending, *result);
+      CheckData(node, pending.read, *result);
       // After a batch of inputs, the node's state may be newer than the response.
       if (!is_batch_ && !node.has_altered_data()) {
-        CheckRest(node, asked.read, *result);
+        CheckOtherFields(node, pending.read, *result);
       }
     } else if (const auto* refusal = std::get_if<Refusal>(&reply.result)) {
-      if (refusal->kind == RefusalKind::kNotLeader && asked.at < node.now()) {
+      if (refusal->kind == RefusalKind::kNotLeader && pending.at < node.now()) {
         context_.probes.Count(Probe::kReadRefusedAfterWaiting);
       }
     } else if (const auto* error =
                    std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply.result))) {
-      CheckError(node, asked, *error);
+      CheckError(node, pending, *error);
     } else {
       Fail<kAtResponse>("response-format", node,
                         "responded to a read with the result of a command");
@@ -124,7 +124,7 @@ class ReadChecker : public Checker {
 
  private:
   // A read, and the revisions when it arrived.
-  struct Asked {
+  struct PendingRead {
     Read read;
     SimTime at;
     Revision applied;  // by its node
@@ -134,16 +134,17 @@ class ReadChecker : public Checker {
   };
 
   // The oldest revision that the read's consistency level allows.
-  Revision OldestAllowed(const SimNode& node, const Asked& asked, const ReadResult& result) const {
-    const Consistency level = asked.read.consistency;
+  Revision OldestAllowed(const SimNode& node, const PendingRead& pending,
+                         const ReadResult& result) const {
+    const Consistency level = pending.read.consistency;
     const auto count = [this](Probe probe) { context_.probes.Count(probe); };
     if (result.path == ReadPath::kLease) {
       if (level != Consistency::kLease) {
         Fail<kAtResponse>("read-freshness", node, "served a ", Name(level), " read from its lease");
       }
-      count(result.revision < asked.committed ? Probe::kLeaseReadStaleByClocks
-                                              : Probe::kLeaseReadServed);
-      return judge_.clocks().LeasesHold() ? asked.committed : Revision();
+      count(result.revision < pending.committed ? Probe::kLeaseReadStaleByClocks
+                                                : Probe::kLeaseReadServed);
+      return judge_.clocks().LeasesHold() ? pending.committed : Revision();
     }
     if (result.path != ReadPath::kLocal) {
       count(result.path == ReadPath::kQuorum ? Probe::kReadServed : Probe::kReadForwarded);
@@ -151,63 +152,65 @@ class ReadChecker : public Checker {
         count(level == Consistency::kLease ? Probe::kLeaseReadWithoutLease
                                            : Probe::kBoundedReadAsked);
       }
-      return asked.committed;
+      return pending.committed;
     }
     if (level == Consistency::kBoundedStaleness) {
-      count(result.revision < asked.committed_at_age ? Probe::kBoundedReadTooOldByClocks
-                                                     : Probe::kBoundedReadAtOnce);
-      return judge_.clocks().AgesHold(node.id()) ? asked.committed_at_age : Revision();
+      count(result.revision < pending.committed_at_age ? Probe::kBoundedReadTooOldByClocks
+                                                       : Probe::kBoundedReadAtOnce);
+      return judge_.clocks().AgesHold(node.id()) ? pending.committed_at_age : Revision();
     }
     if (level != Consistency::kSerializable) {
       Fail<kAtResponse>("read-freshness", node,
                         "served a read from its local state, but consistency '", Name(level),
                         "' requires a quorum or a leader lease");
     }
-    count(result.revision < asked.committed ? Probe::kSerializableReadOfThePast
-                                            : Probe::kSerializableReadServed);
+    count(result.revision < pending.committed ? Probe::kSerializableReadOfThePast
+                                              : Probe::kSerializableReadServed);
     return {};
   }
 
-  void CheckRevision(const SimNode& node, const Asked& asked, const ReadResult& result) const {
-    const Revision oldest = std::max(asked.applied, OldestAllowed(node, asked, result));
+  void CheckRevision(const SimNode& node, const PendingRead& pending,
+                     const ReadResult& result) const {
+    const Revision oldest = std::max(pending.applied, OldestAllowed(node, pending, result));
     const Revision newest = node.replica().machine().revision();
     if (result.revision < oldest || result.revision > newest) {
       Fail<kAtResponse>(
-          "read-freshness", node, "served a ", Name(asked.read.consistency), " read at revision ",
+          "read-freshness", node, "served a ", Name(pending.read.consistency), " read at revision ",
           result.revision, ", but ",
           result.revision > newest ? "has applied only revision " : "must show at least revision ",
           result.revision > newest ? newest : oldest);
     }
-    const Revision wanted = asked.read.range.has_value() ? asked.read.range->revision : Revision();
+    const Revision wanted =
+        pending.read.range.has_value() ? pending.read.range->revision : Revision();
     if (wanted == Revision()) {
       return;
     }
     context_.probes.Count(Probe::kReadOfThePast);
     if (result.path != ReadPath::kLocal && result.path != ReadPath::kLease &&
-        wanted != result.revision && wanted < asked.compacted) {
+        wanted != result.revision && wanted < pending.compacted) {
       Fail<kAtResponse>("read-freshness", node, "served a read of revision ", wanted,
-                        ", but the history was compacted at revision ", asked.compacted,
+                        ", but the history was compacted at revision ", pending.compacted,
                         " before the read began");
     }
   }
 
   template <class... Words>
-  [[noreturn]] static void Wrong(const SimNode& node, const ReadResult& result,
-                                 const Words&... words) {
+  [[noreturn]] static void FailResult(const SimNode& node, const ReadResult& result,
+                                      const Words&... words) {
     Fail<kAtResponse>("read-result", node, "served a read at revision ", result.revision, words...);
   }
 
   void CheckData(const SimNode& node, const Read& read, const ReadResult& result) const {
     const ModelStore& store = reference().store();
     if (result.keys.size() != read.keys.size()) {
-      Wrong(node, result, " with ", result.keys.size(), " keys, but ", read.keys.size(),
-            " were requested");
+      FailResult(node, result, " with ", result.keys.size(), " keys, but ", read.keys.size(),
+                 " were requested");
     }
     for (std::size_t i = 0; i < read.keys.size(); ++i) {
       if (const auto expected = store.Find(read.keys[i], result.revision);
           result.keys[i] != expected) {
-        Wrong(node, result, " with ", KeyValueText(read.keys[i], result.keys[i]),
-              ", but the committed state has ", KeyValueText(read.keys[i], expected));
+        FailResult(node, result, " with ", KeyValueText(read.keys[i], result.keys[i]),
+                   ", but the committed state has ", KeyValueText(read.keys[i], expected));
       }
     }
     if (judge_.HasSeenAlteredData()) {
@@ -216,88 +219,91 @@ class ReadChecker : public Checker {
     if (const kv::RangeResult expected =
             read.range.has_value() ? store.Select(*read.range, result.revision) : kv::RangeResult();
         result.range != expected) {
-      Wrong(node, result, " with ", RangeDistinction(result.range, expected),
-            ", but the committed state has ", RangeDistinction(expected, result.range));
+      FailResult(node, result, " with ", DescribeRangeDifference(result.range, expected),
+                 ", but the committed state has ", DescribeRangeDifference(expected, result.range));
     }
     if (read.query.has_value()) {
       const kv::TransactionResult expected =
           reference().machine().Query(read.query->input, store, result.revision);
       if (WithoutReason(result.transaction) != expected) {
-        Wrong(node, result, " with ", OutputText(result.transaction), " for the query ",
-              Quoted(read.query->input), ", but the committed commands give ",
-              OutputText(expected));
+        FailResult(node, result, " with ", OutputText(result.transaction), " for the query ",
+                   Quoted(read.query->input), ", but the committed commands give ",
+                   OutputText(expected));
       }
     }
   }
 
   // The Judge compares the node's leases and sessions with the model's.
-  void CheckRest(const SimNode& node, const Read& read, const ReadResult& result) const {
+  void CheckOtherFields(const SimNode& node, const Read& read, const ReadResult& result) const {
     // A new field of ReadResult must be checked in this file. The workloads check `auth`.
     const auto& [revision, keys, path, sessions, range, transaction, leases, now, auth] = result;
     const kv::Machine& machine = node.replica().machine();
-    const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
+    const auto by_expiry = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
       return a.ends < b.ends;
     };
     if ((read.sessions || read.leases || read.lease.has_value() || read.query.has_value()) &&
         (revision != machine.revision() || machine.is_applying())) {
-      Wrong(node, result,
-            ", but must read leases, sessions and a state machine at its latest complete entry");
+      FailResult(
+          node, result,
+          ", but must read leases, sessions and a state machine at its latest complete entry");
     }
     if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
-      Wrong(node, result, ", but did not return the requested sessions of its state");
+      FailResult(node, result, ", but did not return the requested sessions of its state");
     }
     if (leases != LeasesFor(read, machine) ||
-        !std::is_sorted(leases.begin(), leases.end(), by_end) ||
+        !std::is_sorted(leases.begin(), leases.end(), by_expiry) ||
         (read.leases && leases.size() != machine.store().leases().size())) {
-      Wrong(node, result,
-            ", but did not return the requested leases of its state, sorted by expiry");
+      FailResult(node, result,
+                 ", but did not return the requested leases of its state, sorted by expiry");
     }
     if (!read.query.has_value() &&
         transaction !=
             (read.transaction.has_value()
                  ? reference().store().Select(*read.transaction, revision, machine.rules())
                  : kv::TransactionResult())) {
-      Wrong(node, result, ", but its transaction result differs from that of the committed state");
+      FailResult(node, result,
+                 ", but its transaction result differs from that of the committed state");
     }
     const raft::Node& raft = RaftOf(node);
     const std::uint64_t time =
         raft.log().last_time().value + static_cast<std::uint64_t>((raft.now() - appended_).ns);
     if (raft.log().last() == last_ && last_.index != Index() && now.value != time) {
-      Wrong(node, result, " with cluster time ", now, " ns, but its log and clock give ", time,
-            " ns");
+      FailResult(node, result, " with cluster time ", now, " ns, but its log and clock give ", time,
+                 " ns");
     }
   }
 
   // A node may lag behind the committed state, but is never ahead of it. The workloads check permission denials.
-  void CheckError(const SimNode& node, const Asked& asked, kv::CommandError error) const {
+  void CheckError(const SimNode& node, const PendingRead& pending, kv::CommandError error) const {
     const ModelStore& store = reference().store();
     std::vector<Revision> wanted;
-    if (asked.read.range.has_value()) {
-      wanted.push_back(asked.read.range->revision);
-    } else if (asked.read.transaction.has_value()) {
-      AddRevisions(*asked.read.transaction, wanted);
+    if (pending.read.range.has_value()) {
+      wanted.push_back(pending.read.range->revision);
+    } else if (pending.read.transaction.has_value()) {
+      AddRevisions(*pending.read.transaction, wanted);
     }
     if (error >= kv::CommandError::kNoCredentials ||
         (error == kv::CommandError::kReplyTooLarge && store.bounds_replies() &&
-         asked.read.transaction.has_value())) {
+         pending.read.transaction.has_value())) {
       return;
     }
     const bool is_compacted = error == kv::CommandError::kCompacted;
-    const bool may_lag = asked.read.consistency != Consistency::kLinearizable;
+    const bool may_lag = pending.read.consistency != Consistency::kLinearizable;
     const auto explains = [&](Revision revision) {
-      return revision != Revision() && (is_compacted ? !store.CanRead(revision)
-                                                     : error == kv::CommandError::kFutureRevision &&
-                                                           (may_lag || revision > asked.committed));
+      return revision != Revision() &&
+             (is_compacted ? !store.CanRead(revision)
+                           : error == kv::CommandError::kFutureRevision &&
+                                 (may_lag || revision > pending.committed));
     };
     if (std::none_of(wanted.begin(), wanted.end(), explains)) {
       Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",
                         net::FromCommandError(error).text, "\", but it names only revisions from ",
-                        store.compacted(), " to ", asked.committed, ", which are readable");
+                        store.compacted(), " to ", pending.committed, ", which are readable");
     }
     context_.probes.Count(is_compacted ? Probe::kReadOfCompacted : Probe::kReadOfTheFuture);
   }
 
-  std::map<RequestId, Asked> reads_;
+  std::map<RequestId, PendingRead> reads_;
   bool is_batch_ = false;
   raft::LogPosition last_;  // the end of the log before the step
   Instant appended_;

@@ -18,7 +18,7 @@ namespace lockstep::sim {
 namespace {
 
 // Measures a request in each dimension that Limits bounds.
-struct Extent {
+struct RequestSize {
   void Key(const std::string& key, std::uint64_t allowance = 0) {
     key_bytes = std::max(key_bytes, key.size() - std::min<std::uint64_t>(key.size(), allowance));
     bytes += key.size();
@@ -87,17 +87,17 @@ bool IsInvalid(const Request& request, const Limits& limits) {
   if (is_malformed) {
     return true;
   }
-  Extent extent;
+  RequestSize size;
   if (const auto* read = std::get_if<Read>(&request.body)) {
-    extent.Add(*read);
-    extent.bytes += read->query.has_value() ? read->query->input.size() : 0;
+    size.Add(*read);
+    size.bytes += read->query.has_value() ? read->query->input.size() : 0;
   } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
-    extent.Add(transact->transaction);
-    extent.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
+    size.Add(transact->transaction);
+    size.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
   }
-  return extent.key_bytes > limits.key_bytes_max || extent.value_bytes > limits.value_bytes_max ||
-         extent.operations > limits.transaction_operations_max ||
-         extent.bytes > limits.request_bytes_max;
+  return size.key_bytes > limits.key_bytes_max || size.value_bytes > limits.value_bytes_max ||
+         size.operations > limits.transaction_operations_max ||
+         size.bytes > limits.request_bytes_max;
 }
 
 // Ignores the fields that are only optimizations, which a member omits at an older cluster version.
@@ -165,7 +165,7 @@ class RefusalChecker : public Checker {
                             .arrival = ArrivalAt(node),
                             .arrived = now,
                             .is_invalid = IsInvalid(request, node.config().limits),
-                            .finds_no_room = state_.pending.size() >=
+                            .is_overloaded = state_.pending.size() >=
                                                  node.config().limits.pending_requests_max ||
                                              now >= request.deadline});
   }
@@ -196,14 +196,14 @@ class RefusalChecker : public Checker {
     kv::Credentials credentials;
     const std::optional<kv::Command> command = kv::DecodeCommand(bytes.view(), &credentials);
     const auto kind = static_cast<RefusalKind>(reply->refusal);
-    const bool is_true =
+    const bool is_justified =
         kind == RefusalKind::kNotLeader
             ? std::max(state_.followed, state_.transferred) >= arrival.step
         : kind == RefusalKind::kInvalid
             ? true  // checked at the forwarding member
             : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
                   LeaderHasReason(node, command.value(), credentials, kind, arrival);
-    if (!is_true) {
+    if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to.value, " with \"",
            reply->text, "\", but that reason never held while the command waited");
     }
@@ -256,20 +256,20 @@ class RefusalChecker : public Checker {
         *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
-    const bool names_another = kind == RefusalKind::kNotLeader &&
-                               state_.leader_changed < pending.arrival.step &&
-                               leader != RaftOf(node).leader();
-    const bool is_true =
+    const bool has_wrong_leader = kind == RefusalKind::kNotLeader &&
+                                  state_.leader_changed < pending.arrival.step &&
+                                  leader != RaftOf(node).leader();
+    const bool is_justified =
         is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
                                     node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
         : is_disk_stalled ? kind == RefusalKind::kNotLeader  // checked in liveness/stalls.cc
                           : HasReason(node, pending, kind);
 
-    if (!is_true || names_another || text.empty() ||
+    if (!is_justified || has_wrong_leader || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
       Fail("refusal-reason", node, "refused request ", reply.id.value, " with \"", text, "\", but ",
-           !is_true ? "that reason never held while the request waited"
-           : names_another
+           !is_justified ? "that reason never held while the request waited"
+           : has_wrong_leader
                ? absl::StrCat("named node ", leader.value, " as leader instead of node ",
                               RaftOf(node).leader().value)
            : text.empty() ? "a refusal must give a reason"
@@ -289,7 +289,7 @@ class RefusalChecker : public Checker {
     Arrival arrival;
     Instant arrived;
     bool is_invalid = false;
-    bool finds_no_room = false;  // the queue was full, or the deadline had passed
+    bool is_overloaded = false;  // the queue was full, or the deadline had passed
   };
   struct State {
     std::map<RequestId, Pending> pending;
@@ -376,7 +376,7 @@ class RefusalChecker : public Checker {
                               raft.now() >= pending.arrived + raft.config().election_timeout)
                        : held(state_.followed);
       case RefusalKind::kOverloaded:
-        return pending.finds_no_room || was_relayed(kind) ||
+        return pending.is_overloaded || was_relayed(kind) ||
                (command.has_value() && held(state_.transferred) &&
                 !pending.request.waits_for_leader);
       case RefusalKind::kInvalid:

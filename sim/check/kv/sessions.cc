@@ -14,20 +14,20 @@ namespace lockstep::sim {
 namespace {
 
 constexpr std::int64_t kMillion = 1'000'000;
-constexpr Duration kNothingEnds = Seconds(1'000'000);
+constexpr Duration kNoExpiry = Seconds(1'000'000);
 
 // Returns the highest reading, after `span_ns` of true time, of a clock that keeps the drift bound.
-std::uint64_t MostShown(std::int64_t span_ns, std::int64_t drift_ppm) {
+std::uint64_t ClockReadingMax(std::int64_t span_ns, std::int64_t drift_ppm) {
   return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
 }
 
 // Returns the cluster time from the last applied entry until the next session, lease or token expires. Returns zero
 // while compacted history is being deleted, which needs entries continuously.
-Duration UntilFirstEnd(const kv::Machine& machine) {
+Duration TimeToNextExpiry(const kv::Machine& machine) {
   if (machine.store().history().is_sweeping()) {
     return {};
   }
-  Duration left = kNothingEnds;
+  Duration left = kNoExpiry;
   for (const kv::SessionInfo& session : machine.ListSessions()) {
     left = std::min(left, Duration{session.time_to_live.ns - session.idle.ns});
   }
@@ -45,11 +45,11 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
 Duration SilenceMax(const kv::Machine& machine) {
   const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
                           !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
-  return needs_time ? Seconds(1) : kNothingEnds;
+  return needs_time ? Seconds(1) : kNoExpiry;
 }
 
 // Whether the entry is the empty command with which a leader advances the cluster time.
-bool OnlyTellsTime(const raft::Entry& entry) {
+bool IsTickEntry(const raft::Entry& entry) {
   constexpr std::size_t kShort = 16;
   return entry.kind == raft::EntryKind::kCommand && entry.payload.size() < kShort &&
          entry.payload.view() == kv::EncodeCommand(kv::Transact());
@@ -79,7 +79,8 @@ class ClusterTimeChecker : public Checker {
  private:
   static void CheckClusterTime(const SimNode& node) {
     const raft::Log& log = RaftOf(node).log();
-    if (log.last_time().value > MostShown(node.now().ns, node.config().raft.clock_drift_ppm)) {
+    if (log.last_time().value >
+        ClockReadingMax(node.now().ns, node.config().raft.clock_drift_ppm)) {
       Fail("lease-expiry", node, "stamped index ", log.last_index(), " with cluster time ",
            log.last_time().value / kMillion, " ms, but only ", node.now().ns / kMillion,
            " ms have passed");
@@ -89,9 +90,9 @@ class ClusterTimeChecker : public Checker {
   void CheckSilence(const SimNode& node) {
     const raft::Node& raft = RaftOf(node);
     const kv::Machine& machine = node.replica().machine();
-    const bool leads_on = std::exchange(leads_, true) && raft.current_term() == term_;
-    if (!leads_on || raft.log().last_index() != last_ || machine.applied_index() != last_) {
-      if (leads_on && machine.applied_index() == applied_ && !machine.is_applying()) {
+    const bool still_leads = std::exchange(leads_, true) && raft.current_term() == term_;
+    if (!still_leads || raft.log().last_index() != last_ || machine.applied_index() != last_) {
+      if (still_leads && machine.applied_index() == applied_ && !machine.is_applying()) {
         CheckNewEntries(node);
       }
       term_ = raft.current_term();
@@ -127,8 +128,8 @@ class ClusterTimeChecker : public Checker {
          index = index.Next()) {
       const auto passed =
           static_cast<std::int64_t>(log.At(index).time.value - machine.time().value);
-      if (OnlyTellsTime(log.At(index)) &&
-          std::min(UntilFirstEnd(machine), SilenceMax(machine) / 2).ns > passed) {
+      if (IsTickEntry(log.At(index)) &&
+          std::min(TimeToNextExpiry(machine), SilenceMax(machine) / 2).ns > passed) {
         Fail("lease-expiry", node, "appended index ", index,
              " only to advance the cluster time, but no session, lease or token was due to expire");
       }

@@ -25,7 +25,7 @@ std::string Describe(const KeyChange& change) {
 
 WatchMismatch Mismatch(const std::optional<KeyChange>& expected,
                        const std::optional<KeyChange>& observed, Revision next) {
-  const auto says = [&] {
+  const auto describe = [&] {
     if (!observed.has_value()) {
       return "missed " + Describe(*expected) + ": its response ends before that event";
     }
@@ -43,7 +43,7 @@ WatchMismatch Mismatch(const std::optional<KeyChange>& expected,
                ? "missed " + Describe(*expected) + ": its next event was " + Describe(*observed)
                : got + " instead of " + Describe(*expected);
   };
-  WatchMismatch mismatch{.text = says(), .evidence = {}};
+  WatchMismatch mismatch{.text = describe(), .evidence = {}};
   if (expected.has_value()) {
     mismatch.evidence.push_back(RevisionEvidence(expected->revision));
   }

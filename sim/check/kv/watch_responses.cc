@@ -16,18 +16,18 @@
 namespace lockstep::sim {
 namespace {
 
-std::string At(Revision revision) { return "revision " + std::to_string(revision.value); }
+std::string RevisionName(Revision revision) { return "revision " + std::to_string(revision.value); }
 
-bool IsOfInterest(const ModelStore::Change& change, const CreateWatch& asked) {
-  return ModelStore::IsIn(change.key, asked.keys) &&
-         !(change.made.has_value() ? asked.without_puts : asked.without_deletes);
+bool MatchesWatch(const ModelStore::Change& change, const CreateWatch& request) {
+  return ModelStore::IsIn(change.key, request.keys) &&
+         !(change.made.has_value() ? request.without_puts : request.without_deletes);
 }
 
-std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& asked, Revision after,
+std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& request, Revision after,
                                                   Revision last, const ModelStore& store) {
   std::vector<const ModelStore::Change*> changes;
   for (const ModelStore::Change& change : store.ChangesBetween(after, last)) {
-    if (IsOfInterest(change, asked) && store.IsKnown(change)) {
+    if (MatchesWatch(change, request) && store.IsKnown(change)) {
       changes.push_back(&change);
     }
   }
@@ -35,19 +35,19 @@ std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& asked, Revi
 }
 
 // The workloads check such denials (sim/workload/scripts/auth_scripts.cc).
-bool MayBeDenied(const CreateWatch& asked) {
-  const kv::Credentials& sender = asked.credentials;
+bool MayBeDenied(const CreateWatch& request) {
+  const kv::Credentials& sender = request.credentials;
   return sender != kv::Credentials::Member() &&
          sender != kv::Credentials{kv::Credentials::Proof::kCertificate, kv::kRoot};
 }
 
 std::string PreviousText(const std::optional<kv::KeyValue>& previous) {
-  return previous.has_value() ? "the previous value of " + At(previous->mod_revision)
+  return previous.has_value() ? "the previous value of " + RevisionName(previous->mod_revision)
                               : "no previous value";
 }
 
-Violation WrongWatch(Property property, NodeId node, WatchStreamId stream, WatchId watch,
-                     const std::string& text, std::vector<Evidence> evidence = {}) {
+Violation WatchViolation(Property property, NodeId node, WatchStreamId stream, WatchId watch,
+                         const std::string& text, std::vector<Evidence> evidence = {}) {
   evidence.push_back(WatchEvidence(node, stream, watch));
   return Violation(property,
                    absl::StrCat("on node ", node.value, ", ", WatchName(stream, watch), " ", text),
@@ -55,7 +55,8 @@ Violation WrongWatch(Property property, NodeId node, WatchStreamId stream, Watch
 }
 
 // Returns the expected event for `change`.
-WatchEvent EventOf(const ModelStore::Change& change, bool with_previous, const ModelStore& store) {
+WatchEvent ExpectedWatchEvent(const ModelStore::Change& change, bool with_previous,
+                              const ModelStore& store) {
   WatchEvent event;
   event.is_delete = !change.made.has_value();
   if (event.is_delete) {
@@ -72,35 +73,37 @@ WatchEvent EventOf(const ModelStore::Change& change, bool with_previous, const M
 
 }  // namespace
 
-struct WatchResponseChecker::Answer {
+struct WatchResponseChecker::Context {
   NodeId node;
   WatchStreamId stream;
   Revision compacted;
   const ModelStore& store;
 
-  Violation Wrong(Property property, WatchId watch, const std::string& text,
-                  std::vector<Evidence> evidence = {}) const {
-    return WrongWatch(property, node, stream, watch, text, std::move(evidence));
+  Violation Failure(Property property, WatchId watch, const std::string& text,
+                    std::vector<Evidence> evidence = {}) const {
+    return WatchViolation(property, node, stream, watch, text, std::move(evidence));
   }
   // Builds the violation for a response that belongs to no watch.
-  Violation Wrong(Property property, const std::string& text) const {
+  Violation Failure(Property property, const std::string& text) const {
     return Violation(property,
                      absl::StrCat("on node ", node.value, ", ", StreamName(stream), " ", text));
   }
   void CheckRevision(Revision revision) const {
     if (revision > store.revision()) {
-      throw Wrong("watch-events", "got a watch response of " + At(revision) +
-                                      ", but the last committed one is " + At(store.revision()));
+      throw Failure("watch-events", "got a watch response of " + RevisionName(revision) +
+                                        ", but the last committed one is " +
+                                        RevisionName(store.revision()));
     }
   }
   // Checks that the watch has received all events up to the revision of a progress notification.
   void CheckProgress(WatchId id, const Watch& watch, Revision revision) const {
-    const auto due = ChangesFor(watch.asked, watch.told, revision, store);
+    const auto due = ChangesFor(watch.request, watch.sent, revision, store);
     if (!due.empty()) {
-      throw Wrong("watch-events", id,
-                  "missed " + Describe(KeyChangeOf(*due.front())) +
-                      ": it got a progress notification of " + At(revision) + " without that event",
-                  {RevisionEvidence(due.front()->id.revision)});
+      throw Failure("watch-events", id,
+                    "missed " + Describe(KeyChangeOf(*due.front())) +
+                        ": it got a progress notification of " + RevisionName(revision) +
+                        " without that event",
+                    {RevisionEvidence(due.front()->id.revision)});
     }
   }
 };
@@ -114,20 +117,20 @@ void WatchResponseChecker::Asked(WatchStreamId id, const WatchRequest& request) 
   }
 }
 
-void WatchResponseChecker::Answered(NodeId node, const WatchResponse& answer, Revision compacted,
+void WatchResponseChecker::Answered(NodeId node, const WatchResponse& response, Revision compacted,
                                     const ModelStore& store) {
-  const auto stream = streams_.find(answer.stream);
+  const auto stream = streams_.find(response.stream);
   if (stream == streams_.end()) {
     return;  // the stream has closed
   }
-  stream->second.sent_bytes += answer.bytes;
-  const Answer context{node, answer.stream, compacted, store};
+  stream->second.sent_bytes += response.bytes;
+  const Context context{node, response.stream, compacted, store};
   std::visit(
-      [&](const auto& said) {
-        context.CheckRevision(said.revision);
-        Check(stream->second, said, context);
+      [&](const auto& body) {
+        context.CheckRevision(body.revision);
+        Check(stream->second, body, context);
       },
-      answer.said);
+      response.said);
 }
 
 void WatchResponseChecker::MayFallBehind() {
@@ -143,139 +146,145 @@ void WatchResponseChecker::CheckResumable(NodeId node, Revision compacted,
   for (const auto& [number, stream] : streams_) {
     for (const auto& [id, watch] : stream.watches) {
       // A new watch that starts in compacted history is about to be canceled.
-      const bool may_be_new = watch.heard.Next() == watch.asked.start;
-      if (watch.asked.tells_progress && !watch.is_forgotten && !may_be_new &&
-          watch.heard.Next() < compacted &&
-          ChangesFor(watch.asked, watch.told, store.revision(), store).empty()) {
-        throw WrongWatch("watch-compaction", node, number, id,
-                         "got no progress notification after " + At(watch.heard) +
-                             ", so it cannot resume: the history is compacted at " + At(compacted));
+      const bool may_be_new = watch.reported.Next() == watch.request.start;
+      if (watch.request.tells_progress && !watch.is_compacted && !may_be_new &&
+          watch.reported.Next() < compacted &&
+          ChangesFor(watch.request, watch.sent, store.revision(), store).empty()) {
+        throw WatchViolation("watch-compaction", node, number, id,
+                             "got no progress notification after " + RevisionName(watch.reported) +
+                                 ", so it cannot resume: the history is compacted at " +
+                                 RevisionName(compacted));
       }
     }
   }
 }
 
-void WatchResponseChecker::Check(Stream& stream, const WatchCreated& said, const Answer& answer) {
-  if (stream.creating.empty() || stream.watches.contains(said.id) ||
-      (stream.creating.front().id != 0 && stream.creating.front().id != said.id)) {
-    throw answer.Wrong("response-format", said.id, "was created without a request for it");
+void WatchResponseChecker::Check(Stream& stream, const WatchCreated& body, const Context& context) {
+  if (stream.creating.empty() || stream.watches.contains(body.id) ||
+      (stream.creating.front().id != 0 && stream.creating.front().id != body.id)) {
+    throw context.Failure("response-format", body.id, "was created without a request for it");
   }
-  const CreateWatch asked = stream.creating.front();
+  const CreateWatch request = stream.creating.front();
   stream.creating.pop_front();
-  const Revision told = asked.start == Revision() ? said.revision : asked.start.Previous();
-  stream.watches.emplace(
-      said.id,
-      Watch{.asked = asked, .told = told, .heard = told, .keeps_up = asked.start == Revision()});
+  const Revision sent = request.start == Revision() ? body.revision : request.start.Previous();
+  stream.watches.emplace(body.id, Watch{.request = request,
+                                        .sent = sent,
+                                        .reported = sent,
+                                        .keeps_up = request.start == Revision()});
 }
 
-void WatchResponseChecker::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
-  const auto has_reason = [&](const CreateWatch& asked) {
-    const std::string& end = asked.keys.end;
-    return (said.reason == WatchRefused::Reason::kDenied && MayBeDenied(asked)) ||
-           (said.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(asked.id)) ||
-           (said.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
-            end <= asked.keys.key);
+void WatchResponseChecker::Check(Stream& stream, const WatchRefused& body, const Context& context) {
+  const auto has_reason = [&](const CreateWatch& request) {
+    const std::string& end = request.keys.end;
+    return (body.reason == WatchRefused::Reason::kDenied && MayBeDenied(request)) ||
+           (body.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(request.id)) ||
+           (body.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
+            end <= request.keys.key);
   };
   const bool is_right = !stream.creating.empty() && has_reason(stream.creating.front());
   if (!is_right) {
-    throw answer.Wrong("refusal-reason",
-                       absl::StrCat("had a valid watch refused: ", Describe(said.reason)));
+    throw context.Failure("refusal-reason",
+                          absl::StrCat("had a valid watch refused: ", Describe(body.reason)));
   }
   stream.creating.pop_front();
 }
 
-void WatchResponseChecker::Check(Stream& stream, const WatchEvents& said, const Answer& answer) {
-  const auto found = stream.watches.find(said.id);
-  if (found == stream.watches.end() || found->second.is_forgotten || said.events.empty()) {
-    throw answer.Wrong("response-format", said.id,
-                       said.events.empty() ? "got a response without events"
-                                           : "got events, but it is canceled or was never created");
+void WatchResponseChecker::Check(Stream& stream, const WatchEvents& body, const Context& context) {
+  const auto found = stream.watches.find(body.id);
+  if (found == stream.watches.end() || found->second.is_compacted || body.events.empty()) {
+    throw context.Failure("response-format", body.id,
+                          body.events.empty()
+                              ? "got a response without events"
+                              : "got events, but it is canceled or was never created");
   }
   Watch& watch = found->second;
-  const auto changes = ChangesFor(watch.asked, watch.told, said.revision, answer.store);
-  for (std::size_t i = 0; i < std::max(changes.size(), said.events.size()); ++i) {
+  const auto changes = ChangesFor(watch.request, watch.sent, body.revision, context.store);
+  for (std::size_t i = 0; i < std::max(changes.size(), body.events.size()); ++i) {
     const auto mismatch = [&](const std::optional<KeyChange>& due,
                               const std::optional<KeyChange>& got) {
-      const auto [text, evidence] = Mismatch(due, got, watch.told.Next());
-      return answer.Wrong("watch-events", said.id, text, evidence);
+      const auto [text, evidence] = Mismatch(due, got, watch.sent.Next());
+      return context.Failure("watch-events", body.id, text, evidence);
     };
-    if (i >= said.events.size()) {
+    if (i >= body.events.size()) {
       throw mismatch(KeyChangeOf(*changes[i]), std::nullopt);
     }
-    const WatchEvent& told = *said.events[i];
+    const WatchEvent& sent = *body.events[i];
     if (i >= changes.size()) {
-      throw mismatch(std::nullopt, KeyChangeOf(told));
+      throw mismatch(std::nullopt, KeyChangeOf(sent));
     }
-    const WatchEvent expected = EventOf(*changes[i], watch.asked.with_previous, answer.store);
-    if (told.is_delete != expected.is_delete || told.key_value != expected.key_value) {
-      throw mismatch(KeyChangeOf(expected), KeyChangeOf(told));
+    const WatchEvent expected =
+        ExpectedWatchEvent(*changes[i], watch.request.with_previous, context.store);
+    if (sent.is_delete != expected.is_delete || sent.key_value != expected.key_value) {
+      throw mismatch(KeyChangeOf(expected), KeyChangeOf(sent));
     }
-    const bool may_be_unknown = changes[i]->id.revision <= answer.compacted;
-    if (told.previous != expected.previous && (told.previous.has_value() || !may_be_unknown)) {
-      throw answer.Wrong("watch-events", said.id,
-                         "got " + Describe(KeyChangeOf(told)) + " with " +
-                             PreviousText(told.previous) + ", but was due " +
-                             PreviousText(expected.previous) +
-                             (PreviousText(told.previous) == PreviousText(expected.previous)
-                                  ? " as it was committed"
-                                  : ""),
-                         {RevisionEvidence(told.key_value.mod_revision)});
+    const bool may_be_unknown = changes[i]->id.revision <= context.compacted;
+    if (sent.previous != expected.previous && (sent.previous.has_value() || !may_be_unknown)) {
+      throw context.Failure("watch-events", body.id,
+                            "got " + Describe(KeyChangeOf(sent)) + " with " +
+                                PreviousText(sent.previous) + ", but was due " +
+                                PreviousText(expected.previous) +
+                                (PreviousText(sent.previous) == PreviousText(expected.previous)
+                                     ? " as it was committed"
+                                     : ""),
+                            {RevisionEvidence(sent.key_value.mod_revision)});
     }
   }
-  watch.told = std::max(watch.told, said.revision);
-  watch.heard = said.events.back()->key_value.mod_revision;
+  watch.sent = std::max(watch.sent, body.revision);
+  watch.reported = body.events.back()->key_value.mod_revision;
 }
 
-void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& said, const Answer& answer) {
-  const auto found = stream.watches.find(said.id);
-  if (said.denial.has_value() && found != stream.watches.end() &&
-      MayBeDenied(found->second.asked)) {
+void WatchResponseChecker::Check(Stream& stream, const WatchCanceled& body,
+                                 const Context& context) {
+  const auto found = stream.watches.find(body.id);
+  if (body.denial.has_value() && found != stream.watches.end() &&
+      MayBeDenied(found->second.request)) {
     stream.watches.erase(found);
     return;
   }
-  if (said.compacted == Revision()) {
-    const auto canceling = stream.canceling.find(said.id);
+  if (body.compacted == Revision()) {
+    const auto canceling = stream.canceling.find(body.id);
     if (found == stream.watches.end() || canceling == stream.canceling.end()) {
-      throw answer.Wrong("response-format", said.id, "was canceled without a request for it");
+      throw context.Failure("response-format", body.id, "was canceled without a request for it");
     }
     stream.canceling.erase(canceling);
     stream.watches.erase(found);
     return;
   }
-  if (found == stream.watches.end() || found->second.told.Next() >= said.compacted ||
-      said.compacted > answer.store.compacted()) {
-    throw answer.Wrong(
-        "refusal-reason", said.id,
-        "was canceled as compacted at " + At(said.compacted) + ", but " +
+  if (found == stream.watches.end() || found->second.sent.Next() >= body.compacted ||
+      body.compacted > context.store.compacted()) {
+    throw context.Failure(
+        "refusal-reason", body.id,
+        "was canceled as compacted at " + RevisionName(body.compacted) + ", but " +
             (found == stream.watches.end() ? "it does not exist"
-             : said.compacted > answer.store.compacted()
-                 ? "the history is only compacted at " + At(answer.store.compacted())
-                 : "it only needs events from " + At(found->second.told.Next()) + " on"));
+             : body.compacted > context.store.compacted()
+                 ? "the history is only compacted at " + RevisionName(context.store.compacted())
+                 : "it only needs events from " + RevisionName(found->second.sent.Next()) + " on"));
   }
   if (found->second.keeps_up && stream.sent_bytes < WatchLimits().unread_bytes_max) {
-    throw answer.Wrong("watch-compaction", said.id,
-                       "was canceled as compacted at " + At(said.compacted) +
-                           ", although its client never fell behind");
+    throw context.Failure("watch-compaction", body.id,
+                          "was canceled as compacted at " + RevisionName(body.compacted) +
+                              ", although its client never fell behind");
   }
-  found->second.is_forgotten = true;
+  found->second.is_compacted = true;
 }
 
-void WatchResponseChecker::Check(Stream& stream, const WatchProgress& said, const Answer& answer) {
-  if (said.id.has_value() && !stream.watches.contains(*said.id)) {
-    throw answer.Wrong("response-format", *said.id,
-                       "got a progress notification, but it does not exist");
+void WatchResponseChecker::Check(Stream& stream, const WatchProgress& body,
+                                 const Context& context) {
+  if (body.id.has_value() && !stream.watches.contains(*body.id)) {
+    throw context.Failure("response-format", *body.id,
+                          "got a progress notification, but it does not exist");
   }
   for (auto& [id, watch] : stream.watches) {
-    if (said.id.has_value() && id != *said.id) {
+    if (body.id.has_value() && id != *body.id) {
       continue;
     }
-    if (watch.is_forgotten) {
-      throw answer.Wrong("watch-events", id,
-                         "got a progress notification after it was canceled as compacted");
+    if (watch.is_compacted) {
+      throw context.Failure("watch-events", id,
+                            "got a progress notification after it was canceled as compacted");
     }
-    answer.CheckProgress(id, watch, said.revision);
-    watch.told = std::max(watch.told, said.revision);
-    watch.heard = watch.told;
+    context.CheckProgress(id, watch, body.revision);
+    watch.sent = std::max(watch.sent, body.revision);
+    watch.reported = watch.sent;
   }
 }
 

@@ -22,7 +22,7 @@ class WatchResponseChecker {
 
   // Throws Violation if the response is wrong. The node has the history from `compacted` on, and `store` has all
   // committed changes.
-  void Answered(NodeId node, const WatchResponse& answer, Revision compacted,
+  void Answered(NodeId node, const WatchResponse& response, Revision compacted,
                 const ModelStore& store);
 
   // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
@@ -35,10 +35,10 @@ class WatchResponseChecker {
 
  private:
   struct Watch {
-    CreateWatch asked;
-    Revision told;              // all changes up to this revision were sent
-    Revision heard;             // the revision of the last event or progress notification
-    bool is_forgotten = false;  // canceled by a compaction
+    CreateWatch request;
+    Revision sent;              // all changes up to this revision were sent
+    Revision reported;          // the revision of the last event or progress notification
+    bool is_compacted = false;  // canceled by a compaction
     bool keeps_up = false;
   };
   struct Stream {
@@ -47,13 +47,13 @@ class WatchResponseChecker {
     std::map<WatchId, Watch> watches;
     std::uint64_t sent_bytes = 0;
   };
-  struct Answer;
+  struct Context;
 
-  static void Check(Stream& stream, const WatchCreated& said, const Answer& answer);
-  static void Check(Stream& stream, const WatchRefused& said, const Answer& answer);
-  static void Check(Stream& stream, const WatchEvents& said, const Answer& answer);
-  static void Check(Stream& stream, const WatchCanceled& said, const Answer& answer);
-  static void Check(Stream& stream, const WatchProgress& said, const Answer& answer);
+  static void Check(Stream& stream, const WatchCreated& body, const Context& context);
+  static void Check(Stream& stream, const WatchRefused& body, const Context& context);
+  static void Check(Stream& stream, const WatchEvents& body, const Context& context);
+  static void Check(Stream& stream, const WatchCanceled& body, const Context& context);
+  static void Check(Stream& stream, const WatchProgress& body, const Context& context);
 
   std::map<WatchStreamId, Stream> streams_;
 };

@@ -17,15 +17,15 @@ class WatchChecker : public Checker {
 
   void Stops(const SimNode&, bool) override { state_ = {}; }
   void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest& request) override {
-    state_.answers.Asked(stream, request);
+    state_.responses.Asked(stream, request);
   }
   void WatchTaken(const SimNode&, WatchStreamId stream, std::uint64_t bytes) override {
     if (const auto found = state_.unread.find(stream); found != state_.unread.end()) {
       found->second -= bytes;
     }
   }
-  void WatchEnds(const SimNode&, WatchStreamId stream) override {
-    state_.answers.Ended(stream);
+  void WatchStreamCloses(const SimNode&, WatchStreamId stream) override {
+    state_.responses.Ended(stream);
     state_.unread.erase(stream);
   }
 
@@ -34,23 +34,23 @@ class WatchChecker : public Checker {
     const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
                                  HasTinyWindow(node) ||
                                  HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
-    for (const WatchResponse& answer : effects.watch_answers) {
-      const std::uint64_t unread =
-          std::exchange(state_.unread[answer.stream], state_.unread[answer.stream] + answer.bytes);
-      if (std::holds_alternative<WatchEvents>(answer.said) &&
+    for (const WatchResponse& response : effects.watch_answers) {
+      const std::uint64_t unread = std::exchange(state_.unread[response.stream],
+                                                 state_.unread[response.stream] + response.bytes);
+      if (std::holds_alternative<WatchEvents>(response.said) &&
           unread >= node.config().watch_limits.unread_bytes_max) {
-        Fail("resource-bounds", node, "sent events on stream ", answer.stream,
+        Fail("resource-bounds", node, "sent events on stream ", response.stream,
              ", whose client has not read ", unread, " bytes");
       }
       if (may_fall_behind) {
-        state_.answers.MayFallBehind();
+        state_.responses.MayFallBehind();
       }
-      if (IsJudged(node)) {
-        state_.answers.Answered(node.id(), answer, history.compacted(), reference().store());
+      if (IsChecked(node)) {
+        state_.responses.Answered(node.id(), response, history.compacted(), reference().store());
       }
     }
     if (may_fall_behind) {
-      state_.answers.MayFallBehind();
+      state_.responses.MayFallBehind();
     }
   }
 
@@ -59,8 +59,8 @@ class WatchChecker : public Checker {
       return;
     }
     if (!HasTinyWindow(node) &&
-        context_.fault_free.HasLasted(node.now() - compacted_at_, node.now()) && IsJudged(node)) {
-      state_.answers.CheckResumable(node.id(), state_.compacted, reference().store());
+        context_.fault_free.HasLasted(node.now() - compacted_at_, node.now()) && IsChecked(node)) {
+      state_.responses.CheckResumable(node.id(), state_.compacted, reference().store());
     }
     state_.compacted = node.replica().machine().store().history().compacted();
     compacted_at_ = node.now();
@@ -71,12 +71,12 @@ class WatchChecker : public Checker {
     return node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
   }
   // A watch may see the key that alter-memory adds.
-  bool IsJudged(const SimNode& node) const {
+  bool IsChecked(const SimNode& node) const {
     return !node.has_foreign_identity() && !judge_.HasSeenAlteredData();
   }
 
   struct State {
-    WatchResponseChecker answers;
+    WatchResponseChecker responses;
     std::map<WatchStreamId, std::uint64_t> unread;
     bool keeps_history = false;  // at the last step
     Revision compacted;          // as of compacted_at_

@@ -19,7 +19,7 @@
 namespace lockstep::sim {
 namespace {
 
-void Bound(const SimNode& node, const char* what, std::uint64_t size, std::uint64_t max) {
+void CheckBound(const SimNode& node, const char* what, std::uint64_t size, std::uint64_t max) {
   if (size > max) {
     Fail("resource-bounds", node, "has ", size, " ", what, ", but the limit is ", max);
   }
@@ -38,7 +38,7 @@ void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t
     }
   }
   if (commands > 1) {
-    Bound(node, "bytes of uncommitted commands", bytes, bytes_max);
+    CheckBound(node, "bytes of uncommitted commands", bytes, bytes_max);
   }
 }
 
@@ -74,14 +74,14 @@ void CheckCovered(const SimNode& node, Index checkpoint, std::optional<Index> ma
                                  ? *match_at_timer < (has_view ? checkpoint : base.Next())
                                  : has_view || raft.role() == Role::kLeader;
   if (covered <= config.entries_retained || !may_keep_more) {
-    return Bound(node, "log entries that its checkpoint already covers", covered,
-                 config.entries_retained);
+    return CheckBound(node, "log entries that its checkpoint already covers", covered,
+                      config.entries_retained);
   }
   std::uint64_t bytes = 0;
   for (Index index = base.Next(); index <= checkpoint; index = index.Next()) {
     bytes += raft.log().At(index).payload.size();
   }
-  Bound(node, "bytes of log retained only for lagging followers", bytes, raft.log_bytes_max());
+  CheckBound(node, "bytes of log retained only for lagging followers", bytes, raft.log_bytes_max());
 }
 
 // `checkpoint` is the durable index of state.db. No checkpoint is due while the node `is_starting`.
@@ -89,13 +89,14 @@ void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
   const ReplicaConfig& config = node.config();
   const Replica& replica = node.replica();
   const raft::Node& raft = replica.node();
-  Bound(node, "pending requests", replica.pending_requests(), config.limits.pending_requests_max);
-  Bound(node, "snapshot chunks waiting to be stored", raft.parts_storing(), 4);
+  CheckBound(node, "pending requests", replica.pending_requests(),
+             config.limits.pending_requests_max);
+  CheckBound(node, "snapshot chunks waiting to be stored", raft.parts_storing(), 4);
   if (raft.role() == Role::kLeader) {
     for (const auto& [member, standing] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(member); progress != nullptr) {
-        Bound(node, "appends in flight to one follower", progress->in_flight(),
-              config.raft.appends_in_flight_max);
+        CheckBound(node, "appends in flight to one follower", progress->in_flight(),
+                   config.raft.appends_in_flight_max);
       }
     }
     CheckUncommitted(node, raft, config.raft.uncommitted_bytes_max);
@@ -108,8 +109,9 @@ void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
     return;  // BoundedWorkChecker checks that a checkpoint follows this entry
   }
   const Index applied = replica.machine().applied_index();
-  Bound(node, "entries applied since its last checkpoint with no checkpoint in progress",
-        applied > checkpoint ? applied.value - checkpoint.value : 0, config.checkpoint_entries);
+  CheckBound(node, "entries applied since its last checkpoint with no checkpoint in progress",
+             applied > checkpoint ? applied.value - checkpoint.value : 0,
+             config.checkpoint_entries);
 }
 
 // Every container of a replica is bounded, and returns to its idle size at rest, in every role. Data that is applied
@@ -133,19 +135,19 @@ class SizeChecker : public Checker {
     state_.watch_streams.insert(stream);
   }
 
-  void WatchEnds(const SimNode&, WatchStreamId stream) override {
+  void WatchStreamCloses(const SimNode&, WatchStreamId stream) override {
     state_.watch_streams.erase(stream);
   }
 
-  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
+  void DiskSpaceHandled(const SimNode& node, const DiskSpace& space) override {
     const std::uint64_t reserve = node.config().disk_reserve_bytes;
     if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.driver().effects_wait() ||
         !IsInCluster(node)) {
       return;
     }
-    const std::uint64_t room = space.free_bytes + space.state_free_bytes;
-    Bound(node, "bytes left for data", node.replica().GetStatus(Instant{}).room_left,
-          room - std::min(room, reserve + Backlog(node)));
+    const std::uint64_t free_bytes = space.free_bytes + space.state_free_bytes;
+    CheckBound(node, "bytes left for data", node.replica().GetStatus(Instant{}).room_left,
+               free_bytes - std::min(free_bytes, reserve + Backlog(node)));
   }
 
   void EffectsTaken(const SimNode&, const Effects& effects) override {
@@ -181,15 +183,15 @@ class SizeChecker : public Checker {
       return;
     }
     const Duration rest = RestTime(context_.settings);
-    const bool rests = node.now() >= state_.busy + rest &&
-                       context_.fault_free.HasLasted(rest, node.now()) &&
-                       raft.leader() != NodeId() &&
-                       applied >= std::max(state_.highest, judge_.canonical().last_index());
+    const bool is_idle = node.now() >= state_.busy + rest &&
+                         context_.fault_free.HasLasted(rest, node.now()) &&
+                         raft.leader() != NodeId() &&
+                         applied >= std::max(state_.highest, judge_.canonical().last_index());
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
     const bool is_starting = node.now() <= state_.started + raft.config().election_timeout * 3;
     CheckLimits(node, judge_.Checkpointed(node.id()), is_starting);
     // Expired requests are dropped once they are half of all.
-    const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
+    const std::uint64_t requests = is_idle ? 0 : 2 * state_.requests_max + 1;
     const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
 
     // A new field of Sizes must get a bound here.
@@ -197,38 +199,40 @@ class SizeChecker : public Checker {
                 request_indexes, confirmed_reads, held_commands, proposed_commands,
                 forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
                 value_sets, large_reads, held_forwards] = node.replica().GetSizes();
-    Bound(node, "held messages", held_messages,
-          rests && !node.driver().stores_log() ? 0 : raft.config().held_messages_max);
-    Bound(node, "heartbeat round timestamps", round_times, 66);
-    Bound(node, "configurations", configurations, 1 + uncommitted);
-    Bound(node, "timestamps of uncommitted entries", uncommitted_entries, uncommitted);
-    Bound(node, "deadlines and waiters", request_indexes, 2 * node.replica().pending_requests());
-    Bound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
-    Bound(node, "forwarded commands", forwarded_commands, requests);
-    Bound(node, "IDs of forwarded commands", forwards_seen,
-          rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
-    Bound(node, "held forwarded commands", held_forwards,
-          raft.role() != Role::kLeader || node.driver().storing_state() == nullptr
-              ? 0
-              : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
-    Bound(node, "digests", digests, 3 * 16);
-    Bound(node, "history retention marks", retention_marks, 102);
-    Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
-    Bound(node, "sets of loaded values", value_sets,
-          2 + node.driver().loads_in_flight() + node.replica().pending_requests());
-    Bound(node, "large reads", large_reads,
-          node.driver().counted_responses() + node.driver().loads_in_flight() + requests);
-    Bound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
-          node.config().cache_bytes);
+    CheckBound(node, "held messages", held_messages,
+               is_idle && !node.driver().stores_log() ? 0 : raft.config().held_messages_max);
+    CheckBound(node, "heartbeat round timestamps", round_times, 66);
+    CheckBound(node, "configurations", configurations, 1 + uncommitted);
+    CheckBound(node, "timestamps of uncommitted entries", uncommitted_entries, uncommitted);
+    CheckBound(node, "deadlines and waiters", request_indexes,
+               2 * node.replica().pending_requests());
+    CheckBound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
+    CheckBound(node, "forwarded commands", forwarded_commands, requests);
+    CheckBound(
+        node, "IDs of forwarded commands", forwards_seen,
+        is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
+    CheckBound(node, "held forwarded commands", held_forwards,
+               raft.role() != Role::kLeader || node.driver().storing_state() == nullptr
+                   ? 0
+                   : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
+    CheckBound(node, "digests", digests, 3 * 16);
+    CheckBound(node, "history retention marks", retention_marks, 102);
+    CheckBound(node, "watch streams", watch_streams, state_.watch_streams.size());
+    CheckBound(node, "sets of loaded values", value_sets,
+               2 + node.driver().loads_in_flight() + node.replica().pending_requests());
+    CheckBound(node, "large reads", large_reads,
+               node.driver().counted_responses() + node.driver().loads_in_flight() + requests);
+    CheckBound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
+               node.config().cache_bytes);
     CheckHistory(node);
-    if (rests) {
-      Bound(node, "pending reads and proposals while idle",
-            unconfirmed_reads + confirmed_reads + proposed_commands, 0);
+    if (is_idle) {
+      CheckBound(node, "pending reads and proposals while idle",
+                 unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
     if (node.driver().storing_state() == nullptr && !node.replica().machine().is_applying() &&
         !is_starting) {
-      Bound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
-            Backlog(node), node.config().checkpoint_bytes);
+      CheckBound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
+                 Backlog(node), node.config().checkpoint_bytes);
     }
   }
 
@@ -252,7 +256,7 @@ class SizeChecker : public Checker {
       const bool is_replaced = version->newer != nullptr && version->newer->revision() <= compacted;
       unneeded += version->is_delete() || is_replaced ? 1U : 0U;
     }
-    Bound(node, "key versions that compaction should have removed", unneeded, 0);
+    CheckBound(node, "key versions that compaction should have removed", unneeded, 0);
   }
 
   std::uint64_t Backlog(const SimNode& node) const {
@@ -310,9 +314,9 @@ class UnreadListChecker : public Checker {
         largest = std::max(largest, list.bytes);
       }
     }
-    Bound(node, "bytes of lists that one client has not read, beside the largest", bytes - largest,
-          node.config().large_reads_bytes_max + 1);
-    Bound(node, "unread lists beyond exclusive_read_bytes", exclusive, 1);
+    CheckBound(node, "bytes of lists that one client has not read, beside the largest",
+               bytes - largest, node.config().large_reads_bytes_max + 1);
+    CheckBound(node, "unread lists beyond exclusive_read_bytes", exclusive, 1);
   }
 
   void ResponseTaken(const SimNode&, RequestId id) override { lists_.erase(id); }
@@ -335,10 +339,10 @@ class BoundedWorkChecker : public Checker {
     const std::uint64_t slice = node.config().slice_units;
     // A new kind of work must get a bound here.
     const auto [applied, read, watched, units] = effects.work;
-    BoundWork(node, "applied entries and keys", applied, slice);
+    CheckWork(node, "applied entries and keys", applied, slice);
     // A read may start a full slice while any budget is left for its class, short reads or long reads.
-    BoundWork(node, "reads and keys", read, 4 * slice - 2);
-    BoundWork(node, "watch events", watched, 2 * slice);
+    CheckWork(node, "reads and keys", read, 4 * slice - 2);
+    CheckWork(node, "watch events", watched, 2 * slice);
     if (node.replica().machine().store().history().untaken_rows() >= slice) {
       Fail("bounded-work", node, "left ", node.replica().machine().store().history().untaken_rows(),
            " rows to the next checkpoint, but must leave fewer than one slice of ", slice);
@@ -373,7 +377,7 @@ class BoundedWorkChecker : public Checker {
   }
 
  private:
-  static void BoundWork(const SimNode& node, const char* what, std::uint64_t done,
+  static void CheckWork(const SimNode& node, const char* what, std::uint64_t done,
                         std::uint64_t max) {
     if (done > max) {
       Fail("bounded-work", node, "processed ", done, " ", what, " in one step, but the limit is ",

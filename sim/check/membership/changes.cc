@@ -27,7 +27,8 @@ Standing StandingOf(const Member* member) {
 }
 
 // Returns the final membership that `change` requests, or nullopt if the change is invalid.
-std::optional<Membership> Asked(const Membership& from, const MembershipChange& change) {
+std::optional<Membership> RequestedMembership(const Membership& from,
+                                              const MembershipChange& change) {
   Membership to = from;
   std::set<NodeId> named;
   for (const auto& [id, standing] : change.standings) {
@@ -94,7 +95,7 @@ std::optional<Membership> Asked(const Membership& from, const MembershipChange& 
 
 // Whether `result` has the members of `requested`. Replacements are special (raft::ChangeStandings()): a member may be
 // removed together with the learner that was to replace it, and a learner's replacement may be canceled.
-bool Matches(const Membership& before, Membership asked, Membership result) {
+bool HasRequestedMembers(const Membership& before, Membership requested, Membership result) {
   std::erase_if(result.members,
                 [](const auto& each) { return StandingOf(&each.second) == Standing::kNone; });
   for (auto& [id, member] : result.members) {
@@ -104,18 +105,18 @@ bool Matches(const Membership& before, Membership asked, Membership result) {
     if (member.replaces == NodeId()) {
       continue;
     }
-    if (asked.Find(id) == nullptr && result.Find(member.replaces) == nullptr) {
-      asked.members.erase(member.replaces);
+    if (requested.Find(id) == nullptr && result.Find(member.replaces) == nullptr) {
+      requested.members.erase(member.replaces);
     }
   }
-  for (auto& [id, member] : asked.members) {
-    if (member.replaces != NodeId() && asked.Find(member.replaces) == nullptr &&
+  for (auto& [id, member] : requested.members) {
+    if (member.replaces != NodeId() && requested.Find(member.replaces) == nullptr &&
         result.Find(id) != nullptr) {
       member.promote = result.Find(id)->promote;
       member.replaces = result.Find(id)->replaces;
     }
   }
-  return asked == result;
+  return requested == result;
 }
 
 bool HasLiveQuorum(const raft::Node& leader, const Membership& membership) {
@@ -150,22 +151,22 @@ class MemberChangeChecker : public Checker {
     pending_.insert_or_assign(request.id,
                               Pending{.request = request,
                                       .before = raft.membership(),
-                                      .is_judged = raft.role() == Role::kLeader && is_alone,
+                                      .is_checked = raft.role() == Role::kLeader && is_alone,
                                       // The event of a transfer appears only with the effects.
                                       .is_busy = transfers_ || node.driver().effects_wait()});
   }
 
   void RequestHandled(const SimNode& node, RequestId id) override {
     const auto found = pending_.find(id);
-    if (found == pending_.end() || !found->second.is_judged) {
+    if (found == pending_.end() || !found->second.is_checked) {
       return;
     }
     Pending& pending = found->second;
     if (const auto* change = std::get_if<MembershipChange>(&pending.request.body)) {
-      JudgeChange(node, *change, pending);
+      EvaluateChange(node, *change, pending);
     } else {
-      JudgeTransfer(RaftOf(node), std::get<TransferLeadership>(pending.request.body).target,
-                    pending);
+      EvaluateTransfer(RaftOf(node), std::get<TransferLeadership>(pending.request.body).target,
+                       pending);
     }
   }
 
@@ -186,7 +187,7 @@ class MemberChangeChecker : public Checker {
                         changed->membership.index, " is still joint");
     }
     const auto found = pending_.extract(reply.id);
-    if (!found.empty() && found.mapped().is_judged) {
+    if (!found.empty() && found.mapped().is_checked) {
       std::visit([&](const auto& result) { Check(node, found.mapped(), result); }, reply.result);
     }
   }
@@ -194,7 +195,7 @@ class MemberChangeChecker : public Checker {
   void Rested(const SimNode&) override {
     for (auto& [id, pending] : pending_) {
       // A request that is neither refused nor appended waits for a transfer, which may fail.
-      pending.is_deferred = !pending.asked.has_value();
+      pending.is_deferred = !pending.requested.has_value();
     }
   }
 
@@ -202,35 +203,37 @@ class MemberChangeChecker : public Checker {
   struct Pending {
     Request request;
     raft::MembershipAt before;
-    bool is_judged = false;  // false at a non-leader, which refusals.cc covers
-    bool is_busy = false;    // a kNotReady refusal is justified
+    bool is_checked = false;  // false at a non-leader, which refusals.cc covers
+    bool is_busy = false;     // a kNotReady refusal is justified
     bool is_invalid = false;
     bool is_deferred = false;
-    std::optional<Membership> asked = {};  // if the leader has appended it
+    std::optional<Membership> requested = {};  // if the leader has appended it
   };
 
-  static void JudgeChange(const SimNode& node, const MembershipChange& change, Pending& pending) {
+  static void EvaluateChange(const SimNode& node, const MembershipChange& change,
+                             Pending& pending) {
     const raft::Node& raft = RaftOf(node);
     const Membership& before = pending.before.membership;
     const bool is_changing = before.IsJoint() || pending.before.index > raft.commit_index() ||
                              raft.log().TermAt(raft.commit_index()) != raft.current_term();
-    const std::optional<Membership> asked = Asked(before, change);
+    const std::optional<Membership> requested = RequestedMembership(before, change);
     if (raft.membership().index == pending.before.index) {
       const bool promotes =
           std::any_of(change.standings.begin(), change.standings.end(), [&](const auto& each) {
             return each.standing == Standing::kVoter && !before.IsVoter(each.id);
           });
-      pending.is_invalid = !asked.has_value();
+      pending.is_invalid = !requested.has_value();
       pending.is_busy |= is_changing || raft.AwaitsVersion() ||
-                         (asked.has_value() && (promotes || !HasLiveQuorum(raft, *asked)));
+                         (requested.has_value() && (promotes || !HasLiveQuorum(raft, *requested)));
       return;
     }
     const Membership& result = raft.membership().membership;
-    if (!asked.has_value() || !Matches(before, *asked, result)) {
+    if (!requested.has_value() || !HasRequestedMembers(before, *requested, result)) {
       Fail("membership-change", node, "changed the configuration from (", ToText(before), ") to (",
            ToText(result), ") at index ", raft.membership().index, ", but ",
-           asked.has_value() ? "the request was for a different one (" + ToText(*asked) + ")"
-                             : "the request is invalid");
+           requested.has_value()
+               ? "the request was for a different one (" + ToText(*requested) + ")"
+               : "the request is invalid");
     }
     if (is_changing || !HasLiveQuorum(raft, result)) {
       Fail("membership-change", node, "began a membership change at index ",
@@ -238,10 +241,10 @@ class MemberChangeChecker : public Checker {
            is_changing ? "the previous change or the first entry of its term is not committed yet"
                        : "no quorum of the new configuration (" + ToText(result) + ") is live");
     }
-    pending.asked = asked;
+    pending.requested = requested;
   }
 
-  static void JudgeTransfer(const raft::Node& raft, NodeId target, Pending& pending) {
+  static void EvaluateTransfer(const raft::Node& raft, NodeId target, Pending& pending) {
     const auto& members = pending.before.membership.members;
     pending.is_invalid = target != NodeId() &&
                          StandingOf(pending.before.membership.Find(target)) != Standing::kVoter;
@@ -272,9 +275,10 @@ class MemberChangeChecker : public Checker {
                               ? added == NodeId()
                               : member != nullptr && member->incarnation == incarnation;
     // Without an entry of its own, a request repeats an addition or has waited for a transfer.
-    const bool is_done = pending.asked.has_value()
-                             ? Matches(pending.before.membership, *pending.asked, result.membership)
-                             : incarnation != Incarnation() || pending.is_deferred;
+    const bool is_done =
+        pending.requested.has_value()
+            ? HasRequestedMembers(pending.before.membership, *pending.requested, result.membership)
+            : incarnation != Incarnation() || pending.is_deferred;
     if (change == nullptr || !is_added || !is_done) {
       Fail("membership-change", node, "responded to request ", pending.request.id,
            " with the configuration (", ToText(result.membership),
@@ -298,7 +302,7 @@ class MemberChangeChecker : public Checker {
 
   // AuthChecker checks whether the denial is correct.
   static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
-    if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
+    if (!std::holds_alternative<kv::CommandError>(result) || pending.requested.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {
       Fail("response-format", node, "responded to membership or transfer request ",
            pending.request.id,
@@ -323,7 +327,7 @@ class PromotionChecker : public Checker {
   using Checker::Checker;
 
   void Started(const SimNode& node) override {
-    ends_.clear();
+    last_indexes_.clear();
     before_ = RaftOf(node).membership().membership;
   }
 
@@ -331,30 +335,30 @@ class PromotionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const Instant long_ago = raft.now() + (Duration() - raft.config().election_timeout * 2);
     if (raft.role() != Role::kLeader) {
-      ends_.clear();
-    } else if (ends_.empty() || ends_.back().second != raft.log().last_index()) {
-      ends_.emplace_back(raft.now(), raft.log().last_index());
+      last_indexes_.clear();
+    } else if (last_indexes_.empty() || last_indexes_.back().second != raft.log().last_index()) {
+      last_indexes_.emplace_back(raft.now(), raft.log().last_index());
     }
-    while (ends_.size() > 1 && ends_[1].first <= long_ago) {
-      ends_.pop_front();
+    while (last_indexes_.size() > 1 && last_indexes_[1].first <= long_ago) {
+      last_indexes_.pop_front();
     }
     if (!effects.membership.has_value()) {
       return;
     }
     const raft::Membership before = std::exchange(before_, raft.membership().membership);
     for (const auto& [id, member] : before_.members) {
-      if (!ends_.empty() && ends_.front().first <= long_ago && member.voter &&
+      if (!last_indexes_.empty() && last_indexes_.front().first <= long_ago && member.voter &&
           before.Find(id) != nullptr && before.Find(id)->learner && raft.progress(id) != nullptr &&
-          raft.progress(id)->match_index() < ends_.front().second) {
+          raft.progress(id)->match_index() < last_indexes_.front().second) {
         Fail("membership-change", node, "promoted node ", id, " to voter at match index ",
              raft.progress(id)->match_index(), ", but its own log had reached index ",
-             ends_.front().second, " two election timeouts earlier");
+             last_indexes_.front().second, " two election timeouts earlier");
       }
     }
   }
 
  private:
-  std::deque<std::pair<Instant, Index>> ends_;  // the leader's last index over time
+  std::deque<std::pair<Instant, Index>> last_indexes_;  // the leader's last index over time
   raft::Membership before_;
 };
 

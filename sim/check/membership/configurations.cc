@@ -116,16 +116,16 @@ class IdentityChecker : public Checker {
     }
   }
 
-  void TrialEnds(const SimNode& node) override {
+  void StandaloneRunEnds(const SimNode& node) override {
     if (!node.running()) {
       return;
     }
     const NodeId leader = RaftOf(node).leader();
     const Revision revision = node.replica().machine().revision();
-    if ((leader != NodeId() && leader != node.id()) || revision > node.trial_revision()) {
+    if ((leader != NodeId() && leader != node.id()) || revision > node.standalone_revision()) {
       Fail<kAtStart>("cluster-identity", node,
                      "was bootstrapped as a separate cluster and must stay alone at revision ",
-                     node.trial_revision(), ", but is at revision ", revision, " with leader ",
+                     node.standalone_revision(), ", but is at revision ", revision, " with leader ",
                      leader);
     }
   }

@@ -22,7 +22,7 @@ template <class... Words>
 }
 
 // SQLite removes its own side files when it closes a database.
-bool HoldsData(const std::string& name) {
+bool IsDataFile(const std::string& name) {
   return (name.starts_with("log.db") || name.starts_with("state.db")) && !name.ends_with("-wal") &&
          !name.ends_with("-shm") && !name.ends_with("-journal");
 }
@@ -76,7 +76,7 @@ void Identities::Identified(const SimNode& node, const server::Settings& server)
 
 void Identities::FoundCorruption(const SimNode& node) {
   std::vector<std::string> names = node.disk().List();
-  std::erase_if(names, [](const std::string& name) { return !HoldsData(name); });
+  std::erase_if(names, [](const std::string& name) { return !IsDataFile(name); });
   machines_[node.id()].corrupt_files = names;
 }
 
@@ -100,27 +100,27 @@ void Identities::Loaded(const SimNode& node, const StoredState& stored) {
   if (node.id().value > Founders(settings_)) {
     CheckAdded(node);
   } else if (stored.image.membership.index == Index()) {
-    CheckBeginning(node, stored.image.membership.membership);
+    CheckInitialMembership(node, stored.image.membership.membership);
   }
 }
 
 // Machines that have lost their disks no longer count: the others may have bootstrapped again without them.
-void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beginning) {
-  const raft::Member* const self = beginning.Find(node.id());
-  if (self == nullptr || beginning.members.size() != Founders(settings_) ||
+void Identities::CheckInitialMembership(const SimNode& node, const raft::Membership& initial) {
+  const raft::Member* const self = initial.Find(node.id());
+  if (self == nullptr || initial.members.size() != Founders(settings_) ||
       (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
-    FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(beginning),
+    FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(initial),
                 "), but that must have ", Founders(settings_),
                 " members and include this machine's incarnation");
   }
   for (const auto& [id, other] : machines_) {
-    if (other.beginning.has_value() && *other.beginning != beginning) {
-      FailMachine(kOneCluster, node, "bootstrapped with the configuration (",
-                  raft::ToText(beginning), "), but machine ", id,
-                  " bootstrapped with a different one (", raft::ToText(*other.beginning), ")");
+    if (other.initial.has_value() && *other.initial != initial) {
+      FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(initial),
+                  "), but machine ", id, " bootstrapped with a different one (",
+                  raft::ToText(*other.initial), ")");
     }
   }
-  machines_[node.id()].beginning = beginning;
+  machines_[node.id()].initial = initial;
 }
 
 void Identities::CheckAdded(const SimNode& node) const {
@@ -152,12 +152,12 @@ void Identities::Stops(const SimNode& node, bool power_cut) {
 
 void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
   // A machine whose disk has dropped the synced record of its join joins again, as a new member.
-  const auto may_have_asked_twice = [](const auto& each) {
+  const auto may_have_joined_twice = [](const auto& each) {
     return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
   };
   if (effects.membership.has_value() && !node.has_foreign_identity() &&
       effects.membership->membership.next_id > last_id_.Next() &&
-      std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
+      std::none_of(machines_.begin(), machines_.end(), may_have_joined_twice)) {
     FailMachine(kOneId, node, "has a configuration that assigned node IDs up to ",
                 effects.membership->membership.next_id.value - 1,
                 ", but machines exist only for IDs up to ", last_id_);
@@ -206,7 +206,7 @@ void Identities::GivenUp(const SimNode& node) {
 void Identities::DiskEmptied(const SimNode& node) {
   Machine& machine = machines_[node.id()];
   machine.was_wiped = true;
-  machine.beginning.reset();
+  machine.initial.reset();
   machine.corrupt_files.clear();
 }
 

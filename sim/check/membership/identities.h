@@ -42,14 +42,14 @@ class Identities final : public NodeListener {
 
  private:
   struct Machine {
-    NodeId expected;                            // its next ID, or 0
-    std::optional<raft::Membership> beginning;  // set for an initial member
-    std::vector<std::string> corrupt_files;     // when corruption was last found
+    NodeId expected;                          // its next ID, or 0
+    std::optional<raft::Membership> initial;  // set for an initial member
+    std::vector<std::string> corrupt_files;   // when corruption was last found
     bool was_wiped = false;
     const Disk* disk_at_join = nullptr;  // if it lost power while it awaited its ID
   };
 
-  void CheckBeginning(const SimNode& node, const raft::Membership& beginning);
+  void CheckInitialMembership(const SimNode& node, const raft::Membership& initial);
   void CheckAdded(const SimNode& node) const;
   void CheckFilesKept(const SimNode& node) const;
   bool MayBeRefused(const SimNode& node) const;

@@ -10,25 +10,29 @@ namespace lockstep::sim {
 namespace {
 
 // Ignores addresses, because a node also reports those from its own settings.
-bool Equals(const v1::Member& told, const std::pair<const NodeId, raft::Member>& committed) {
+bool IsSameMember(const v1::Member& reported,
+                  const std::pair<const NodeId, raft::Member>& committed) {
   const auto& [id, member] = committed;
-  return told.node_id() == id.value && (told.standing() == v1::Member::VOTER) == member.voter &&
-         (told.standing() == v1::Member::LEARNER) == member.learner &&
-         told.promote() == member.promote && told.replaces() == member.replaces.value &&
-         told.priority() == member.priority && told.incarnation() == member.incarnation.value;
+  return reported.node_id() == id.value &&
+         (reported.standing() == v1::Member::VOTER) == member.voter &&
+         (reported.standing() == v1::Member::LEARNER) == member.learner &&
+         reported.promote() == member.promote && reported.replaces() == member.replaces.value &&
+         reported.priority() == member.priority &&
+         reported.incarnation() == member.incarnation.value;
 }
 
-bool Equals(const etcdserverpb::Member& told,
-            const std::pair<const NodeId, raft::Member>& committed) {
+bool IsSameMember(const etcdserverpb::Member& reported,
+                  const std::pair<const NodeId, raft::Member>& committed) {
   const auto& [id, member] = committed;
-  return told.id() == id.value && told.islearner() == (member.learner && !member.promote) &&
-         told.peerurls_size() == 1 && told.peerurls(0) == "http://" + member.peer_address;
+  return reported.id() == id.value && reported.islearner() == (member.learner && !member.promote) &&
+         reported.peerurls_size() == 1 && reported.peerurls(0) == "http://" + member.peer_address;
 }
 
 template <class Members>
-bool Lists(const Members& told, const raft::Membership& committed) {
-  return std::equal(told.begin(), told.end(), committed.members.begin(), committed.members.end(),
-                    [](const auto& one, const auto& other) { return Equals(one, other); });
+bool ListsMembers(const Members& reported, const raft::Membership& committed) {
+  return std::equal(reported.begin(), reported.end(), committed.members.begin(),
+                    committed.members.end(),
+                    [](const auto& one, const auto& other) { return IsSameMember(one, other); });
 }
 
 }  // namespace
@@ -48,7 +52,7 @@ void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
          ", but no configuration was committed at that index since the request began at index ",
          begun_at_);
   }
-  if (!Lists(response.members(), named->membership)) {
+  if (!ListsMembers(response.members(), named->membership)) {
     Fail("lists ", response.members_size(), " members for index ", named->index,
          ", but they differ from the configuration committed there (",
          raft::ToText(named->membership), ")");
@@ -63,7 +67,7 @@ void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
 void MemberResponses::Succeeded(
     const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const {
   if (absl::c_none_of(judge_.configurations(), [&](const raft::MembershipAt& each) {
-        return Lists(members, each.membership) && is_done_(each.membership);
+        return ListsMembers(members, each.membership) && is_done_(each.membership);
       })) {
     Fail("reports success with ", members.size(),
          " members, but no committed configuration has both these members and the "

@@ -7,7 +7,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr Property kProperty = "state-machine-safety";
+constexpr Property kStateMachineSafety = "state-machine-safety";
 
 }  // namespace
 
@@ -33,7 +33,7 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     index = index.Next();
     const ShadowEntry* found = log.At(index);
     if (found == nullptr) {
-      Fail(kProperty, {when::Committed(node, index)}, node, "committed index ", index,
+      Fail(kStateMachineSafety, {when::Committed(node, index)}, node, "committed index ", index,
            ", but its log ends at index ", log.last_index());
     }
     if (index > last_index()) {
@@ -45,7 +45,7 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     }
     const ShadowEntry& known = At(index);
     if (known.entry.term != found->entry.term || known.hash != found->hash) {
-      Fail(kProperty,
+      Fail(kStateMachineSafety,
            {when::Committed(node, index), when::Committed(FirstToCommit(index), index),
             when::Appended(node, index, found->entry.term)},
            node, "committed index ", index, " of term ", found->entry.term, ", but node ",
@@ -57,11 +57,11 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
 
 void CanonicalLog::Covered(NodeId node, raft::LogPosition position) const {
   if (position.index > last_index()) {
-    Fail(kProperty, {when::Applied(node, position.index)}, node, "applied index ", position.index,
-         ", but the highest committed index is ", last_index());
+    Fail(kStateMachineSafety, {when::Applied(node, position.index)}, node, "applied index ",
+         position.index, ", but the highest committed index is ", last_index());
   }
   if (position.term != TermAt(position.index)) {
-    Fail(kProperty,
+    Fail(kStateMachineSafety,
          {when::Applied(node, position.index),
           when::Committed(FirstToCommit(position.index), position.index)},
          node, "applied index ", position.index, " of term ", position.term,

@@ -13,7 +13,7 @@
 namespace lockstep::sim {
 namespace {
 
-std::string Words(const std::optional<kv::LeaseInfo>& lease) {
+std::string LeaseText(const std::optional<kv::LeaseInfo>& lease) {
   return !lease.has_value()
              ? "no such lease"
              : absl::StrCat("lease ", lease->lease.value, " (TTL ",
@@ -34,7 +34,7 @@ std::string FirstDifferent(const std::vector<kv::SessionInfo>& sessions,
                       session->replies, " kept replies of ", session->reply_bytes, " bytes)");
 }
 
-std::string Words(const kv::Command& command) {
+std::string CommandText(const kv::Command& command) {
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (transact == nullptr || transact->session == SessionId()) {
     return "the command '" + Describe(command) + "'";
@@ -87,11 +87,11 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
   }
   // The model keeps the rest of the state only for its last index.
   if (applied == reference_.last_index()) {
-    CheckOthers(node, machine);
+    CheckNonKeyState(node, machine);
   }
 }
 
-void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
+void ExactlyOnce::CheckNonKeyState(NodeId node, const kv::Machine& machine) const {
   const Index applied = machine.applied_index();
   const ModelStore& store = reference_.store();
   const Revision compacted = machine.store().history().compacted();
@@ -111,11 +111,11 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   for (const auto& [id, lease] : store.leases()) {
     const kv::LeaseInfo expected{.lease = id,
                                  .time_to_live = lease.time_to_live,
-                                 .ends = ModelStore::EndOf(lease),
+                                 .ends = ModelStore::ExpiryOf(lease),
                                  .keys = store.KeysOf(id)};
     const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
     if (held != expected) {
-      FailAsDifferent(node, lease.entry, applied, Words(held), Words(expected));
+      FailAsDifferent(node, lease.entry, applied, LeaseText(held), LeaseText(expected));
     }
   }
   if (machine.store().leases().size() != store.leases().size()) {
@@ -125,7 +125,7 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
 }
 
 // Returns the response, and the entries that hold the command.
-std::vector<Evidence> ExactlyOnce::AnswerEvidence(NodeId node, const kv::Command& command) const {
+std::vector<Evidence> ExactlyOnce::ResponseEvidence(NodeId node, const kv::Command& command) const {
   std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kAnswered, .node = node}};
   const std::vector<Index>* entries = reference_.EntriesWith(command);
   for (std::size_t i = 0; entries != nullptr && i < entries->size(); ++i) {
@@ -144,8 +144,8 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
     const Reference::Execution* executed =
         reference_.ExecutedInSession(transact->session, transact->sequence);
     if (executed == nullptr || executed->result != *done) {
-      Fail("exactly-once", AnswerEvidence(node, command), node, "returned a result at revision ",
-           done->revision, " for ", Words(command), ", but ",
+      Fail("exactly-once", ResponseEvidence(node, command), node, "returned a result at revision ",
+           done->revision, " for ", CommandText(command), ", but ",
            executed == nullptr
                ? "no committed entry executed that command"
                : Sentence("its only execution, at index ", executed->index,
@@ -158,8 +158,8 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
                      std::any_of(entries->begin(), entries->end(),
                                  [&](Index index) { return reference_.ResultAt(index) == result; });
   if (!known) {
-    Fail("exactly-once", AnswerEvidence(node, command), node, "returned a result for ",
-         Words(command), ", but ",
+    Fail("exactly-once", ResponseEvidence(node, command), node, "returned a result for ",
+         CommandText(command), ", but ",
          entries == nullptr ? "no committed entry holds that command"
                             : "no committed entry with that command gave this result");
   }
@@ -193,12 +193,12 @@ Revision ExactlyOnce::RevisionBefore(SimTime time) const {
 void ExactlyOnce::CheckNotExecuted(const kv::Transact& command,
                                    std::optional<std::uint64_t> operation) const {
   if (ResultOf(command) != nullptr) {
-    std::vector<Evidence> evidence = AnswerEvidence({}, command);
+    std::vector<Evidence> evidence = ResponseEvidence({}, command);
     if (operation.has_value()) {
       evidence.front() = {.kind = Evidence::Kind::kOperation, .operation = *operation};
     }
     throw Violation("certain-refusal",
-                    absl::StrCat(Words(command),
+                    absl::StrCat(CommandText(command),
                                  " was reported as certainly not done, but was executed at index ",
                                  ExecutionOf(command).value),
                     evidence);

@@ -55,8 +55,8 @@ class ExactlyOnce {
  private:
   // The entry that has executed the command. 0 if there is none.
   Index ExecutionOf(const kv::Transact& command) const;
-  void CheckOthers(NodeId node, const kv::Machine& machine) const;
-  std::vector<Evidence> AnswerEvidence(NodeId node, const kv::Command& command) const;
+  void CheckNonKeyState(NodeId node, const kv::Machine& machine) const;
+  std::vector<Evidence> ResponseEvidence(NodeId node, const kv::Command& command) const;
 
   Reference reference_;
   std::vector<SimTime> committed_at_{SimTime{}};  // by index

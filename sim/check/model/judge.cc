@@ -245,7 +245,7 @@ void Judge::CheckCommit(Node& node, const raft::View& view, Index before, bool l
                                                  : Probe::kLeaseEndedLater);
     }
   } else {
-    lease_ends_.Pass(reference());
+    lease_ends_.Skip(reference());
   }
   for (Index index = known.Next(); index <= canonical_.last_index(); index = index.Next()) {
     const raft::Entry& entry = node.memory.At(index)->entry;

@@ -15,8 +15,8 @@ namespace {
 
 // The bounds that core/kv/bounds.h states, repeated here so that a change of them is noticed.
 static_assert(kv::Bounds() == kv::Bounds{10'000, 1024, 4 << 20, 17 << 20, 64 << 20, 256 << 20});
-constexpr std::uint64_t kUnwrittenSparedNs = 1'000'000'000;
-constexpr std::uint64_t kIdleSparedNs = 10'000'000'000;
+constexpr std::uint64_t kUnwrittenGraceNs = 1'000'000'000;
+constexpr std::uint64_t kIdleGraceNs = 10'000'000'000;
 
 std::uint64_t BytesOf(const std::optional<kv::KeyValue>& value) {
   return value.has_value() ? value->key.size() + value->value.size() : 0;
@@ -51,9 +51,9 @@ std::uint64_t BytesOf(const kv::TransactionResult& reply) {
 
 }  // namespace
 
-void KeptReplies::SetRules(std::uint32_t rules) {
-  rules_ = rules;
-  if (rules_ < 2) {
+void KeptReplies::SetRules(std::uint32_t cluster_version) {
+  cluster_version_ = cluster_version;
+  if (cluster_version_ < 2) {
     return;
   }
   for (auto& [id, session] : sessions_) {
@@ -64,10 +64,10 @@ void KeptReplies::SetRules(std::uint32_t rules) {
       }
     }
     for (const std::uint64_t sequence : large) {
-      Forget(session, sequence);
+      EvictReply(session, sequence);
     }
   }
-  ForgetOfIdle();
+  EvictIdleReplies();
 }
 
 void KeptReplies::Advance(ClusterTime now) {
@@ -78,8 +78,8 @@ void KeptReplies::Advance(ClusterTime now) {
 }
 
 kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command) {
-  if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
-    MakeRoom();
+  if (cluster_version_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
+    EvictSessions();
   }
   if (sessions_.size() >= bounds_.sessions_max) {
     return kv::CommandError::kTooManySessions;
@@ -111,13 +111,13 @@ std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command)
     ++replays_;
     return kept->second;
   }
-  if (session.forgotten.contains(command.sequence)) {
+  if (session.evicted.contains(command.sequence)) {
     return kv::CommandError::kReplyForgotten;
   }
   // The oldest unacknowledged command is never refused, because its reply lets the client free the others.
-  const bool oldest = command.sequence == session.acknowledged + 1 && rules_ > 1;
+  const bool oldest = command.sequence == session.acknowledged + 1 && cluster_version_ > 1;
   if (IsKept(command) && !oldest &&
-      (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
+      (session.replies.size() + session.evicted.size() >= bounds_.unacknowledged_replies_max ||
        session.bytes >= bounds_.unacknowledged_reply_bytes_max)) {
     return kv::CommandError::kTooManyUnacknowledged;
   }
@@ -132,13 +132,13 @@ void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult&
   Session& session = sessions_.at(command.session);
   session.replies.emplace(command.sequence, result);
   session.bytes += bytes;
-  if (rules_ < 2) {
+  if (cluster_version_ < 2) {
     return;
   }
   if (bytes > bounds_.kept_reply_bytes_max) {
-    Forget(session, command.sequence);
+    EvictReply(session, command.sequence);
   }
-  ForgetOfIdle();
+  EvictIdleReplies();
 }
 
 std::vector<kv::SessionInfo> KeptReplies::List() const {
@@ -153,24 +153,23 @@ std::vector<kv::SessionInfo> KeptReplies::List() const {
 
 // A read-only command may be executed again.
 bool KeptReplies::IsKept(const kv::Transact& command) const {
-  return rules_ < 2 || kv::CanWrite(command);
+  return cluster_version_ < 2 || kv::CanWrite(command);
 }
 
 void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {
   session.acknowledged = std::max(session.acknowledged, acknowledged);
   while (!session.replies.empty() && session.replies.begin()->first <= session.acknowledged) {
-    Forget(session, session.replies.begin()->first);
+    EvictReply(session, session.replies.begin()->first);
   }
-  session.forgotten.erase(session.forgotten.begin(),
-                          session.forgotten.upper_bound(session.acknowledged));
+  session.evicted.erase(session.evicted.begin(), session.evicted.upper_bound(session.acknowledged));
 }
 
-void KeptReplies::Forget(Session& session, std::uint64_t sequence) {
+void KeptReplies::EvictReply(Session& session, std::uint64_t sequence) {
   session.bytes -= BytesOf(session.replies.extract(sequence).mapped());
-  session.forgotten.insert(sequence);
+  session.evicted.insert(sequence);
 }
 
-void KeptReplies::ForgetOfIdle() {
+void KeptReplies::EvictIdleReplies() {
   std::uint64_t bytes = 0;
   for (const auto& [id, session] : sessions_) {
     bytes += session.bytes;
@@ -190,18 +189,18 @@ void KeptReplies::ForgetOfIdle() {
     Session& session = sessions_.at(id);
     bytes -= session.bytes;
     while (!session.replies.empty()) {
-      Forget(session, session.replies.begin()->first);
+      EvictReply(session, session.replies.begin()->first);
     }
   }
 }
 
 // Evicts sessions that have never written first, then those that were idle for longest.
-void KeptReplies::MakeRoom() {
+void KeptReplies::EvictSessions() {
   std::vector<std::tuple<bool, std::uint64_t, SessionId>> unused;
   for (const auto& [id, session] : sessions_) {
     const bool has_written =
-        session.acknowledged > 0 || !session.replies.empty() || !session.forgotten.empty();
-    if (session.last_used + (has_written ? kIdleSparedNs : kUnwrittenSparedNs) <= now_) {
+        session.acknowledged > 0 || !session.replies.empty() || !session.evicted.empty();
+    if (session.last_used + (has_written ? kIdleGraceNs : kUnwrittenGraceNs) <= now_) {
       unused.emplace_back(has_written, session.last_used, id);
     }
   }

@@ -21,7 +21,7 @@ class KeptReplies {
  public:
   void SetBounds(const kv::Bounds& bounds) { bounds_ = bounds; }
 
-  void SetRules(std::uint32_t rules);
+  void SetRules(std::uint32_t cluster_version);
 
   // Advances to the time of the next entry, and expires sessions.
   void Advance(ClusterTime now);
@@ -48,17 +48,17 @@ class KeptReplies {
     std::uint64_t acknowledged = 0;
     std::map<std::uint64_t, kv::TransactionResult> replies;  // by sequence
     std::uint64_t bytes = 0;                                 // the size of `replies`
-    std::set<std::uint64_t> forgotten;  // executed sequences whose reply was dropped
+    std::set<std::uint64_t> evicted;  // executed sequences whose reply was dropped
   };
 
   bool IsKept(const kv::Transact& command) const;
   void Acknowledge(Session& session, std::uint64_t acknowledged);
-  void Forget(Session& session, std::uint64_t sequence);
-  void ForgetOfIdle();
-  void MakeRoom();
+  void EvictReply(Session& session, std::uint64_t sequence);
+  void EvictIdleReplies();
+  void EvictSessions();
 
   kv::Bounds bounds_;
-  std::uint32_t rules_ = 1;
+  std::uint32_t cluster_version_ = 1;
   std::uint64_t now_ = 0;
   std::map<SessionId, Session> sessions_;
   std::uint64_t replays_ = 0;

@@ -17,7 +17,7 @@ using Proof = kv::Credentials::Proof;
 void AddLease(LeaseId lease, const ModelStore& store, Needs& needs) {
   for (const std::string& key :
        lease == LeaseId() ? std::vector<std::string>() : store.KeysOf(lease)) {
-    needs.push_back({Need::kWrite, {key}, /*is_of_lease=*/true});
+    needs.push_back({Need::kWrite, {key}, /*is_via_lease=*/true});
   }
 }
 
@@ -161,7 +161,7 @@ ModelAuth::Error ModelAuth::Denies(const kv::Credentials& sender, const Needs& n
     if (need.kind == Need::kRoot && !IsRoot(sender)) {
       return user == users.end() ? CommandError::kUserNotFound : CommandError::kPermissionDenied;
     }
-    if (need.is_of_lease && IsRoot(sender)) {
+    if (need.is_via_lease && IsRoot(sender)) {
       continue;
     }
     if (is_for_keys && sender.proof == Proof::kJwt && sender.number < revision) {

@@ -22,8 +22,8 @@ namespace lockstep::sim {
 struct Need {
   enum Kind : std::uint8_t { kValidToken, kUser, kRoot, kMember, kRead, kWrite };
   Kind kind = kUser;
-  kv::KeyRange keys = {};    // for kRead and kWrite
-  bool is_of_lease = false;  // the key is attached to a lease; root's JWT may be outdated
+  kv::KeyRange keys = {};     // for kRead and kWrite
+  bool is_via_lease = false;  // the key is attached to a lease; root's JWT may be outdated
 };
 using Needs = std::vector<Need>;
 

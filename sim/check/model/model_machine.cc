@@ -61,10 +61,10 @@ kv::TransactionResult ModelMachine::Apply(const std::string& command, Index inde
 
 kv::TransactionResult ModelMachine::Query(const std::string& query, const ModelStore& store,
                                           Revision revision) const {
-  const Call ask = [&query](StateMachine& machine) { return Effect{machine.Query(query)}; };
+  const Call call = [&query](StateMachine& machine) { return Effect{machine.Query(query)}; };
   const Effect effect = revision == store.revision()
-                            ? CallBoth(ask, "the query " + Quoted(query), Index(), store)
-                            : Try(ask, *Load(store, revision));
+                            ? CallBoth(call, "the query " + Quoted(query), Index(), store)
+                            : Try(call, *Load(store, revision));
   return ResultAt(revision, effect.response);
 }
 

@@ -44,7 +44,7 @@ bool IsLess(const KeyValue& a, const KeyValue& b, SortTarget target) {
 }
 
 // Returns the key after `put`. `old` is nullopt also if the same transaction has deleted the key (types.h).
-KeyValue Made(const kv::Put& put, const std::optional<KeyValue>& old, Revision revision) {
+KeyValue AfterPut(const kv::Put& put, const std::optional<KeyValue>& old, Revision revision) {
   KeyValue made{.key = put.key,
                 .value = Bytes(put.value),
                 .create_revision = revision,
@@ -71,7 +71,7 @@ bool ModelStore::IsIn(const std::string& key, const kv::KeyRange& range) {
 
 void ModelStore::KeepHistory() {
   if (!std::exchange(keeps_history_, true) && revision_ > Revision{1}) {
-    began_ = revision_;
+    history_start_ = revision_;
     compacted_ = revision_;
   }
 }
@@ -184,7 +184,7 @@ std::uint64_t ModelStore::NumberOf(const std::optional<KeyValue>& found, Target 
 }
 
 bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
-                       std::uint32_t rules) {
+                       std::uint32_t cluster_version) {
   int order = 0;
   if (condition.target == Target::kValue) {
     if (!found.has_value()) {
@@ -196,7 +196,7 @@ bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyVa
     order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
     const bool signs_differ = (number ^ condition.number) >> 63 != 0;
     if (signs_differ && condition.target == Target::kLease &&
-        rules >= raft::kRulesWithSignedLeases) {
+        cluster_version >= raft::kRulesWithSignedLeases) {
       order = -order;
     }
   }
@@ -214,22 +214,22 @@ bool ModelStore::Holds(const kv::Condition& condition, const std::optional<KeyVa
 }
 
 bool ModelStore::Succeeds(const kv::Transaction& transaction, Revision revision,
-                          std::uint32_t rules) const {
+                          std::uint32_t cluster_version) const {
   return absl::c_all_of(transaction.conditions, [&](const kv::Condition& condition) {
     const std::vector<KeyValue> found =
         Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
     const auto holds = [&](const std::optional<KeyValue>& key) {
-      return Holds(condition, key, rules);
+      return Holds(condition, key, cluster_version);
     };
     return found.empty() ? holds(std::nullopt) : absl::c_all_of(found, holds);
   });
 }
 
 kv::TransactionResult ModelStore::Select(const kv::Transaction& transaction, Revision revision,
-                                         std::uint32_t rules) const {
+                                         std::uint32_t cluster_version) const {
   kv::TransactionResult result;
   result.revision = revision;
-  result.succeeded = Succeeds(transaction, revision, rules);
+  result.succeeded = Succeeds(transaction, revision, cluster_version);
   for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
     if (const auto* get = std::get_if<kv::Get>(&each)) {
       result.results.emplace_back(kv::GetResult{Find(get->key, revision)});
@@ -237,7 +237,7 @@ kv::TransactionResult ModelStore::Select(const kv::Transaction& transaction, Rev
       result.results.emplace_back(Select(*range, revision));
     } else {
       result.results.emplace_back(kv::NestedResult{
-          {Select(std::get<kv::Nested>(each).transaction.front(), revision, rules)}});
+          {Select(std::get<kv::Nested>(each).transaction.front(), revision, cluster_version)}});
     }
   }
   return result;
@@ -322,9 +322,9 @@ std::optional<CommandError> ModelStore::Refuses(const Operations& operations) co
       }
     }
   }
-  const bool reply_fits = !bounds_replies() || rules_ < 2 ||
+  const bool reply_fits = !bounds_replies() || cluster_version_ < 2 ||
                           EstimateReply(operations, false) <= reply_bytes_max_ ||
-                          (rules_ >= raft::kRulesWithSelectedSize &&
+                          (cluster_version_ >= raft::kRulesWithSelectedSize &&
                            EstimateReply(operations, true) <= reply_bytes_max_);
   return reply_fits ? std::nullopt : std::optional(CommandError::kReplyTooLarge);
 }
@@ -343,7 +343,8 @@ kv::CommandResult ModelStore::Execute(const kv::Transaction& transaction) {
 
 kv::RowId ModelStore::NextChange() const {
   constexpr std::uint32_t kChangesInOldRevision = 65'536;
-  const bool splits = rules_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
+  const bool splits =
+      cluster_version_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
   return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
 }
 
@@ -389,7 +390,7 @@ kv::OperationResult ModelStore::Perform(const kv::Operation& operation) {
   }
   if (const auto* put = std::get_if<kv::Put>(&operation)) {
     const std::optional<KeyValue> old = Find(put->key);
-    Add(put->key, Made(*put, old, NextChange().revision));
+    Add(put->key, AfterPut(*put, old, NextChange().revision));
     return kv::PutResult{put->without_previous ? std::nullopt : old};
   }
   if (const auto* removal = std::get_if<kv::Delete>(&operation)) {
@@ -450,7 +451,7 @@ kv::CommandResult ModelStore::Execute(const kv::RevokeLease& command) {
   if (leases_.count(command.lease) == 0) {
     return CommandError::kLeaseNotFound;
   }
-  EndLease(command.lease);
+  DeleteLease(command.lease);
   return kv::LeaseRevoked{revision_};
 }
 
@@ -464,7 +465,7 @@ kv::CommandResult ModelStore::Execute(const kv::RenewLease& command, Index index
   return kv::LeaseRenewed{found->second.time_to_live, revision_};
 }
 
-ClusterTime ModelStore::EndOf(const Lease& lease) {
+ClusterTime ModelStore::ExpiryOf(const Lease& lease) {
   return {lease.renewed.value + static_cast<std::uint64_t>(lease.time_to_live.ns)};
 }
 
@@ -474,7 +475,7 @@ std::vector<std::string> ModelStore::KeysOf(LeaseId lease) const {
                                  : std::vector(found->second.begin(), found->second.end());
 }
 
-void ModelStore::EndLease(LeaseId lease) {
+void ModelStore::DeleteLease(LeaseId lease) {
   Begin();
   for (const std::string& key : KeysOf(lease)) {
     Add(key, std::nullopt);
@@ -483,20 +484,20 @@ void ModelStore::EndLease(LeaseId lease) {
   leases_.erase(lease);
 }
 
-std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::EndLeases(ClusterTime now) {
+std::vector<std::pair<LeaseId, ModelStore::Lease>> ModelStore::ExpireLeases(ClusterTime now) {
   std::vector<std::pair<ClusterTime, LeaseId>> due;
   for (const auto& [id, lease] : leases_) {
-    if (EndOf(lease) <= now) {
-      due.emplace_back(EndOf(lease), id);
+    if (ExpiryOf(lease) <= now) {
+      due.emplace_back(ExpiryOf(lease), id);
     }
   }
   std::sort(due.begin(), due.end());
-  std::vector<std::pair<LeaseId, Lease>> ended;
+  std::vector<std::pair<LeaseId, Lease>> expired;
   for (const auto& [end, lease] : due) {
-    ended.emplace_back(lease, leases_.at(lease));
-    EndLease(lease);
+    expired.emplace_back(lease, leases_.at(lease));
+    DeleteLease(lease);
   }
-  return ended;
+  return expired;
 }
 
 }  // namespace lockstep::sim

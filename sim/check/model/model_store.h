@@ -37,7 +37,7 @@ class ModelStore {
 
   // Enables reads of earlier revisions from now on, until they are compacted.
   void KeepHistory();
-  void SetRules(std::uint32_t rules) { rules_ = rules; }
+  void SetRules(std::uint32_t cluster_version) { cluster_version_ = cluster_version; }
   // Replies are unlimited by default.
   void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
   std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
@@ -50,7 +50,7 @@ class ModelStore {
   kv::CommandResult Execute(const kv::RevokeLease& command);
   kv::CommandResult Execute(const kv::RenewLease& command, Index index, ClusterTime now);
   // Expires the leases that are due, earliest first, and returns them.
-  std::vector<std::pair<LeaseId, Lease>> EndLeases(ClusterTime now);
+  std::vector<std::pair<LeaseId, Lease>> ExpireLeases(ClusterTime now);
 
   std::variant<kv::RangeResult, kv::CommandError> Read(const kv::Range& range) const;
   // Reads the range, even at a compacted revision. Uses `revision` if the range specifies none.
@@ -58,7 +58,7 @@ class ModelStore {
 
   // Evaluates a read-only transaction at `revision`.
   kv::TransactionResult Select(const kv::Transaction& transaction, Revision revision,
-                               std::uint32_t rules) const;
+                               std::uint32_t cluster_version) const;
 
   Revision revision() const { return revision_; }
   // Reads of earlier revisions are refused. 0 before the first compaction.
@@ -71,7 +71,8 @@ class ModelStore {
   // Whether a replica's history has the change until it is compacted. For the revision at which the history was
   // enabled, it has only the keys that existed then.
   bool IsKnown(const Change& change) const {
-    return change.id.revision != began_ || (change.made && change.made == Find(change.key, began_));
+    return change.id.revision != history_start_ ||
+           (change.made && change.made == Find(change.key, history_start_));
   }
   const Keys& keys() const { return keys_; }
   Keys At(Revision revision) const;
@@ -84,23 +85,24 @@ class ModelStore {
   std::span<const Change> ChangesBetween(Revision after, Revision last) const;
 
   const std::map<LeaseId, Lease>& leases() const { return leases_; }
-  static ClusterTime EndOf(const Lease& lease);
+  static ClusterTime ExpiryOf(const Lease& lease);
   std::vector<std::string> KeysOf(LeaseId lease) const;
 
   static bool IsIn(const std::string& key, const kv::KeyRange& range);
   // Returns the number that a condition on `target` compares. `found` is nullopt for an absent key. Not for kValue.
   static std::uint64_t NumberOf(const std::optional<kv::KeyValue>& found, kv::Target target);
   static bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& found,
-                    std::uint32_t rules);
+                    std::uint32_t cluster_version);
   // Filters, sorts and limits `keys`. REQUIRES: they are all keys of the range, in key order.
   static kv::RangeResult Arrange(const kv::Range& range, std::vector<kv::KeyValue> keys);
 
  private:
-  bool Succeeds(const kv::Transaction& transaction, Revision revision, std::uint32_t rules) const;
+  bool Succeeds(const kv::Transaction& transaction, Revision revision,
+                std::uint32_t cluster_version) const;
   // `revision_` is constant during an execution, so all conditions, even nested ones, see the data before the outermost
   // transaction.
   bool Succeeds(const kv::Transaction& transaction) const {
-    return Succeeds(transaction, revision_, rules_);
+    return Succeeds(transaction, revision_, cluster_version_);
   }
   using Operations = std::vector<const kv::Operation*>;
   // The operations that are executed, in their order, without the nested transactions themselves.
@@ -114,17 +116,17 @@ class ModelStore {
   kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size
   void Add(const std::string& key, std::optional<kv::KeyValue> made);
   void End();
-  void EndLease(LeaseId lease);
+  void DeleteLease(LeaseId lease);
 
   std::optional<kv::KeyValue> Find(const std::string& key) const;
   kv::TransactionResult Perform(const kv::Transaction& transaction);
   kv::OperationResult Perform(const kv::Operation& operation);
 
-  std::uint32_t rules_ = 1;
+  std::uint32_t cluster_version_ = 1;
   std::uint64_t reply_bytes_max_ = kv::kReplyBytesMax;
   Revision revision_ = {1};
   bool keeps_history_ = false;
-  Revision began_;  // the revision of KeepHistory(); 0 if it preceded all writes
+  Revision history_start_;  // the revision of KeepHistory(); 0 if it preceded all writes
   Revision compacted_;
   Keys keys_;
   std::vector<Change> changes_;

@@ -38,7 +38,7 @@ void Reference::Apply(const raft::Entry& entry) {
   now_ = entry.time;
   // Expiries precede the entry, whatever its kind.
   kept_replies_.Advance(now_);
-  for (const auto& [id, lease] : store_.EndLeases(now_)) {
+  for (const auto& [id, lease] : store_.ExpireLeases(now_)) {
     expiries_.push_back({entry.index, id, lease});
   }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
@@ -48,18 +48,18 @@ void Reference::Apply(const raft::Entry& entry) {
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     CORE_ASSERT(membership.has_value());
-    if (membership->rules != rules_) {
+    if (membership->rules != cluster_version_) {
       kept_replies_.SetRules(membership->rules);
     }
-    rules_ = membership->rules;
-    store_.SetRules(rules_);
-    if (rules_ >= raft::kRulesWithHistory) {
+    cluster_version_ = membership->rules;
+    store_.SetRules(cluster_version_);
+    if (cluster_version_ >= raft::kRulesWithHistory) {
       store_.KeepHistory();
     }
   } else if (entry.kind == raft::EntryKind::kCommand) {
     const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
-    if (!command.has_value() || kv::VersionOf(*command) > rules_ ||
-        (sender_ != kv::Credentials() && rules_ < raft::kRulesWithAuth)) {
+    if (!command.has_value() || kv::VersionOf(*command) > cluster_version_ ||
+        (sender_ != kv::Credentials() && cluster_version_ < raft::kRulesWithAuth)) {
       results_.back() = kv::CommandError::kUndecodable;
     } else {
       by_command_[IdentityOf(*command)].push_back(entry.index);
@@ -180,8 +180,8 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
 kv::CommandResult Reference::ExecuteOnce(const kv::Transact& command, Index index) {
   const bool is_in_session = command.session != SessionId();
   if (is_in_session) {
-    if (std::optional<kv::CommandResult> answer = kept_replies_.Admit(command)) {
-      return *std::move(answer);
+    if (std::optional<kv::CommandResult> reply = kept_replies_.Admit(command)) {
+      return *std::move(reply);
     }
   }
   kv::CommandResult result = command.invocation.has_value() ? Invoke(*command.invocation, index)

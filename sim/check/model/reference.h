@@ -101,7 +101,7 @@ class Reference {
   kv::CommandResult Execute(const kv::Command& command, Index index);
   kv::CommandResult ExecuteOnce(const kv::Transact& command, Index index);
 
-  std::uint32_t rules_ = 1;
+  std::uint32_t cluster_version_ = 1;
   ClusterTime now_;  // the time of the last entry
   ModelStore store_;
   std::optional<ModelMachine> machine_;

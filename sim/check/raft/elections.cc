@@ -12,7 +12,7 @@
 namespace lockstep::sim {
 namespace {
 
-Duration PatienceAfterRefusal(const raft::Config& config) {
+Duration TimeoutAfterRefusal(const raft::Config& config) {
   return config.fast_failover && !config.lease_reads ? config.heartbeat_interval * 3 / 2
                                                      : config.election_timeout;
 }
@@ -52,14 +52,14 @@ class VoteChecker : public Checker {
       may_have_heard_ = raft.now();
       is_released_ = false;
       if (message.term == raft.current_term() && raft.leader() == message.from &&
-          MustHeed(node, message)) {
+          MustAccept(node, message)) {
         heard_ = Heard{message.from, raft.now()};
       } else if (heard_.has_value() && heard_->leader != raft.leader()) {
         heard_.reset();  // it may follow another leader by now
       }
     } else if (const auto* request = std::get_if<raft::RequestVote>(&message.body);
                request != nullptr && !request->pre_vote && message.term >= before_.term &&
-               MustHeed(node, message)) {
+               MustAccept(node, message)) {
       Check(node, message, *request);
     } else if (request != nullptr && request->pre_vote &&
                (request->transfer || !Hears(raft, message.from))) {
@@ -90,7 +90,7 @@ class VoteChecker : public Checker {
   };
 
   static Duration TimeoutOf(const raft::Node& raft, bool leader_refuses) {
-    return leader_refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
+    return leader_refuses ? TimeoutAfterRefusal(raft.config()) : raft.config().election_timeout;
   }
 
   // Whether the node hears a leader other than the candidate.
@@ -177,7 +177,7 @@ class CampaignChecker : public Checker {
     if (raft.config().lease_reads && raft.current_term() != Term()) {
       Hear(node, {});  // it may have promised a lease before the restart
       if (LacksMajority(raft.committed_membership().membership, is_self).empty()) {
-        heard_->patience = {};  // the only voter campaigns immediately
+        heard_->timeout = {};  // the only voter campaigns immediately
       }
     }
   }
@@ -195,7 +195,7 @@ class CampaignChecker : public Checker {
       const bool hears =
           heard_.has_value() && node.LocalTime() < heard_->latest + raft.config().election_timeout;
       if (!vote->pre_vote && (!hears || vote->transfer) && raft.current_term() < message.term &&
-          !led_ && !IsStranger(node, message) && !LacksOrigin(node, message) && !raft.expelled()) {
+          !led_ && !IsForeign(node, message) && !LacksOrigin(node, message) && !raft.expelled()) {
         Fail("voting", node, "stayed in term ", raft.current_term(),
              " after a vote request for term ", message.term, ", but must adopt that term because ",
              vote->transfer ? "the request is for a leadership transfer"
@@ -205,15 +205,15 @@ class CampaignChecker : public Checker {
                 std::holds_alternative<raft::InstallSnapshot>(message.body)) &&
                message.term == raft.current_term() &&
                // A node that waits for a bootstrap does not vote, but may follow a leader.
-               (!IsStranger(node, message) ||
-                (raft.leader() == message.from && !IsRemovedOrAnother(node, message)))) {
+               (!IsForeign(node, message) ||
+                (raft.leader() == message.from && !IsRemovedOrReplaced(node, message)))) {
       Hear(node, message.from);
     }
   }
 
   void ConnectionRefused(const SimNode& node, NodeId peer) override {
     if (heard_.has_value() && heard_->leader == peer) {
-      heard_->patience = PatienceAfterRefusal(node.config().raft);
+      heard_->timeout = TimeoutAfterRefusal(node.config().raft);
     }
   }
 
@@ -226,9 +226,9 @@ class CampaignChecker : public Checker {
       Hear(node, {});
     }
     if (HasEvent(effects, raft::Event::Kind::kBecamePreCandidate) && heard_.has_value() &&
-        raft.now() < heard_->at + heard_->patience) {
+        raft.now() < heard_->at + heard_->timeout) {
       Fail("campaigning", node, "campaigned ", (raft.now() - heard_->at).ns / 1000,
-           " us after it heard from a leader or voted, but must wait ", heard_->patience.ns / 1000,
+           " us after it heard from a leader or voted, but must wait ", heard_->timeout.ns / 1000,
            " us");
     }
   }
@@ -238,7 +238,7 @@ class CampaignChecker : public Checker {
     Instant at;
     Instant latest;  // the highest clock reading until then
     NodeId leader;   // 0 after a vote
-    Duration patience;
+    Duration timeout;
   };
 
   void Hear(const SimNode& node, NodeId leader) {

@@ -71,7 +71,7 @@ class TransferChecker : public Checker {
 
   void Started(const SimNode&) override {
     began_.reset();
-    asked_ = {};
+    timeout_now_term_ = {};
     has_cause_ = false;
   }
 
@@ -80,13 +80,13 @@ class TransferChecker : public Checker {
                   std::holds_alternative<raft::MembershipChange>(request.body);
   }
 
-  void SawSpace(const SimNode&, const DiskSpace& space) override {
+  void DiskSpaceArrives(const SimNode&, const DiskSpace& space) override {
     has_cause_ |= space.free_bytes != Disk::kPlenty;
   }
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (std::holds_alternative<raft::TimeoutNow>(message.body) && IsAddressedTo(node, message)) {
-      asked_ = std::max(asked_, message.term);
+      timeout_now_term_ = std::max(timeout_now_term_, message.term);
     }
   }
 
@@ -126,7 +126,7 @@ class TransferChecker : public Checker {
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     if (const auto* vote = std::get_if<raft::RequestVote>(&message.body);
-        vote != nullptr && vote->transfer && asked_.Next() != message.term) {
+        vote != nullptr && vote->transfer && timeout_now_term_.Next() != message.term) {
       Fail(
           "leadership-transfer", node, "campaigned in term ", message.term,
           " as the target of a leadership transfer, but received no TimeoutNow in the term before");
@@ -135,7 +135,7 @@ class TransferChecker : public Checker {
 
  private:
   std::optional<Instant> began_;
-  Term asked_;              // the term of the latest TimeoutNow
+  Term timeout_now_term_;   // the term of the latest TimeoutNow
   bool has_cause_ = false;  // since the process started
 };
 

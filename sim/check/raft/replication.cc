@@ -25,19 +25,19 @@ class ReplicationChecker : public Checker {
   void Started(const SimNode&) override { term_ = {}; }
 
   void MessageArrives(const SimNode& node, const raft::Message&) override {
-    parts_before_ = RaftOf(node).parts_storing();
+    chunks_before_ = RaftOf(node).parts_storing();
   }
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const raft::Node& raft = RaftOf(node);
     if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
-      if (raft.parts_storing() > parts_before_ && raft.log().Holds(snapshot->part.last_included)) {
+      if (raft.parts_storing() > chunks_before_ && raft.log().Holds(snapshot->part.last_included)) {
         Fail("log-matching", node, "accepted a snapshot at index ",
              snapshot->part.last_included.index, " from node ", message.from,
              ", but its log already holds that entry");
       }
     } else if (const auto* response = std::get_if<raft::AppendEntriesReply>(&message.body)) {
-      if (const raft::Progress* progress = SenderOf(node, message)) {
+      if (const raft::Progress* progress = SenderProgress(node, message)) {
         Check(node, message.from, *response, *progress);
       }
     }
@@ -53,12 +53,12 @@ class ReplicationChecker : public Checker {
           append != nullptr && message.term == term_.term) {
         term_.round = std::max(term_.round, append->round);
       } else if (std::holds_alternative<raft::Refused>(message.body) &&
-                 term_.forgetful == message.to) {
-        term_.forgetful.reset();
+                 term_.lost_entries == message.to) {
+        term_.lost_entries.reset();
       }
     }
-    if (term_.forgetful.has_value()) {
-      Fail("follower-progress", node, "learned that node ", *term_.forgetful,
+    if (term_.lost_entries.has_value()) {
+      Fail("follower-progress", node, "learned that node ", *term_.lost_entries,
            " lost entries that it had acknowledged, but did not report that to it");
     }
     for (const auto& [id, member] : raft.membership().membership.members) {
@@ -84,11 +84,11 @@ class ReplicationChecker : public Checker {
     Index index;
     std::uint64_t round = 0;  // the latest heartbeat round when `index` was set
   };
-  struct OfTerm {
+  struct TermState {
     Term term;
     std::uint64_t round = 0;
     std::map<NodeId, Match> matches = {};
-    std::optional<NodeId> forgetful = {};  // a follower that must be notified
+    std::optional<NodeId> lost_entries = {};  // a follower that must be notified
   };
 
   void Check(const SimNode& node, NodeId from, const raft::AppendEntriesReply& response,
@@ -97,7 +97,7 @@ class ReplicationChecker : public Checker {
       const Match& match = term_.matches[from];
       if (match.index == progress.match_index() && response.match <= match.index &&
           response.round > match.round) {
-        term_.forgetful = from;
+        term_.lost_entries = from;
       }
     } else if (response.match <= RaftOf(node).log().last_index() &&
                progress.match_index() < response.match) {
@@ -106,8 +106,8 @@ class ReplicationChecker : public Checker {
     }
   }
 
-  std::size_t parts_before_ = 0;
-  OfTerm term_;
+  std::size_t chunks_before_ = 0;
+  TermState term_;
 };
 
 // A message of an earlier term changes nothing that a leader knows of its sender (§5.1).
@@ -140,18 +140,18 @@ class StaleTermChecker : public Checker {
 };
 
 // Whether the chunk would exceed the limit even without its last row. The margin allows for the overhead of rows.
-bool IsOverLimit(const raft::SnapshotPart& part, std::uint64_t bytes_max) {
+bool IsOverLimit(const raft::SnapshotPart& chunk, std::uint64_t bytes_max) {
   const std::uint64_t allowed = 2 * bytes_max + 4096;
-  if (part.data.size() <= allowed && !storage::IsCompressed(part.data.view())) {
+  if (chunk.data.size() <= allowed && !storage::IsCompressed(chunk.data.view())) {
     return false;
   }
   std::string error;
-  std::optional<kv::Image> image = storage::UnpackPart(part, &error);
+  std::optional<kv::Image> image = storage::UnpackPart(chunk, &error);
   if (!image.has_value() || image->rows.size() < 2) {
     return false;
   }
   image->rows.pop_back();
-  return kv::EncodePart(*image, part.offset, true).data.size() > allowed;
+  return kv::EncodePart(*image, chunk.offset, true).data.size() > allowed;
 }
 
 class MessageSizeChecker : public Checker {

@@ -12,12 +12,12 @@ namespace lockstep::sim {
 namespace {
 
 // A compacted entry counts as held, because a checkpoint covers it.
-bool Holds(const LogShadow& log, Index index, Term term) {
+bool LogHolds(const LogShadow& log, Index index, Term term) {
   return index <= log.base().index || log.TermAt(index) == term;
 }
 
 template <class... Words>
-[[noreturn]] void FailPromise(const raft::Message& message, const Words&... words) {
+[[noreturn]] void FailNotDurable(const raft::Message& message, const Words&... words) {
   Fail("durable-before-send", {when::Sent(message.from), when::Stored(message.from)}, message.from,
        words...);
 }
@@ -25,18 +25,19 @@ template <class... Words>
 void CheckAcknowledgement(const raft::Message& message, Index match, const LogShadow& durable,
                           Index checkpoint) {
   if (durable.hard_state().current_term < message.term) {
-    FailPromise(message, "acknowledged index ", match, " to node ", message.to, " in term ",
-                message.term, ", but its disk has only term ", durable.hard_state().current_term);
+    FailNotDurable(message, "acknowledged index ", match, " to node ", message.to, " in term ",
+                   message.term, ", but its disk has only term ",
+                   durable.hard_state().current_term);
   }
   const Index held = std::max(durable.last_index(), checkpoint);
   if (match > held) {
-    FailPromise(message, "acknowledged index ", match, " to node ", message.to, " in term ",
-                message.term, ", but its disk has entries only up to index ", held);
+    FailNotDurable(message, "acknowledged index ", match, " to node ", message.to, " in term ",
+                   message.term, ", but its disk has entries only up to index ", held);
   }
 }
 
 // Describes the fields in which `summary` differs from `other`, which has the same index.
-std::string Distinction(const kv::Summary& summary, const kv::Summary& other) {
+std::string DescribeSummaryDifference(const kv::Summary& summary, const kv::Summary& other) {
   if (summary.digest != other.digest) {
     return absl::StrCat("digest ", absl::Hex(summary.digest));
   }
@@ -133,7 +134,7 @@ void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
   // Late votes may elect a leader after another has committed in a later term. It may lack those entries.
   const Index last = canonical.LastCommittedIn(term);
   // Given Log Matching, the last entry stands for all before it.
-  if (!Holds(log, last, canonical.TermAt(last))) {
+  if (!LogHolds(log, last, canonical.TermAt(last))) {
     Fail("leader-completeness",
          {when::Led(node, term), when::Committed(canonical.FirstToCommit(last), last)}, node,
          "became leader of term ", term, ", but its log lacks the committed entry at index ", last,
@@ -158,7 +159,7 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
   }
   for (Index index = before.Next(); index <= last; index = index.Next()) {
     const auto holds = [&](NodeId voter) {
-      return Holds(*durable.at(voter.value - 1), index, canonical.TermAt(index));
+      return LogHolds(*durable.at(voter.value - 1), index, canonical.TermAt(index));
     };
     if (const std::string lacks = LacksMajority(membership, holds); !lacks.empty()) {
       std::vector<Evidence> evidence = {when::Committed(node, index)};
@@ -179,11 +180,11 @@ void CheckPromise(const raft::Message& message, const LogShadow& durable, Index 
     // A later term on disk keeps the promise too: no vote can be given in the earlier one.
     if (vote->granted && !vote->pre_vote && durable.hard_state() != promised &&
         durable.hard_state().current_term <= message.term) {
-      FailPromise(message, "granted its vote to node ", message.to, " in term ", message.term,
-                  ", but its disk has term ", durable.hard_state().current_term, " and ",
-                  durable.hard_state().voted_for == NodeId()
-                      ? "no vote"
-                      : absl::StrCat("a vote for node ", durable.hard_state().voted_for.value));
+      FailNotDurable(message, "granted its vote to node ", message.to, " in term ", message.term,
+                     ", but its disk has term ", durable.hard_state().current_term, " and ",
+                     durable.hard_state().voted_for == NodeId()
+                         ? "no vote"
+                         : absl::StrCat("a vote for node ", durable.hard_state().voted_for.value));
     }
   } else if (const auto* append = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     if (append->success) {
@@ -242,8 +243,9 @@ void Digests::Applied(NodeId node, const kv::Summary& summary) {
     Fail("replica-digest",
          {when::Applied(node, summary.applied_index),
           when::Applied(seen->node, summary.applied_index)},
-         node, "applied index ", index, " with ", Distinction(summary, seen->summary),
-         ", but node ", seen->node, " applied it with ", Distinction(seen->summary, summary));
+         node, "applied index ", index, " with ", DescribeSummaryDifference(summary, seen->summary),
+         ", but node ", seen->node, " applied it with ",
+         DescribeSummaryDifference(seen->summary, summary));
   }
 }
 

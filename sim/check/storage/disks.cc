@@ -74,11 +74,11 @@ class SpaceChecker : public Checker {
 
   void Started(const SimNode&) override { state_ = {}; }
 
-  void SawSpace(const SimNode& node, const DiskSpace& space) override {
+  void DiskSpaceArrives(const SimNode& node, const DiskSpace& space) override {
     state_.is_short = space.free_bytes + space.state_free_bytes < node.config().disk_reserve_bytes;
   }
 
-  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
+  void DiskSpaceHandled(const SimNode& node, const DiskSpace& space) override {
     if (context_.settings.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
       CheckQuota(node);
     }
@@ -87,16 +87,17 @@ class SpaceChecker : public Checker {
   void MessageDone(const SimNode& node, const raft::Message& message) override {
     const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
     if (reply == nullptr || message.term != RaftOf(node).current_term() ||
-        !IsAddressedTo(node, message) || IsStranger(node, message)) {
+        !IsAddressedTo(node, message) || IsForeign(node, message)) {
       return;
     }
     state_.short_in[message.from] = reply->short_of_space ? message.term : Term();
-    const raft::Progress* const progress = SenderOf(node, message);
+    const raft::Progress* const progress = SenderProgress(node, message);
     // Responses may be reordered, and a follower may wait until it has somewhat more than the reserve.
-    const bool is_wronged = progress != nullptr && progress->short_of_space() &&
-                            context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
-    SimTime& since = state_.wronged.try_emplace(message.from, node.now()).first->second;
-    since = is_wronged && context_.fault_free.HasLasted(node.now() - since, node.now())
+    const bool is_falsely_full =
+        progress != nullptr && progress->short_of_space() &&
+        context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
+    SimTime& since = state_.falsely_full.try_emplace(message.from, node.now()).first->second;
+    since = is_falsely_full && context_.fault_free.HasLasted(node.now() - since, node.now())
                 ? since
                 : node.now();
     if (node.now() > since + node.config().raft.election_timeout * 10 &&
@@ -161,13 +162,13 @@ class SpaceChecker : public Checker {
     bool is_short = false;
     // The term of a follower's latest response, if it reported low space.
     std::map<NodeId, Term> short_in;
-    std::map<NodeId, SimTime> wronged;  // since when a follower with space counts as full
+    std::map<NodeId, SimTime> falsely_full;  // since when a follower with space counts as full
   };
   State state_;
   Index last_;  // the log's last index before the request
 };
 
-constexpr char kFile[] = "log.db-entries";
+constexpr char kLogFileName[] = "log.db-entries";
 constexpr std::uint64_t kBlockBytes = 512;
 
 // Overestimates the headers.
@@ -182,7 +183,8 @@ std::uint64_t BlocksFor(std::span<const raft::Write> writes) {
 }
 
 std::uint64_t FileBlocks(const SimNode& node) {
-  return node.disk().Exists(kFile) ? node.disk().Content(kFile).size() / kBlockBytes : 0;
+  return node.disk().Exists(kLogFileName) ? node.disk().Content(kLogFileName).size() / kBlockBytes
+                                          : 0;
 }
 
 // The log file reuses the space of compacted or reset entries, so it grows only with the peak of live entries.

@@ -35,7 +35,7 @@ class SnapshotSenderChecker : public Checker {
     }
     for (const raft::Message& message : effects.messages) {
       if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
-        Note(raft, snapshot->part);
+        RecordChunk(raft, snapshot->part);
       }
     }
     if (!effects.parts_wanted.empty()) {
@@ -61,7 +61,7 @@ class SnapshotSenderChecker : public Checker {
   }
 
   void Rested(const SimNode& node) override {
-    if (has_view_ && !node.driver().reads_parts() && RaftOf(node).role() != Role::kLeader) {
+    if (has_view_ && !node.driver().reads_chunks() && RaftOf(node).role() != Role::kLeader) {
       Fail<kAtWrite>("snapshot-transfer", node,
                      "keeps its snapshot view open, but is not the leader");
     }
@@ -76,18 +76,18 @@ class SnapshotSenderChecker : public Checker {
     std::uint64_t bytes = 0;          // the size of those chunks
   };
 
-  void Note(const raft::Node& raft, const raft::SnapshotPart& part) {
-    const std::uint64_t takes =
-        part.data.size() * 1'000'000'000 / raft.config().snapshot_bytes_per_second;
-    state_.paced_until =
-        std::max(state_.paced_until, raft.now()) + Duration{static_cast<std::int64_t>(takes)};
-    if (part.last_included != state_.snapshot) {
-      state_.snapshot = part.last_included;
+  void RecordChunk(const raft::Node& raft, const raft::SnapshotPart& chunk) {
+    const std::uint64_t transmission =
+        chunk.data.size() * 1'000'000'000 / raft.config().snapshot_bytes_per_second;
+    state_.paced_until = std::max(state_.paced_until, raft.now()) +
+                         Duration{static_cast<std::int64_t>(transmission)};
+    if (chunk.last_included != state_.snapshot) {
+      state_.snapshot = chunk.last_included;
       state_.offsets.clear();
       state_.bytes = 0;
     }
-    if (state_.offsets.insert(part.offset).second) {
-      state_.bytes += part.data.size();
+    if (state_.offsets.insert(chunk.offset).second) {
+      state_.bytes += chunk.data.size();
     }
   }
 
@@ -105,7 +105,7 @@ class SnapshotReceiverChecker : public Checker {
   }
   void DiskEmptied(const SimNode&) override { end_ = 0; }
   void StateNotStored(const SimNode&) override { end_ = 0; }
-  void FilesLowered(const SimNode&) override { end_ = 0; }
+  void FilesDowngraded(const SimNode&) override { end_ = 0; }
 
   void StateStored(const SimNode& node, const StateWork& work,
                    const PartOutcome& outcome) override {
@@ -114,9 +114,9 @@ class SnapshotReceiverChecker : public Checker {
       end_ = std::holds_alternative<ForgetParts>(work.write) ? 0 : end_;
       return;
     }
-    const raft::SnapshotPart& part = received->part;
-    if (part.last_included == snapshot_ && part.offset < end_) {
-      Fail<kAtWrite>("snapshot-transfer", node, "stored the chunk at offset ", part.offset,
+    const raft::SnapshotPart& chunk = received->part;
+    if (chunk.last_included == snapshot_ && chunk.offset < end_) {
+      Fail<kAtWrite>("snapshot-transfer", node, "stored the chunk at offset ", chunk.offset,
                      " of the snapshot at index ", snapshot_.index,
                      ", but already had that snapshot up to offset ", end_);
     }
@@ -125,8 +125,8 @@ class SnapshotReceiverChecker : public Checker {
           "snapshot-transfer", node,
           "rejected a snapshot chunk, but no node's data was altered: ", outcome.rejected);
     }
-    snapshot_ = part.last_included;
-    end_ = outcome.rejected.empty() ? part.next : 0;
+    snapshot_ = chunk.last_included;
+    end_ = outcome.rejected.empty() ? chunk.next : 0;
   }
 
   void Rested(const SimNode& node) override {
@@ -163,15 +163,15 @@ class CompactionChecker : public Checker {
     if (chunk != nullptr || append->success) {
       follower.match = std::max(follower.match, chunk != nullptr ? chunk->match : append->match);
     }
-    if (MustHeed(node, message)) {
+    if (MustAccept(node, message)) {
       follower.live_until = RaftOf(node).now() + node.config().raft.election_timeout;
     }
   }
 
   // The leader may compact early from a low measurement until it has handled a high one.
-  void SawSpace(const SimNode&, const DiskSpace& space) override {
-    told_of_room_ = space.free_bytes >= std::uint64_t{1} << 30;
-    has_room_ &= told_of_room_;
+  void DiskSpaceArrives(const SimNode&, const DiskSpace& space) override {
+    measured_plenty_ = space.free_bytes >= std::uint64_t{1} << 30;
+    has_space_ &= measured_plenty_;
   }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
@@ -198,7 +198,7 @@ class CompactionChecker : public Checker {
     before_.bytes = raft.log().bytes();
     before_.view = raft.keeps_log_after();
     before_.followers = followers_;
-    has_room_ = told_of_room_;
+    has_space_ = measured_plenty_;
   }
 
  private:
@@ -250,7 +250,7 @@ class CompactionChecker : public Checker {
     }
     const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
     const bool retains_fewer = base.value + config.entries_retained > checkpoint.value;
-    if (retains_fewer && has_room_ && bytes <= config.entries_retained_bytes) {
+    if (retains_fewer && has_space_ && bytes <= config.entries_retained_bytes) {
       fail("must retain ", config.entries_retained, " entries before its checkpoint at index ",
            checkpoint);
     }
@@ -266,10 +266,10 @@ class CompactionChecker : public Checker {
         continue;
       }
       if (follower.snapshot <= follower.match) {
-        if (follower.match >= before_.base && (has_room_ || retains_fewer)) {
+        if (follower.match >= before_.base && (has_space_ || retains_fewer)) {
           fail("live follower ", id, " has entries only up to index ", match);
         }
-      } else if (has_room_ && follower.snapshot >= before_.base && follower.snapshot < base &&
+      } else if (has_space_ && follower.snapshot >= before_.base && follower.snapshot < base &&
                  raft.now() < follower.sent + config.snapshot_kept) {
         fail("live follower ", id, " is receiving the snapshot at index ", follower.snapshot);
       }
@@ -286,8 +286,8 @@ class CompactionChecker : public Checker {
     Followers followers;
   } before_;
   Followers followers_;
-  bool told_of_room_ = true;
-  bool has_room_ = true;  // all through the step
+  bool measured_plenty_ = true;
+  bool has_space_ = true;  // all through the step
 };
 
 }  // namespace

@@ -42,7 +42,7 @@ extern const std::string_view kPageTail;
 
 namespace {
 
-constexpr char kHole = '\x01';
+constexpr char kPlaceholder = '\x01';
 
 // Adds events to the arrays of the data.
 class Packer {
@@ -102,9 +102,9 @@ class Packer {
       // Numbers that would not survive a round trip stay text: those with leading zeros, or too large for JavaScript.
       if (end == at || end - at > 15 || (text[at] == '0' && end - at > 1)) {
         end = std::max(end, at + 1);
-        pattern += text[at] == kHole ? std::string("?") : text.substr(at, end - at);
+        pattern += text[at] == kPlaceholder ? std::string("?") : text.substr(at, end - at);
       } else {
-        pattern += kHole;
+        pattern += kPlaceholder;
         data_[numbers].push_back(std::stoll(text.substr(at, end - at)));
       }
       at = end;

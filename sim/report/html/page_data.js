@@ -2,9 +2,9 @@
 'use strict';
 
 // Returns the offset of each text's first number in the array of all numbers.
-function numberOffsets(templateOf, holes) {
+function numberOffsets(templateOf, placeholders) {
   const offsets = new Uint32Array(templateOf.length + 1);
-  for (let i = 0; i < templateOf.length; ++i) offsets[i + 1] = offsets[i] + holes[templateOf[i]];
+  for (let i = 0; i < templateOf.length; ++i) offsets[i + 1] = offsets[i] + placeholders[templateOf[i]];
   return offsets;
 }
 
@@ -60,9 +60,9 @@ class Story {
     this.KIND = {};
     packed.kinds.forEach((name, number) => { this.KIND[name.replace(/-/g, '_')] = number; });
     this.templates = packed.templates.map((template) => template.split('\u0001'));
-    const holes = this.templates.map((template) => template.length - 1);
-    this.textAt = numberOffsets(packed.text, holes);
-    this.entryAt = numberOffsets(packed.entry_text, holes);
+    const placeholders = this.templates.map((template) => template.length - 1);
+    this.textAt = numberOffsets(packed.text, placeholders);
+    this.entryAt = numberOffsets(packed.entry_text, placeholders);
     this.end = this.count ? this.time[this.count - 1] : 0;
     this.nameLanes();
     this.unpackNumbers();
@@ -390,7 +390,7 @@ class Story {
     const of = this.byNode[node];
     if (i < 0) return {state: null, down: null, paused: false};
     const at = upperBound(of.stateEvent, i);
-    const during = (spell) => spell.event <= i && i < spell.endEvent;
+    const during = (span) => span.event <= i && i < span.endEvent;
     // A new process has no state until it first reports one.
     const start = of.starts[upperBound(of.starts, i) - 1];
     const isStarting = start !== undefined && !(at && of.stateEvent[at - 1] > start);

@@ -10,7 +10,7 @@ const POINTS_MAX = 1500;  // with more visible events, no points are drawn
 const BAND = 17;           // height of a role's band
 
 const ROLE_SIGN = {'leader': '★', 'candidate': '◆', 'pre-candidate': '◇', 'follower': '●'};
-const DOWN_WORDS = {'power': '✕ no power', 'process': '✕ killed', 'stop': '✕ stopped by itself', 'given-up': '✕ given up'};
+const DOWN_LABELS = {'power': '✕ no power', 'process': '✕ killed', 'stop': '✕ stopped by itself', 'given-up': '✕ given up'};
 const NOTICE_SIGN = {'became-leader': '★', 'truncated-log': '✂', 'snapshot-installed': '⬇', 'snapshot-rejected': '⚠', 'stepped-down': '▽'};
 const MESSAGE_COLOURS = ['--m1', '--m2', '--m3', '--m4', '--m5', '--m6', '--m7', '--m8', '--m9', '--m10'];
 
@@ -230,7 +230,7 @@ class Timeline {
     strokeLines(g, grid.map((x) => this.vertical(x)), {colour: colours.line, alpha: 0.5});
     for (const lane of this.lanes) {
       if (lane.kind === 'node') this.drawNodeName(lane, view.cursor);
-      else this.labels.add(lane.title, colours.ink, [{x: 8, y: lane.y + lane.height / 2}], {rank: RANK.name, room: GUTTER - 10});
+      else this.labels.add(lane.title, colours.ink, [{x: 8, y: lane.y + lane.height / 2}], {rank: RANK.name, maxWidth: GUTTER - 10});
     }
   }
 
@@ -239,7 +239,7 @@ class Timeline {
     const {colours, story} = this;
     const now = story.nodeSummaryAt(lane.node, at);
     const line = (text, row, colour, x = 8, font = FONTS.normal) =>
-      this.labels.add(text, colour, [{x, y: lane.y + 9 + row * 13}], {rank: RANK.name, font, room: GUTTER - x - 2});
+      this.labels.add(text, colour, [{x, y: lane.y + 9 + row * 13}], {rank: RANK.name, font, maxWidth: GUTTER - x - 2});
     line(lane.name, 0, colours.ink, 8, FONTS.name);
     const beside = 8 + 11 * lane.name.length;
     if (now.down) return line('✕ down', 0, colours.unknown, beside);
@@ -253,41 +253,41 @@ class Timeline {
     line('applied ' + s.applied, 4, colours.applied);
   }
 
-  visible(spell) { return spell.to >= this.view.t0 && spell.from <= this.view.t1; }
+  visible(span) { return span.to >= this.view.t0 && span.from <= this.view.t1; }
 
   // Returns the left and right edge in pixels, clamped so that labels stay within the lane.
-  edges(spell) {
-    const left = Math.max(GUTTER, this.x(spell.from));
-    return [left, Math.max(left + 1.5, Math.min(this.width, this.x(spell.to)))];
+  edges(span) {
+    const left = Math.max(GUTTER, this.x(span.from));
+    return [left, Math.max(left + 1.5, Math.min(this.width, this.x(span.to)))];
   }
 
   // Returns [span, left edge, right edge] for each visible span.
-  inView(spells) { return spells.filter((spell) => this.visible(spell)).map((spell) => [spell, ...this.edges(spell)]); }
+  inView(spans) { return spans.filter((span) => this.visible(span)).map((span) => [span, ...this.edges(span)]); }
 
   // A label between two edges, in the first of the rows `ys` that is free.
   label(text, left, right, ys, colour, options) {
     if (right - left < 14) return;
-    this.labels.add(text, colour, ys.map((y) => ({x: left + 5, y})), Object.assign({room: right - left - 9}, options));
+    this.labels.add(text, colour, ys.map((y) => ({x: left + 5, y})), Object.assign({maxWidth: right - left - 9}, options));
   }
 
   drawNode(g, lane) {
     const {colours, story} = this;
     const of = story.byNode[lane.node];
-    for (const [spell, left, right] of this.inView(of.roles)) {
-      fillBox(g, colours[spell.role], 1, left, lane.y, right - left, BAND);
+    for (const [span, left, right] of this.inView(of.roles)) {
+      fillBox(g, colours[span.role], 1, left, lane.y, right - left, BAND);
       if (right - left < 5) continue;
       fillBox(g, colours.ground, 1, left, lane.y, 1, BAND);
-      const sign = ROLE_SIGN[spell.role];
-      const ink = colours['on-' + spell.role];
-      const text = right - left < 60 ? `${sign} ${spell.term}` : `${sign} ${spell.role}, term ${spell.term}`;
+      const sign = ROLE_SIGN[span.role];
+      const ink = colours['on-' + span.role];
+      const text = right - left < 60 ? `${sign} ${span.term}` : `${sign} ${span.role}, term ${span.term}`;
       this.label(text, left, right, [lane.y + BAND / 2], ink);
     }
     if (!lane.compact) {
       this.drawIndexes(g, lane, of);
       this.drawDisk(g, lane, of.disk);
     }
-    for (const [spell, left, right] of this.inView(of.down)) {
-      this.cover(g, lane, left, right, colours.down, '/', DOWN_WORDS[spell.what] || '✕ ' + spell.what);
+    for (const [span, left, right] of this.inView(of.down)) {
+      this.cover(g, lane, left, right, colours.down, '/', DOWN_LABELS[span.what] || '✕ ' + span.what);
     }
     for (const [, left, right] of this.inView(of.paused)) this.cover(g, lane, left, right, colours.pause, '|', '‖ paused');
   }
@@ -301,9 +301,9 @@ class Timeline {
   }
 
   // Draws the writes to log.db, and above them those to state.db. Writes that share a pixel are drawn once.
-  drawDisk(g, lane, spells) {
+  drawDisk(g, lane, spans) {
     const ends = {log: -1, state: -1};
-    for (const [{file}, left, right] of this.inView(spells)) {
+    for (const [{file}, left, right] of this.inView(spans)) {
       if (right <= ends[file] + 0.7) continue;
       ends[file] = right;
       const [colour, above] = file === 'log' ? [this.colours.disk, 8] : [this.colours.applied, 12];

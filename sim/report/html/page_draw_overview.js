@@ -22,8 +22,8 @@ Object.assign(Timeline.prototype, {
     this.eventDensity.forEach((count, i) => {
       if (count) fillBox(g, colours.m1, 0.6, GUTTER + i, 30, 1, -Math.log1p(count) / most * 26);
     });
-    const bar = (spell, colour, y) => fillBox(g, colour, 1, x(spell.from), y, Math.max(1, x(spell.to) - x(spell.from)), 4);
-    for (const spell of story.byNode.flatMap((of) => of.roles)) if (spell.role === 'leader') bar(spell, colours.leader, 32);
+    const bar = (span, colour, y) => fillBox(g, colour, 1, x(span.from), y, Math.max(1, x(span.to) - x(span.from)), 4);
+    for (const span of story.byNode.flatMap((of) => of.roles)) if (span.role === 'leader') bar(span, colours.leader, 32);
     for (const fault of story.faults) bar(fault, colours.fault, 38);
     for (const at of story.proof.map((i) => x(story.time[i]))) fillPolygon(g, colours.proof, [[at - 5, 0], [at + 5, 0], [at, 9]]);
     const left = Math.max(GUTTER, x(view.t0)), right = Math.min(this.width - 1, x(view.t1));

@@ -43,7 +43,7 @@ Object.assign(Timeline.prototype, {
     const anywhere = Array.from({length: 30}, (_, step) => offsets.flatMap((dy) => beside(step * 9, dy))).flat();
     const options = {font: FONTS.badge, rank: RANK.proof, left: GUTTER, backing: colour};
     this.labels.add(`${badge}  ${text.split('\n')[0]}`, colours.ink, offsets.flatMap((dy) => [0, 12, 24].flatMap((dx) => beside(dx, dy))),
-      {font: FONTS.small, rank: RANK.proof, left: GUTTER, room: 340, backing: colours.ground, border: colour,
+      {font: FONTS.small, rank: RANK.proof, left: GUTTER, maxWidth: 340, backing: colours.ground, border: colour,
        otherwise: Labels.make(badge, colours.ground, anywhere, options)});
   },
 });

@@ -24,7 +24,7 @@ class Labels {
   // end, 0.5 if its middle, 1 if its right end. Options: font, rank, maxWidth (in pixels), left (the minimum x),
   // backing and border (colours of a box), otherwise (a fallback label if this one fits nowhere).
   static make(text, colour, places, options) {
-    return Object.assign({text, colour, places, font: FONTS.normal, rank: RANK.normal, room: Infinity, left: 0}, options);
+    return Object.assign({text, colour, places, font: FONTS.normal, rank: RANK.normal, maxWidth: Infinity, left: 0}, options);
   }
   add(...label) { this.wanted.push(Labels.make(...label)); }
 
@@ -32,13 +32,13 @@ class Labels {
   reserve(left, right, y, height) { this.taken.push({left, right, y, height}); }
 
   // Truncates `text` to `maxWidth`. Returns null if too little would remain.
-  static cut(g, text, room) {
+  static cut(g, text, maxWidth) {
     let width = g.measureText(text).width;
-    if (width <= room) return {text, width};
-    for (let letters = Math.floor(room / width * text.length) - 1; letters >= Math.min(7, text.length / 3) && letters > 0; --letters) {
+    if (width <= maxWidth) return {text, width};
+    for (let letters = Math.floor(maxWidth / width * text.length) - 1; letters >= Math.min(7, text.length / 3) && letters > 0; --letters) {
       const shorter = text.slice(0, letters) + '…';
       width = g.measureText(shorter).width;
-      if (width <= room) return {text: shorter, width};
+      if (width <= maxWidth) return {text: shorter, width};
     }
     return null;
   }
@@ -57,7 +57,7 @@ class Labels {
 
   writeOne(g, label) {
     g.font = label.font;
-    const fitted = Labels.cut(g, label.text, label.room);
+    const fitted = Labels.cut(g, label.text, label.maxWidth);
     if (!fitted) return false;
     const margin = label.backing ? 4 : 1, height = LABEL_HEIGHT + (label.backing ? 2 : 0);
     const box = label.places.map(({x, y, align}) => {

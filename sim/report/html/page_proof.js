@@ -37,10 +37,10 @@ class Explanation {
 
   // Finds the faults on the proof's lanes that were active during it, or up to `margin` before. A clock fault never
   // ends. If there are very few faults, as in a shrunk plan, all are suspects.
-  findSuspects(shortly) {
+  findSuspects(margin) {
     const begun = this.story.faults.filter((fault) => fault.from <= this.last);
     const near = begun.length <= SUSPECTS_MAX ? begun : begun.filter((fault) =>
-      this.concerns(fault) && (fault.to >= this.first - shortly || fault.what.startsWith('clock')));
+      this.concerns(fault) && (fault.to >= this.first - margin || fault.what.startsWith('clock')));
     const age = (fault) => this.last - Math.min(fault.to, this.last);
     const isSpecific = (fault) => Boolean(fault.node || fault.group || fault.client >= 0);
     near.sort((a, b) => isSpecific(b) - isSpecific(a) || age(a) - age(b) || b.from - a.from);
