@@ -7,7 +7,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr std::int64_t kMillion = 1'000'000;
 constexpr std::int64_t kJump = 1'000 * kMillion;  // more than any rate
 
 // floor(value * numerator / denominator) without an overflow in between.

@@ -11,6 +11,8 @@
 
 namespace lockstep::sim {
 
+inline constexpr std::int64_t kMillion = 1'000'000;
+
 // Nanoseconds since the run began. A type of its own, so that no node's local Instant is taken for
 // it or the other way round.
 struct SimTime {

@@ -8,7 +8,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "sim/check/kv/lease_ends.h"
 #include "sim/check/kv/watch_events.h"
 #include "sim/history/history.h"
 #include "sim/trace/describe.h"
@@ -132,7 +131,7 @@ std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Refer
   };
   for (const Reference::Expiry& expiry : reference.expiries()) {
     if (expiry.by == index) {
-      add("expire", {}, LeaseName(LeaseOf(expiry, reference, log)) + " expires");
+      add("expire", {}, LeaseName(expiry.id) + " expires");
     }
   }
   if (const std::optional<kv::CommandResult>& result = reference.ResultAt(index)) {

@@ -2,16 +2,12 @@
 
 #include <algorithm>
 #include <string>
-#include <variant>
 
-#include "core/kv/codec.h"
 #include "sim/check/fail.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
-
-constexpr std::int64_t kMillion = 1'000'000;
 
 // Returns the maximum error after `span` of a clock that keeps the drift bound.
 Duration DriftMax(Duration span, std::int64_t drift_ppm) {
@@ -21,17 +17,6 @@ Duration DriftMax(Duration span, std::int64_t drift_ppm) {
 std::string MillisecondsText(Duration span) { return std::to_string(span.ns / kMillion) + " ms"; }
 
 }  // namespace
-
-LeaseId LeaseOf(const Reference::Expiry& expiry, const Reference& reference,
-                const CanonicalLog& log) {
-  const Index index = expiry.lease.entry;
-  if (const auto* granted = std::get_if<kv::LeaseGranted>(&*reference.ResultAt(index))) {
-    return granted->lease;
-  }
-  kv::Credentials sender;
-  return std::get<kv::RenewLease>(*kv::DecodeCommand(log.At(index).entry.payload.view(), &sender))
-      .lease;
-}
 
 std::optional<SimTime> LeaseEnds::WrittenAt(Index index, const CanonicalLog& log) const {
   const auto found = written_.find({index, log.TermAt(index)});

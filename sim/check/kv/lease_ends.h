@@ -23,10 +23,6 @@
 
 namespace lockstep::sim {
 
-// Which lease has expired. REQUIRES: `reference` has executed `log`.
-LeaseId LeaseOf(const Reference::Expiry& expiry, const Reference& reference,
-                const CanonicalLog& log);
-
 class LeaseEnds {
  public:
   // Records when the entry was first written, which is by the leader that created it.

@@ -13,7 +13,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr std::int64_t kMillion = 1'000'000;
 constexpr Duration kNoExpiry = Seconds(1'000'000);
 
 // Returns the highest reading, after `span_ns` of true time, of a clock that keeps the drift bound.

@@ -12,9 +12,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr Property kOneCluster = "bootstrap";
-constexpr Property kOneId = "join";
-
 template <class... Words>
 [[noreturn]] void FailMachine(Property property, const SimNode& node, const Words&... words) {
   throw Violation(property, Sentence("machine ", node.id(), " ", words...),
@@ -61,12 +58,12 @@ void Identities::Expect(NodeId machine, NodeId id) {
 
 void Identities::Identified(const SimNode& node, const server::Settings& server) {
   if (server.cluster_id() != cluster_) {
-    FailMachine(kOneCluster, node, "started with cluster ID ", server.cluster_id(),
+    FailMachine("bootstrap", node, "started with cluster ID ", server.cluster_id(),
                 ", but the cluster's ID is ", cluster_);
   }
   const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
   if (server.node_id != expected) {
-    FailMachine(kOneId, node, "started as node ", server.node_id, ", but was assigned node ID ",
+    FailMachine("join", node, "started as node ", server.node_id, ", but was assigned node ID ",
                 expected);
   }
   if (node.repairs()) {
@@ -109,13 +106,13 @@ void Identities::CheckInitialMembership(const SimNode& node, const raft::Members
   const raft::Member* const self = initial.Find(node.id());
   if (self == nullptr || initial.members.size() != Founders(settings_) ||
       (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
-    FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(initial),
+    FailMachine("bootstrap", node, "bootstrapped with the configuration (", raft::ToText(initial),
                 "), but that must have ", Founders(settings_),
                 " members and include this machine's incarnation");
   }
   for (const auto& [id, other] : machines_) {
     if (other.initial.has_value() && *other.initial != initial) {
-      FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(initial),
+      FailMachine("bootstrap", node, "bootstrapped with the configuration (", raft::ToText(initial),
                   "), but machine ", id, " bootstrapped with a different one (",
                   raft::ToText(*other.initial), ")");
     }
@@ -133,14 +130,14 @@ void Identities::CheckAdded(const SimNode& node) const {
       }
       const bool is_unknown = member.incarnation == Incarnation();
       if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
-        FailMachine(kOneId, node, "started as node ", node.id(), " with incarnation ", incarnation,
+        FailMachine("join", node, "started as node ", node.id(), " with incarnation ", incarnation,
                     ", but the configuration at index ", committed.index, " has node ", id,
                     " with incarnation ", member.incarnation);
       }
     }
   }
   if (!was_added) {
-    FailMachine(kOneId, node, "started as a member, but no committed configuration has added it");
+    FailMachine("join", node, "started as a member, but no committed configuration has added it");
   }
 }
 
@@ -158,7 +155,7 @@ void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
   if (effects.membership.has_value() && !node.has_foreign_identity() &&
       effects.membership->membership.next_id > last_id_.Next() &&
       std::none_of(machines_.begin(), machines_.end(), may_have_joined_twice)) {
-    FailMachine(kOneId, node, "has a configuration that assigned node IDs up to ",
+    FailMachine("join", node, "has a configuration that assigned node IDs up to ",
                 effects.membership->membership.next_id.value - 1,
                 ", but machines exist only for IDs up to ", last_id_);
   }
