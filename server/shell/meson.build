@@ -23,7 +23,7 @@ process_dep = declare_dependency(link_with : process_lib, dependencies : node_ba
 
 # gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
-# Debian has it in all supported releases; the library's version does not tell.
+# Debian has it in all supported releases; the version number does not reveal the backport.
 rpc_args = []
 if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies : nghttp2_dep)
   rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'

@@ -25,7 +25,7 @@ namespace {
 
 using SharedKey = std::shared_ptr<EVP_PKEY>;
 
-// Above what keys of 16,384 bits sign with any sensible name.
+// Enough for a 16,384-bit key and any sensible user name.
 constexpr std::size_t kTokenBytesMax = 16 << 10;
 
 double UnixSeconds() {
@@ -96,7 +96,7 @@ bool IsSupportedHeader(nlohmann::json header, const SigningMethod& method) {
          !header.contains("crit");
 }
 
-// Nullopt unless they are valid now.
+// Returns nullopt unless the claims are valid now.
 std::optional<JwtKeys::Claims> ClaimsOf(nlohmann::json json) {
   if (!json.is_object() || !json["username"].is_string() || !json["revision"].is_number()) {
     return std::nullopt;

@@ -31,8 +31,8 @@ class JwtKeys {
 
   // Fails without a private key.
   absl::StatusOr<std::string> Sign(const std::string& user, std::uint64_t revision) const;
-  // Nullopt unless it is signed by the configured method and key, and valid now. Nothing of it is parsed
-  // before its signature is verified.
+  // Returns the claims if the token is signed by the configured method and key, and is valid now. Parses nothing before
+  // the signature is verified.
   std::optional<Claims> Verify(const std::string& token) const;
 
  private:

@@ -14,24 +14,24 @@
 namespace lockstep::server {
 namespace {
 
-using Family = SigningMethod::Family;
+using KeyFamily = SigningMethod::Family;
 using DigestContext = std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)>;
 using EcdsaSignature = std::unique_ptr<ECDSA_SIG, decltype(&ECDSA_SIG_free)>;
 
 constexpr SigningMethod kSigningMethods[] = {
-    {"HS256", Family::kHmac, "SHA256"},
-    {"HS384", Family::kHmac, "SHA384"},
-    {"HS512", Family::kHmac, "SHA512"},
-    {"RS256", Family::kRsa, "SHA256"},
-    {"RS384", Family::kRsa, "SHA384"},
-    {"RS512", Family::kRsa, "SHA512"},
-    {"PS256", Family::kRsaPss, "SHA256"},
-    {"PS384", Family::kRsaPss, "SHA384"},
-    {"PS512", Family::kRsaPss, "SHA512"},
-    {"ES256", Family::kEcdsa, "SHA256", 256},
-    {"ES384", Family::kEcdsa, "SHA384", 384},
-    {"ES512", Family::kEcdsa, "SHA512", 521},
-    {"EdDSA", Family::kEdDsa},
+    {"HS256", KeyFamily::kHmac, "SHA256"},
+    {"HS384", KeyFamily::kHmac, "SHA384"},
+    {"HS512", KeyFamily::kHmac, "SHA512"},
+    {"RS256", KeyFamily::kRsa, "SHA256"},
+    {"RS384", KeyFamily::kRsa, "SHA384"},
+    {"RS512", KeyFamily::kRsa, "SHA512"},
+    {"PS256", KeyFamily::kRsaPss, "SHA256"},
+    {"PS384", KeyFamily::kRsaPss, "SHA384"},
+    {"PS512", KeyFamily::kRsaPss, "SHA512"},
+    {"ES256", KeyFamily::kEcdsa, "SHA256", 256},
+    {"ES384", KeyFamily::kEcdsa, "SHA384", 384},
+    {"ES512", KeyFamily::kEcdsa, "SHA512", 521},
+    {"EdDSA", KeyFamily::kEdDsa},
 };
 
 const unsigned char* BytesOf(std::string_view text) {
@@ -76,7 +76,7 @@ DigestContext BeginDigest(const SigningMethod& method, EVP_PKEY* key,
   EVP_PKEY_CTX* options = nullptr;
   if (context == nullptr ||
       init(context.get(), &options, method.digest, nullptr, nullptr, key, nullptr) != 1 ||
-      (method.family == Family::kRsaPss &&
+      (method.family == KeyFamily::kRsaPss &&
        (EVP_PKEY_CTX_set_rsa_padding(options, RSA_PKCS1_PSS_PADDING) <= 0 ||
         EVP_PKEY_CTX_set_rsa_pss_saltlen(options, salt_length) <= 0))) {
     context.reset();
@@ -98,15 +98,15 @@ const SigningMethod* SigningMethod::Find(std::string_view name) {
 bool SigningMethod::Accepts(const EVP_PKEY* key) const {
   const auto is = [key](const char* type) { return EVP_PKEY_is_a(key, type) == 1; };
   switch (family) {
-    case Family::kHmac:
+    case KeyFamily::kHmac:
       return is("HMAC");
-    case Family::kRsa:
+    case KeyFamily::kRsa:
       return is("RSA");
-    case Family::kRsaPss:
+    case KeyFamily::kRsaPss:
       return is("RSA") || is("RSA-PSS");
-    case Family::kEcdsa:
+    case KeyFamily::kEcdsa:
       return is("EC") && EVP_PKEY_get_bits(key) == curve_bits;
-    case Family::kEdDsa:
+    case KeyFamily::kEdDsa:
       return is("ED25519") || is("ED448");
   }
   return false;
@@ -123,18 +123,19 @@ std::optional<std::string> SigningMethod::Sign(EVP_PKEY* key, std::string_view m
     return std::nullopt;
   }
   signature.resize(size);
-  return family == Family::kEcdsa ? EcdsaFromDer(signature, NumberBytes(*this)) : signature;
+  return family == KeyFamily::kEcdsa ? EcdsaFromDer(signature, NumberBytes(*this)) : signature;
 }
 
 bool SigningMethod::Verify(EVP_PKEY* key, std::string_view message,
                            std::string_view signature) const {
-  if (family == Family::kHmac) {
+  if (family == KeyFamily::kHmac) {
     const std::optional<std::string> mac = Sign(key, message);
     return mac && mac->size() == signature.size() &&
            CRYPTO_memcmp(mac->data(), signature.data(), signature.size()) == 0;
   }
-  const std::string encoded =
-      family == Family::kEcdsa ? EcdsaToDer(signature, NumberBytes(*this)) : std::string(signature);
+  const std::string encoded = family == KeyFamily::kEcdsa
+                                  ? EcdsaToDer(signature, NumberBytes(*this))
+                                  : std::string(signature);
   // Older releases of etcd use the longest salt that fits. A key of the type RSA-PSS may forbid detection.
   const DigestContext context =
       BeginDigest(*this, key, &EVP_DigestVerifyInit_ex,

@@ -20,7 +20,7 @@
 namespace lockstep::server {
 namespace {
 
-// bcrypt ignores what follows.
+// bcrypt ignores further bytes.
 constexpr std::size_t kPasswordBytesMax = 72;
 
 template <std::size_t kCount>
@@ -44,7 +44,7 @@ class SystemCrypto final : public AuthCrypto {
 
   absl::StatusOr<std::string> HashPassword(const std::string& password) override {
     if (password.size() > kPasswordBytesMax) {
-      return absl::UnknownError("bcrypt: password length exceeds 72 bytes");  // as etcd has it
+      return absl::UnknownError("bcrypt: password length exceeds 72 bytes");  // etcd's text
     }
     if (password.find('\0') != std::string::npos) {
       return absl::InvalidArgumentError("a password must not contain a zero byte");

@@ -15,7 +15,7 @@ namespace {
 
 absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
 
-// No two members, and no two servers of this node, may have one address.
+// The addresses of all members, and this node's listen addresses, must be distinct.
 absl::Status CheckAddresses(const Settings& settings) {
   std::map<std::string, std::string> users;
   for (const auto& [id, member] : settings.members) {
@@ -115,7 +115,7 @@ absl::Status CheckBootstrap(const Settings& settings) {
   return absl::OkStatus();
 }
 
-// A node whose number and members are given.
+// Checks a node with a static ID and member list.
 absl::Status CheckMembers(const Settings& settings) {
   if (settings.members.empty()) {
     return Invalid("peer is required, once for each member of the cluster");
@@ -241,7 +241,7 @@ absl::Status Check(const Settings& settings) {
                                 ") is more than request-bytes-max (", limits.request_bytes_max,
                                 ")"));
   }
-  // Where it is not set, the size of requests is the bound.
+  // The default of value-bytes-max may be larger: request-bytes-max then bounds values.
   if (limits.value_bytes_max > limits.request_bytes_max &&
       limits.value_bytes_max != Limits().value_bytes_max) {
     return Invalid(absl::StrCat("value-bytes-max (", limits.value_bytes_max,
@@ -253,7 +253,7 @@ absl::Status Check(const Settings& settings) {
                                 ") is less than the minimum of 64 MiB"));
   }
   if (joining) {
-    config.raft.id = {1};  // any: the cluster has yet to give it
+    config.raft.id = {1};  // a placeholder until the cluster assigns the ID
   }
   if (const std::string error = raft::Validate(config.raft); !error.empty()) {
     return Invalid(error);

@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-// What only holds or fails for the settings together. InvalidArgument names the settings at fault.
+// Validates the constraints between settings. InvalidArgument names the settings at fault.
 absl::Status Check(const Settings& settings);
 
 }  // namespace lockstep::server

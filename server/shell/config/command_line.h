@@ -15,15 +15,15 @@
 
 namespace lockstep::server {
 
-// What a command line asks for.
+// A parsed command line.
 struct Invocation {
-  // Set: print it to standard output and end with success (--help, --version).
+  // If set, print this text to standard output and exit successfully (--help, --version).
   std::optional<std::string> print;
   bool checks_only = false;  // --check-config
   Settings settings;         // checked; meaningful unless `print` is set
 };
 
-// `arguments` without the program's name. InvalidArgument is one line for standard error.
+// `arguments` excludes the program's name. An error is InvalidArgument, with one line for standard error.
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments);
 
 // Reads `path` into `settings`. InvalidArgument has the form "FILE:LINE: what is wrong".

@@ -1,6 +1,5 @@
-// Settings that only count until a node is a member. From then on its folder and its cluster know
-// better, and a node says at each start which of its settings have no effect, what counts instead,
-// and how to change that.
+// Some settings apply only until a node is a member. After that, its data directory and the cluster's membership
+// override them. At each start the node logs such settings, the value in effect, and how to change it.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_IGNORED_SETTINGS_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_IGNORED_SETTINGS_H_
@@ -16,42 +15,42 @@ namespace lockstep::server {
 
 struct IgnoredSetting {
   std::string setting;
-  std::string counts;  // instead
-  std::string change;  // how to
+  std::string counts;  // the state that applies instead
+  std::string change;  // how to change that state
 
   friend bool operator==(const IgnoredSetting&, const IgnoredSetting&) = default;
 };
 
-// The lapsed settings of a node whose folder held data before this start. `settings` are those that
-// it runs with: node_id is its own number, whatever was given. In the order of --help.
+// Returns the ignored settings of a node that restarts with data, in the order of --help. `settings.node_id` must be
+// the node's actual ID, even if another was given.
 std::vector<IgnoredSetting> FindIgnoredSettings(const Settings& settings,
                                                 const raft::Membership& membership);
 
-// What the node knows of itself when a rule is asked.
-struct MemberFolder {
+// The input of an OverrideRule.
+struct MemberState {
   const Settings& settings;
   const raft::Membership& membership;
-  const raft::Member* self;  // null: it is no member by its own log, which may be short of entries
-  const std::vector<std::string>& given;  // for the setting that the rule is about
+  const raft::Member* self;               // null if the node's log, which may lag, does not list it
+  const std::vector<std::string>& given;  // the values of the rule's setting
 };
 
-// What counts instead of a setting, and how to change that.
-struct Lapse {
+// The state that applies instead of a setting, and how to change it.
+struct Override {
   std::string counts;
   std::string change;
 };
 
-// The rule of one row of the table: nullopt if what was given counts, or agrees with what does.
-using LapseRule = std::optional<Lapse> (*)(const MemberFolder&);
+// Returns nullopt if the given value applies, or agrees with the member's state.
+using OverrideRule = std::optional<Override> (*)(const MemberState&);
 
-std::optional<Lapse> NeverLapses(const MemberFolder&);
-std::optional<Lapse> LapseOfNodeId(const MemberFolder& folder);
-std::optional<Lapse> LapseOfClusterState(const MemberFolder& folder);
-std::optional<Lapse> LapseOfPeers(const MemberFolder& folder);
-std::optional<Lapse> LapseOfJoining(const MemberFolder& folder);
-std::optional<Lapse> LapseOfJoinAs(const MemberFolder& folder);
-std::optional<Lapse> LapseOfJoinReplaces(const MemberFolder& folder);
-std::optional<Lapse> LapseOfJoinPriority(const MemberFolder& folder);
+std::optional<Override> NoOverride(const MemberState&);
+std::optional<Override> NodeIdOverride(const MemberState& state);
+std::optional<Override> ClusterStateOverride(const MemberState& state);
+std::optional<Override> PeersOverride(const MemberState& state);
+std::optional<Override> JoiningOverride(const MemberState& state);
+std::optional<Override> JoinAsOverride(const MemberState& state);
+std::optional<Override> JoinReplacesOverride(const MemberState& state);
+std::optional<Override> JoinPriorityOverride(const MemberState& state);
 
 }  // namespace lockstep::server
 

@@ -16,25 +16,25 @@ std::string WithoutBlanks(std::string text) {
   return text;
 }
 
-// `amount`, counted in `unit`, if that is a whole number of them; else `text`.
-std::string Count(std::optional<std::uint64_t> amount, std::uint64_t unit,
-                  const std::string& text) {
+// Returns `amount` / `unit` if that is a whole number, or else `text`.
+std::string InUnits(std::optional<std::uint64_t> amount, std::uint64_t unit,
+                    const std::string& text) {
   return amount && *amount % unit == 0 ? std::to_string(*amount / unit) : text;
 }
 
 }  // namespace
 
-std::string PlainValue(const Setting& setting, const std::string& text) {
+std::string NormalizeValue(const Setting& setting, const std::string& text) {
   const std::string_view form = setting.value_name;
   if (form == "MILLISECONDS") {
     const std::optional<Duration> time = ParseDuration(text, Milliseconds(1));
-    return time ? Count(static_cast<std::uint64_t>(time->ns), 1'000'000, text) : text;
+    return time ? InUnits(static_cast<std::uint64_t>(time->ns), 1'000'000, text) : text;
   }
   if (form == "BYTES") {
-    return Count(ParseBytes(text), 1, text);
+    return InUnits(ParseBytes(text), 1, text);
   }
   if (form == "MIB") {
-    return Count(ParseBytes(text, 1 << 20), 1 << 20, text);
+    return InUnits(ParseBytes(text, 1 << 20), 1 << 20, text);
   }
   if (form == "on|off") {
     const std::optional<bool> on = ParseSwitch(text);

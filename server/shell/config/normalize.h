@@ -9,10 +9,9 @@
 
 namespace lockstep::server {
 
-// For a setting that counts milliseconds, "2s" is 2000; for one of bytes, "1MiB" is 1048576; for
-// one that is on or off, "true" is "on"; words may have capital letters, and addresses blanks in
-// them. What is none of these stays as it is: the table says what is wrong with it.
-std::string PlainValue(const Setting& setting, const std::string& text);
+// Returns the canonical form of a value: "2s" becomes 2000 milliseconds, "1MiB" 1048576 bytes, and "true" "on".
+// Lower-cases keywords, and removes blanks from addresses. Returns other text unchanged, for Setting::set to validate.
+std::string NormalizeValue(const Setting& setting, const std::string& text);
 
 }  // namespace lockstep::server
 

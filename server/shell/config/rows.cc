@@ -9,14 +9,13 @@
 namespace lockstep::server {
 namespace {
 
-using Values = std::vector<std::string>;
-
-absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
+using ValueList = std::vector<std::string>;
 
 absl::StatusOr<Address> ParseDialed(const std::string& text) {
   absl::StatusOr<Address> address = ParseAddress(text);
   if (address.ok() && address->port == 0) {
-    return Invalid(absl::StrCat("'", text, "' is not a valid member address: its port is 0"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("'", text, "' is not a valid member address: its port is 0"));
   }
   return address;
 }
@@ -24,12 +23,13 @@ absl::StatusOr<Address> ParseDialed(const std::string& text) {
 absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* members) {
   const std::size_t equals = text.find('=');
   if (equals == std::string::npos) {
-    return Invalid(
+    return absl::InvalidArgumentError(
         absl::StrCat("'", text, "' is not a member: expected ID=PEER_ADDRESS[,CLIENT_ADDRESS]"));
   }
   const absl::StatusOr<std::uint64_t> id = ParseNumber(text.substr(0, equals), 1, INT64_MAX);
   if (!id.ok()) {
-    return Invalid(absl::StrCat("in '", text, "': ", std::string(id.status().message())));
+    return absl::InvalidArgumentError(
+        absl::StrCat("in '", text, "': ", std::string(id.status().message())));
   }
   const std::string addresses = text.substr(equals + 1);
   const std::size_t comma = addresses.find(',');
@@ -46,7 +46,7 @@ absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* member
     member.client = *client;
   }
   if (!members->emplace(NodeId{*id}, member).second) {
-    return Invalid(absl::StrCat("node ", *id, " is listed twice"));
+    return absl::InvalidArgumentError(absl::StrCat("node ", *id, " is listed twice"));
   }
   return absl::OkStatus();
 }
@@ -61,7 +61,8 @@ absl::StatusOr<std::uint64_t> ParseNumber(const std::string& text, std::uint64_t
   const char* const last = text.data() + text.size();
   const auto [end, error] = std::from_chars(text.data(), last, number);
   if (error != std::errc() || end != last || number < low || number > high) {
-    return Invalid(absl::StrCat("'", text, "' is not a whole number from ", low, " to ", high));
+    return absl::InvalidArgumentError(
+        absl::StrCat("'", text, "' is not a whole number from ", low, " to ", high));
   }
   return number;
 }
@@ -72,12 +73,12 @@ absl::StatusOr<bool> ParseWord(const std::string& text, const Word& first, const
       return word.meaning;
     }
   }
-  return Invalid(
+  return absl::InvalidArgumentError(
       absl::StrCat("'", text, "' is neither '", first.text, "' nor '", second.text, "'"));
 }
 
-absl::StatusOr<std::size_t> ParsePlace(const std::string& text,
-                                       const std::vector<std::string>& words) {
+absl::StatusOr<std::size_t> ParseWordIndex(const std::string& text,
+                                           const std::vector<std::string>& words) {
   const auto found = std::find(words.begin(), words.end(), text);
   if (found != words.end()) {
     return static_cast<std::size_t>(found - words.begin());
@@ -86,7 +87,7 @@ absl::StatusOr<std::size_t> ParsePlace(const std::string& text,
   for (std::size_t i = 1; i < words.size(); ++i) {
     absl::StrAppend(&list, i + 1 == words.size() ? " and " : ", ", words[i]);
   }
-  return Invalid(absl::StrCat("'", text, "' is not one of ", list));
+  return absl::InvalidArgumentError(absl::StrCat("'", text, "' is not one of ", list));
 }
 
 Setting Text(const char* name, const char* group, const char* value_name,
@@ -97,7 +98,7 @@ Setting Text(const char* name, const char* group, const char* value_name,
           .value_name = value_name,
           .help = help,
           .kind = SettingKind::kText,
-          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             const absl::Status status = check(values.front());
             if (status.ok()) {
               settings->*field = values.front();
@@ -115,7 +116,7 @@ Setting Listen(const char* name, const char* group, const char* unset,
           .value_name = may_be_off ? "HOST:PORT|off" : "HOST:PORT",
           .help = help,
           .kind = SettingKind::kText,
-          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             if (may_be_off && values.front() == "off") {
               settings->*field = std::nullopt;
               return absl::OkStatus();
@@ -139,7 +140,7 @@ Setting Dialed(const char* name, const char* group, std::optional<Address> Setti
           .value_name = "HOST:PORT",
           .help = help,
           .kind = SettingKind::kText,
-          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             const absl::StatusOr<Address> address = ParseDialed(values.front());
             if (!address.ok()) {
               return address.status();
@@ -157,7 +158,7 @@ Setting DialedList(const char* name, const char* group, std::vector<Address> Set
           .value_name = "HOST:PORT",
           .help = help,
           .kind = SettingKind::kList,
-          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             std::vector<Address> addresses;
             for (const std::string& value : values) {
               const absl::StatusOr<Address> address = ParseDialed(value);
@@ -179,7 +180,7 @@ Setting MemberList(const char* name, const char* group, std::map<NodeId, Member>
           .value_name = "ID=PEER_ADDRESS[,CLIENT_ADDRESS]",
           .help = help,
           .kind = SettingKind::kList,
-          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             std::map<NodeId, Member> members;
             for (const std::string& value : values) {
               if (const absl::Status status = AddMember(value, &members); !status.ok()) {

@@ -1,5 +1,4 @@
-// What the rows of the table are made with: each function here makes one row, for a kind of values
-// and a pointer to the field that the setting sets.
+// Factories for the rows of the settings table. Each takes a pointer to the field that the setting sets.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_ROWS_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_ROWS_H_
@@ -21,7 +20,7 @@
 
 namespace lockstep::server {
 
-// The field itself, in Settings or in what the core is told.
+// Returns the field, which is in Settings or in the core's configuration.
 template <class S, class Struct, class Field>
 auto& FieldOf(S& settings, Field Struct::*field) {
   if constexpr (std::is_same_v<Struct, Settings>) {
@@ -31,12 +30,12 @@ auto& FieldOf(S& settings, Field Struct::*field) {
   }
 }
 
-// What people count in, and how many of what the field counts that is.
+// A setting's unit, and its size in the field's own unit.
 struct Unit {
   const char* name;
   std::uint64_t size;
 };
-inline constexpr Unit kMilliseconds{"MILLISECONDS", 1'000'000};  // of a Duration
+inline constexpr Unit kMilliseconds{"MILLISECONDS", 1'000'000};  // for a Duration
 inline constexpr Unit kBytes{"BYTES", 1};
 inline constexpr Unit kMebibytes{"MIB", 1 << 20};
 
@@ -56,7 +55,7 @@ inline std::uint64_t CountOf(NodeId field) { return field.value; }
 absl::StatusOr<std::uint64_t> ParseNumber(const std::string& text, std::uint64_t low,
                                           std::uint64_t high);
 
-// A whole number of `unit` from `low` to `high`. A field that is below stands for "not given".
+// A whole number of `unit` in [low, high]. A field below `low` means "not given".
 template <class Struct, class Field>
 Setting Number(const char* name, const char* group, Unit unit, std::uint64_t low,
                std::uint64_t high, Field Struct::*field, const char* help) {
@@ -79,7 +78,7 @@ Setting Number(const char* name, const char* group, Unit unit, std::uint64_t low
           }};
 }
 
-// The same for what has no unit but what is counted, as --help calls it.
+// A plain count. `counted` is its placeholder in --help.
 template <class Struct, class Field>
 Setting Number(const char* name, const char* group, const char* counted, std::uint64_t low,
                std::uint64_t high, Field Struct::*field, const char* help) {
@@ -114,9 +113,9 @@ Setting Either(const char* name, const char* group, Word first, Word second, boo
           }};
 }
 
-// One of several words, each of which stands for the value of Enum at its place.
-absl::StatusOr<std::size_t> ParsePlace(const std::string& text,
-                                       const std::vector<std::string>& words);
+// Returns the index of `text` in `words`. OneOf() uses the index as the enum's value.
+absl::StatusOr<std::size_t> ParseWordIndex(const std::string& text,
+                                           const std::vector<std::string>& words);
 
 template <class Enum>
 Setting OneOf(const char* name, const char* group, const char* value_name,
@@ -127,11 +126,11 @@ Setting OneOf(const char* name, const char* group, const char* value_name,
           .help = help,
           .kind = SettingKind::kText,
           .set = [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
-            const absl::StatusOr<std::size_t> place = ParsePlace(values.front(), words);
-            if (!place.ok()) {
-              return place.status();
+            const absl::StatusOr<std::size_t> index = ParseWordIndex(values.front(), words);
+            if (!index.ok()) {
+              return index.status();
             }
-            settings->*field = static_cast<Enum>(*place);
+            settings->*field = static_cast<Enum>(*index);
             return absl::OkStatus();
           },
           .show = [=](const Settings& settings) -> std::string {
@@ -139,23 +138,22 @@ Setting OneOf(const char* name, const char* group, const char* value_name,
           }};
 }
 
-// Any text that `check` has nothing against.
+// Any text that `check` accepts.
 Setting Text(const char* name, const char* group, const char* value_name,
              absl::Status (*check)(const std::string& text), std::string Settings::*field,
              const char* help);
 
-// Where to listen. An address that is not set is shown as `unset`; if that is "off", people may say
-// so.
+// A listen address, shown as `unset` if it is not set. If `unset` is "off", that is also a valid value.
 Setting Listen(const char* name, const char* group, const char* unset,
                std::optional<Address> Settings::*field, const char* help);
 
-// Where others dial: port 0 means nothing there.
+// An address to connect to, so port 0 is invalid.
 Setting Dialed(const char* name, const char* group, std::optional<Address> Settings::*field,
                const char* help);
 Setting DialedList(const char* name, const char* group, std::vector<Address> Settings::*field,
                    const char* help);
 
-// Members with their numbers: ID=PEER_ADDRESS[,CLIENT_ADDRESS].
+// A list of ID=PEER_ADDRESS[,CLIENT_ADDRESS].
 Setting MemberList(const char* name, const char* group, std::map<NodeId, Member> Settings::*field,
                    const char* help);
 

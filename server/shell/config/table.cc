@@ -38,8 +38,8 @@ absl::Status CheckDataDir(const std::string& path) {
   return absl::OkStatus();
 }
 
-// What is wrong with it shows when it is used.
-absl::Status TakeAny(const std::string&) { return absl::OkStatus(); }
+// For values that are validated when they are used.
+absl::Status AcceptAny(const std::string&) { return absl::OkStatus(); }
 
 std::vector<Setting> MakeSettings() {
   using S = Settings;
@@ -50,37 +50,37 @@ std::vector<Setting> MakeSettings() {
       Number("node-id", "Node", "ID", 1, INT64_MAX, &S::node_id,
              "ID of this node in the cluster. Required unless the node joins or uses "
              "bootstrap-expect.")
-          .OnceMember(&LapseOfNodeId),
+          .OnceMember(&NodeIdOverride),
       Text("cluster-name", "Node", "NAME", &CheckClusterName, &S::cluster_name,
            "Name of the cluster. Nodes with another name are rejected, and a data directory "
            "belongs to one cluster permanently.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Text("data-dir", "Node", "PATH", &CheckDataDir, &S::data_dir,
            "Path to the data directory, created if absent. Required.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Either("initial-cluster-state", "Node", {"new", false}, {"existing", true}, &S::expects_data,
              "State expected at startup: with 'existing', the node refuses an empty data-dir. Set "
              "it after the first start, because a node that has lost its data must not return "
              "under its old node-id.")
-          .OnceMember(&LapseOfClusterState),
+          .OnceMember(&ClusterStateOverride),
       Either("repair", "Node", kOn, kOff, &S::repair,
              "Automatic repair: a member with corrupt files rejoins under a new ID, moves them "
              "aside and is rebuilt from its peers. With 'off' it refuses to start.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Either("auto-move", "Node", kOn, kOff, &S::auto_move,
              "Start at another peer address than the one in the member list, as a member that has "
              "moved. With 'off' the node refuses, so that a copied or misplaced volume cannot "
              "take a member's place.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Either("allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
              "Bootstrap an empty cluster although backup-dir holds backups, and without asking the "
              "listed nodes first. A running member of the lost cluster still expels the node.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       MemberList("peer", "Node", &S::members,
                  "ID, peer address and client address of a member. Give it once for each member, "
                  "this node included, and the same on all of them. After bootstrap, it only serves "
                  "to find members that have moved. Required with node-id.")
-          .OnceMember(&LapseOfPeers),
+          .OnceMember(&PeersOverride),
 
       DialedList(
           "join", "Joining", &S::join,
@@ -88,46 +88,46 @@ std::vector<Setting> MakeSettings() {
           "Use the peer address if clients and members have different CAs. Replaces node-id and "
           "peer. After the node has joined, it only serves to find members that have moved. With "
           "auto-join: a peer address beyond discover at which to look for the cluster first.")
-          .OnceMember(&LapseOfJoining),
+          .OnceMember(&JoiningOverride),
       Number("bootstrap-expect", "Joining", "MACHINES", 1, raft::kMembersMax, &S::bootstrap_expect,
              "Number of nodes that bootstrap a new cluster together, all started with the same "
              "flags. Exactly one cluster is created, once all are reachable. Replaces node-id, "
              "peer and join; ignored once the node is a member.")
-          .OnceMember(&LapseOfJoining),
+          .OnceMember(&JoiningOverride),
       DialedList("discover", "Joining", &S::discover,
                  "Peer address of a node that takes part in bootstrap-expect; once for each node, "
                  "this one included.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Either("auto-join", "Joining", kOn, kOff, &S::auto_join,
              "Join a cluster that is already bootstrapped, instead of exiting, if the node has "
              "bootstrap-expect and no data. The node replaces the member that has its peer "
              "address, if there is one.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Text("discovery-srv", "Joining", "DOMAIN", &net::CheckDomain, &S::discovery_srv,
            "Domain whose SRV records replace join: _lockstep-client._tcp.DOMAIN and, with peer "
            "TLS, _lockstep-peer._tcp.DOMAIN. With bootstrap-expect, the latter replace discover.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Text("dns-server", "Joining", "IP:PORT", &net::CheckDnsServer, &S::dns_server,
            "DNS server for discovery-srv. Default: the system's.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Either("join-as", "Joining", {"voter", false}, {"learner", true}, &S::join_as_learner,
              "Role after joining. A voter starts as a learner and is promoted once it has caught "
              "up; a learner stays one until 'lockstepctl member promote'.")
-          .OnceMember(&LapseOfJoinAs),
+          .OnceMember(&JoinAsOverride),
       Number("join-replaces", "Joining", "ID", 1, INT64_MAX, &S::join_replaces,
              "ID of the member to replace. It is removed in the same step in which this node "
              "becomes a voter.")
-          .OnceMember(&LapseOfJoinReplaces),
+          .OnceMember(&JoinReplacesOverride),
       Number("join-priority", "Joining", "NUMBER", 0, UINT32_MAX, &S::join_priority,
              "Leadership priority of a joining node. A leader transfers leadership to a voter with "
              "a higher priority.")
-          .OnceMember(&LapseOfJoinPriority),
+          .OnceMember(&JoinPriorityOverride),
       Dialed("advertise-peer", "Joining", &S::advertise_peer,
              "Peer address to advertise to the other members. Default: listen-peer.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
       Dialed("advertise-client", "Joining", &S::advertise_client,
              "Client address to advertise. Default: listen-client.")
-          .OnceMember(&NeverLapses),
+          .OnceMember(&NoOverride),
 
       Listen("listen-peer", "Addresses", kOwnPeer, &S::listen_peer,
              "Address to listen on for peers."),
@@ -136,12 +136,12 @@ std::vector<Setting> MakeSettings() {
       Listen("listen-metrics", "Addresses", "off", &S::listen_metrics,
              "Address to serve Prometheus metrics (/metrics) and health endpoints on, or 'off'."),
 
-      Text("cert-file", "Encryption", "PATH", &TakeAny, &S::cert_file,
+      Text("cert-file", "Encryption", "PATH", &AcceptAny, &S::cert_file,
            "Path to the server certificate chain (PEM) for clients. If set, clients must use TLS. "
            "A renewed file is loaded within seconds."),
-      Text("key-file", "Encryption", "PATH", &TakeAny, &S::key_file,
+      Text("key-file", "Encryption", "PATH", &AcceptAny, &S::key_file,
            "Path to the private key (PEM, without a passphrase) of cert-file."),
-      Text("trusted-ca-file", "Encryption", "PATH", &TakeAny, &S::trusted_ca_file,
+      Text("trusted-ca-file", "Encryption", "PATH", &AcceptAny, &S::trusted_ca_file,
            "Path to the CA bundle (PEM) that verifies client certificates. If set, clients must "
            "present one (mutual TLS)."),
       Either("client-cert-auth", "Encryption", kOn, kOff, &S::client_cert_auth,
@@ -150,12 +150,12 @@ std::vector<Setting> MakeSettings() {
       Either("auto-tls", "Encryption", kOn, kOff, &S::auto_tls,
              "Generate a self-signed certificate for clients, in place of cert-file. This encrypts "
              "but does not authenticate: clients must skip verification."),
-      Text("peer-cert-file", "Encryption", "PATH", &TakeAny, &S::peer_cert_file,
+      Text("peer-cert-file", "Encryption", "PATH", &AcceptAny, &S::peer_cert_file,
            "Path to the certificate (PEM) for incoming and outgoing peer connections. Enables peer "
            "TLS; set it on all members or on none."),
-      Text("peer-key-file", "Encryption", "PATH", &TakeAny, &S::peer_key_file,
+      Text("peer-key-file", "Encryption", "PATH", &AcceptAny, &S::peer_key_file,
            "Path to the private key (PEM, without a passphrase) of peer-cert-file."),
-      Text("peer-trusted-ca-file", "Encryption", "PATH", &TakeAny, &S::peer_trusted_ca_file,
+      Text("peer-trusted-ca-file", "Encryption", "PATH", &AcceptAny, &S::peer_trusted_ca_file,
            "Path to the CA bundle (PEM) that verifies peer certificates. Required with "
            "peer-cert-file."),
       Either("peer-auto-tls", "Encryption", kOn, kOff, &S::peer_auto_tls,
@@ -169,7 +169,7 @@ std::vector<Setting> MakeSettings() {
             &S::tls_version_min, "Minimum TLS version of incoming and outgoing connections."),
       OneOf("tls-max-version", "Encryption", "TLS1.2|TLS1.3", {"TLS1.2", "TLS1.3"},
             &S::tls_version_max, "Maximum TLS version of incoming and outgoing connections."),
-      Text("cipher-suites", "Encryption", "NAME,...", &TakeAny, &S::cipher_suites,
+      Text("cipher-suites", "Encryption", "NAME,...", &AcceptAny, &S::cipher_suites,
            "TLS 1.2 cipher suites, by names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. "
            "Default: all secure ones."),
 
@@ -284,14 +284,14 @@ std::vector<Setting> MakeSettings() {
       Number("watch-progress-ms", "History", kMilliseconds, 100, kYear, &C::watch_progress_interval,
              "Interval of progress notifications on idle watches."),
 
-      Text("auth-token", "Authentication", "KIND", &TakeAny, &S::auth_token,
+      Text("auth-token", "Authentication", "KIND", &AcceptAny, &S::auth_token,
            "Token type: simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]. "
            "Must be the same on all members."),
       Number("auth-token-ttl-ms", "Authentication", kMilliseconds, 1000, 365 * 24 * 3'600'000ULL,
              &S::auth_token_ttl, "Time that a simple token stays valid after its last use."),
       Number("bcrypt-cost", "Authentication", "NUMBER", 4, 31, &S::bcrypt_cost,
              "Cost of new bcrypt password hashes. Each increment doubles the time of a login."),
-      Text("audit-log", "Authentication", "PATH", &TakeAny, &S::audit_log,
+      Text("audit-log", "Authentication", "PATH", &AcceptAny, &S::audit_log,
            "Path to the audit log: one JSON line, with the user, for each change of a key, user or "
            "role."),
 
@@ -340,13 +340,13 @@ const Setting* FindSetting(std::string_view name) {
 
 absl::Status Give(const Setting& setting, const std::vector<std::string>& values,
                   Settings* settings) {
-  std::vector<std::string> plain;
+  std::vector<std::string> normalized;
   for (const std::string& value : values) {
-    plain.push_back(PlainValue(setting, value));
+    normalized.push_back(NormalizeValue(setting, value));
   }
-  const absl::Status status = setting.set(plain, settings);
+  const absl::Status status = setting.set(normalized, settings);
   if (status.ok()) {
-    settings->given[setting.name] = std::move(plain);
+    settings->given[setting.name] = std::move(normalized);
   }
   return status;
 }

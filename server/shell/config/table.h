@@ -1,5 +1,5 @@
-// The table of all settings. Flags, the configuration file, --help and what is said of settings
-// that have lapsed go by its rows; a new setting is a new row.
+// The table of all settings. It drives flags, the configuration file, --help and the warnings about ignored settings.
+// To add a setting, add a row.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_TABLE_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_TABLE_H_
@@ -27,15 +27,14 @@ struct Setting {
   std::string value_name;  // in --help; carries the unit
   std::string help;
   SettingKind kind = SettingKind::kText;
-  // Takes the values as text (exactly one but for kList, which takes at least one). InvalidArgument
-  // says what is wrong with them, without the setting's name.
+  // Parses and stores one value, or one or more for kList. InvalidArgument gives the cause without the setting's name.
   std::function<absl::Status(const std::vector<std::string>& values, Settings* settings)> set;
-  // The value as --help shows it as default; empty for none.
+  // Formats the value, which --help shows as the default; empty for none.
   std::function<std::string(const Settings& settings)> show;
-  LapseRule lapse = nullptr;  // null: it counts at every start
+  OverrideRule lapse = nullptr;  // null: the setting applies at every start
 
-  // The same row with a rule for what becomes of the setting once the node is a member.
-  Setting OnceMember(LapseRule rule) && {
+  // Returns this row with the rule that decides whether a member ignores the setting.
+  Setting OnceMember(OverrideRule rule) && {
     lapse = rule;
     return std::move(*this);
   }
@@ -45,8 +44,7 @@ struct Setting {
 const std::vector<Setting>& AllSettings();
 const Setting* FindSetting(std::string_view name);
 
-// As setting.set(), for values as people write them (server/shell/config/normalize.h), and notes them
-// as given.
+// Normalizes `values` (units, case, blanks), calls setting.set(), and records them in Settings::given.
 absl::Status Give(const Setting& setting, const std::vector<std::string>& values,
                   Settings* settings);
 

@@ -12,31 +12,31 @@
 namespace lockstep::server {
 namespace {
 
-// One host gets so many of the clients' descriptors for each that it must leave to the others.
+// One host may use this many client descriptors for each one that it leaves to other hosts.
 constexpr int kGreedyToOthers = 7;
 
-constexpr std::size_t kDescriptorsOfHttpClient = 3;  // its connection, and the relay
+constexpr std::size_t kDescriptorsPerHttpClient = 3;  // its connection, and the relay
 
-// What a connection can still send once its requests wait.
+// Bounds the bytes that a connection can still send once its requests wait.
 constexpr std::int32_t kClientConnectionWindow = 4 << 20;
 
-// Room for all that our clients send, and for what is a little too large: what is beyond a limit
-// gets an answer that names the limit. What is far too large is not read.
-std::size_t RequestRoom(const Settings& settings) {
+// Covers all that our clients send, with slack, so that a slightly oversized request gets an error that names the
+// limit. A far larger one is not read.
+std::size_t MessageBytesMax(const Settings& settings) {
   return std::max(settings.core.limits.request_bytes_max * 2, net::kRequestBytesMax) + (1 << 20);
 }
 
 // As JSON, a request takes more bytes: a third more for keys and values, and the names of its fields.
 std::size_t JsonBodyBytesMax(const Settings& settings) {
-  return std::min(RequestRoom(settings) * 3 / 2,
+  return std::min(MessageBytesMax(settings) * 3 / 2,
                   settings.core.limits.request_bytes_max * 3 + (2 << 20));
 }
 
-// The `part`-th part of the memory ceiling, but at most `max`.
-std::size_t ShareOfMemory(const Settings& settings, std::size_t part, std::size_t max) {
+// Returns the memory ceiling divided by `divisor`, but at most `max`.
+std::size_t ShareOfMemory(const Settings& settings, std::size_t divisor, std::size_t max) {
   return settings.memory_bytes_max == 0
              ? max
-             : std::min<std::size_t>(settings.memory_bytes_max / part, max);
+             : std::min<std::size_t>(settings.memory_bytes_max / divisor, max);
 }
 
 }  // namespace
@@ -51,11 +51,11 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.silence = settings.client_keepalive_interval;
   options.answer_time = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
-  // Of one host.
+  // Compute how many HTTP clients one host can have.
   const std::uint64_t files =
       std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptFromClients);
   const std::size_t http_clients_max = (files - kKeptFromClients) * kGreedyToOthers /
-                                       (kGreedyToOthers + 1) / kDescriptorsOfHttpClient;
+                                       (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
   HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
                     .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
                     .on_refused = [this] { ++refused_greedy_; }};
@@ -83,7 +83,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
        "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
       &options.methods);
   metrics->AddMethods(options.methods);
-  options.message_bytes_max = RequestRoom(settings);
+  options.message_bytes_max = MessageBytesMax(settings);
   options.served = {
       .calls = settings.queued_requests_max + settings.core.limits.pending_requests_max,
       .bytes = settings.queued_request_bytes_max};
@@ -100,7 +100,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return admits;
   };
   options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
-    // It is another descriptor or two for a client that has one.
+    // The relay needs extra descriptors, so check the reserve again.
     if (LeavesDescriptors(connection, kKeptFromClients)) {
       pages_->Serve(connection, peer, is_encrypted);
     } else {
@@ -116,7 +116,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   if (!settings.listen_metrics) {
     return std::nullopt;
   }
-  // A server of its own: whoever may monitor the node may not use it.
+  // A separate server, so that access to metrics gives no access to the API.
   limits.connections_bytes_max = ShareOfMemory(settings, 16, 256 << 20);
   pages = HttpServer::Start(find_page, {}, limits);
   if (!pages.ok()) {
@@ -155,7 +155,7 @@ void ClientEndpoint::Stop(Duration grace) {
   }
 }
 
-// What these still serve ends by tasks for the port, which has no thread for them any more.
+// Remaining HTTP requests post their cleanup to the port, whose thread has already stopped.
 void ClientEndpoint::StopHttp() {
   pages_.reset();
   metrics_listeners_.Stop();

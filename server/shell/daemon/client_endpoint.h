@@ -29,14 +29,14 @@ class ClientEndpoint {
   // `options` has the TLS settings. `services` must outlive the endpoint.
   std::optional<StartFailure> Start(const Settings& settings, rpc::PortOptions options,
                                     Services* services, Metrics* metrics, const Pages& find_page);
-  // Accepts no more connections. With a timeout, asks clients to turn to other nodes while this one can still respond.
+  // Stops accepting connections. With a timeout, also sends clients GOAWAY while the node can still respond.
   void Drain(Duration timeout);
   // Waits up to `grace` for the calls in flight.
   void Stop(Duration grace);
   // The last step: `find_page` is not called after it.
   void StopHttp();
 
-  // REQUIRES: it serves.
+  // REQUIRES: Start() has succeeded.
   rpc::Port& port() { return *port_; }
   std::uint64_t refused_connections() const {
     return refused_greedy_ + client_listeners_.refused();

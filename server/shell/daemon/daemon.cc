@@ -53,57 +53,56 @@ namespace {
 
 constexpr char kEtcd[] = "etcd";
 
-// What ends the wait of the main thread.
+// The events that make the main thread stop the node.
 struct Signal {
   int number = 0;
 };
 struct DiskFailed {
   bool is_corruption = false;
 };
-struct Expelled {
+struct Removed {
   std::string why;
 };
 struct Diverged {
   std::string why;
 };
-using Ending = std::variant<Signal, DiskFailed, Expelled, Diverged>;
+using StopReason = std::variant<Signal, DiskFailed, Removed, Diverged>;
 
-// What the disk may take on top of the shutdown's own time before the process ends anyway.
+// Extra time for the disk after the shutdown timeout, before the process exits anyway.
 constexpr Duration kShutdownGrace = Seconds(5);
 
-// How long the end of the process waits for who reads its last lines.
-constexpr Duration kLastLinesWithin = Seconds(1);
+// How long an exit waits for the readers of the last output.
+constexpr Duration kFlushTimeout = Seconds(1);
 
-// How often a node that starts looks whether the cluster knows where clients reach it.
-constexpr std::chrono::milliseconds kLookEvery(20);
+// How often a starting node checks whether its client address is in the member list.
+constexpr std::chrono::milliseconds kPublishPollInterval(20);
 
-// What the process writes once it runs. Never destroyed: threads use it until the process ends.
+// The process's output streams. Never destroyed: threads use them until the process exits.
 struct Output {
   LineWriter standard{STDOUT_FILENO};
   LineWriter error{STDERR_FILENO};
   std::vector<std::unique_ptr<LineWriter>> files;
-  std::vector<LineWriter*> log = {&error};  // all that get the lines of the log
+  std::vector<LineWriter*> log = {&error};  // the log's destinations
 
   void Flush() {
-    error.Flush(kLastLinesWithin);
-    standard.Flush(kLastLinesWithin);
+    error.Flush(kFlushTimeout);
+    standard.Flush(kFlushTimeout);
     for (const std::unique_ptr<LineWriter>& file : files) {
-      file->Flush(kLastLinesWithin);
+      file->Flush(kFlushTimeout);
     }
   }
 };
 
 int Code(ExitCode code) { return static_cast<int>(code); }
 
-// The process is over, whatever its destructors would still do: detached threads may
-// run. Nobody who does not read can keep it.
-[[noreturn]] void End(int code, Output* output) {
+// Exits without running destructors, since detached threads may still run. A stalled reader cannot block it.
+[[noreturn]] void Exit(int code, Output* output) {
   output->Flush();
   std::_Exit(code);
 }
 
-// The same, but whoever waits for the process is told that the signal has ended it.
-[[noreturn]] void EndBySignal(int number, Output* output) {
+// Like Exit(), but the parent sees the process as killed by the signal.
+[[noreturn]] void ExitBySignal(int number, Output* output) {
   output->Flush();
   std::signal(number, SIG_DFL);
   sigset_t signals;
@@ -114,7 +113,7 @@ int Code(ExitCode code) { return static_cast<int>(code); }
   std::_Exit(128 + number);
 }
 
-// Where the log goes. Returns what is wrong with it; empty if nothing is.
+// Opens the log's destinations. Returns an error message, or "" on success.
 std::string OpenLog(const std::vector<std::string>& names, Output* output) {
   output->log.clear();
   for (const std::string& name : names) {
@@ -146,9 +145,9 @@ sigset_t BlockSignals() {
   return signals;
 }
 
-// SIGTERM or SIGINT. The log is on standard error and needs no reopening, and a session that ends
-// must not take its node along: other signals are told, and nothing else.
-int WaitForEnd(const sigset_t& signals, NodeLog* log) {
+// Waits for SIGTERM or SIGINT. Other signals are only logged: the log needs no reopening, and a closed terminal must
+// not stop the node.
+int WaitForStopSignal(const sigset_t& signals, NodeLog* log) {
   while (true) {
     int number = 0;
     sigwait(&signals, &number);
@@ -159,13 +158,13 @@ int WaitForEnd(const sigset_t& signals, NodeLog* log) {
   }
 }
 
-// The first signal asks for a clean shutdown, a second one ends the process at once.
-void WaitForSignals(const sigset_t& signals, Mailbox<Ending>* endings, NodeLog* log,
+// The first signal requests a graceful shutdown, and the second exits immediately.
+void WaitForSignals(const sigset_t& signals, Mailbox<StopReason>* stop_reasons, NodeLog* log,
                     Output* output) {
-  endings->Put(Signal{WaitForEnd(signals, log)});
-  const int second = WaitForEnd(signals, log);
+  stop_reasons->Put(Signal{WaitForStopSignal(signals, log)});
+  const int second = WaitForStopSignal(signals, log);
   log->Write(LogLevel::kWarning, "forced-exit", {Field("signal", strsignal(second))});
-  End(Code(ExitCode::kForced), output);
+  Exit(Code(ExitCode::kForced), output);
 }
 
 std::string DescribeReady(const Settings& settings, const Node::Addresses& addresses) {
@@ -174,12 +173,12 @@ std::string DescribeReady(const Settings& settings, const Node::Addresses& addre
                       ", metrics ", addresses.metrics ? addresses.metrics->ToString() : "off");
 }
 
-// Ends the process if a stop takes longer than it should: a supervisor waits for it.
+// Exits if the shutdown takes longer than `limit`, because a supervisor is waiting.
 void StartWatchdog(Duration limit, NodeLog* log, Output* output) {
   std::thread([limit, log, output] {
     std::this_thread::sleep_for(std::chrono::nanoseconds(limit.ns));
     log->Write(LogLevel::kError, "shutdown-hangs", {Field("after_ms", limit)});
-    End(Code(ExitCode::kFailure), output);
+    Exit(Code(ExitCode::kFailure), output);
   }).detach();
 }
 
@@ -201,13 +200,12 @@ void LogFlags(const StartedAsEtcd& etcd, NodeLog* log) {
   }
 }
 
-// Who has waited for etcd to be ready finds a cluster that answers, and the member in its list. False if
-// the process is to end first.
-bool AwaitPublished(const Node& node, const Mailbox<Ending>& endings) {
-  while (endings.size() == 0 && !node.IsPublished()) {
-    std::this_thread::sleep_for(kLookEvery);
+// For etcd, "ready" means that the cluster responds and lists this member. Returns false if a stop comes first.
+bool AwaitPublished(const Node& node, const Mailbox<StopReason>& stop_reasons) {
+  while (stop_reasons.size() == 0 && !node.IsPublished()) {
+    std::this_thread::sleep_for(kPublishPollInterval);
   }
-  return endings.size() == 0;
+  return stop_reasons.size() == 0;
 }
 
 void ReportReady(const Settings& settings, const Node::Addresses& addresses, NodeLog* log,
@@ -225,8 +223,9 @@ void ReportReady(const Settings& settings, const Node::Addresses& addresses, Nod
   NotifySupervisor("READY=1");
 }
 
-// `ended_by` becomes the signal that has asked for the end, if it was one.
-int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* output, int* ended_by) {
+// Returns the exit code. Sets `stop_signal` if a signal caused the stop.
+int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Output* output,
+        int* stop_signal) {
   if (settings.memory_bytes_max == 0) {
     settings.memory_bytes_max = MemoryLimit();
   }
@@ -243,10 +242,12 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   SystemLauncher launcher(
       log,
       {.on_disk_failure =
-           [endings](bool is_corruption) { endings->Put(DiskFailed{is_corruption}); },
-       .on_expelled = [endings](std::string why) { endings->Put(Expelled{std::move(why)}); },
-       .on_diverged = [endings](std::string why) { endings->Put(Diverged{std::move(why)}); }},
-      [endings] { return endings->size() > 0; });
+           [stop_reasons](bool is_corruption) { stop_reasons->Put(DiskFailed{is_corruption}); },
+       .on_expelled =
+           [stop_reasons](std::string why) { stop_reasons->Put(Removed{std::move(why)}); },
+       .on_diverged =
+           [stop_reasons](std::string why) { stop_reasons->Put(Diverged{std::move(why)}); }},
+      [stop_reasons] { return stop_reasons->size() > 0; });
   const auto started = StartMember(launcher, &settings);
   if (std::holds_alternative<std::monostate>(started)) {
     log->Write(LogLevel::kInfo, "stopped", {Field("reason", "before the node had joined")});
@@ -266,12 +267,12 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
                                           : "serving-client-traffic-insecurely",
                {Field("traffic", "grpc+http"), Field("address", addresses.client.ToString())});
   }
-  if (!settings.etcd || AwaitPublished(*node, *endings)) {
+  if (!settings.etcd || AwaitPublished(*node, *stop_reasons)) {
     ReportReady(settings, addresses, log, output);
   }
 
-  std::vector<Ending> received;
-  endings->TakeAll(std::nullopt, &received);
+  std::vector<StopReason> received;
+  stop_reasons->TakeAll(std::nullopt, &received);
   NotifySupervisor("STOPPING=1");
   StartWatchdog(settings.shutdown_timeout + kShutdownGrace, log, output);
   if (const auto* failed = std::get_if<DiskFailed>(&received.front())) {
@@ -291,31 +292,31 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);
   }
-  const auto* expelled = std::get_if<Expelled>(&received.front());
-  if (expelled != nullptr) {
+  const auto* removed = std::get_if<Removed>(&received.front());
+  if (removed != nullptr) {
     if (const absl::Status status = RecordExpulsion(SystemFileSystem(), settings); !status.ok()) {
       log->Write(LogLevel::kError, "divergence-not-noted",
                  {Field("error", std::string(status.message()))});
     }
-    // The event was logged; this is for who started the node by hand.
-    output->error.Put("lockstepd: " + DescribeExpulsion(settings, expelled->why));
+    // The event is already logged; this line is for an operator at the terminal.
+    output->error.Put("lockstepd: " + DescribeExpulsion(settings, removed->why));
   }
   if (const auto* signal = std::get_if<Signal>(&received.front())) {
-    *ended_by = signal->number;
+    *stop_signal = signal->number;
   }
   const Instant begin = Driver::Now();
   log->Write(
       LogLevel::kInfo, "shutting-down",
-      {expelled != nullptr ? Field("reason", expelled->why)
-                           : Field("signal", strsignal(std::get<Signal>(received.front()).number)),
+      {removed != nullptr ? Field("reason", removed->why)
+                          : Field("signal", strsignal(std::get<Signal>(received.front()).number)),
        Field("at_most_ms", settings.shutdown_timeout)});
   const bool clean = node->Stop(settings.shutdown_timeout);
   log->Write(clean ? LogLevel::kInfo : LogLevel::kWarning, "stopped",
              {Field("clean", clean ? "yes" : "no"), Field("took_ms", Driver::Now() - begin)});
-  return Code(expelled != nullptr ? ExitCode::kExpelled : ExitCode::kOk);
+  return Code(removed != nullptr ? ExitCode::kExpelled : ExitCode::kOk);
 }
 
-std::vector<std::string> Environment() {
+std::vector<std::string> EnvironmentVariables() {
   std::vector<std::string> variables;
   for (char** variable = environ; *variable != nullptr; ++variable) {
     variables.emplace_back(*variable);
@@ -323,17 +324,17 @@ std::vector<std::string> Environment() {
   return variables;
 }
 
-// A program that is called etcd is etcd, and so is one that is told so by its first argument.
+// Uses etcd's flags if the program's name or its first argument is "etcd".
 absl::StatusOr<Invocation> ReadCommandLine(const std::string& program,
                                            std::vector<std::string> arguments) {
-  const bool is_told = !arguments.empty() && arguments.front() == kEtcd;
-  if (!is_told && std::filesystem::path(program).filename() != kEtcd) {
+  const bool has_subcommand = !arguments.empty() && arguments.front() == kEtcd;
+  if (!has_subcommand && std::filesystem::path(program).filename() != kEtcd) {
     return ParseCommandLine(arguments);
   }
-  if (is_told) {
+  if (has_subcommand) {
     arguments.erase(arguments.begin());
   }
-  return etcd::ParseCommandLine(arguments, Environment());
+  return etcd::ParseCommandLine(arguments, EnvironmentVariables());
 }
 
 }  // namespace
@@ -365,10 +366,10 @@ int RunDaemon(int argc, char** argv, const StateMachineType* state_machine) {
   }
   invocation->settings.core.state_machine = state_machine;
   const Settings& settings = invocation->settings;
-  // Data is not for everybody on the machine; what its group may is the operator's business.
+  // Deny other users access to the data. Group permissions are left to the operator.
   umask(umask(0) | 0007);
   const sigset_t signals = BlockSignals();
-  // Never destroyed, either.
+  // Never destroyed.
   auto* const output = new Output();
   if (settings.etcd) {
     if (const std::string failure = OpenLog(settings.etcd->log_outputs, output); !failure.empty()) {
@@ -378,22 +379,22 @@ int RunDaemon(int argc, char** argv, const StateMachineType* state_machine) {
   }
   auto* const log = new NodeLog(settings.node_id, settings.log_level, settings.log_format,
                                 [output](const std::string& line) {
-                                  bool is_taken = true;
+                                  bool is_queued = true;
                                   for (LineWriter* const writer : output->log) {
-                                    is_taken = writer->Put(line) && is_taken;
+                                    is_queued = writer->Put(line) && is_queued;
                                   }
-                                  return is_taken;
+                                  return is_queued;
                                 });
   // protobuf would block on standard error to report malformed requests, whose clients get an error.
   google::protobuf::SetLogHandler(nullptr);
-  auto* const endings = new Mailbox<Ending>();
-  std::thread([=] { WaitForSignals(signals, endings, log, output); }).detach();
-  int ended_by = 0;
-  const int code = Run(settings, log, endings, output, &ended_by);
-  if (settings.etcd && ended_by != 0) {
-    EndBySignal(ended_by, output);
+  auto* const stop_reasons = new Mailbox<StopReason>();
+  std::thread([=] { WaitForSignals(signals, stop_reasons, log, output); }).detach();
+  int stop_signal = 0;
+  const int code = Run(settings, log, stop_reasons, output, &stop_signal);
+  if (settings.etcd && stop_signal != 0) {
+    ExitBySignal(stop_signal, output);
   }
-  End(code, output);
+  Exit(code, output);
 }
 
 }  // namespace lockstep::server

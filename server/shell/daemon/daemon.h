@@ -1,4 +1,4 @@
-// The life of a node's process: flags, signals, the log and the exit code.
+// The main function of a node's process: flags, signals, the log and the exit code.
 
 #ifndef LOCKSTEP_SERVER_SHELL_DAEMON_DAEMON_H_
 #define LOCKSTEP_SERVER_SHELL_DAEMON_DAEMON_H_

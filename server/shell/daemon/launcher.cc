@@ -16,9 +16,9 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::uint64_t kKeptDescriptors = 64;  // for all but connections
+constexpr std::uint64_t kReservedDescriptors = 64;  // not available to connections
 
-StartFailure CannotListen(const char* setting, const absl::Status& why) {
+StartFailure ListenFailure(const char* setting, const absl::Status& why) {
   return {ExitCode::kAddressInUse, absl::StrCat(setting, ": ", why.message())};
 }
 
@@ -45,7 +45,7 @@ class SystemPorts final : public BootstrapPorts {
           std::tuple("listen-client", settings.client_address(), &client_listener_)}) {
       absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(address);
       if (!bound.ok()) {
-        return CannotListen(setting, bound.status());
+        return ListenFailure(setting, bound.status());
       }
       *listener = *std::move(bound);
     }
@@ -58,7 +58,7 @@ class SystemPorts final : public BootstrapPorts {
     rpc::PortOptions peers;
     rpc::PortOptions clients;
     clients.anonymous.requires_credentials = [] { return true; };  // it serves only health checks
-    certificates_->Secure(&clients, &peers);
+    certificates_->ConfigureTls(&clients, &peers);
     peers.methods = std::move(peer_methods);
     peer_port_ = std::make_unique<rpc::Port>(std::move(peers));
     health_.AddTo(&clients.methods);
@@ -67,9 +67,9 @@ class SystemPorts final : public BootstrapPorts {
          {std::tuple("listen-peer", peer_listener_.get(), peer_port_.get()),
           std::tuple("listen-client", client_listener_.get(), client_port_.get())}) {
       if (const absl::Status started = listener->Start(
-              kKeptDescriptors, [port = port](int connection) { port->Serve(connection); });
+              kReservedDescriptors, [port = port](int connection) { port->Serve(connection); });
           !started.ok()) {
-        return CannotListen(setting, started);
+        return ListenFailure(setting, started);
       }
     }
     return std::nullopt;

@@ -17,8 +17,7 @@
 
 namespace lockstep::server {
 
-// File descriptors that a port leaves to those below it, and the last to the node's own files: what
-// keeps the cluster together goes before what monitors it, and both before clients.
+// The file descriptors that each port leaves free. The priority is: the node's files, peers, monitors, clients.
 inline constexpr std::uint64_t kKeptFromClients = 96;
 inline constexpr std::uint64_t kKeptFromMonitors = 64;
 inline constexpr std::uint64_t kKeptFromPeers = 32;
@@ -37,7 +36,7 @@ class Listeners {
       const std::function<void(int connection, bool is_plaintext)>& serve);
   void Stop();
 
-  // Connections that were refused for want of descriptors, also after Stop().
+  // Returns the total of connections refused for lack of descriptors. Also valid after Stop().
   std::uint64_t refused() const;
   StartFailure CannotListen(const absl::Status& why) const;
 

@@ -26,10 +26,10 @@
 namespace lockstep::server {
 namespace {
 
-// How long a port waits for calls in flight once the driver has responded to all.
+// How long a port waits for calls in flight after the driver has responded to all requests.
 constexpr Duration kServerGrace = Seconds(1);
 
-constexpr Duration kPortsAskedEvery = Seconds(5);
+constexpr Duration kPortProbeInterval = Seconds(5);
 
 using Failure = std::optional<StartFailure>;
 
@@ -77,12 +77,12 @@ class Node::Impl {
       ports.push_back({"listen-client", addresses_.client});
     }
     port_watch_ = std::make_unique<PortWatch>(
-        ports, kPortsAskedEvery, [this](const PortWatch::Port& port, bool answered) {
+        ports, kPortProbeInterval, [this](const PortWatch::Port& port, bool has_responded) {
           log_.Write(LogLevel::kError, "port-silent",
                      {Field("setting", port.setting), Field("address", port.address.ToString())});
-          if (answered) {
+          if (has_responded) {
             HandOverLeadership(runtime_->context(), log_,
-                               kPortsAskedEvery);  // clients may reach another one
+                               kPortProbeInterval);  // clients may reach another node
           }
         });
     return std::nullopt;
@@ -114,8 +114,7 @@ class Node::Impl {
       HandOverLeadership(runtime_->context(), log_, timeout / 2);
     }
     clients_->Drain(std::min(timeout, kServerGrace));
-    // The ports go on meanwhile: members must hear from this node, and clients that have not left are
-    // told that it is shutting down.
+    // The ports keep running meanwhile: Raft traffic must continue, and remaining clients get a shutdown error.
     const bool clean = runtime_->Stop(timeout);
     services_->ReplicaStopped();
     peers_->Refuse();
@@ -142,8 +141,7 @@ class Node::Impl {
     return absl::OkStatus();
   }
 
-  // Before anything else is touched: of two nodes that were started by mistake, the second ends
-  // here.
+  // Runs before the data is opened, so that a second node started by mistake fails here.
   Failure BindAll() {
     if (Failure failure = peer_listeners_.Bind(&addresses_.peer, settings_.peer_urls)) {
       return failure;
@@ -169,7 +167,7 @@ class Node::Impl {
                         {Field("connections", connections)});
     };
     peers.anonymous = clients.anonymous;
-    certificates_->Secure(&clients, &peers);
+    certificates_->ConfigureTls(&clients, &peers);
     peers_ = std::make_unique<PeerEndpoint>(runtime_.get(), std::move(peers), &peer_listeners_);
     clients_ = std::make_unique<ClientEndpoint>(&client_listeners_, &metrics_listeners_);
     if (Failure failure = peers_->Listen()) {
@@ -231,7 +229,7 @@ class Node::Impl {
   std::unique_ptr<Certificates> certificates_;
   std::unique_ptr<AuthCrypto> crypto_;
 
-  // Each uses those before it. The first four are there together, or not at all.
+  // Each depends on those before it. The first four are either all set or all null.
   std::unique_ptr<ReplicaRuntime> runtime_;
   std::unique_ptr<Services> services_;
   std::unique_ptr<PeerEndpoint> peers_;

@@ -8,7 +8,7 @@
 namespace lockstep::server {
 namespace {
 
-// Health checks of load balancers ask for it.
+// Load balancers use /version as a health check.
 std::optional<Page> FindPeerPage(const std::string& target) {
   return target.substr(0, target.find('?')) == "/version" ? std::optional(VersionPage())
                                                           : std::nullopt;
@@ -23,9 +23,9 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
           [runtime](std::vector<raft::Message> messages) {
             runtime->driver().Receive(std::move(messages), Driver::Execution::kMayRunInline);
           },
-          [runtime](const net::PeerAddress& peer, bool here) {
-            runtime->context().directory->SetPresent(peer, here);
-            if (here) {
+          [runtime](const net::PeerAddress& peer, bool is_connected) {
+            runtime->context().directory->SetPresent(peer, is_connected);
+            if (is_connected) {
               runtime->transport().PeerAppeared(peer.id);
             }
           },

@@ -17,7 +17,7 @@ namespace lockstep::server {
 
 class PeerEndpoint {
  public:
-  // `options` has the TLS settings and the methods beside Raft's. All else must outlive the endpoint.
+  // `options` has the TLS settings and the non-Raft methods. `runtime` and `listeners` must outlive the endpoint.
   PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Listeners* listeners);
   ~PeerEndpoint() { listeners_.Stop(); }
   PeerEndpoint(const PeerEndpoint&) = delete;

@@ -37,7 +37,7 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
       Replica::Start(config, std::move(stored), Random(net::SystemEnvironment().RandomNumber()),
                      Driver::Now(), &error);
   if (!replica) {
-    // Each of the files may be whole by itself, and one of them older than it was.
+    // Each file may be intact while one of them has been rolled back.
     return StartFailure{ExitCode::kDataFolder, absl::StrCat(settings.data_dir, ": ", error), true};
   }
   log.SetContext(term, Role::kFollower);
@@ -45,11 +45,11 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
             {Field("log_entries", entries), Field("keys", replica->machine().key_count()),
              Field("applied_index", applied), Field("took_ms", Driver::Now() - begin)});
   if (resumes) {
-    for (const IgnoredSetting& lapsed :
+    for (const IgnoredSetting& ignored :
          FindIgnoredSettings(settings, replica->GetStatus(Driver::Now()).membership.membership)) {
       log.Write(LogLevel::kWarning, "setting-without-effect",
-                {Field("setting", lapsed.setting), Field("counts", lapsed.counts),
-                 Field("change", lapsed.change)});
+                {Field("setting", ignored.setting), Field("counts", ignored.counts),
+                 Field("change", ignored.change)});
     }
   }
 
@@ -93,7 +93,7 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .thresholds = {.watch_fragment_bytes =
                          settings_.core.limits.request_bytes_max + kRequestOverheadBytes,
                      .streamed_range_bytes = settings_.core.exclusive_read_bytes,
-                     // The other processors are left to the data.
+                     // Leave half of the cores to other work.
                      .password_tasks = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 8U)},
       .environment = &net::SystemEnvironment(),
       .files = &SystemFileSystem(),

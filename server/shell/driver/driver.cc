@@ -16,11 +16,11 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// More inputs are worth waking the core thread for: their bringer can fetch the next ones meanwhile.
-constexpr std::size_t kInputsOfStandInMax = 32;
+// A larger batch is worth waking the core thread, since the producer can read the next one meanwhile.
+constexpr std::size_t kInlineInputsMax = 32;
 
-// While requests wait for capacity, which clients free by taking responses.
-constexpr Duration kTakenPollInterval = Milliseconds(1);
+// Applies while requests wait for capacity, which clients free by reading responses.
+constexpr Duration kCapacityPollInterval = Milliseconds(1);
 
 constexpr Duration kSampleInterval = Milliseconds(50);
 
@@ -64,7 +64,7 @@ Instant Driver::Now() {
 
 Driver::Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* disk,
                PeerSender* sender, DriverObserver* observer)
-    : ReplicaLoop(std::move(replica), limits, &net::SystemEnvironment(), kTakenPollInterval),
+    : ReplicaLoop(std::move(replica), limits, &net::SystemEnvironment(), kCapacityPollInterval),
       queued_peer_bytes_max_(limits.queued_peer_bytes_max),
       disk_(disk),
       sender_(sender),
@@ -90,10 +90,10 @@ Driver::~Driver() {
   }
 }
 
-void Driver::Enqueue(std::vector<ClientRequest> requests, Execution caller) {
+void Driver::Enqueue(std::vector<ClientRequest> requests, Execution execution) {
   std::vector<Input> inputs(std::make_move_iterator(requests.begin()),
                             std::make_move_iterator(requests.end()));
-  if (!Deliver(&inputs, caller)) {
+  if (!Deliver(&inputs, execution)) {
     for (Input& input : inputs) {
       Reject(input);
     }
@@ -107,24 +107,24 @@ void Driver::Enqueue(Control control) {
   }
 }
 
-bool Driver::Deliver(std::vector<Input>* inputs, Execution caller) {
-  if (caller != Execution::kMayRunInline || inputs->size() > kInputsOfStandInMax ||
+bool Driver::Deliver(std::vector<Input>* inputs, Execution execution) {
+  if (execution != Execution::kMayRunInline || inputs->size() > kInlineInputsMax ||
       !inbox_.TryRunInline()) {
     return inbox_.PutAll(inputs);
   }
   HandleBatch(std::exchange(*inputs, {}));
-  // Only the core thread itself sees whether a stop has come to its end.
+  // While draining, wake the core thread: only it checks whether the drain is complete.
   inbox_.EndInline(ToTimePoint(is_draining() ? Instant() : deadline()));
   return true;
 }
 
-void Driver::Receive(std::vector<raft::Message> messages, Execution caller) {
+void Driver::Receive(std::vector<raft::Message> messages, Execution execution) {
   std::vector<Input> inputs;
   inputs.reserve(messages.size());
   for (raft::Message& message : messages) {
     const std::size_t bytes = PayloadBytes(message);
     const std::size_t before = queued_peer_bytes_.fetch_add(bytes);
-    // One message is always let in, however large: it must be able to arrive.
+    // An empty queue admits a message of any size, or a large one could never arrive.
     if (before == 0 || before + bytes <= queued_peer_bytes_max_) {
       inputs.emplace_back(std::in_place_type<ReplicaInput>, std::move(message));
     } else {
@@ -132,7 +132,7 @@ void Driver::Receive(std::vector<raft::Message> messages, Execution caller) {
       peer_dropped_.fetch_add(1);
     }
   }
-  if (inputs.empty() || Deliver(&inputs, caller)) {
+  if (inputs.empty() || Deliver(&inputs, execution)) {
     return;
   }
   queued_peer_bytes_.fetch_sub(PeerBytes(inputs));
@@ -267,7 +267,7 @@ void Driver::RunLog() {
 // The state thread.
 
 void Driver::RunState() {
-  // The log's syncs have the same disk.
+  // Bulk writes must not stall the log's syncs on the same disk.
   const WriteBackOfThread write_back;
   std::vector<storage::StateJob> jobs;
   while (state_queue_.TakeAll(std::nullopt, &jobs)) {
@@ -308,14 +308,14 @@ void Driver::ObserveState(const storage::StateJob& job, const storage::StateResu
 
 // The load threads.
 
-// They take turns, a few jobs each: to wake one costs as much as a load from the page cache.
+// Distributes small batches round-robin: waking a thread costs as much as a load from the page cache.
 void Driver::LoadValues(std::vector<ValuesWanted> wanted) {
-  constexpr std::size_t kJobsAtOnce = 8;
+  constexpr std::size_t kJobsPerBatch = 8;
   std::vector<ValuesWanted> jobs;
   for (ValuesWanted& job : wanted) {
     const bool is_last = &job == &wanted.back();
     jobs.push_back(std::move(job));
-    if (jobs.size() == kJobsAtOnce || is_last) {
+    if (jobs.size() == kJobsPerBatch || is_last) {
       load_queues_[next_loader_++ % load_queues_.size()].PutAll(&jobs);
       jobs.clear();
     }
@@ -324,7 +324,7 @@ void Driver::LoadValues(std::vector<ValuesWanted> wanted) {
 
 void Driver::RunLoads(std::size_t loader) {
   // To wake the core thread costs about as much as one load of a small value.
-  constexpr std::size_t kRowsAtOnce = 32;
+  constexpr std::size_t kRowsPerBatch = 32;
   std::vector<ValuesWanted> jobs;
   std::vector<Input> results;
   while (load_queues_[loader].TakeAll(std::nullopt, &jobs) && !abandoned_) {
@@ -338,7 +338,7 @@ void Driver::RunLoads(std::size_t loader) {
         return;
       }
       results.emplace_back(*std::move(loaded));
-      if (rows >= kRowsAtOnce || is_last) {
+      if (rows >= kRowsPerBatch || is_last) {
         inbox_.PutAll(&results);
         results.clear();
         rows = 0;

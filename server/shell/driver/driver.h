@@ -1,22 +1,20 @@
-// The production driver: carries a Replica's effects out on real threads, real disks and the real
-// clock, and decides nothing. Without gRPC, so that all of its threads can run under
-// ThreadSanitizer.
+// The production driver: carries out a Replica's effects on real threads, disks and the real clock, and decides
+// nothing. It does not use gRPC, so that all of its threads can run under ThreadSanitizer.
 //
-//   any thread ──▶ inbox ──▶ core thread (owns the Replica) ──┬──▶ log thread: commits groups
+//   any thread ──▶ inbox ──▶ core thread (owns the Replica) ──┬──▶ log thread: group commit
 //                    ▲                                        ├──▶ state thread: checkpoints,
-//                    │                                        │    parts of snapshots
+//                    │                                        │    snapshot chunks
 //                    │                                        ├──▶ load thread: values
 //                    │                                        ├──▶ clients' callbacks, which
-//                    │                                        │    hand the answers on
+//                    │                                        │    queue the responses
 //                    │                                        └──▶ PeerSender: messages
 //                    └──── "write 17 is durable" ◀── log, state and load thread
 //
-// A checkpoint has its own thread and its own file, so that it never stands in the way of a commit.
-// The log thread takes all writes that wait and makes one transaction of them.
+// Checkpoints have their own thread and file, so they never delay a commit. The log thread persists all pending writes
+// together (group commit).
 //
-// To wake a thread costs more than a few inputs do. So while the core thread sleeps, a thread that
-// brings a few may stand in for it (Mailbox::TryRunInline()). "On the core thread" includes such a thread:
-// there is never more than one at a time.
+// Waking a thread costs more than handling a few inputs. So while the core thread sleeps, a producer may handle its
+// inputs inline (Mailbox::TryRunInline()). "On the core thread" includes such a producer: only one runs at a time.
 
 #ifndef LOCKSTEP_SERVER_SHELL_DRIVER_DRIVER_H_
 #define LOCKSTEP_SERVER_SHELL_DRIVER_DRIVER_H_
@@ -40,49 +38,49 @@
 
 namespace lockstep::server {
 
-// The way to the other members.
+// Sends Raft messages to the other members.
 class PeerSender {
  public:
   virtual ~PeerSender() = default;
-  // Called on the core thread. Must not block; may drop what it has no room for.
+  // Called on the core thread. Must not block; may drop messages if its queue is full.
   virtual void Send(std::vector<raft::Message> messages) = 0;
-  // Called on the core thread, before the messages of that moment: whom to talk to from now on.
+  // Called on the core thread when the membership changes, before the messages of the same effects are sent.
   virtual void SetMembership(const raft::Membership& membership) = 0;
 };
 
-// Hears what the driver and its replica do, for logs and metrics. Must not block.
+// Receives the events of the driver and its replica, for logs and metrics. Must not block.
 class DriverObserver {
  public:
   virtual ~DriverObserver() = default;
-  // On the core thread, after the effects that held the events; `status` is of then.
+  // Called on the core thread, after the effects that contained the events, with the status at that time.
   virtual void OnEvents(const std::vector<Event>& events, const Status& status) = 0;
-  // On the core thread, with ReplicaConfig::audits.
+  // Called on the core thread if ReplicaConfig::audits is set.
   virtual void OnAudit(const std::vector<kv::AuditRecord>& /*records*/) {}
-  // On the core thread, while it is busy, some twenty times a second.
+  // Called on the core thread about twenty times a second while it is busy.
   virtual void OnSample(const Status& status) = 0;
-  // On the log thread: one transaction with so many writes and entries is durable.
+  // Called on the log thread once a group of writes is durable.
   virtual void OnLogSync(Duration took, std::size_t writes, std::size_t entries) = 0;
-  // On the state thread.
+  // Called on the state thread.
   virtual void OnCheckpoint(Duration took) = 0;
-  virtual void OnInstallation(Duration took) = 0;  // of a snapshot, when its last part is here
-  virtual void OnPartStored(Duration took, std::size_t bytes) = 0;  // any other part
+  virtual void OnInstallation(Duration took) = 0;                   // a snapshot's last chunk
+  virtual void OnPartStored(Duration took, std::size_t bytes) = 0;  // any other chunk
   virtual void OnPartRead(Duration took, std::size_t bytes) = 0;
-  // On the thread where the disk failed. The node takes nothing any more; its owner must end it.
+  // Called on the thread that saw the error. The driver accepts no more input; its owner must stop it.
   virtual void OnDiskFailure(const absl::Status& status) = 0;
-  // On the core thread: this node is no member any more. It goes on as a follower that nobody
-  // hears; its owner must stop it.
+  // Called on the core thread when this node was removed from the cluster. It continues as an ignored follower; its
+  // owner must stop it.
   virtual void OnExpelled(const std::string& why) = 0;
-  // On the core thread: the replica's data is not that of the others. It does nothing any more; its
-  // owner must stop it, and not start it again with these files.
+  // Called on the core thread when the replica's data differs from its peers'. The replica halts; its owner must stop
+  // it, and never restart it with these files.
   virtual void OnDiverged(const std::string& why) = 0;
 };
 
 struct QueueLengths : AdmissionCounts {
   std::size_t inbox = 0;           // inputs for the core thread
-  std::size_t peer_bytes = 0;      // in those of them that are peers' messages
-  std::size_t log_writes = 0;      // waiting for log.db
-  std::size_t state_jobs = 0;      // waiting for state.db
-  std::uint64_t peer_dropped = 0;  // messages, ever, because too many bytes were queued
+  std::size_t peer_bytes = 0;      // the size of the peer messages among them
+  std::size_t log_writes = 0;      // queued for the log thread
+  std::size_t state_jobs = 0;      // queued for the state thread
+  std::uint64_t peer_dropped = 0;  // total messages dropped because the queue was full
 };
 
 class Driver final : public ReplicaLoop {
@@ -90,39 +88,36 @@ class Driver final : public ReplicaLoop {
   // The clock of all Instants here: CLOCK_MONOTONIC.
   static Instant Now();
 
-  // Starts the threads. `replica` was started at a Now(); `disk`, `sender` and `observer` must
-  // outlive the driver.
+  // Starts the threads. `replica` must use the clock of Now(). `disk`, `sender` and `observer` must outlive the driver.
   Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* disk, PeerSender* sender,
          DriverObserver* observer);
   // Stops without waiting for anything but the threads' current work, unless Stop() was called.
   ~Driver() override;
 
-  // Hands in messages of other members, in one step, but for those for which too much is queued: they
-  // are dropped. Any thread.
-  void Receive(std::vector<raft::Message> messages, Execution caller = Execution::kEnqueueOnly);
+  // Delivers peer messages as one batch, dropping those beyond queued_peer_bytes_max. Thread-safe.
+  void Receive(std::vector<raft::Message> messages, Execution execution = Execution::kEnqueueOnly);
 
-  // Messages to `peer` were dropped, or the connection that carried them has ended. Any thread.
+  // Reports that messages to `peer` were dropped, or that their connection broke. Thread-safe.
   void MessagesLost(NodeId peer);
-  // Any thread.
+  // Thread-safe.
   void ConnectionRefused(NodeId peer);
 
   void PollDiskSpace() override;
 
   QueueLengths queues() const;
 
-  // A clean stop: refuses new requests, answers those under way, writes a checkpoint of all that
-  // is applied, and ends the threads. Requests that are still unanswered after half of `timeout`
-  // are answered "unknown" in the end, and a checkpoint that is not stored by `timeout` is left to
-  // the next start. True if everything was done. What the disk is busy with is waited for in any
-  // case. Once; not on the driver's threads.
+  // Stops gracefully: refuses new requests, completes those in flight, checkpoints the applied state, and joins the
+  // threads. Requests still in flight after half of `timeout` finally get the outcome "unknown". A checkpoint that is
+  // not stored by `timeout` is left to the next start. Always waits for disk operations in progress. Returns whether
+  // everything was completed. Call it once, and not on the driver's threads.
   bool Stop(Duration timeout);
   // replica() may be called once Stop() has returned.
 
  private:
-  void Enqueue(std::vector<ClientRequest> requests, Execution caller) override;
+  void Enqueue(std::vector<ClientRequest> requests, Execution execution) override;
   void Enqueue(Control control) override;
-  // Handles the inputs, or queues them. False, and they are left as they were, if the inbox is closed.
-  bool Deliver(std::vector<Input>* inputs, Execution caller);
+  // Handles the inputs inline, or queues them. Returns false, leaving them intact, if the inbox is closed.
+  bool Deliver(std::vector<Input>* inputs, Execution execution);
 
   // The core thread.
   void RunCore();
@@ -151,7 +146,7 @@ class Driver final : public ReplicaLoop {
 
   Instant last_sample_;  // owned by the core thread
 
-  std::atomic<bool> abandoned_ = false;  // leave what is queued for the disk
+  std::atomic<bool> abandoned_ = false;  // skip the queued disk jobs
   std::atomic<bool> failed_ = false;
   std::atomic<std::size_t> queued_peer_bytes_ = 0;
   std::atomic<std::uint64_t> peer_dropped_ = 0;

@@ -26,29 +26,29 @@ namespace {
 using absl::StatusCode;
 using google::protobuf::util::TypeResolver;
 
-constexpr char kTypes[] = "type.googleapis.com";
+constexpr char kTypeUrlPrefix[] = "type.googleapis.com";
 
 // Messages that a client may send to a stream in one body.
 constexpr std::size_t kMessagesMax = 1'000;
-// What is so large takes long to translate. No small one should wait for it.
-constexpr std::size_t kLarge = HttpResponse::kSmallBodyBytes;
-// So does a small body with many values, and a burst of a stream's requests.
+// Larger bodies are translated on the slow thread, so that they do not delay small ones.
+constexpr std::size_t kLargeBodyBytes = HttpResponse::kSmallBodyBytes;
+// So are a small body with many values, and a burst of a stream's requests.
 constexpr std::ptrdiff_t kInlineValuesMax = 2'048;
 constexpr std::size_t kInlineStreamBytesMax = 2 << 10;
-// What a message counts for in a Budget, beyond its bytes. It covers a small response.
+// The overhead that a Budget charges per message. It covers a small response.
 constexpr std::size_t kMessageBytes = 256;
-// A call that counts for less is small. A stream that has reached it is not read until its client has taken the
+// A call that is charged less is small. A stream that reaches this charge is not read until its client has read the
 // responses.
 constexpr std::size_t kSmallCallBytes = 16 << 10;
-// Of a parser's error, which may quote the body.
+// Limits the parser's error text, which may quote the body.
 constexpr std::size_t kReasonBytesMax = 200;
 
-struct PathOfMethod {
+struct MethodPath {
   std::string_view path;    // after "/v3"
-  std::string_view method;  // of gRPC
+  std::string_view method;  // the gRPC path
 };
 
-constexpr PathOfMethod kPaths[] = {
+constexpr MethodPath kPaths[] = {
     {"/kv/range", "/etcdserverpb.KV/Range"},
     {"/kv/put", "/etcdserverpb.KV/Put"},
     {"/kv/deleterange", "/etcdserverpb.KV/DeleteRange"},
@@ -102,7 +102,7 @@ constexpr PathOfMethod kPaths[] = {
     {"/election/resign", "/v3electionpb.Election/Resign"},
 };
 
-// "/kv/range" of "/v3/kv/range"; empty if `path` is none of the API.
+// Returns "/kv/range" for "/v3/kv/range", or "" for a path outside the API.
 std::string_view WithoutPrefix(std::string_view path) {
   for (const std::string_view prefix : {"/v3", "/v3beta"}) {
     if (path.substr(0, prefix.size()) == prefix && path.substr(prefix.size(), 1) == "/") {
@@ -150,14 +150,14 @@ HttpStatus HttpStatusOf(StatusCode code) {
 }
 
 // Older clients look for the text under "error".
-HttpResponse::Part ErrorPart(const rpc::Status& error) {
+HttpResponse::Part ErrorChunk(const rpc::Status& error) {
   const std::string text = JsonString(error.text);
   return {.text = absl::StrCat("{\"error\":", text, ",\"code\":", static_cast<int>(error.code),
                                ",\"message\":", text, "}"),
           .code = HttpStatusOf(error.code).code};
 }
 
-// The last line of an answer in parts. Each of etcd's versions has some of these names.
+// Returns the last line of a failed stream. Each etcd version uses some of these fields.
 HttpResponse::Part ErrorLine(const rpc::Status& error) {
   const auto [http_code, http_name] = HttpStatusOf(error.code);
   const int code = static_cast<int>(error.code);
@@ -169,24 +169,24 @@ HttpResponse::Part ErrorLine(const rpc::Status& error) {
 }
 
 HttpResponse::Part TooManyRequests() {
-  return ErrorPart(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
+  return ErrorChunk(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
 }
 
-class ErrorAnswer final : public HttpResponse {
+class ErrorResponse final : public HttpResponse {
  public:
-  explicit ErrorAnswer(const absl::Status& error) : error_(ToStatus(error)) {}
-  std::optional<Part> Next() override { return ErrorPart(error_); }
+  explicit ErrorResponse(const absl::Status& error) : error_(ToStatus(error)) {}
+  std::optional<Part> Next() override { return ErrorChunk(error_); }
 
  private:
   const rpc::Status error_;
 };
 
-// The first `max` of the JSON values that stand in `body` one after the other. What has no end is the last one.
+// Splits `body` into at most `max` concatenated JSON values. An unterminated remainder becomes the last value.
 std::vector<std::string_view> SplitValues(std::string_view body, std::size_t max) {
   std::vector<std::string_view> values;
   std::size_t begin = std::string_view::npos;
   std::size_t depth = 0;
-  bool in_text = false;
+  bool in_string = false;
   for (std::size_t i = 0; i < body.size() && values.size() < max; ++i) {
     const char next = body[i];
     if (begin == std::string_view::npos) {
@@ -195,11 +195,11 @@ std::vector<std::string_view> SplitValues(std::string_view body, std::size_t max
       }
       begin = i;
     }
-    if (in_text) {
+    if (in_string) {
       i += next == '\\' ? 1 : 0;
-      in_text = next != '"';
+      in_string = next != '"';
     } else if (next == '"') {
-      in_text = true;
+      in_string = true;
     } else if (next == '{' || next == '[') {
       ++depth;
     } else if ((next == '}' || next == ']') && depth > 0 && --depth == 0) {
@@ -263,7 +263,7 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
   const auto read = google::protobuf::util::JsonToBinaryString(
       types, type, {json.data(), json.size()}, &message, options);
   if (!read.ok()) {
-    // What follows the first line shows the place.
+    // Keep only the first line; the others show the position.
     const std::string_view why(read.message().data(),
                                std::min<std::size_t>(read.message().size(), kReasonBytesMax));
     return absl::InvalidArgumentError(
@@ -291,7 +291,7 @@ class Gateway::Budget {
   const std::size_t bytes_max_;
 };
 
-// What the methods have said, on its way to the HTTP server's thread. Thread-safe.
+// Carries one call's responses to the HTTP server's thread. Thread-safe.
 class Gateway::Outbox {
  public:
   Outbox(std::function<void()> wake, std::shared_ptr<Budget> budget)
@@ -319,10 +319,10 @@ class Gateway::Outbox {
     return charged_;
   }
 
-  // That wait for the thread for long work. Later ones must follow them there, to stay in order.
+  // Bodies queued for the slow thread. Later ones must follow them there, to stay in order.
   std::atomic<int> queued_bodies = 0;
 
-  // Nobody takes what comes from now on.
+  // Discards all further output.
   void Close() {
     const std::lock_guard<std::mutex> lock(mutex_);
     wake_ = nullptr;
@@ -339,17 +339,17 @@ class Gateway::Outbox {
     }
   }
 
-  // What was translated elsewhere.
-  void PutPart(HttpResponse::Part part) {
+  // Queues output that is already JSON.
+  void PutChunk(HttpResponse::Part chunk) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
-      part_ = std::move(part);
+      chunk_ = std::move(chunk);
       wake_();
     }
   }
-  std::optional<HttpResponse::Part> TakePart() {
+  std::optional<HttpResponse::Part> TakeChunk() {
     const std::lock_guard<std::mutex> lock(mutex_);
-    return std::exchange(part_, std::nullopt);
+    return std::exchange(chunk_, std::nullopt);
   }
 
   void PutCall(std::unique_ptr<rpc::Call> call) {
@@ -360,7 +360,7 @@ class Gateway::Outbox {
       wake_();
     }
   }
-  // Null: it is under way.
+  // Returns null while the call is in flight.
   std::unique_ptr<rpc::Call> TakeCall() {
     const std::lock_guard<std::mutex> lock(mutex_);
     return std::move(call_);
@@ -370,7 +370,7 @@ class Gateway::Outbox {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
       bytes_ += message.size();
-      lacks_room_ = lacks_room_ || bytes_ > rpc::Client::kWritableBelowBytes;
+      awaits_writable_ = awaits_writable_ || bytes_ > rpc::Client::kWritableBelowBytes;
       messages_.push_back(std::move(message));
       wake_();
     }
@@ -390,7 +390,7 @@ class Gateway::Outbox {
   struct Taken {
     std::optional<std::string> message;
     std::optional<rpc::Status> end;  // if there is no message left
-    bool makes_room = false;         // which the exchange waits for
+    bool became_writable = false;    // the stream's handler needs OnWritable()
   };
   Taken Take() {
     const std::lock_guard<std::mutex> lock(mutex_);
@@ -401,8 +401,8 @@ class Gateway::Outbox {
     messages_.pop_front();
     bytes_ -= taken.message->size();
     RefundLocked(messages_.empty() ? charged_ : 0);
-    taken.makes_room =
-        bytes_ <= rpc::Client::kWritableBelowBytes && std::exchange(lacks_room_, false);
+    taken.became_writable =
+        bytes_ <= rpc::Client::kWritableBelowBytes && std::exchange(awaits_writable_, false);
     return taken;
   }
 
@@ -416,31 +416,32 @@ class Gateway::Outbox {
   mutable std::mutex mutex_;
   std::function<void()> wake_;  // guarded by mutex_, as all below
   std::size_t charged_ = 0;
-  std::optional<HttpResponse::Part> part_;
+  std::optional<HttpResponse::Part> chunk_;
   std::unique_ptr<rpc::Call> call_;
   std::deque<std::string> messages_;
-  std::size_t bytes_ = 0;  // of them
-  bool lacks_room_ = false;
+  std::size_t bytes_ = 0;  // the size of messages_
+  bool awaits_writable_ = false;
   std::optional<rpc::Status> end_;
 };
 
-// A unary call.
-class Gateway::UnaryAnswer final : public HttpResponse {
+class Gateway::UnaryResponse final : public HttpResponse {
  public:
-  UnaryAnswer(Gateway* gateway, const Route* route, HttpRequest request, std::function<void()> wake)
+  UnaryResponse(Gateway* gateway, const Route* route, HttpRequest request,
+                std::function<void()> wake)
       : gateway_(*gateway),
         route_(*route),
         outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
     std::string body = std::exchange(request.body, {});
-    gateway_.Read(route_, std::move(body), outbox_,
-                  [gateway, method = route_.method, outbox = outbox_,
-                   head = std::move(request)](Messages requests) {
-                    gateway->run_([method, outbox, head, message = std::move(requests.front())] {
-                      Begin(*method, head, message, outbox);
-                    });
-                  });
+    gateway_.ParseBody(
+        route_, std::move(body), outbox_,
+        [gateway, method = route_.method, outbox = outbox_,
+         head = std::move(request)](Messages requests) {
+          gateway->run_([method, outbox, head, message = std::move(requests.front())] {
+            Begin(*method, head, message, outbox);
+          });
+        });
   }
-  ~UnaryAnswer() override { outbox_->Close(); }
+  ~UnaryResponse() override { outbox_->Close(); }
 
   std::optional<Part> Next() override {
     if (std::unique_ptr<rpc::Call> call = outbox_->TakeCall()) {
@@ -452,19 +453,19 @@ class Gateway::UnaryAnswer final : public HttpResponse {
       if (!is_large) {
         return translate();
       }
-      gateway_.long_work_.Put([outbox = outbox_, translate] { outbox->PutPart(translate()); });
+      gateway_.slow_work_.Put([outbox = outbox_, translate] { outbox->PutChunk(translate()); });
     }
-    return outbox_->TakePart();
+    return outbox_->TakeChunk();
   }
   bool blocks_others() const override { return served_ != nullptr && served_->blocks_others(); }
 
  private:
-  // Takes one call back, and is gone then.
-  class Taker final : public rpc::CallReturn {
+  // Receives one completed call, and deletes itself.
+  class OneShotReturn final : public rpc::CallReturn {
    public:
-    explicit Taker(std::shared_ptr<Outbox> outbox) : outbox_(std::move(outbox)) {}
+    explicit OneShotReturn(std::shared_ptr<Outbox> outbox) : outbox_(std::move(outbox)) {}
     void Return(std::unique_ptr<rpc::Call> call) override {
-      const std::unique_ptr<Taker> self(this);
+      const std::unique_ptr<OneShotReturn> self(this);
       outbox_->PutCall(std::move(call));
     }
 
@@ -483,7 +484,7 @@ class Gateway::UnaryAnswer final : public HttpResponse {
     for (const auto& [name, value] : head.metadata) {
       call->metadata.Take(name, value);
     }
-    call->origin.to = new Taker(outbox);
+    call->origin.to = new OneShotReturn(outbox);
     call->counted.emplace(method.counts);
     method.serve(std::move(call));
   }
@@ -491,28 +492,28 @@ class Gateway::UnaryAnswer final : public HttpResponse {
   static Part Translate(TypeResolver* types, const Route& route, rpc::Call& call) {
     call.Complete();
     if (!call.status.ok()) {
-      return ErrorPart(call.status);
+      return ErrorChunk(call.status);
     }
     const std::string message = std::exchange(call.message, {});
     const std::unique_ptr<rpc::MessageTail> tail = std::move(call.tail);
     absl::StatusOr<std::string> json = WriteJson(
         types, route.response, std::string_view(message).substr(rpc::Prefix::kBytes), tail.get());
-    return json.ok() ? Part{.text = *std::move(json)} : ErrorPart(ToStatus(json.status()));
+    return json.ok() ? Part{.text = *std::move(json)} : ErrorChunk(ToStatus(json.status()));
   }
 
   Gateway& gateway_;
   const Route& route_;
   const std::shared_ptr<Outbox> outbox_;
-  std::shared_ptr<rpc::Call> served_;  // with what it holds until the client has its answer
+  std::shared_ptr<rpc::Call> served_;  // holds its resources until the response is sent
 };
 
-// The port's side of a call with streams of messages. Belongs to the port's thread.
+// The gRPC side of a streaming call. Belongs to the port's thread.
 class Gateway::Stream final : public rpc::Client {
  public:
-  Stream(Gateway* gateway, std::uint64_t number, std::shared_ptr<Outbox> outbox,
+  Stream(Gateway* gateway, std::uint64_t stream_id, std::shared_ptr<Outbox> outbox,
          HttpMetadata metadata)
       : gateway_(*gateway),
-        number_(number),
+        stream_id_(stream_id),
         outbox_(std::move(outbox)),
         metadata_(std::move(metadata)) {}
 
@@ -567,8 +568,9 @@ class Gateway::Stream final : public rpc::Client {
     }
     counted_->End(status);
     outbox_->PutEnd(std::move(status));
-    // The exchange has called this, and cannot end before it returns.
-    gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
+    // Deferred, because the caller is the exchange that this destroys.
+    gateway_.run_(
+        [gateway = &gateway_, stream_id = stream_id_] { gateway->streams_.erase(stream_id); });
   }
   std::size_t waiting_bytes() const override { return outbox_->bytes(); }
 
@@ -576,71 +578,73 @@ class Gateway::Stream final : public rpc::Client {
 
  private:
   Gateway& gateway_;
-  const std::uint64_t number_;
+  const std::uint64_t stream_id_;
   const std::shared_ptr<Outbox> outbox_;
   const HttpMetadata metadata_;
   bool has_ended_ = false;
   std::optional<rpc::CountedCall> counted_;
-  std::unique_ptr<rpc::Exchange> exchange_;  // ends before what it calls
+  std::unique_ptr<rpc::Exchange> exchange_;  // last, so that it is destroyed first
 };
 
-// The client's side of it: a line for each message, or the only one as it is.
-class Gateway::StreamAnswer final : public HttpResponse {
+// The HTTP side of a streaming call: one JSON line per message, or plain JSON for a single response.
+class Gateway::StreamResponse final : public HttpResponse {
  public:
-  StreamAnswer(Gateway* gateway, const Route* route, HttpRequest request,
-               std::function<void()> wake)
+  StreamResponse(Gateway* gateway, const Route* route, HttpRequest request,
+                 std::function<void()> wake)
       : gateway_(*gateway),
         route_(*route),
-        number_(++gateway->last_stream_),
-        is_endless_(route->is_endless || request.has_more),
+        stream_id_(++gateway->last_stream_),
+        is_long_lived_(route->is_long_lived || request.has_more),
         outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
-    gateway_.open_watches_ += is_endless_ ? 1 : 0;
+    gateway_.open_watches_ += is_long_lived_ ? 1 : 0;
     std::string body = std::exchange(request.body, {});
-    gateway_.Read(
+    gateway_.ParseBody(
         route_, std::move(body), outbox_,
-        [gateway, method = route_.method, number = number_, outbox = outbox_,
+        [gateway, method = route_.method, stream_id = stream_id_, outbox = outbox_,
          head = std::move(request)](Messages requests) {
-          gateway->run_([gateway, method, number, outbox, head, requests = std::move(requests)] {
-            gateway->Begin(*method, number, outbox, head, requests);
+          gateway->run_([gateway, method, stream_id, outbox, head, requests = std::move(requests)] {
+            gateway->Begin(*method, stream_id, outbox, head, requests);
           });
         });
   }
 
-  ~StreamAnswer() override {
-    gateway_.open_watches_ -= is_endless_ ? 1 : 0;
+  ~StreamResponse() override {
+    gateway_.open_watches_ -= is_long_lived_ ? 1 : 0;
     outbox_->Close();
-    gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
+    gateway_.run_(
+        [gateway = &gateway_, stream_id = stream_id_] { gateway->streams_.erase(stream_id); });
   }
 
   void Send(std::string body) override {
-    if (!route_.takes_many) {
+    if (!route_.client_streaming) {
       return;
     }
-    gateway_.Read(route_, std::move(body), outbox_,
-                  [gateway = &gateway_, number = number_](Messages requests) {
-                    gateway->run_([gateway, number, requests = std::move(requests)] {
-                      if (const auto found = gateway->streams_.find(number);
-                          found != gateway->streams_.end()) {
-                        found->second->Receive(requests, /*has_more=*/true);
-                      }
-                    });
-                  });
+    gateway_.ParseBody(route_, std::move(body), outbox_,
+                       [gateway = &gateway_, stream_id = stream_id_](Messages requests) {
+                         gateway->run_([gateway, stream_id, requests = std::move(requests)] {
+                           if (const auto found = gateway->streams_.find(stream_id);
+                               found != gateway->streams_.end()) {
+                             found->second->Receive(requests, /*has_more=*/true);
+                           }
+                         });
+                       });
   }
 
   std::optional<Part> Next() override {
-    if (std::optional<Part> part = outbox_->TakePart()) {
+    if (std::optional<Part> chunk = outbox_->TakeChunk()) {
       is_translating_ = false;
-      return part;
+      return chunk;
     }
     if (is_translating_) {
       return std::nullopt;
     }
     Outbox::Taken taken = outbox_->Take();
-    if (taken.makes_room) {
-      gateway_.run_([gateway = &gateway_, number = number_] { gateway->TellRoom(number); });
+    if (taken.became_writable) {
+      gateway_.run_(
+          [gateway = &gateway_, stream_id = stream_id_] { gateway->NotifyWritable(stream_id); });
     }
     if (taken.message) {
-      const bool is_large = taken.message->size() >= kLarge;
+      const bool is_large = taken.message->size() >= kLargeBodyBytes;
       const auto translate = [types = gateway_.types_.get(), &route = route_,
                               message = *std::move(taken.message)] {
         return Translate(types, route, message);
@@ -649,16 +653,16 @@ class Gateway::StreamAnswer final : public HttpResponse {
         return translate();
       }
       is_translating_ = true;
-      gateway_.long_work_.Put([outbox = outbox_, translate] { outbox->PutPart(translate()); });
+      gateway_.slow_work_.Put([outbox = outbox_, translate] { outbox->PutChunk(translate()); });
       return std::nullopt;
     }
     if (!taken.end) {
       return std::nullopt;
     }
     if (taken.end->ok()) {
-      return Part{.text = "", .is_streamed = route_.gives_many};
+      return Part{.text = "", .is_streamed = route_.server_streaming};
     }
-    return route_.gives_many ? ErrorLine(*taken.end) : ErrorPart(*taken.end);
+    return route_.server_streaming ? ErrorLine(*taken.end) : ErrorChunk(*taken.end);
   }
   bool ends_with_client() const override { return true; }
   bool takes_more() const override {
@@ -668,8 +672,8 @@ class Gateway::StreamAnswer final : public HttpResponse {
  private:
   static Part Translate(TypeResolver* types, const Route& route, const std::string& message) {
     const absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
-    if (!route.gives_many) {
-      return json.ok() ? Part{.text = *json} : ErrorPart(ToStatus(json.status()));
+    if (!route.server_streaming) {
+      return json.ok() ? Part{.text = *json} : ErrorChunk(ToStatus(json.status()));
     }
     return json.ok() ? Part{.text = absl::StrCat("{\"result\":", *json, "}\n"),
                             .is_last = false,
@@ -679,10 +683,10 @@ class Gateway::StreamAnswer final : public HttpResponse {
 
   Gateway& gateway_;
   const Route& route_;
-  const std::uint64_t number_;
-  const bool is_endless_;
+  const std::uint64_t stream_id_;
+  const bool is_long_lived_;
   const std::shared_ptr<Outbox> outbox_;
-  bool is_translating_ = false;  // a message, whose line comes as a part
+  bool is_translating_ = false;  // the slow thread is translating the next message
 };
 
 Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
@@ -690,14 +694,14 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
     : methods_(methods),
       run_(std::move(run)),
       types_(google::protobuf::util::NewTypeResolverForDescriptorPool(
-          kTypes, google::protobuf::DescriptorPool::generated_pool())),
+          kTypeUrlPrefix, google::protobuf::DescriptorPool::generated_pool())),
       watches_max_(watches_max) {
   const auto type = [](const google::protobuf::Descriptor* message) {
-    return absl::StrCat(kTypes, "/", message->full_name());
+    return absl::StrCat(kTypeUrlPrefix, "/", message->full_name());
   };
   // A stream may never respond, and must not use up the budget of the other calls.
-  const auto of_calls = std::make_shared<Budget>(pending_bytes_max);
-  const auto of_streams = std::make_shared<Budget>(pending_bytes_max);
+  const auto call_budget = std::make_shared<Budget>(pending_bytes_max);
+  const auto stream_budget = std::make_shared<Budget>(pending_bytes_max);
   for (const auto& [path, name] : kPaths) {
     Route& route = routes_[std::string(path)];
     route.name = name;
@@ -710,16 +714,16 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
       route.method = &found->second;
       route.request = type(described->input_type());
       route.response = type(described->output_type());
-      route.takes_many = described->client_streaming();
-      route.gives_many = described->server_streaming();
-      route.is_endless = path == "/watch" || path == "/election/observe";
-      route.budget = route.takes_many ? of_streams : of_calls;
+      route.client_streaming = described->client_streaming();
+      route.server_streaming = described->server_streaming();
+      route.is_long_lived = path == "/watch" || path == "/election/observe";
+      route.budget = route.client_streaming ? stream_budget : call_budget;
     }
   }
-  long_thread_ = std::thread([this] {
+  slow_thread_ = std::thread([this] {
     pthread_setname_np(pthread_self(), "json-long");
     std::vector<std::function<void()>> tasks;
-    while (long_work_.TakeAll(std::nullopt, &tasks)) {
+    while (slow_work_.TakeAll(std::nullopt, &tasks)) {
       for (std::function<void()>& task : tasks) {
         std::exchange(task, nullptr)();  // frees its body, which no longer counts in a budget
       }
@@ -729,8 +733,8 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
 }
 
 Gateway::~Gateway() {
-  long_work_.Close();
-  long_thread_.join();
+  slow_work_.Close();
+  slow_thread_.join();
 }
 
 bool Gateway::Serves(const std::string& path) { return !WithoutPrefix(path).empty(); }
@@ -746,7 +750,7 @@ HttpApi Gateway::Api(std::size_t body_bytes_max) {
 
 std::unique_ptr<HttpResponse> Gateway::Serve(HttpRequest request, std::function<void()> wake) {
   const auto fail = [](StatusCode code, std::string_view text) {
-    return std::make_unique<ErrorAnswer>(absl::Status(code, {text.data(), text.size()}));
+    return std::make_unique<ErrorResponse>(absl::Status(code, {text.data(), text.size()}));
   };
   const auto found = routes_.find(WithoutPrefix(request.path));
   if (found == routes_.end()) {
@@ -763,46 +767,46 @@ std::unique_ptr<HttpResponse> Gateway::Serve(HttpRequest request, std::function<
                              route.name.substr(1, slash - 1)));
   }
   if (!request.received.ok()) {
-    return std::make_unique<ErrorAnswer>(request.received);
+    return std::make_unique<ErrorResponse>(request.received);
   }
   if (route.method->open == nullptr) {
-    return std::make_unique<UnaryAnswer>(this, &route, std::move(request), std::move(wake));
+    return std::make_unique<UnaryResponse>(this, &route, std::move(request), std::move(wake));
   }
-  request.has_more = request.has_more && route.takes_many;
-  if ((route.is_endless || request.has_more) && open_watches_ >= watches_max_) {
-    return std::make_unique<ErrorAnswer>(Error(
+  request.has_more = request.has_more && route.client_streaming;
+  if ((route.is_long_lived || request.has_more) && open_watches_ >= watches_max_) {
+    return std::make_unique<ErrorResponse>(Error(
         StatusCode::kResourceExhausted,
         "too many watches over HTTP: raise open-files-max and memory-bytes-max, or use gRPC"));
   }
-  return std::make_unique<StreamAnswer>(this, &route, std::move(request), std::move(wake));
+  return std::make_unique<StreamResponse>(this, &route, std::move(request), std::move(wake));
 }
 
-void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
-                   std::function<void(Messages)> done) {
-  const bool is_large = body.size() >= kLarge;
+void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
+                        std::function<void(Messages)> done) {
+  const bool is_large = body.size() >= kLargeBodyBytes;
   const std::size_t count =
-      route.takes_many && !is_large ? SplitValues(body, kMessagesMax).size() : 1;
+      route.client_streaming && !is_large ? SplitValues(body, kMessagesMax).size() : 1;
   const std::size_t charged = count * kMessageBytes + body.size();
   if (!outbox->Charge(charged)) {
-    outbox->PutPart(TooManyRequests());
+    outbox->PutChunk(TooManyRequests());
     return;
   }
   const bool takes_long = is_large || outbox->queued_bodies > 0 ||
-                          (route.takes_many && outbox->charged() > kInlineStreamBytesMax) ||
+                          (route.client_streaming && outbox->charged() > kInlineStreamBytesMax) ||
                           std::count_if(body.begin(), body.end(), [](char c) {
                             return c == ',' || c == '{';
                           }) > kInlineValuesMax;
   auto read = [types = types_.get(), &route, charged, body = std::move(body), outbox,
                done = std::move(done)] {
     std::vector<std::string_view> values =
-        SplitValues(body, route.takes_many ? kMessagesMax + 1 : 1);
-    if (!route.takes_many) {
-      // No body is a message without fields, and what follows the first one is nobody's.
+        SplitValues(body, route.client_streaming ? kMessagesMax + 1 : 1);
+    if (!route.client_streaming) {
+      // An empty body means an empty message. Values after the first are ignored.
       values.resize(1, "{}");
     }
     if (values.size() > kMessagesMax) {
       outbox->Refund(charged);
-      outbox->PutPart(TooManyRequests());
+      outbox->PutChunk(TooManyRequests());
       return;
     }
     Messages messages;
@@ -811,7 +815,7 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
       absl::StatusOr<std::string> message = ReadJson(types, route.request, value);
       if (!message.ok()) {
         outbox->Refund(charged);
-        outbox->PutPart(ErrorPart(ToStatus(message.status())));
+        outbox->PutChunk(ErrorChunk(ToStatus(message.status())));
         return;
       }
       bytes += kMessageBytes + message->size();
@@ -820,14 +824,14 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
     if (bytes <= charged) {
       outbox->Refund(charged - bytes);
     } else if (!outbox->Charge(bytes - charged)) {
-      outbox->PutPart(TooManyRequests());
+      outbox->PutChunk(TooManyRequests());
       return;
     }
     done(std::move(messages));
   };
   if (takes_long) {
     ++outbox->queued_bodies;
-    long_work_.Put([read = std::move(read), outbox = std::move(outbox)] {
+    slow_work_.Put([read = std::move(read), outbox = std::move(outbox)] {
       read();
       --outbox->queued_bodies;
       outbox->Wake();
@@ -841,7 +845,7 @@ void Gateway::Begin(const rpc::Method& method, std::uint64_t stream,
                     const std::shared_ptr<Outbox>& outbox, const HttpRequest& head,
                     const Messages& requests) {
   if (outbox->is_closed()) {
-    return;  // what ends the stream may have come before
+    return;  // the task that erases the stream may already have run
   }
   Stream& opened =
       *streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, head.metadata))
@@ -860,7 +864,7 @@ void Gateway::ExpireStreams() {
   }
   const Instant now = Driver::Now();
   next_expiry_ = Instant::Never();
-  for (const auto& [number, stream] : streams_) {
+  for (const auto& [stream_id, stream] : streams_) {
     if (stream->deadline <= now) {
       stream->Expire();
     } else {
@@ -869,7 +873,7 @@ void Gateway::ExpireStreams() {
   }
 }
 
-void Gateway::TellRoom(std::uint64_t stream) {
+void Gateway::NotifyWritable(std::uint64_t stream) {
   if (const auto found = streams_.find(stream); found != streams_.end()) {
     found->second->OnWritable();
   }

@@ -1,6 +1,5 @@
-// etcd's API as JSON over HTTP: POST /v3/kv/range with {"key":"Zm9v"}. Each path stands for a method
-// that is also served over gRPC, and calls it. Numbers of 64 bits are texts in JSON, and bytes are in
-// base64.
+// etcd's API as JSON over HTTP: POST /v3/kv/range with {"key":"Zm9v"}. Each path maps to a gRPC method. In JSON, 64-bit
+// integers are strings, and bytes are base64.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_
@@ -27,23 +26,22 @@ namespace lockstep::server::etcd {
 
 class Gateway {
  public:
-  // Calls those of `methods` that are etcd's. They belong to the thread on which `run` calls tasks, and
-  // what they refer to must outlive the gateway.
-  // At most `watches_max` watches, observers and bidirectional WebSockets are open at a time: they must leave
-  // connections to others.
-  // Large requests are refused while `pending_bytes_max` of requests await their responses, and small ones at
-  // twice as much. Requests of bidirectional streams have such a budget of their own.
+  // Serves the etcd methods among `methods`, calling them through `run` on the port's thread. Their services must
+  // outlive the gateway.
+  // At most `watches_max` watches, observers and bidirectional WebSockets may be open, to leave connections to others.
+  // Large requests are refused while `pending_bytes_max` of requests await their responses, and small ones at twice as
+  // much. Requests of bidirectional streams have a separate budget of that size.
   Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
           std::size_t pending_bytes_max = 16 << 20);
-  // REQUIRES: the HTTP server that had Api() is gone, and `run` calls no more tasks.
+  // REQUIRES: the HTTP server that used Api() is destroyed, and `run` runs no more tasks.
   ~Gateway();
 
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
 
-  // Whether `path` is below /v3/ or /v3beta/, which are the API's.
+  // Whether `path` is below /v3/ or /v3beta/.
   static bool Serves(const std::string& path);
-  // These paths, with bodies of at most so many bytes. Refers to the gateway.
+  // Returns the API for an HTTP server. The gateway must outlive it.
   HttpApi Api(std::size_t body_bytes_max);
 
   // Ends the streams whose Grpc-Timeout has passed. To be called on the port's thread, at least each second.
@@ -53,30 +51,30 @@ class Gateway {
   class Budget;
   class Outbox;
   class Stream;
-  class StreamAnswer;
-  class UnaryAnswer;
-  using Messages = std::vector<std::string>;  // protobuf's bytes
+  class StreamResponse;
+  class UnaryResponse;
+  using Messages = std::vector<std::string>;  // serialized protobuf
   struct Route {
     const rpc::Method* method = nullptr;  // null: it is not served
     std::string name;                     // "/etcdserverpb.KV/Range"
-    std::string request;                  // the messages' types, as the resolver names them
+    std::string request;                  // the type URLs of the messages
     std::string response;
-    // How many messages there may be, whatever the method is made of.
-    bool takes_many = false;
-    bool gives_many = false;
-    bool is_endless = false;  // it goes on for as long as its client stays
+    // As the .proto file declares them, however the method is implemented.
+    bool client_streaming = false;
+    bool server_streaming = false;
+    bool is_long_lived = false;  // lasts until the client disconnects
     std::shared_ptr<Budget> budget;
   };
 
   std::unique_ptr<HttpResponse> Serve(HttpRequest request, std::function<void()> wake);
-  // Makes messages of a body and gives them to `done`, on this or another thread. If that fails, the
-  // answer in `outbox` is the error.
-  void Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
-            std::function<void(Messages)> done);
-  // On the port's thread: begins a stream, and tells it that its client has taken enough.
+  // Converts a JSON body to messages and calls `done`, on this or another thread. On failure, puts the error in
+  // `outbox` instead.
+  void ParseBody(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
+                 std::function<void(Messages)> done);
+  // These two run on the port's thread.
   void Begin(const rpc::Method& method, std::uint64_t stream, const std::shared_ptr<Outbox>& outbox,
              const HttpRequest& head, const Messages& requests);
-  void TellRoom(std::uint64_t stream);
+  void NotifyWritable(std::uint64_t stream);
 
   const rpc::Methods methods_;
   const RunOnPort run_;
@@ -87,8 +85,8 @@ class Gateway {
   std::atomic<std::size_t> open_watches_ = 0;
   Instant next_expiry_ = Instant::Never();                              // the port's thread only
   std::unordered_map<std::uint64_t, std::unique_ptr<Stream>> streams_;  // the port's thread only
-  Mailbox<std::function<void()>> long_work_;                            // translates what is large
-  std::thread long_thread_;
+  Mailbox<std::function<void()>> slow_work_;  // translations of large messages
+  std::thread slow_thread_;
 };
 
 }  // namespace lockstep::server::etcd

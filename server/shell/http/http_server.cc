@@ -29,22 +29,21 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// Of silence. A monitor sends its request at once.
+// The default idle timeout. A monitor sends its request immediately.
 constexpr unsigned int kIdleSeconds = 5;
-// The same for a client of the API, which may read slowly, and comes back.
+// An API client may read slowly, and reuses its connection.
 constexpr unsigned int kApiIdleSeconds = 60;
-// The same while other clients wait for the memory of its response.
+// Applies while other clients wait for the memory of the response.
 constexpr unsigned int kBlockingIdleSeconds = 10;
-// For all of a request's body.
-constexpr std::chrono::seconds kBodyTime{60};
-// After it, an unfinished body gives way to newer ones if memory is short.
+constexpr std::chrono::seconds kBodyTimeout{60};
+// An incomplete body of this age is evicted for newer ones if memory is short.
 constexpr std::chrono::seconds kBodyGrace{2};
 // A body up to this size counts as part of its connection.
 constexpr std::size_t kOwnBodyBytes = 16 << 10;
 
 // HttpLimits and the limit of open files come first.
 constexpr unsigned int kConnectionsMax = 1'000'000;
-// In one turn, so that evicted connections are closed as fast as new ones open.
+// Limits accepts per iteration, so that evicted connections are closed as fast as new ones open.
 constexpr std::size_t kAcceptsMax = 32;
 // For the headers of a request, and the buffers.
 constexpr std::size_t kPoolBytes = 64 << 10;
@@ -53,7 +52,7 @@ constexpr std::size_t kBlockBytes = 16 << 10;
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kDaemonId = ~std::uint64_t{0};
 
-// Without its body.
+// Returns the request without its body.
 HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char* path,
                       const std::string& peer) {
   const auto add = [](void* request, MHD_ValueKind, const char* name, const char* value) {
@@ -79,9 +78,10 @@ int DescriptorOf(MHD_Connection* connection) {
   return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-// Takes `response`, which may be null. `name` and `value` are a further header, unless null.
-MHD_Result Queue(const HttpApi& api, MHD_Connection* connection, int code, const char* type,
-                 MHD_Response* response, const char* name = nullptr, const char* value = nullptr) {
+// Takes ownership of `response`, which may be null. `name` and `value` are an optional extra header.
+MHD_Result QueueResponse(const HttpApi& api, MHD_Connection* connection, int code, const char* type,
+                         MHD_Response* response, const char* name = nullptr,
+                         const char* value = nullptr) {
   if (response == nullptr) {
     return MHD_NO;
   }
@@ -99,12 +99,13 @@ MHD_Result Queue(const HttpApi& api, MHD_Connection* connection, int code, const
   return queued;
 }
 
-MHD_Result Answer(const HttpApi& api, MHD_Connection* connection, const Page& page,
-                  const char* name = nullptr, const char* value = nullptr) {
-  return Queue(api, connection, page.code, page.content_type.c_str(),
-               MHD_create_response_from_buffer(
-                   page.text.size(), const_cast<char*>(page.text.data()), MHD_RESPMEM_MUST_COPY),
-               name, value);
+MHD_Result QueuePage(const HttpApi& api, MHD_Connection* connection, const Page& page,
+                     const char* name = nullptr, const char* value = nullptr) {
+  return QueueResponse(
+      api, connection, page.code, page.content_type.c_str(),
+      MHD_create_response_from_buffer(page.text.size(), const_cast<char*>(page.text.data()),
+                                      MHD_RESPMEM_MUST_COPY),
+      name, value);
 }
 
 // Returns `path` with single slashes if it has repeated ones, as after an endpoint that ends in a slash. Only
@@ -132,7 +133,7 @@ std::optional<std::string> TokenOfSubprotocols(MHD_Connection* connection) {
 
 }  // namespace
 
-// From its first line until its client has the answer or is gone.
+// Exists from the request line until the response is sent or the client disconnects.
 struct HttpServer::Request {
   HttpServer* server = nullptr;
   std::uint64_t id = 0;
@@ -146,13 +147,13 @@ struct HttpServer::Request {
 
   std::string body;
   absl::Status received;
-  std::unique_ptr<HttpResponse> answer;
+  std::unique_ptr<HttpResponse> response;
 
   WebSocket::Serve serve;  // until the upgrade
   std::unique_ptr<WebSocket> websocket;
   MHD_UpgradeResponseHandle* upgrade = nullptr;
 
-  // The part that is being sent.
+  // The chunk being sent.
   std::string out;
   std::size_t sent = 0;
   bool is_last = false;
@@ -162,7 +163,7 @@ struct HttpServer::Request {
 
   bool is_suspended = false;
   bool is_polled = false;  // its descriptor is in epoll_
-  bool has_left = false;
+  bool client_closed = false;
 };
 
 struct HttpServer::Callbacks {
@@ -209,37 +210,38 @@ struct HttpServer::Callbacks {
       if (request.is_for_api) {
         MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, kApiIdleSeconds);
       }
-      return MHD_YES;  // only the headers are here: an answer now would end the connection
+      return MHD_YES;  // responding right after the headers would close the connection
     }
     if (*upload_size != 0) {
-      // Of a page nobody wants it; an answer has to wait for its end.
+      // A page request's body is discarded, but must be read before the response.
       const std::string_view bytes(upload, std::exchange(*upload_size, 0));
       return !request.is_for_api || self.TakeBody(request, bytes) ? MHD_YES : MHD_NO;
     }
     if (!request.connection->is_encrypted &&
         !self.api_.AllowsHost(HeaderOf(connection, MHD_HTTP_HEADER_HOST))) {
-      return Answer(self.api_, connection,
-                    {"text/plain", "this Host is not allowed: use TLS, or see --host-whitelist\n",
-                     MHD_HTTP_MISDIRECTED_REQUEST});
+      return QueuePage(
+          self.api_, connection,
+          {"text/plain", "this Host is not allowed: use TLS, or see --host-whitelist\n",
+           MHD_HTTP_MISDIRECTED_REQUEST});
     }
     const std::string_view name = method;
     if (name == MHD_HTTP_METHOD_OPTIONS) {
-      return Answer(self.api_, connection, {"text/plain", ""});
+      return QueuePage(self.api_, connection, {"text/plain", ""});
     }
     if (const std::optional<std::string> clean = RedirectionOf(path)) {
-      return Answer(self.api_, connection, {"text/plain", "", MHD_HTTP_TEMPORARY_REDIRECT},
-                    MHD_HTTP_HEADER_LOCATION, (*clean + request.query).c_str());
+      return QueuePage(self.api_, connection, {"text/plain", "", MHD_HTTP_TEMPORARY_REDIRECT},
+                       MHD_HTTP_HEADER_LOCATION, (*clean + request.query).c_str());
     }
     if (request.is_for_api) {
       return absl::EqualsIgnoreCase(HeaderOf(connection, MHD_HTTP_HEADER_UPGRADE), "websocket")
                  ? AcceptWebSocket(request, path)
-                 : AnswerApi(request, path, method, version);
+                 : RespondApi(request, path, method, version);
     }
-    return AnswerPage(request, path, name);
+    return RespondPage(request, path, name);
   }
 
   // Called until the page is ready.
-  static MHD_Result AnswerPage(Request& request, const char* path, std::string_view method) {
+  static MHD_Result RespondPage(Request& request, const char* path, std::string_view method) {
     HttpServer& self = *request.server;
     if (!std::exchange(request.is_for_page, true)) {
       self.renderer_->Submit(request.id, path + request.query);
@@ -252,11 +254,12 @@ struct HttpServer::Callbacks {
     self.SetBytes(*request.connection, HttpLimits::kConnectionBytes + page->text.size());
     if (page->code != MHD_HTTP_NOT_FOUND && method != MHD_HTTP_METHOD_GET &&
         method != MHD_HTTP_METHOD_HEAD) {
-      return Answer(self.api_, request.handle,
-                    {"text/plain", "only GET and HEAD are allowed\n", MHD_HTTP_METHOD_NOT_ALLOWED});
+      return QueuePage(
+          self.api_, request.handle,
+          {"text/plain", "only GET and HEAD are allowed\n", MHD_HTTP_METHOD_NOT_ALLOWED});
     }
     // The renderer keeps the page until the request ends.
-    return Queue(
+    return QueueResponse(
         self.api_, request.handle, page->code, page->content_type.c_str(),
         MHD_create_response_from_buffer(page->text.size(), const_cast<char*>(page->text.data()),
                                         MHD_RESPMEM_PERSISTENT));
@@ -268,18 +271,19 @@ struct HttpServer::Callbacks {
     self.ReleaseBody(request);
     const std::string key = HeaderOf(connection, "Sec-WebSocket-Key");
     if (key.empty() || HeaderOf(connection, "Sec-WebSocket-Version") != "13") {
-      return Answer(
+      return QueuePage(
           self.api_, connection,
           {"text/plain", "only WebSocket version 13 is supported\n", MHD_HTTP_BAD_REQUEST},
           "Sec-WebSocket-Version", "13");
     }
-    // Browsers let any page open one, and leave the decision to the server.
+    // Browsers let any origin open a WebSocket, and leave the check to the server.
     const std::string origin = HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN);
     if (!origin.empty() && !self.api_.Allows(origin)) {
-      return Answer(self.api_, connection,
-                    {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
+      return QueuePage(
+          self.api_, connection,
+          {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
     }
-    // Of several tokens the first counts.
+    // If there are several tokens, the first counts.
     HttpRequest head = RequestOf(connection, "POST", path, request.connection->peer);
     const std::optional<std::string> offered = TokenOfSubprotocols(connection);
     if (offered && !offered->empty()) {
@@ -302,7 +306,7 @@ struct HttpServer::Callbacks {
       return MHD_NO;
     }
     MHD_add_response_header(response, MHD_HTTP_HEADER_UPGRADE, "websocket");
-    MHD_add_response_header(response, "Sec-WebSocket-Accept", WebSocket::AcceptanceOf(key).c_str());
+    MHD_add_response_header(response, "Sec-WebSocket-Accept", WebSocket::AcceptKey(key).c_str());
     if (offered) {
       MHD_add_response_header(response, "Sec-WebSocket-Protocol", "Bearer");
     }
@@ -312,32 +316,32 @@ struct HttpServer::Callbacks {
     return queued;
   }
 
-  static void Upgrade(void*, MHD_Connection*, void* of, const char* received, std::size_t size,
-                      MHD_socket descriptor, MHD_UpgradeResponseHandle* upgrade) {
-    Request& request = *static_cast<Request*>(of);
+  static void Upgrade(void*, MHD_Connection*, void* user_data, const char* received,
+                      std::size_t size, MHD_socket descriptor, MHD_UpgradeResponseHandle* upgrade) {
+    Request& request = *static_cast<Request*>(user_data);
     request.upgrade = upgrade;
     request.websocket = std::make_unique<WebSocket>(
         descriptor, std::string(received, received + size), std::move(request.serve));
     request.server->Wake(request.id);
   }
 
-  // Called until there is a first part.
-  static MHD_Result AnswerApi(Request& request, const char* path, const char* method,
-                              std::string_view version) {
+  // Called until the first chunk is ready.
+  static MHD_Result RespondApi(Request& request, const char* path, const char* method,
+                               std::string_view version) {
     HttpServer& self = *request.server;
-    if (request.answer == nullptr) {
+    if (request.response == nullptr) {
       HttpRequest whole = RequestOf(request.handle, method, path, request.connection->peer);
       whole.body = self.ReleaseBody(request);
       whole.received.Update(request.received);
       self.SetEvictable(*request.connection, false);
-      request.answer =
+      request.response =
           self.api_.serve(std::move(whole), [&self, id = request.id] { self.Wake(id); });
-      if (request.answer->ends_with_client()) {
+      if (request.response->ends_with_client()) {
         self.Await(request, 0);
       }
     }
-    const std::optional<int> code = TakePart(request);
-    if (!code && request.has_left) {
+    const std::optional<int> code = TakeChunk(request);
+    if (!code && request.client_closed) {
       return MHD_NO;
     }
     if (!code) {
@@ -346,64 +350,64 @@ struct HttpServer::Callbacks {
     }
     const char* const type = "application/json";
     if (!request.is_streamed && request.out.size() <= kBlockBytes) {
-      return Answer(self.api_, request.handle, {type, std::move(request.out), *code});
+      return QueuePage(self.api_, request.handle, {type, std::move(request.out), *code});
     }
     if (!request.is_streamed) {
       self.sending_.emplace(request.id, &request);
     }
     request.is_chunked = request.is_streamed && version != MHD_HTTP_VERSION_1_0;
     // libmicrohttpd allocates the block, but fills chunks in its pool.
-    return Queue(self.api_, request.handle, *code, type,
-                 MHD_create_response_from_callback(
-                     request.is_streamed ? MHD_SIZE_UNKNOWN : request.out.size(),
-                     request.is_chunked ? 1 : kBlockBytes, &Fill, &request, nullptr));
+    return QueueResponse(self.api_, request.handle, *code, type,
+                         MHD_create_response_from_callback(
+                             request.is_streamed ? MHD_SIZE_UNKNOWN : request.out.size(),
+                             request.is_chunked ? 1 : kBlockBytes, &Fill, &request, nullptr));
   }
 
-  // Moves the next part to `request.out` and returns its status, or nullopt if none is ready.
-  static std::optional<int> TakePart(Request& request) {
-    std::optional<HttpResponse::Part> part = request.answer->Next();
-    part ? request.out.swap(part->text) : std::string().swap(request.out);
+  // Moves the next chunk to `request.out` and returns its status, or nullopt if none is ready.
+  static std::optional<int> TakeChunk(Request& request) {
+    std::optional<HttpResponse::Part> chunk = request.response->Next();
+    chunk ? request.out.swap(chunk->text) : std::string().swap(request.out);
     request.sent = 0;
     request.is_framed = false;
-    if (!part) {
+    if (!chunk) {
       return std::nullopt;
     }
-    request.is_last = part->is_last;
-    if (std::exchange(request.is_streamed, part->is_streamed) != part->is_streamed ||
-        part->is_last) {
+    request.is_last = chunk->is_last;
+    if (std::exchange(request.is_streamed, chunk->is_streamed) != chunk->is_streamed ||
+        chunk->is_last) {
       // A client may leave an open stream unread for as long as the port permits.
       MHD_set_connection_option(request.handle, MHD_CONNECTION_OPTION_TIMEOUT,
-                                part->is_last ? kApiIdleSeconds : 0U);
+                                chunk->is_last ? kApiIdleSeconds : 0U);
     }
-    request.server->SetEvictable(*request.connection, part->is_last);
-    return part->code;
+    request.server->SetEvictable(*request.connection, chunk->is_last);
+    return chunk->code;
   }
 
-  // Writes at most `room` bytes of an answer in parts. Each call yields one chunk.
-  static ssize_t Fill(void* of, std::uint64_t, char* to, std::size_t room) {
-    Request& request = *static_cast<Request*>(of);
+  // Writes at most `capacity` bytes of the response. Each call yields one HTTP chunk.
+  static ssize_t Fill(void* user_data, std::uint64_t, char* to, std::size_t capacity) {
+    Request& request = *static_cast<Request*>(user_data);
     while (request.sent == request.out.size()) {
       if (request.is_last) {
         return MHD_CONTENT_READER_END_OF_STREAM;
       }
-      if (!TakePart(request)) {
-        if (request.has_left) {
+      if (!TakeChunk(request)) {
+        if (request.client_closed) {
           return MHD_CONTENT_READER_END_OF_STREAM;
         }
         Suspend(request);
         return 0;
       }
     }
-    if (request.is_framed || (request.is_chunked && request.out.size() > room)) {
+    if (request.is_framed || (request.is_chunked && request.out.size() > capacity)) {
       return SendLargeChunk(request);
     }
-    const std::size_t filled = request.out.copy(to, room, request.sent);
+    const std::size_t filled = request.out.copy(to, capacity, request.sent);
     request.sent += filled;
     return static_cast<ssize_t>(filled);
   }
 
-  // libmicrohttpd would split a part that exceeds its buffer, and many clients parse each chunk as one
-  // message. It has sent all earlier chunks when it calls Fill(), so this one goes straight to the socket.
+  // libmicrohttpd would split a chunk that exceeds its buffer, and many clients parse each chunk as one message. It has
+  // sent all earlier chunks when it calls Fill(), so this one goes straight to the socket.
   static ssize_t SendLargeChunk(Request& request) {
     if (!std::exchange(request.is_framed, true)) {
       request.out = absl::StrCat(absl::Hex(request.out.size()), "\r\n", request.out, "\r\n");
@@ -492,7 +496,7 @@ HttpServer::~HttpServer() {
 
 void HttpServer::Loop() {
   pthread_setname_np(pthread_self(), "pages");
-  while (TakeArrivals()) {
+  while (ProcessInbox()) {
     MHD_run(daemon_);
     EvictFor(0);
     UpdateSendTimeouts();
@@ -508,7 +512,7 @@ void HttpServer::Loop() {
       const std::uint64_t id = events[static_cast<std::size_t>(i)].data.u64;
       const auto found = requests_.find(id);
       if (found != requests_.end()) {
-        found->second->has_left |=
+        found->second->client_closed |=
             (events[static_cast<std::size_t>(i)].events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
         Continue(*found->second);
       }
@@ -529,11 +533,11 @@ void HttpServer::UpdateSendTimeouts() {
   for (const auto& [id, request] : sending_) {
     MHD_set_connection_option(
         request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
-        request->answer->blocks_others() ? kBlockingIdleSeconds : kApiIdleSeconds);
+        request->response->blocks_others() ? kBlockingIdleSeconds : kApiIdleSeconds);
   }
 }
 
-bool HttpServer::TakeArrivals() {
+bool HttpServer::ProcessInbox() {
   eventfd_t count = 0;
   eventfd_read(wake_, &count);
   std::vector<Connection> accepted;
@@ -574,11 +578,11 @@ void HttpServer::Add(Connection accepted) {
   Connection& connection = connections_[descriptor] = std::move(accepted);
   SetBytes(connection, HttpLimits::kConnectionBytes);
   SetEvictable(connection, true);
-  // No page depends on who asks, and a connection need not come from the network.
-  sockaddr_in nobody{};
-  nobody.sin_family = AF_INET;
-  if (MHD_add_connection(daemon_, descriptor, reinterpret_cast<sockaddr*>(&nobody),
-                         sizeof(nobody)) != MHD_YES) {
+  // No page depends on the client's address, and a relayed connection has none.
+  sockaddr_in dummy_address{};
+  dummy_address.sin_family = AF_INET;
+  if (MHD_add_connection(daemon_, descriptor, reinterpret_cast<sockaddr*>(&dummy_address),
+                         sizeof(dummy_address)) != MHD_YES) {
     Remove(descriptor);
   }
 }
@@ -618,7 +622,7 @@ bool HttpServer::EvictFor(std::size_t bytes) {
     SetEvictable(victim, false);
     shutdown(victim.descriptor, SHUT_RDWR);
     if (victim.request != nullptr) {
-      victim.request->has_left = true;
+      victim.request->client_closed = true;
       Continue(*victim.request);
     }
   }
@@ -627,7 +631,7 @@ bool HttpServer::EvictFor(std::size_t bytes) {
 
 bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
   const Clock::time_point now = Clock::now();
-  if (now - request.began > kBodyTime) {
+  if (now - request.began > kBodyTimeout) {
     return false;
   }
   if (!request.received.ok()) {
@@ -663,15 +667,16 @@ void HttpServer::Continue(Request& request) {
     if (std::exchange(request.is_suspended, false)) {
       MHD_resume_connection(request.handle);
     }
-    if (request.is_framed && !request.has_left) {
-      Await(request, 0);  // the wait for EPOLLOUT has replaced the one for the client's end
+    if (request.is_framed && !request.client_closed) {
+      Await(request, 0);  // waiting for EPOLLOUT replaced the wait for a hang-up
     }
     return;
   }
   WebSocket& websocket = *request.websocket;
   Connection& connection = *request.connection;
-  // What a client has sent before it left is still read, unless the call takes no more.
-  if (connection.is_evicted || !websocket.Pump() || (request.has_left && websocket.events() == 0)) {
+  // Input from a client that has closed is still read, unless the call accepts no more.
+  if (connection.is_evicted || !websocket.Pump() ||
+      (request.client_closed && websocket.events() == 0)) {
     request.websocket.reset();
     MHD_upgrade_action(request.upgrade, MHD_UPGRADE_ACTION_CLOSE);
     return;
@@ -689,7 +694,7 @@ void HttpServer::Suspend(Request& request) {
 }
 
 void HttpServer::Await(Request& request, std::uint32_t events) {
-  epoll_event next{.events = events | (request.has_left ? 0U : EPOLLRDHUP) | EPOLLONESHOT,
+  epoll_event next{.events = events | (request.client_closed ? 0U : EPOLLRDHUP) | EPOLLONESHOT,
                    .data = {.u64 = request.id}};
   const int change = request.is_polled ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
   request.is_polled |= epoll_ctl(epoll_, change, request.connection->descriptor, &next) == 0;

@@ -1,5 +1,5 @@
-// Pages for monitors and browsers, and an API for programs, over HTTP/1.1. One thread serves all
-// connections, and another renders the pages. Idle connections time out.
+// An HTTP/1.1 server for pages (read-only endpoints such as /metrics) and for an API. One thread serves all
+// connections, and others render the pages. Idle connections time out.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
@@ -31,13 +31,13 @@ struct MHD_Daemon;
 namespace lockstep::server {
 
 struct HttpLimits {
-  // What a connection counts for: its headers, its buffers, and a small body.
+  // The memory charged per connection: headers, buffers and a small body.
   static constexpr std::size_t kConnectionBytes = 96 << 10;
 
-  // Of all connections and their unread pages. Beyond it, the least recently used connection without a call
+  // The budget of all connections and their unread pages. Beyond it, the least recently used connection without a call
   // in flight is closed. If there is none, new connections are refused.
   std::size_t connections_bytes_max = 16 << 20;
-  // Of all large bodies that are being received. One may always be.
+  // The budget of all large bodies being received. One body is always allowed.
   std::size_t receiving_bytes_max = 16 << 20;
   // Called for each refused connection, on the server's thread.
   std::function<void()> on_refused = [] {};
@@ -45,17 +45,17 @@ struct HttpLimits {
 
 class HttpServer {
  public:
-  // Serves GET and HEAD requests with `pages`, OPTIONS with 200, and all other requests for the paths of `api` with it, until
-  // the server is destroyed.
+  // Starts a server that responds to OPTIONS with 200, passes the paths of `api` to it, and serves other GET and HEAD
+  // requests from `pages`.
   static absl::StatusOr<std::unique_ptr<HttpServer>> Start(Pages pages, HttpApi api = {},
                                                            HttpLimits limits = {});
-  // Ends the answers that are under way.
+  // Aborts the responses in flight.
   ~HttpServer();
 
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  // Serves a connection, which is the server's from now on. Any thread.
+  // Takes ownership of a socket and serves it. Thread-safe.
   void Serve(int connection, std::string peer = "", bool is_encrypted = false);
 
  private:
@@ -73,17 +73,17 @@ class HttpServer {
 
   HttpServer(Pages pages, HttpApi api, HttpLimits limits);
 
-  // Asks for the request with this number to be looked at again. Any thread.
+  // Schedules Continue() for the request with this ID. Thread-safe.
   void Wake(std::uint64_t request);
-  // Ends the thread's sleep. REQUIRES: mutex_ is held.
+  // Wakes the server's thread. REQUIRES: mutex_ is held.
   void WakeLocked() const;
 
   // The server's thread.
   void Loop();
   // Shortens the idle timeout of each response whose memory other clients wait for.
   void UpdateSendTimeouts();
-  // What other threads have left. False if the server is to end.
-  bool TakeArrivals();
+  // Handles the connections and wakes that other threads have queued. Returns false if the server is stopping.
+  bool ProcessInbox();
   void Add(Connection accepted);
   void Remove(int descriptor);
   void SetBytes(Connection& connection, std::size_t bytes);
@@ -92,11 +92,11 @@ class HttpServer {
   // Evicts connections until `bytes` more fit. Returns whether they do.
   bool EvictFor(std::size_t bytes);
 
-  // False if the client has taken too long.
+  // Appends to the request's body. Returns false if the upload has timed out.
   bool TakeBody(Request& request, std::string_view bytes);
-  // Returns the body, which counts no more as being received.
+  // Moves the body out, and releases its charge.
   std::string ReleaseBody(Request& request);
-  // After an event of its connection, or a wake.
+  // Resumes a request after a socket event or a wake.
   void Continue(Request& request);
   static void Suspend(Request& request);
   // Calls Continue() once, at one of these epoll events or when the client leaves.

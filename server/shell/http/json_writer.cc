@@ -53,7 +53,7 @@ absl::StatusOr<std::string> WriteJson(google::protobuf::util::TypeResolver* type
                                       rpc::MessageTail* tail) {
   MessageSource source(head, tail);
   std::string json;
-  json.reserve(2 * source.bytes());  // to grow would copy it, and unused pages take no memory
+  json.reserve(2 * source.bytes());  // avoids copies; untouched pages take no memory
   AppendingSink sink(&json);
   google::protobuf::io::CopyingInputStreamAdaptor input(&source);
   google::protobuf::io::CopyingOutputStreamAdaptor output(&sink);

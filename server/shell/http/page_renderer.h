@@ -1,5 +1,5 @@
-// Renders pages on two threads: one for the health checks that may wait for the cluster, and one for liveness
-// probes, metrics and all others. Anybody may request them, so each thread takes at most a quarter of a core.
+// Renders the responses of HTTP endpoints on two threads: one for health checks that may wait for the cluster, and one
+// for all others. These need no credentials, so each thread is limited to a quarter of a core.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_

@@ -15,7 +15,7 @@
 namespace lockstep::server {
 namespace {
 
-// In one call of Pump(), so that no client keeps the others waiting.
+// Limits one call of Pump(), so that no client starves the others.
 constexpr int kResponsesMax = 16;
 
 // Converts the result of recv() or send() to that of a wslay callback.
@@ -30,7 +30,7 @@ ssize_t WslayResult(wslay_event_context_ptr context, ssize_t result) {
 
 }  // namespace
 
-std::string WebSocket::AcceptanceOf(const std::string& key) {
+std::string WebSocket::AcceptKey(const std::string& key) {
   const std::string text = key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
   std::array<char, SHA_DIGEST_LENGTH> hash{};
   SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
@@ -90,12 +90,12 @@ std::uint32_t WebSocket::events() const {
 // A client is not read while it leaves its responses or pongs unread.
 bool WebSocket::WantsInput() const {
   return wslay_event_want_read(context_) != 0 && wslay_event_want_write(context_) == 0 &&
-         (answer_ == nullptr || answer_->takes_more());
+         (response_ == nullptr || response_->takes_more());
 }
 
 ssize_t WebSocket::Read(wslay_event_context_ptr context, std::uint8_t* to, std::size_t size, int,
-                        void* of) {
-  auto& self = *static_cast<WebSocket*>(of);
+                        void* user_data) {
+  auto& self = *static_cast<WebSocket*>(user_data);
   if (!std::exchange(self.may_read_, false)) {
     wslay_event_set_error(context, WSLAY_ERR_WOULDBLOCK);
     return -1;
@@ -109,19 +109,19 @@ ssize_t WebSocket::Read(wslay_event_context_ptr context, std::uint8_t* to, std::
 }
 
 ssize_t WebSocket::Write(wslay_event_context_ptr context, const std::uint8_t* bytes,
-                         std::size_t size, int, void* of) {
-  return WslayResult(context,
-                     send(static_cast<WebSocket*>(of)->descriptor_, bytes, size, MSG_NOSIGNAL));
+                         std::size_t size, int, void* user_data) {
+  return WslayResult(
+      context, send(static_cast<WebSocket*>(user_data)->descriptor_, bytes, size, MSG_NOSIGNAL));
 }
 
 void WebSocket::OnFrame(wslay_event_context_ptr, const wslay_event_on_frame_recv_start_arg* frame,
-                        void* of) {
-  static_cast<WebSocket*>(of)->is_control_frame_ = wslay_is_ctrl_frame(frame->opcode) != 0;
+                        void* user_data) {
+  static_cast<WebSocket*>(user_data)->is_control_frame_ = wslay_is_ctrl_frame(frame->opcode) != 0;
 }
 
 void WebSocket::OnPayload(wslay_event_context_ptr context,
-                          const wslay_event_on_frame_recv_chunk_arg* payload, void* of) {
-  auto& self = *static_cast<WebSocket*>(of);
+                          const wslay_event_on_frame_recv_chunk_arg* payload, void* user_data) {
+  auto& self = *static_cast<WebSocket*>(user_data);
   if (self.is_control_frame_) {
     return;
   }
@@ -132,31 +132,33 @@ void WebSocket::OnPayload(wslay_event_context_ptr context,
   }
 }
 
-void WebSocket::OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv_arg*, void* of) {
-  auto& self = *static_cast<WebSocket*>(of);
+void WebSocket::OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv_arg*,
+                          void* user_data) {
+  auto& self = *static_cast<WebSocket*>(user_data);
   if (self.is_control_frame_ || self.message_.size() >= HttpResponse::kSmallBodyBytes) {
     return;
   }
   std::string body = std::exchange(self.message_, {});
-  if (self.answer_ == nullptr) {
-    self.answer_ = self.serve_(std::move(body));
+  if (self.response_ == nullptr) {
+    self.response_ = self.serve_(std::move(body));
   } else {
-    self.answer_->Send(std::move(body));
+    self.response_->Send(std::move(body));
   }
 }
 
 bool WebSocket::QueueResponse() {
-  const std::optional<HttpResponse::Part> part =
-      answer_ == nullptr ? std::nullopt : answer_->Next();
-  if (!part) {
+  const std::optional<HttpResponse::Part> chunk =
+      response_ == nullptr ? std::nullopt : response_->Next();
+  if (!chunk) {
     return false;
   }
-  if (const std::size_t size = part->text.size() - (part->text.ends_with('\n') ? 1 : 0); size > 0) {
+  if (const std::size_t size = chunk->text.size() - (chunk->text.ends_with('\n') ? 1 : 0);
+      size > 0) {
     const wslay_event_msg message{WSLAY_TEXT_FRAME,
-                                  reinterpret_cast<const std::uint8_t*>(part->text.data()), size};
+                                  reinterpret_cast<const std::uint8_t*>(chunk->text.data()), size};
     wslay_event_queue_msg(context_, &message);
   }
-  has_ended_ = part->is_last;
+  has_ended_ = chunk->is_last;
   return true;
 }
 

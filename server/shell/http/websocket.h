@@ -22,7 +22,7 @@ class WebSocket {
   using Serve = std::function<std::unique_ptr<HttpResponse>(std::string body)>;
 
   // Returns the Sec-WebSocket-Accept for a Sec-WebSocket-Key.
-  static std::string AcceptanceOf(const std::string& key);
+  static std::string AcceptKey(const std::string& key);
 
   // `descriptor` does not block, and outlives this. `received` was read from it after the handshake.
   WebSocket(int descriptor, std::string received, Serve serve);
@@ -36,19 +36,20 @@ class WebSocket {
   // The epoll events at which to call Pump() again. It is also due when the call wakes.
   std::uint32_t events() const;
   // Whether the call has started and has not ended.
-  bool has_call() const { return answer_ != nullptr && !has_ended_; }
+  bool has_call() const { return response_ != nullptr && !has_ended_; }
   std::size_t input_bytes() const { return received_.size() + message_.size(); }
 
  private:
   static ssize_t Read(wslay_event_context_ptr context, std::uint8_t* to, std::size_t size, int,
-                      void* of);
+                      void* user_data);
   static ssize_t Write(wslay_event_context_ptr context, const std::uint8_t* bytes, std::size_t size,
-                       int, void* of);
+                       int, void* user_data);
   static void OnFrame(wslay_event_context_ptr, const wslay_event_on_frame_recv_start_arg* frame,
-                      void* of);
+                      void* user_data);
   static void OnPayload(wslay_event_context_ptr, const wslay_event_on_frame_recv_chunk_arg* payload,
-                        void* of);
-  static void OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv_arg*, void* of);
+                        void* user_data);
+  static void OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv_arg*,
+                        void* user_data);
   bool WantsInput() const;
   // Returns false if the call has no response ready.
   bool QueueResponse();
@@ -57,12 +58,12 @@ class WebSocket {
   std::string received_;
   const Serve serve_;
   wslay_event_context_ptr context_ = nullptr;
-  std::unique_ptr<HttpResponse> answer_;  // null before the first message
-  std::string message_;                   // being received
-  bool is_control_frame_ = false;         // the frame being received
-  bool may_read_ = false;                 // once in each Pump()
-  bool has_ended_ = false;                // the last response is queued
-  bool is_busy_ = false;                  // more responses may be ready
+  std::unique_ptr<HttpResponse> response_;  // null before the first message
+  std::string message_;                     // being received
+  bool is_control_frame_ = false;           // the frame being received
+  bool may_read_ = false;                   // once in each Pump()
+  bool has_ended_ = false;                  // the last response is queued
+  bool is_busy_ = false;                    // more responses may be ready
 };
 
 }  // namespace lockstep::server

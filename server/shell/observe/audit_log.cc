@@ -22,7 +22,7 @@ namespace {
 
 constexpr std::size_t kQueuedBytesMax = 64 << 20;
 
-// Bytes that are no UTF-8 are given as base64, under another name.
+// Returns a JSON member. Invalid UTF-8 is encoded as base64, under NAME_base64.
 std::string MemberOf(const char* name, const std::string& bytes) {
   return IsUtf8(bytes) ? absl::StrCat(",\"", name, "\":", JsonString(bytes))
                        : absl::StrCat(",\"", name, "_base64\":\"", absl::Base64Escape(bytes), "\"");

@@ -19,13 +19,13 @@ class AuditLog {
  public:
   // `log` must outlive the result. InvalidArgument names the file and the cause.
   static absl::StatusOr<std::unique_ptr<AuditLog>> Open(const std::string& path, EventLog* log);
-  // What Open() would say, without creating the file. OK for an empty path. `data_dir` may be absent yet.
+  // Returns the status that Open() would, without creating the file. OK for an empty path. `data_dir` need not exist.
   static absl::Status Check(const std::string& path, const std::string& data_dir);
   ~AuditLog();
   AuditLog(const AuditLog&) = delete;
   AuditLog& operator=(const AuditLog&) = delete;
 
-  // For one thread. Never waits: what the file is too slow for is dropped, and both logs say so.
+  // Never blocks: if the file is too slow, drops records and reports that in both logs. Not thread-safe.
   void Write(const std::vector<kv::AuditRecord>& records);
 
  private:

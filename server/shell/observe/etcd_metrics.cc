@@ -20,13 +20,13 @@ using prometheus::Histogram;
 
 // Codes of gRPC by number, as gRPC for Go spells them. Under its real code, Unavailable, a redirect would fire
 // etcd's alert on failed requests.
-constexpr std::array<const char*, rpc::CallCounts::kCodes> kCodes = {
+constexpr std::array<const char*, rpc::CallCounts::kCodes> kGoCodeNames = {
     "OK",       "Canceled",        "Unknown",          "InvalidArgument",   "DeadlineExceeded",
     "NotFound", "AlreadyExists",   "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
     "Aborted",  "OutOfRange",      "Unimplemented",    "Internal",          "Unavailable",
     "DataLoss", "Unauthenticated", "Redirected"};
 
-Histogram::BucketBoundaries Doubling(double first, int count) {
+Histogram::BucketBoundaries ExponentialBuckets(double first, int count) {
   Histogram::BucketBoundaries bounds;
   for (double bound = first; count > 0; --count, bound *= 2) {
     bounds.push_back(bound);
@@ -34,12 +34,12 @@ Histogram::BucketBoundaries Doubling(double first, int count) {
   return bounds;
 }
 
-Family<Histogram>& HistogramFamily(prometheus::Registry* registry, const char* name,
-                                   const char* help) {
+Family<Histogram>& RegisterHistogram(prometheus::Registry* registry, const char* name,
+                                     const char* help) {
   return prometheus::BuildHistogram().Name(name).Help(help).Register(*registry);
 }
 
-// As etcd writes members' ids.
+// Formats a member ID as etcd does.
 std::string Hex(NodeId node) { return absl::StrCat(absl::Hex(node.value)); }
 
 const char* TypeOf(const std::string& full_name) {
@@ -56,14 +56,14 @@ const char* TypeOf(const std::string& full_name) {
 }  // namespace
 
 EtcdMetrics::EtcdMetrics(prometheus::Registry* registry)
-    : log_sync_time_(HistogramFamily(registry, "etcd_disk_wal_fsync_duration_seconds",
-                                     "Same as lockstep_log_sync_duration_seconds.")
-                         .Add({}, Doubling(0.001, 14))),
-      checkpoint_time_(HistogramFamily(registry, "etcd_disk_backend_commit_duration_seconds",
-                                       "Same as lockstep_checkpoint_duration_seconds.")
-                           .Add({}, Doubling(0.001, 14))),
-      round_trip_family_(HistogramFamily(registry, "etcd_network_peer_round_trip_time_seconds",
-                                         "Same as lockstep_replication_duration_seconds.")) {}
+    : log_sync_time_(RegisterHistogram(registry, "etcd_disk_wal_fsync_duration_seconds",
+                                       "Same as lockstep_log_sync_duration_seconds.")
+                         .Add({}, ExponentialBuckets(0.001, 14))),
+      checkpoint_time_(RegisterHistogram(registry, "etcd_disk_backend_commit_duration_seconds",
+                                         "Same as lockstep_checkpoint_duration_seconds.")
+                           .Add({}, ExponentialBuckets(0.001, 14))),
+      round_trip_family_(RegisterHistogram(registry, "etcd_network_peer_round_trip_time_seconds",
+                                           "Same as lockstep_replication_duration_seconds.")) {}
 
 void EtcdMetrics::AddMethods(const rpc::Methods& methods) {
   for (const auto& [path, method] : methods) {
@@ -78,7 +78,7 @@ void EtcdMetrics::AddMethods(const rpc::Methods& methods) {
 }
 
 Histogram& EtcdMetrics::RoundTripTime(NodeId peer) {
-  return round_trip_family_.Add({{"To", Hex(peer)}}, Doubling(0.0001, 16));
+  return round_trip_family_.Add({{"To", Hex(peer)}}, ExponentialBuckets(0.0001, 16));
 }
 
 void EtcdMetrics::Add(const kv::TransactionResult& result, Operations* sum) {
@@ -254,11 +254,11 @@ void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
                  ToDouble(counts->begun), labels);
   }
   for (const auto& [labels, counts] : calls_) {
-    for (std::size_t code = 0; code < kCodes.size(); ++code) {
+    for (std::size_t code = 0; code < kGoCodeNames.size(); ++code) {
       const std::uint64_t ended = counts->ended[code];
-      if (ended != 0 || code == 0) {  // few of the codes ever come
+      if (ended != 0 || code == 0) {  // most codes never occur
         Scrape::Labels all = labels;
-        all.emplace("grpc_code", kCodes[code]);
+        all.emplace("grpc_code", kGoCodeNames[code]);
         scrape.Count("grpc_server_handled_total",
                      "Completed RPCs, by status code. Redirected: a follower named the leader.",
                      ToDouble(ended), all);

@@ -1,7 +1,6 @@
-// A node's metrics under the names that etcd has for them, which dashboards, alerts and tests look for.
-// docs/reference/metrics.md says what each of them is here.
+// A node's metrics under etcd's names, for existing dashboards, alerts and tests (docs/reference/metrics.md).
 //
-// What is measured for a name of Lockstep's own (server/shell/observe/metrics.h) is told again, and not measured twice.
+// Measurements that Lockstep's own metrics (server/shell/observe/metrics.h) already have are reused.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_ETCD_METRICS_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_ETCD_METRICS_H_
@@ -24,28 +23,28 @@ namespace lockstep::server {
 
 struct NodeSample;
 
-// All functions are thread-safe and do not block, but for AddMethods().
+// All functions except AddMethods() are thread-safe and do not block.
 class EtcdMetrics {
  public:
-  // The registry must outlive this. It serves the times, since etcd's buckets are others than ours.
+  // `registry` must outlive this object. It gets separate histograms, since etcd's buckets differ from ours.
   explicit EtcdMetrics(prometheus::Registry* registry);
 
-  // From now on their calls are told. REQUIRES: nobody else uses this yet.
+  // Exports the call counts of `methods`. REQUIRES: no other thread uses this object yet.
   void AddMethods(const rpc::Methods& methods);
 
   void CountLogSync(double seconds) { log_sync_time_.Observe(seconds); }
   void CountCheckpoint(double seconds) { checkpoint_time_.Observe(seconds); }
-  // Makes the series of a member, too, if there is none.
+  // Returns the peer's histogram, creating it if needed.
   prometheus::Histogram& RoundTripTime(NodeId peer);
 
-  // Of a transaction that a client was answered.
+  // Counts the operations of a transaction whose result went to a client.
   void CountOperations(const kv::TransactionResult& result);
-  void CountHealth(bool is_well) { ++(is_well ? healthy_ : unhealthy_); }
-  // So many more, or less.
+  void CountHealth(bool is_healthy) { ++(is_healthy ? healthy_ : unhealthy_); }
+  // `number` may be negative.
   void AddWatches(std::int64_t number) { watches_ += number; }
   void AddWatchStreams(std::int64_t number) { watch_streams_ += number; }
 
-  // What other metrics have counted, ever.
+  // Totals taken from Lockstep's own metrics.
   struct Counted {
     double leader_changes = 0;
     double failed_proposals = 0;

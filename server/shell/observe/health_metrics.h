@@ -1,4 +1,4 @@
-// The metrics that the alert rules need to report what `lockstepctl doctor` does.
+// Metrics that let alert rules report the same findings as `lockstepctl doctor`.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_METRICS_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_METRICS_H_

@@ -25,7 +25,7 @@ std::string WhyUnavailable(const Status& status) {
                                  : "";
 }
 
-// "/livez?verbose&exclude=a" taken apart.
+// A parsed request target, such as "/livez?verbose&exclude=a".
 class Target {
  public:
   explicit Target(const std::string& target) : path_(target.substr(0, target.find('?'))) {
@@ -44,9 +44,9 @@ class Target {
   std::vector<std::string> options_;
 };
 
-struct Check {
+struct NamedCheck {
   std::string name;
-  std::function<std::string()> failure;  // empty text: all is well
+  std::function<std::string()> failure;  // returns "" if the check passes
 };
 
 bool HasAlarm(const Status& status, kv::Alarm::Type type) {
@@ -59,13 +59,13 @@ std::string CorruptionOf(const Status& status) {
                                                      : status.inconsistency;
 }
 
-// What a node must be able to do, `no_leader` being the words for a missing one; empty if it needs none.
-std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belongs,
+// Returns "" on success. `no_leader` is the text for a missing leader; if it is empty, no leader is required.
+std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool cluster_matches,
                                   const char* no_leader, const HealthChecks& checks) {
   if (!status) {
     return "the node does not answer";
   }
-  if (!belongs) {
+  if (!cluster_matches) {
     return "the data is of another cluster";
   }
   if (*no_leader == '\0' || status->leader == NodeId()) {
@@ -74,10 +74,10 @@ std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belo
   return checks.can_read() ? "" : "a linearizable read has failed";
 }
 
-Page Health(const Target& target, const std::optional<Status>& status, bool belongs,
+Page Health(const Target& target, const std::optional<Status>& status, bool cluster_matches,
             const HealthChecks& checks) {
   std::string failure = WhyNoLinearizableRead(
-      status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER", checks);
+      status, cluster_matches, target.Has("serializable=true") ? "" : "RAFT NO LEADER", checks);
   if (status && !CorruptionOf(*status).empty() && !target.Has("exclude=CORRUPT")) {
     failure = "ALARM CORRUPT";
   }
@@ -95,12 +95,12 @@ Page Health(const Target& target, const std::optional<Status>& status, bool belo
                     kUnavailable};
 }
 
-// The page of `checks`, whose path is `path`, or that of one of them, which is below it.
+// Runs all `checks` for the target `path`, or one of them for `path`/NAME.
 std::optional<Page> ChecksPage(const Target& target, const std::string& path,
-                               const std::vector<Check>& checks) {
+                               const std::vector<NamedCheck>& checks) {
   const bool is_for_all = target.path() == path;
   bool is_known = is_for_all;
-  bool is_well = true;
+  bool is_healthy = true;
   std::string lines;
   for (const auto& [name, check] : checks) {
     if (is_for_all ? target.Has("exclude=" + name)
@@ -109,14 +109,14 @@ std::optional<Page> ChecksPage(const Target& target, const std::string& path,
     }
     const std::string failure = check();
     is_known = true;
-    is_well = is_well && failure.empty();
+    is_healthy = is_healthy && failure.empty();
     lines += failure.empty() ? absl::StrCat("[+]", name, " ok\n")
                              : absl::StrCat("[-]", name, " failed: ", failure, "\n");
   }
   if (!is_known) {
     return std::nullopt;
   }
-  if (!is_well) {
+  if (!is_healthy) {
     return Page{kText, lines, kUnavailable};
   }
   return Page{kText, (target.Has("verbose") ? lines : "") + "ok\n", kOk};
@@ -133,27 +133,29 @@ Page VersionPage() {
 }
 
 std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
-                               bool belongs, const HealthChecks& checks) {
-  const Target asked(target);
-  if (asked.path() == "/health") {
-    return Health(asked, status, belongs, checks);
+                               bool cluster_matches, const HealthChecks& checks) {
+  const Target parsed(target);
+  if (parsed.path() == "/health") {
+    return Health(parsed, status, cluster_matches, checks);
   }
-  if (asked.path() == "/version") {
+  if (parsed.path() == "/version") {
     return VersionPage();
   }
-  const Check alive{"serializable_read", [&] { return status ? "" : "the node does not answer"; }};
-  if (std::optional<Page> page = ChecksPage(asked, "/livez", {alive})) {
+  const NamedCheck alive{"serializable_read",
+                         [&] { return status ? "" : "the node does not answer"; }};
+  if (std::optional<Page> page = ChecksPage(parsed, "/livez", {alive})) {
     return page;
   }
-  std::vector<Check> ready = {
+  std::vector<NamedCheck> ready = {
       {"data_corruption", [&] { return status ? CorruptionOf(*status) : ""; }},
       {alive.name,
        [&] {
          const std::string why = status ? WhyUnavailable(*status) : "";
          return why.empty() ? alive.failure() : why;
        }},
-      {"linearizable_read",
-       [&] { return WhyNoLinearizableRead(status, belongs, "there is no leader", checks); }}};
+      {"linearizable_read", [&] {
+         return WhyNoLinearizableRead(status, cluster_matches, "there is no leader", checks);
+       }}};
   if (checks.must_vote != NodeId()) {
     ready.push_back({"non_learner", [&] {
                        return status && status->membership.membership.IsVoter(checks.must_vote)
@@ -161,7 +163,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
                                   : "the member is a learner";
                      }});
   }
-  return ChecksPage(asked, "/readyz", ready);
+  return ChecksPage(parsed, "/readyz", ready);
 }
 
 }  // namespace lockstep::server

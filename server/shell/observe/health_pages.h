@@ -1,5 +1,4 @@
-// Pages that tell probes over HTTP how a node is. Their paths and what they say are those of etcd,
-// which balancers and supervisors know.
+// The HTTP health endpoints, with etcd's paths and responses, for load balancers and supervisors.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_
@@ -24,20 +23,20 @@ struct HealthChecks {
 Page VersionPage();
 
 //   /health    whether the node can serve writes and linearizable reads, as JSON
-//   /readyz    the same as a line for each check
-//   /livez     whether the node answers at all: if not, a restart may help
+//   /readyz    likewise, with one line per check
+//   /livez     whether the node responds at all; if not, a restart may help
 //   /version   the release, as JSON
 //
-//   /health?serializable=true   well also without a leader
-//   /health?exclude=NOSPACE     well also if its disk has no room for more data
-//   /readyz?verbose             names the checks also if all is well; /livez can do so, too
-//   /readyz?exclude=NAME        without that check
-//   /readyz/NAME                that check alone
+//   /health?serializable=true   healthy even without a leader
+//   /health?exclude=NOSPACE     healthy even if the disk is full
+//   /readyz?verbose             lists the checks even if all pass; also for /livez
+//   /readyz?exclude=NAME        skips that check
+//   /readyz/NAME                runs only that check
 //
-// Whoever fails gets 503 and the reason. Nullopt for any other path. `status` is empty if the node
-// did not answer in time; `belongs` is false if its data is of another cluster than its peers'.
+// A failed check gives 503 and the reason. Returns nullopt for any other path. `status` is empty if the node did not
+// respond in time. `cluster_matches` is false if its data belongs to another cluster than its peers'.
 std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
-                               bool belongs, const HealthChecks& checks = {});
+                               bool cluster_matches, const HealthChecks& checks = {});
 
 }  // namespace lockstep::server
 

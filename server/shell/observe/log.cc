@@ -11,7 +11,7 @@
 namespace lockstep::server {
 namespace {
 
-// With so many digits of the second's fraction: 3 or 6.
+// `digits` is the precision of the seconds: 3 or 6.
 std::string FormatTime(std::chrono::system_clock::time_point time, int digits) {
   const auto since_epoch =
       std::chrono::duration_cast<std::chrono::microseconds>(time.time_since_epoch()).count();
@@ -23,7 +23,7 @@ std::string FormatTime(std::chrono::system_clock::time_point time, int digits) {
                          utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, digits, fraction);
 }
 
-// What tools for etcd, and its tests, wait for in its log.
+// The log messages that etcd's tools and tests wait for.
 struct EtcdText {
   std::string_view event;
   std::string_view text;
@@ -143,10 +143,10 @@ void NodeLog::Write(LogLevel level, std::string_view event, const std::vector<Fi
   const std::lock_guard<std::mutex> lock(mutex_);
   const std::vector<Field> context = {Field("node", node_), Field("term", term_),
                                       Field("role", Name(role_))};
-  if (dropped_ > told_dropped_ &&
+  if (dropped_ > reported_dropped_ &&
       sink_(FormatLine(format_, now, LogLevel::kWarning, context, "log-lines-dropped",
-                       {Field("lines", dropped_ - told_dropped_)}))) {
-    told_dropped_ = dropped_;
+                       {Field("lines", dropped_ - reported_dropped_)}))) {
+    reported_dropped_ = dropped_;
   }
   if (!sink_(FormatLine(format_, now, level, context, event, fields))) {
     ++dropped_;

@@ -1,6 +1,5 @@
-// Log lines: one per event, as logfmt or JSON, to one sink. Every line names the node and what it
-// last knew of its term and role, so that the lines of all nodes, sorted by time, tell the story of
-// the cluster.
+// The node's log: one line per event, as logfmt or JSON. Every line has the node's ID and its last known term and role,
+// so that the logs of all nodes can be merged by time.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_LOG_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_LOG_H_
@@ -25,22 +24,21 @@ namespace lockstep::server {
 std::string_view Name(Role role);
 std::string_view Name(LogLevel level);
 
-// A line without its end, for example
+// Returns a line without a newline, for example
 //   time=2025-01-31T12:00:00.123Z level=info node=1 term=3 role=leader event=became-leader index=7
-// With kEtcd the event is a text, as etcd has it where tools wait for one, and its name is part of `caller`:
+// With kEtcd, the event's name goes into `caller`, and `msg` has etcd's text where tools wait for one:
 //   {"level":"info","ts":"2025-01-31T12:00:00.123456Z","caller":"lockstepd/ready","msg":"ready to ...
 std::string FormatLine(LogFormat format, std::chrono::system_clock::time_point time, LogLevel level,
                        const std::vector<Field>& context, std::string_view event,
                        const std::vector<Field>& fields);
 
-// Takes a line without its end, and does not block. False if it had no room for the line.
+// Receives a line without a newline. Must not block. Returns false if it dropped the line.
 using LineSink = std::function<bool(std::string)>;
 
-// Thread-safe; waits for nobody as long as its sink does not.
+// Thread-safe. Blocks only if the sink does.
 class NodeLog final : public EventLog {
  public:
-  // `sink` is called by one thread at a time. How many lines it had no room for is told by the next
-  // one that it takes.
+  // `sink` is called by one thread at a time. Once it accepts lines again, it gets the number of dropped ones.
   NodeLog(NodeId node, LogLevel level, LogFormat format, LineSink sink);
 
   void SetNode(NodeId node) override;
@@ -53,7 +51,7 @@ class NodeLog final : public EventLog {
   void WriteLimited(LogLevel level, const std::string& key, Duration interval,
                     std::string_view event, std::vector<Field> fields = {}) override;
 
-  // Lines that the sink had no room for, ever.
+  // Returns the total of lines that the sink has dropped.
   std::uint64_t dropped() const;
 
  private:
@@ -71,7 +69,7 @@ class NodeLog final : public EventLog {
   Role role_ = Role::kFollower;             // guarded by mutex_
   std::map<std::string, Limited> limited_;  // guarded by mutex_
   std::uint64_t dropped_ = 0;               // guarded by mutex_
-  std::uint64_t told_dropped_ = 0;          // guarded by mutex_
+  std::uint64_t reported_dropped_ = 0;      // guarded by mutex_
 };
 
 }  // namespace lockstep::server

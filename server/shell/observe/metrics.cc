@@ -239,7 +239,7 @@ void Metrics::CountOperations(const ReplyResult& reply) {
     impl_->etcd.CountOperations(read != nullptr ? read->transaction : *executed);
   }
 }
-void Metrics::CountHealth(bool is_well) { impl_->etcd.CountHealth(is_well); }
+void Metrics::CountHealth(bool is_healthy) { impl_->etcd.CountHealth(is_healthy); }
 void Metrics::AddWatches(std::int64_t number) { impl_->etcd.AddWatches(number); }
 void Metrics::AddWatchStreams(std::int64_t number) { impl_->etcd.AddWatchStreams(number); }
 

@@ -1,7 +1,6 @@
-// What Prometheus can scrape from a node. docs/reference/metrics.md has the table of names.
+// A node's Prometheus metrics. docs/reference/metrics.md lists them.
 //
-// Counts and times are kept here as they happen. What a node simply is at a moment (its indexes,
-// its queues, its memory) is asked for when a scrape comes.
+// Counters and histograms are updated as events happen. Gauges (indexes, queues, memory) are sampled at each scrape.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
@@ -24,35 +23,34 @@
 
 namespace lockstep::server {
 
-// A node at one moment.
+// A node's state at the time of a scrape.
 struct NodeSample {
-  std::optional<Status> status;         // empty if the core thread did not answer in time
-  v1::StatusResponse described;         // the same for clients; empty without `status`
+  std::optional<Status> status;         // empty if the core thread did not respond in time
+  v1::StatusResponse described;         // `status` as clients see it; empty without it
   std::optional<BackupStatus> backups;  // empty without backup-dir
   QueueLengths queues;
-  std::size_t waiting_responses = 0;  // that nobody has encoded yet
+  std::size_t waiting_responses = 0;  // not yet encoded
   std::vector<PeerLinkStats> links;   // to the other members
   PeerServiceStats incoming;          // from the other members
   std::uint64_t log_db_bytes = 0;
   std::uint64_t state_db_bytes = 0;
-  std::uint64_t refused_connections = 0;  // for want of descriptors, ever
-  std::uint64_t dropped_log_lines = 0;    // ever
-  // From and to clients that speak gRPC, ever.
+  std::uint64_t refused_connections = 0;  // total, for lack of descriptors
+  std::uint64_t dropped_log_lines = 0;    // total
+  // The total traffic of gRPC clients.
   std::uint64_t received_bytes = 0;
   std::uint64_t sent_bytes = 0;
 };
 
-// All functions are thread-safe and do not block, but for AddMethods().
+// All functions except AddMethods() are thread-safe and do not block.
 class Metrics final : public RequestMetrics {
  public:
   Metrics();
   ~Metrics() override;
 
-  // From now on there are series of these other members, whether there is something to count or
-  // not.
+  // Creates the series of these peers, so that they are exported even while zero.
   void AddPeers(const std::vector<NodeId>& peers);
 
-  // From now on their calls are told. REQUIRES: nobody else uses this yet.
+  // Exports the call counts of `methods`. REQUIRES: no other thread uses this object yet.
   void AddMethods(const rpc::Methods& methods);
 
   void CountRequest(Method method, absl::StatusCode code, Duration took) override;
@@ -61,18 +59,18 @@ class Metrics final : public RequestMetrics {
   void AddWatches(std::int64_t number) override;
   void AddWatchStreams(std::int64_t number) override;
 
-  // Whether a probe was told that all is well.
-  void CountHealth(bool is_well);
+  // Counts the result of a /health check.
+  void CountHealth(bool is_healthy);
   void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
   void CountCheckpoint(Duration took);
   void CountInstallation(Duration took);
   void CountPartStored(Duration took, std::size_t bytes);
   void CountPartRead(Duration took, std::size_t bytes);
   void Count(const Event& event);
-  // A leader's times of commit and replication, as they are at this moment.
+  // Records a leader's current commit and replication latencies.
   void Sample(const Status& status);
 
-  // All of it, and what `sample` shows, in Prometheus' text format 0.0.4.
+  // Returns all metrics, including those of `sample`, in Prometheus' text format 0.0.4.
   std::string Describe(const NodeSample& sample);
 
  private:

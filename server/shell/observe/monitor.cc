@@ -7,8 +7,8 @@
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kInterval = Milliseconds(100);
-constexpr Duration kRepeatInterval = Seconds(1);
+constexpr Duration kMonitorInterval = Milliseconds(100);
+constexpr Duration kMonitorWarningInterval = Seconds(1);
 
 }  // namespace
 
@@ -17,29 +17,29 @@ Monitor::Monitor(PeerService* peer_service, NodeLog* log, Certificates* certific
     : peer_service_(peer_service),
       log_(log),
       refused_connections_(std::move(refused_connections)),
-      task_(net::SystemEnvironment(), "monitor", kInterval, PeriodicTask::First::kAtOnce,
+      task_(net::SystemEnvironment(), "monitor", kMonitorInterval, PeriodicTask::First::kAtOnce,
             [this, certificates] {
-              LookAtRejections();
-              LookAtConnections();
-              certificates->Look();
+              LogRejectedMessages();
+              LogRefusedConnections();
+              certificates->Poll();
             }) {}
 
-void Monitor::LookAtRejections() {
+void Monitor::LogRejectedMessages() {
   const PeerServiceStats stats = peer_service_->stats();
   const std::uint64_t rejected = stats.mangled + stats.foreign;
   if (rejected > rejected_) {
     log_->WriteLimited(
-        LogLevel::kWarning, "rejected", kRepeatInterval, "peer-messages-rejected",
+        LogLevel::kWarning, "rejected", kMonitorWarningInterval, "peer-messages-rejected",
         {Field("messages", rejected - rejected_), Field("last", peer_service_->last_rejection())});
     rejected_ = rejected;
   }
 }
 
-void Monitor::LookAtConnections() {
+void Monitor::LogRefusedConnections() {
   const std::uint64_t refused = refused_connections_();
   if (refused > refused_) {
     log_->WriteLimited(
-        LogLevel::kWarning, "refused", kRepeatInterval, "connections-refused",
+        LogLevel::kWarning, "refused", kMonitorWarningInterval, "connections-refused",
         {Field("connections", refused - refused_),
          Field("reason",
                "too many files and connections are open (open-files-max, memory-bytes-max)")});

@@ -1,5 +1,4 @@
-// Logs what the shell counts but does not report by itself: rejected peer messages, refused connections, and
-// certificates that were renewed or will expire.
+// Periodically logs rejected peer messages, refused connections, and certificates that were renewed or will expire.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_MONITOR_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_MONITOR_H_
@@ -16,13 +15,13 @@ namespace lockstep::server {
 
 class Monitor {
  public:
-  // All must outlive the monitor. `refused_connections` returns their total.
+  // The arguments must outlive the monitor. `refused_connections` returns a running total.
   Monitor(PeerService* peer_service, NodeLog* log, Certificates* certificates,
           std::function<std::uint64_t()> refused_connections);
 
  private:
-  void LookAtRejections();
-  void LookAtConnections();
+  void LogRejectedMessages();
+  void LogRefusedConnections();
 
   PeerService* const peer_service_;
   NodeLog* const log_;

@@ -1,4 +1,4 @@
-// What a node's metrics are at one moment, for those that nobody keeps between scrapes.
+// Collects the metrics that are computed for one scrape instead of being kept in a registry.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_SCRAPE_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_SCRAPE_H_
@@ -25,7 +25,7 @@ class Scrape {
     Add(prometheus::MetricType::Counter, name, help, value, labels);
   }
 
-  // All of it, once.
+  // Moves the collected metrics out. Call it once.
   std::vector<prometheus::MetricFamily> Take() { return std::move(families_); }
 
  private:

@@ -1,5 +1,5 @@
-// Wakes a thread once for many things. A thread that is woken for the first of them takes only that,
-// and sleeps again before the second one is there.
+// Batches wake-ups of other threads. A thread that is woken for the first item of a batch would handle only that item,
+// and sleep again before the second arrives.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_DEFERRED_WAKES_H_
 #define LOCKSTEP_SERVER_SHELL_OS_DEFERRED_WAKES_H_
@@ -12,8 +12,8 @@
 
 namespace lockstep::server {
 
-// While one lives, the calls of Wake() on its thread take effect at its end. The thread must not wait
-// meanwhile for those whom it wakes.
+// While an instance exists, Wake() calls on its thread are deferred to its destructor. Meanwhile the thread must not
+// wait for a thread that it wakes.
 class DeferredWakes {
  public:
   DeferredWakes() : outer_(std::exchange(innermost_, this)) {}
@@ -26,7 +26,7 @@ class DeferredWakes {
   DeferredWakes(const DeferredWakes&) = delete;
   DeferredWakes& operator=(const DeferredWakes&) = delete;
 
-  // Signals `event`, an eventfd, which must stay open until that is done.
+  // Signals the eventfd `event`, which must stay open until the signal is sent.
   static void Wake(int event) {
     if (innermost_ == nullptr) {
       eventfd_write(event, 1);

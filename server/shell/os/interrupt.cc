@@ -5,22 +5,22 @@
 namespace lockstep::server::bench {
 namespace {
 
-volatile std::sig_atomic_t signal_that_came = 0;
+volatile std::sig_atomic_t received_signal = 0;
 
-void Note(int number) { signal_that_came = number; }
+void RecordSignal(int number) { received_signal = number; }
 
 }  // namespace
 
 void CatchInterrupts() {
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
-    std::signal(number, &Note);
+    std::signal(number, &RecordSignal);
   }
 }
 
 absl::Status CheckInterrupted() {
-  return signal_that_came == 0 ? absl::OkStatus() : absl::CancelledError("interrupted");
+  return received_signal == 0 ? absl::OkStatus() : absl::CancelledError("interrupted");
 }
 
-int InterruptedBy() { return signal_that_came; }
+int InterruptedBy() { return received_signal; }
 
 }  // namespace lockstep::server::bench

@@ -1,4 +1,4 @@
-// Ctrl-C and SIGTERM end what is under way in order, so that nothing stays behind.
+// Lets a tool clean up after Ctrl-C or SIGTERM.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_INTERRUPT_H_
 #define LOCKSTEP_SERVER_SHELL_OS_INTERRUPT_H_
@@ -7,13 +7,13 @@
 
 namespace lockstep::server::bench {
 
-// From now on these signals, and a terminal that hangs up, end no program but are noted.
+// Installs handlers that record SIGINT, SIGTERM and SIGHUP instead of terminating the process.
 void CatchInterrupts();
 
-// Cancelled once such a signal came. Whoever waits asks this every 100 ms or so.
+// Returns Cancelled once a signal was recorded. Code that waits should poll this about every 100 ms.
 absl::Status CheckInterrupted();
 
-// 0, or the signal that came.
+// Returns the recorded signal, or 0.
 int InterruptedBy();
 
 }  // namespace lockstep::server::bench

@@ -12,8 +12,8 @@
 namespace lockstep::server {
 namespace {
 
-// How soon the thread notices that it is to end while nobody reads.
-constexpr int kLookEveryMs = 50;
+// How often the thread checks for a stop while the reader is stalled.
+constexpr int kStopPollMs = 50;
 
 }  // namespace
 
@@ -77,16 +77,15 @@ void LineWriter::Run() {
 bool LineWriter::Write(const std::string& line) {
   std::size_t written = 0;
   while (written < line.size()) {
-    pollfd room{.fd = descriptor_, .events = POLLOUT, .revents = 0};
-    if (poll(&room, 1, kLookEveryMs) == 0) {
+    pollfd writable{.fd = descriptor_, .events = POLLOUT, .revents = 0};
+    if (poll(&writable, 1, kStopPollMs) == 0) {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (stop_) {
         return false;
       }
       continue;
     }
-    // A pipe that can be written to has room for PIPE_BUF bytes (pipe(7)), so that this does not
-    // wait although the descriptor may be a blocking one.
+    // A writable pipe accepts PIPE_BUF bytes (pipe(7)), so this does not block even on a blocking descriptor.
     const ssize_t count = write(descriptor_, line.data() + written,
                                 std::min<std::size_t>(line.size() - written, PIPE_BUF));
     if (count >= 0) {

@@ -1,5 +1,5 @@
-// Lines for people, written by a thread of its own: whoever stops reading them (a log collector
-// that hangs, a terminal after Ctrl-S) stops nobody who writes.
+// Writes lines on a background thread, so that a stalled reader (a hung log collector, a terminal after Ctrl-S) never
+// blocks the callers.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
 #define LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
@@ -19,26 +19,24 @@ namespace lockstep::server {
 // All functions are thread-safe.
 class LineWriter {
  public:
-  // Bytes of lines that wait to be written.
   static constexpr std::size_t kQueuedBytesMax = 4 << 20;
 
-  // `descriptor` is a pipe, a terminal, a file or a socket; it is used as long as this lives, and
-  // not closed. A process that writes to pipes must ignore SIGPIPE.
+  // `descriptor` is a pipe, terminal, file or socket. It must outlive the writer, which does not close it. A process
+  // that writes to pipes must ignore SIGPIPE.
   explicit LineWriter(int descriptor, std::size_t queued_bytes_max = kQueuedBytesMax);
-  // Leaves what is not written yet: call Flush() before.
+  // Drops unwritten lines: call Flush() first.
   ~LineWriter();
 
   LineWriter(const LineWriter&) = delete;
   LineWriter& operator=(const LineWriter&) = delete;
 
-  // `line` comes without its end. Never waits for the reader: false, and the line is dropped, if
-  // too much is queued.
+  // Queues `line` and a newline. Never blocks: drops the line and returns false if the queue is full.
   bool Put(std::string line);
 
-  // Waits until all that was put is written, for at most `timeout`. True if it is.
+  // Waits until all queued lines are written. Returns false on timeout.
   bool Flush(Duration timeout);
 
-  // How many lines could not be written since the last call.
+  // Returns the number of failed writes since the last call.
   std::uint64_t TakeFailures();
 
  private:
@@ -50,7 +48,7 @@ class LineWriter {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<std::string> lines_;  // guarded by mutex_, as are those below
-  std::size_t queued_bytes_ = 0;   // with the line that is being written
+  std::size_t queued_bytes_ = 0;   // includes the line being written
   std::uint64_t failures_ = 0;
   bool stop_ = false;
   std::thread thread_;

@@ -25,9 +25,8 @@
 namespace lockstep::server {
 namespace {
 
-// Until connections are looked for again after one could not be taken: whoever holds what is scarce
-// must come to let it go.
-constexpr int kRestMs = 50;
+// The pause after accept() has failed for lack of resources, so that other threads can release some.
+constexpr int kAcceptBackoffMs = 50;
 
 std::uint64_t OpenFilesMax() {
   rlimit limit{};
@@ -62,8 +61,8 @@ struct SocketAddress {
   }
 };
 
-// Each once, although /etc/hosts may name some twice. FailedPrecondition is the system's reason.
-absl::StatusOr<std::vector<SocketAddress>> LookUp(const std::string& host) {
+// Returns the addresses without the duplicates that /etc/hosts may cause, or FailedPrecondition.
+absl::StatusOr<std::vector<SocketAddress>> ResolveHost(const std::string& host) {
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
@@ -86,16 +85,16 @@ absl::StatusOr<std::vector<SocketAddress>> LookUp(const std::string& host) {
   return addresses;
 }
 
-// A socket bound to `address`, or the negative errno.
-int BindTo(SocketAddress address, bool both_kinds) {
+// Returns a socket bound to `address`, or the negative errno.
+int BindTo(SocketAddress address, bool dual_stack) {
   const int family = address.address.ss_family;
   const int created = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (created < 0) {
     return -errno;
   }
   const int yes = 1;
-  const int v6_only = both_kinds ? 0 : 1;
-  // Connections of a process that has just ended do not keep the port.
+  const int v6_only = dual_stack ? 0 : 1;
+  // Connections in TIME_WAIT must not block a restart.
   setsockopt(created, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
   setsockopt(created, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));  // accepted ones inherit it
   // A client whose machine has vanished is noticed after 90 s. One that is only paused keeps its connection.
@@ -115,9 +114,8 @@ int BindTo(SocketAddress address, bool both_kinds) {
   return created;
 }
 
-// Whether the machine lacks the address or its kind: nobody has it, so that nothing is taken from
-// us.
-bool IsMissing(int error) {
+// Whether this machine lacks the address or its family, as opposed to another process using it.
+bool IsAddressUnavailable(int error) {
   return error == EADDRNOTAVAIL || error == EAFNOSUPPORT || error == EPROTONOSUPPORT;
 }
 
@@ -138,8 +136,8 @@ bool IsSameAddress(const Address& one, const Address& other) {
   if (absl::EqualsIgnoreCase(one.host, other.host)) {
     return true;
   }
-  const auto ones = LookUp(one.host).value_or(std::vector<SocketAddress>());
-  const auto others = LookUp(other.host).value_or(std::vector<SocketAddress>());
+  const auto ones = ResolveHost(one.host).value_or(std::vector<SocketAddress>());
+  const auto others = ResolveHost(other.host).value_or(std::vector<SocketAddress>());
   return std::find_first_of(ones.begin(), ones.end(), others.begin(), others.end()) != ones.end();
 }
 
@@ -152,11 +150,11 @@ std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted) {
   return OpenFilesMax();
 }
 
-bool LeavesDescriptors(int opened, std::uint64_t kept) {
-  // The system gives the lowest free number: as many files as that are open.
-  const std::uint64_t most = OpenFilesMax();
+bool LeavesDescriptors(int opened, std::uint64_t reserved) {
+  // The kernel assigns the lowest free descriptor, so at least `opened` files are open.
+  const std::uint64_t limit = OpenFilesMax();
   return static_cast<std::uint64_t>(opened) <
-         most - kept * std::min<std::uint64_t>(most, 1024) / 1024;
+         limit - reserved * std::min<std::uint64_t>(limit, 1024) / 1024;
 }
 
 absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const Address& address) {
@@ -166,27 +164,27 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const Address& address)
   if (listener->wake_ < 0) {
     return CannotListen(address, std::strerror(errno));
   }
-  const bool everywhere = address.host == "0.0.0.0" || address.host == "::";
+  const bool is_wildcard = address.host == "0.0.0.0" || address.host == "::";
   std::vector<std::string> hosts = {address.host};
-  if (everywhere) {
-    hosts = {"::", "0.0.0.0"};  // where IPv6 is off, the first is missing
+  if (is_wildcard) {
+    hosts = {"::", "0.0.0.0"};  // the first fails if IPv6 is disabled
   }
   int missing = 0;
   for (const std::string& host : hosts) {
-    if (everywhere && !listener->sockets_.empty()) {
+    if (is_wildcard && !listener->sockets_.empty()) {
       break;
     }
-    absl::StatusOr<std::vector<SocketAddress>> found = LookUp(host);
+    absl::StatusOr<std::vector<SocketAddress>> found = ResolveHost(host);
     if (!found.ok()) {
       return CannotListen(address, std::string(found.status().message()));
     }
     for (SocketAddress& one : *found) {
       one.SetPort(listener->address_.port);
-      const int bound = BindTo(one, everywhere);
+      const int bound = BindTo(one, is_wildcard);
       if (bound >= 0) {
         listener->sockets_.push_back(bound);
         listener->address_.port = PortOf(bound);
-      } else if (IsMissing(-bound)) {
+      } else if (IsAddressUnavailable(-bound)) {
         missing = -bound;
       } else {
         return CannotListen(address, absl::StrCat(std::strerror(-bound),
@@ -221,7 +219,7 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::BindUnix(const std::string& 
   std::unique_ptr<Listener> listener(new Listener());
   listener->wake_ = eventfd(0, EFD_CLOEXEC);
   listener->sockets_ = {open()};
-  // It listens at once, or a second process would take it for stale.
+  // Listen immediately, or a second process would consider the socket stale.
   if (listener->wake_ < 0 || bind(listener->sockets_.front(), name, sizeof(address)) != 0 ||
       listen(listener->sockets_.front(), SOMAXCONN) != 0) {
     return fail(std::strerror(errno));
@@ -243,13 +241,13 @@ Listener::~Listener() {
   }
 }
 
-absl::Status Listener::Start(std::uint64_t kept, std::function<void(int)> serve) {
+absl::Status Listener::Start(std::uint64_t reserved, std::function<void(int)> serve) {
   for (const int socket : sockets_) {
     if (listen(socket, SOMAXCONN) != 0) {
       return CannotListen(address_, std::strerror(errno));
     }
   }
-  thread_ = std::thread([this, kept, serve = std::move(serve)] { Run(kept, serve); });
+  thread_ = std::thread([this, reserved, serve = std::move(serve)] { Run(reserved, serve); });
   return absl::OkStatus();
 }
 
@@ -257,14 +255,14 @@ void Listener::Stop() {
   if (thread_.joinable()) {
     eventfd_write(wake_, 1);
     thread_.join();
-    // Who connects from now on is refused, and need not wait for an answer.
+    // Refuse new connections instead of leaving them in the backlog.
     for (const int socket : std::exchange(sockets_, {})) {
       close(socket);
     }
   }
 }
 
-void Listener::Run(std::uint64_t kept, const std::function<void(int)>& serve) {
+void Listener::Run(std::uint64_t reserved, const std::function<void(int)>& serve) {
   std::vector<pollfd> watched = {{.fd = wake_, .events = POLLIN, .revents = 0}};
   for (const int socket : sockets_) {
     watched.push_back({.fd = socket, .events = POLLIN, .revents = 0});
@@ -275,20 +273,20 @@ void Listener::Run(std::uint64_t kept, const std::function<void(int)>& serve) {
       return;
     }
     for (std::size_t i = 1; i < watched.size(); ++i) {
-      if (watched[i].revents != 0 && !Take(watched[i].fd, kept, serve)) {
-        poll(watched.data(), 1, kRestMs);
+      if (watched[i].revents != 0 && !Accept(watched[i].fd, reserved, serve)) {
+        poll(watched.data(), 1, kAcceptBackoffMs);
       }
     }
   }
 }
 
-bool Listener::Take(int socket, std::uint64_t kept, const std::function<void(int)>& serve) {
+bool Listener::Accept(int socket, std::uint64_t reserved, const std::function<void(int)>& serve) {
   const int connection = accept4(socket, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
   if (connection < 0) {
-    // accept(2): all others are of the connection that was to be taken.
+    // accept(2): all other errors concern only the pending connection.
     return errno != EMFILE && errno != ENFILE && errno != ENOBUFS && errno != ENOMEM;
   }
-  if (LeavesDescriptors(connection, kept)) {
+  if (LeavesDescriptors(connection, reserved)) {
     serve(connection);
   } else {
     close(connection);

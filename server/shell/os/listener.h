@@ -1,7 +1,7 @@
-// A port that stays open. It takes connections and hands them to whoever serves them.
+// A listening socket, with a thread that accepts connections and passes them to a callback.
 //
-// It refuses connections before the process is out of descriptors, so that the node keeps some for
-// its files and for the ports that matter more, and takes them again as soon as there is room.
+// It refuses connections while few file descriptors are left, which reserves those for the node's files and for more
+// important ports.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_LISTENER_H_
 #define LOCKSTEP_SERVER_SHELL_OS_LISTENER_H_
@@ -19,13 +19,13 @@
 
 namespace lockstep::server {
 
-// Lets this process open `wanted` files, or as many as the system allows it at most. Returns how
-// many it may open, which is more if it was allowed to before.
+// Raises the limit on open files to `wanted`, or to the hard limit if that is lower. Returns the resulting limit, which
+// is never lowered.
 std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted);
 
-// Whether a descriptor that was opened just now leaves `kept` others to the process (of 1024; of
-// fewer in proportion).
-bool LeavesDescriptors(int opened, std::uint64_t kept);
+// Returns whether `reserved` descriptors remain after the newly `opened` one. If the process's limit is below 1024,
+// `reserved` shrinks in proportion.
+bool LeavesDescriptors(int opened, std::uint64_t reserved);
 
 // Whether both have the same port, and host names that differ only in case or resolve to a common IP address. May block
 // on DNS.
@@ -33,42 +33,41 @@ bool IsSameAddress(const Address& one, const Address& other);
 
 class Listener {
  public:
-  // Binds every address that the system has for the host, of IPv4 and IPv6. One that this machine
-  // does not have is passed over as long as another works; 0.0.0.0 and [::] stand for all addresses
-  // of both kinds. FailedPrecondition names the address and the system's reason. Nobody can connect
-  // before Start().
+  // Binds all IPv4 and IPv6 addresses of the host, skipping those that this machine lacks as long as one works. 0.0.0.0
+  // and [::] both mean all addresses of both families. On failure, returns FailedPrecondition with the address and the
+  // cause. Clients cannot connect before Start().
   static absl::StatusOr<std::unique_ptr<Listener>> Bind(const Address& address);
-  // The same for a Unix socket. It replaces one on which nobody listens, and removes its own in the end.
+  // Binds a Unix socket, replacing a stale one. The destructor removes the socket file.
   static absl::StatusOr<std::unique_ptr<Listener>> BindUnix(const std::string& path);
 
-  // As Stop().
+  // Calls Stop().
   ~Listener();
 
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
 
-  // With the port that it got, if 0 was asked for.
+  // Returns the bound address, with the assigned port if port 0 was requested.
   const Address& address() const { return address_; }
 
-  // Calls `serve` with each connection, on a thread of its own: a socket that does not block, which
-  // `serve` owns. A connection that does not leave `kept` descriptors to the process is closed at
-  // once. FailedPrecondition if another process was quicker. Once.
-  absl::Status Start(std::uint64_t kept, std::function<void(int)> serve);
+  // Starts the thread, which calls `serve` with each connection: a non-blocking socket that `serve` then owns. Closes a
+  // connection that would leave fewer than `reserved` descriptors. Returns FailedPrecondition if another process has
+  // taken the port. Call it once.
+  absl::Status Start(std::uint64_t reserved, std::function<void(int)> serve);
 
-  // `serve` has returned, and is not called again. Any number of times.
+  // Joins the thread; `serve` is not called afterwards. Idempotent.
   void Stop();
 
-  // Connections that were closed for want of descriptors, ever.
+  // Returns the total of connections closed for lack of descriptors.
   std::uint64_t refused() const { return refused_; }
 
  private:
   Listener() = default;
-  void Run(std::uint64_t kept, const std::function<void(int)>& serve);
-  // False if there was nothing to take it with.
-  bool Take(int socket, std::uint64_t kept, const std::function<void(int)>& serve);
+  void Run(std::uint64_t reserved, const std::function<void(int)>& serve);
+  // Returns false if the process is out of descriptors or memory.
+  bool Accept(int socket, std::uint64_t reserved, const std::function<void(int)>& serve);
 
   Address address_;
-  std::string path_;  // of a Unix socket
+  std::string path_;  // set for a Unix socket
   std::vector<int> sockets_;
   int wake_ = -1;  // an eventfd that ends the thread
   std::atomic<std::uint64_t> refused_ = 0;

@@ -1,5 +1,4 @@
-// The one way into a thread: a queue, and a wait that ends by what is put in, by a time or by
-// closing. Any number of threads may put, one thread takes.
+// A blocking queue with many producers and one consumer.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_MAILBOX_H_
 #define LOCKSTEP_SERVER_SHELL_OS_MAILBOX_H_
@@ -15,14 +14,14 @@
 
 namespace lockstep::server {
 
-// Items are taken all at once, in the order in which they were put: who takes them makes one batch
-// of what has gathered. Has no bound of its own; who lets things in from outside keeps one.
+// The consumer takes all items as one batch, in FIFO order. The queue is unbounded: producers of external input must
+// enforce their own limit.
 template <class Item>
 class Mailbox {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // False, and `item` is left as it was, if the mailbox is closed. Never waits for the taker.
+  // Never waits for the consumer. Returns false, leaving `item` intact, if the mailbox is closed.
   bool Put(Item&& item) {
     {
       const std::lock_guard<std::mutex> lock(mutex_);
@@ -30,15 +29,15 @@ class Mailbox {
         return false;
       }
       items_.push_back(std::move(item));
-      if (items_.size() > 1 || has_stand_in_) {
-        return true;  // whoever put the first has woken the taker, or the stand-in will
+      if (items_.size() > 1 || runs_inline_) {
+        return true;  // the first Put() has woken the consumer, or EndInline() will
       }
     }
     changed_.notify_one();
     return true;
   }
 
-  // As Put() for each of `items`, which is empty then; all or none.
+  // Like Put() for all of `items`, atomically. Empties `items` on success.
   bool PutAll(std::vector<Item>* items) {
     bool first = false;
     {
@@ -61,46 +60,45 @@ class Mailbox {
     return true;
   }
 
-  // Moves all items to `taken`, after waiting for one until `deadline` (nullopt: for ever). Leaves
-  // `taken` empty if the time came first. False once the mailbox is closed and empty.
+  // Waits for an item until `deadline` (nullopt: forever), and moves all items to `taken`, which stays empty on
+  // timeout. Returns false once the mailbox is closed and empty.
   // REQUIRES: taken->empty().
   bool TakeAll(std::optional<Clock::time_point> deadline, std::vector<Item>* taken) {
     std::unique_lock<std::mutex> lock(mutex_);
-    const auto ready = [this] { return !has_stand_in_ && MustWake(); };
+    const auto ready = [this] { return !runs_inline_ && MustWake(); };
     waits_until_ = deadline.value_or(Clock::time_point::max());
     if (deadline) {
       changed_.wait_until(lock, *deadline, ready);
     } else {
       changed_.wait(lock, ready);
     }
-    if (has_stand_in_) {  // the time has come meanwhile
-      is_roused_ = true;
+    if (runs_inline_) {  // the deadline passed during an inline run
+      wake_requested_ = true;
       changed_.wait(lock, ready);
     }
     waits_until_.reset();
-    is_roused_ = false;
+    wake_requested_ = false;
     items_.swap(*taken);
     return !closed_ || !taken->empty();
   }
 
-  // Lets the caller do the taker's work in its place, which spares waking it. False unless the taker
-  // waits in TakeAll() with nothing to take. If true, the taker stays there until EndInline(), and
-  // each of the two sees all that the other has written.
+  // Lets the caller do the consumer's work, which saves a wake-up. Succeeds only if the consumer is idle in TakeAll().
+  // The consumer then stays there until EndInline(), and each thread sees the other's writes.
   [[nodiscard]] bool TryRunInline() {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (!waits_until_ || has_stand_in_ || MustWake()) {
+    if (!waits_until_ || runs_inline_ || MustWake()) {
       return false;
     }
-    has_stand_in_ = true;
+    runs_inline_ = true;
     return true;
   }
 
-  // Ends what TryRunInline() began. If the taker would wait beyond `deadline`, its wait ends now.
+  // Ends an inline run. Wakes the consumer if it would otherwise sleep past `deadline`.
   void EndInline(std::optional<Clock::time_point> deadline) {
     {
       const std::lock_guard<std::mutex> lock(mutex_);
-      has_stand_in_ = false;
-      is_roused_ = is_roused_ || (deadline && deadline < waits_until_);
+      runs_inline_ = false;
+      wake_requested_ = wake_requested_ || (deadline && deadline < waits_until_);
       if (!MustWake()) {
         return;
       }
@@ -108,7 +106,7 @@ class Mailbox {
     changed_.notify_one();
   }
 
-  // Lets no more in. What is there can still be taken.
+  // Rejects further items. Queued items can still be taken.
   void Close() {
     {
       const std::lock_guard<std::mutex> lock(mutex_);
@@ -123,15 +121,15 @@ class Mailbox {
   }
 
  private:
-  bool MustWake() const { return closed_ || is_roused_ || !items_.empty(); }
+  bool MustWake() const { return closed_ || wake_requested_ || !items_.empty(); }
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   std::vector<Item> items_;
   bool closed_ = false;
-  std::optional<Clock::time_point> waits_until_;  // while the taker is in TakeAll()
-  bool has_stand_in_ = false;
-  bool is_roused_ = false;  // the taker's wait is to end, even without an item
+  std::optional<Clock::time_point> waits_until_;  // set while the consumer is in TakeAll()
+  bool runs_inline_ = false;
+  bool wake_requested_ = false;  // ends the consumer's wait even without an item
 };
 
 }  // namespace lockstep::server

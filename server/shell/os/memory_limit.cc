@@ -20,7 +20,7 @@ void LowerToLimits(const fs::path& mount, const fs::path& cgroup, const char* fi
                    std::uint64_t* limit) {
   for (fs::path path = cgroup.relative_path();; path = path.parent_path()) {
     std::ifstream in(mount / path / file);
-    if (std::uint64_t bytes = 0; in >> bytes && bytes > 0) {  // "max" is no number
+    if (std::uint64_t bytes = 0; in >> bytes && bytes > 0) {  // skips "max"
       *limit = std::min(*limit, bytes);
     }
     if (path.empty()) {

@@ -1,4 +1,4 @@
-// How much memory this process may use.
+// Determines how much memory this process may use.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_MEMORY_LIMIT_H_
 #define LOCKSTEP_SERVER_SHELL_OS_MEMORY_LIMIT_H_
@@ -8,8 +8,8 @@
 
 namespace lockstep::server {
 
-// The machine's memory, or the lowest limit of the process's cgroup and its ancestors (v1 or v2), whichever is less.
-// /proc and /sys are looked for under `root`.
+// Returns the minimum of the machine's memory and the limits of the process's cgroup and its ancestors (v1 or v2).
+// Reads /proc and /sys under `root`.
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
 }  // namespace lockstep::server

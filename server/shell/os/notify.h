@@ -1,4 +1,4 @@
-// Tells systemd how far this process is (sd_notify(3)), for units of Type=notify.
+// Reports the process's state to systemd, for units of Type=notify.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_NOTIFY_H_
 #define LOCKSTEP_SERVER_SHELL_OS_NOTIFY_H_
@@ -7,8 +7,7 @@
 
 namespace lockstep::server {
 
-// `state` is "READY=1", "STOPPING=1" or another line of sd_notify(3). Does nothing if nobody has
-// asked for it in $NOTIFY_SOCKET, and never blocks.
+// Sends a line of sd_notify(3), such as "READY=1". Does nothing without $NOTIFY_SOCKET. Never blocks.
 void NotifySupervisor(const std::string& state);
 
 }  // namespace lockstep::server

@@ -16,7 +16,7 @@
 namespace lockstep::server {
 namespace {
 
-constexpr int kSilentTimes = 3;
+constexpr int kProbeFailuresMax = 3;
 
 // Waits until `descriptor` is ready for `events`, or `end`.
 bool WaitFor(int descriptor, short events, std::chrono::steady_clock::time_point end) {
@@ -33,28 +33,28 @@ bool Answers(const addrinfo& address, std::chrono::steady_clock::time_point end)
   }
   const bool connects =
       connect(connection, address.ai_addr, address.ai_addrlen) == 0 || errno == EINPROGRESS;
-  // Who has said nothing and will say nothing is let go: in the clear and with TLS alike. It takes
-  // the thread that serves everybody else.
+  // With or without TLS, the server closes a connection that ends without data. It does so on the thread that serves
+  // all clients.
   char byte = 0;
-  const bool answers = connects && WaitFor(connection, POLLOUT, end) &&
-                       shutdown(connection, SHUT_WR) == 0 && WaitFor(connection, POLLIN, end) &&
-                       recv(connection, &byte, sizeof(byte), 0) >= 0;
+  const bool responds = connects && WaitFor(connection, POLLOUT, end) &&
+                        shutdown(connection, SHUT_WR) == 0 && WaitFor(connection, POLLIN, end) &&
+                        recv(connection, &byte, sizeof(byte), 0) >= 0;
   close(connection);
-  return answers;
+  return responds;
 }
 
 }  // namespace
 
 bool Answers(const Address& address, Duration timeout) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout.ns);
-  const bool everywhere = address.host == "0.0.0.0" || address.host == "::";
+  const bool is_wildcard = address.host == "0.0.0.0" || address.host == "::";
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
   // Without a host, getaddrinfo(3) gives the loopback device's addresses.
-  if (getaddrinfo(everywhere ? nullptr : address.host.c_str(), std::to_string(address.port).c_str(),
-                  &hints, &found) != 0) {
+  if (getaddrinfo(is_wildcard ? nullptr : address.host.c_str(),
+                  std::to_string(address.port).c_str(), &hints, &found) != 0) {
     return false;
   }
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(found, &freeaddrinfo);
@@ -66,20 +66,21 @@ bool Answers(const Address& address, Duration timeout) {
   return false;
 }
 
-PortWatch::PortWatch(const std::vector<Port>& ports, Duration interval, OnSilence on_silence)
+PortWatch::PortWatch(const std::vector<Port>& ports, Duration interval,
+                     OnUnresponsive on_unresponsive)
     : interval_(interval),
-      on_silence_(std::move(on_silence)),
+      on_unresponsive_(std::move(on_unresponsive)),
       watched_(ports.begin(), ports.end()),
       thread_(net::SystemEnvironment(), "port-watch", interval, PeriodicTask::First::kAfterPause,
-              [this] { Look(); }) {}
+              [this] { ProbeAll(); }) {}
 
-void PortWatch::Look() {
+void PortWatch::ProbeAll() {
   for (Watched& each : watched_) {
-    const bool answers = Answers(each.port.address, interval_);
-    each.answered = each.answered || answers;
-    each.silent = answers ? 0 : each.silent + 1;
-    if (each.silent > 0 && each.silent % kSilentTimes == 0) {
-      on_silence_(each.port, each.answered);
+    const bool responds = Answers(each.port.address, interval_);
+    each.has_responded = each.has_responded || responds;
+    each.failures = responds ? 0 : each.failures + 1;
+    if (each.failures > 0 && each.failures % kProbeFailuresMax == 0) {
+      on_unresponsive_(each.port, each.has_responded);
     }
   }
 }

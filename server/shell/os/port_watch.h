@@ -1,5 +1,5 @@
-// Looks from outside whether a node's own ports answer: a node that hears its peers and leads, and
-// that no client reaches, would keep its cluster from everybody.
+// Probes a node's own ports. A leader that reaches its peers but not its clients would make the whole cluster
+// unavailable.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_PORT_WATCH_H_
 #define LOCKSTEP_SERVER_SHELL_OS_PORT_WATCH_H_
@@ -14,38 +14,38 @@
 
 namespace lockstep::server {
 
-// Whether the port at `address` lets go of who connects and says nothing, within `timeout`. Of an
-// address that means all addresses, the loopback device's is asked.
+// Connects to `address`, half-closes, and returns whether the server reacts within `timeout`. Probes a wildcard address
+// through the loopback interface.
 bool Answers(const Address& address, Duration timeout);
 
 class PortWatch {
  public:
   struct Port {
-    std::string setting;  // for people: "listen-client"
+    std::string setting;  // for the log: "listen-client"
     Address address;
   };
 
-  // `answered`: it has before. One that never has may be well: a firewall can forbid a machine its
-  // own addresses.
-  using OnSilence = std::function<void(const Port&, bool answered)>;
+  // `has_responded` is whether any earlier probe succeeded. If none did, the port may be healthy: a firewall can block
+  // a machine's own addresses.
+  using OnUnresponsive = std::function<void(const Port&, bool has_responded)>;
 
-  // Asks each port every `interval`. `on_silence` is called by the watch's thread when one has not
-  // answered three times in a row, and again each third time for as long as that lasts.
-  PortWatch(const std::vector<Port>& ports, Duration interval, OnSilence on_silence);
+  // Probes each port every `interval` on a background thread, which calls `on_unresponsive` after every third
+  // consecutive failure.
+  PortWatch(const std::vector<Port>& ports, Duration interval, OnUnresponsive on_unresponsive);
 
  private:
   struct Watched {
     explicit Watched(const Port& watched) : port(watched) {}
 
     const Port port;
-    bool answered = false;
-    int silent = 0;  // times in a row
+    bool has_responded = false;
+    int failures = 0;  // consecutive
   };
 
-  void Look();
+  void ProbeAll();
 
   const Duration interval_;
-  const OnSilence on_silence_;
+  const OnUnresponsive on_unresponsive_;
   std::vector<Watched> watched_;
   PeriodicTask thread_;
 };

@@ -11,12 +11,12 @@
 namespace lockstep::server {
 namespace {
 
-absl::Status Failure(const std::string& name) {
+absl::Status ReadError(const std::string& name) {
   return absl::InvalidArgumentError(absl::StrCat(name, ": ", std::strerror(errno)));
 }
 
-// Not by a stream: those end alike where the file does and where reading fails.
-absl::StatusOr<std::string> ReadAll(int descriptor, const std::string& name) {
+// Avoids iostreams, which report a read error like the end of the file.
+absl::StatusOr<std::string> ReadToEnd(int descriptor, const std::string& name) {
   std::string text;
   char buffer[1 << 16];
   while (true) {
@@ -26,7 +26,7 @@ absl::StatusOr<std::string> ReadAll(int descriptor, const std::string& name) {
     } else if (count == 0) {
       return text;
     } else if (errno != EINTR) {
-      return Failure(name);
+      return ReadError(name);
     }
   }
 }
@@ -36,13 +36,15 @@ absl::StatusOr<std::string> ReadAll(int descriptor, const std::string& name) {
 absl::StatusOr<std::string> ReadFile(const std::string& path) {
   const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (descriptor < 0) {
-    return Failure(path);
+    return ReadError(path);
   }
-  absl::StatusOr<std::string> text = ReadAll(descriptor, path);
+  absl::StatusOr<std::string> text = ReadToEnd(descriptor, path);
   close(descriptor);
   return text;
 }
 
-absl::StatusOr<std::string> ReadStandardInput() { return ReadAll(STDIN_FILENO, "standard input"); }
+absl::StatusOr<std::string> ReadStandardInput() {
+  return ReadToEnd(STDIN_FILENO, "standard input");
+}
 
 }  // namespace lockstep::server

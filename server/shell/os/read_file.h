@@ -1,4 +1,4 @@
-// Files that people hand in, whole or not at all: what cannot be read is never taken for empty.
+// Reads whole input files. A read error is never mistaken for the end of the file.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_READ_FILE_H_
 #define LOCKSTEP_SERVER_SHELL_OS_READ_FILE_H_
@@ -9,10 +9,10 @@
 
 namespace lockstep::server {
 
-// All bytes of a file. InvalidArgument has the form "PATH: the system's reason".
+// Returns the file's contents, or InvalidArgument of the form "PATH: cause".
 absl::StatusOr<std::string> ReadFile(const std::string& path);
 
-// All that standard input gives until its end. InvalidArgument has the form "standard input: ...".
+// Returns all of standard input, or InvalidArgument of the form "standard input: cause".
 absl::StatusOr<std::string> ReadStandardInput();
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-// A node's two SQLite files in a folder of the system.
+// A node's storage on the real file system. Adds the measurement of free space to StoreDisk.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
 #define LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
@@ -13,13 +13,13 @@ namespace lockstep::server {
 
 class SqliteDisk final : public storage::StoreDisk {
  public:
-  // The files of `store`, which must outlive this, are in `folder`.
-  SqliteDisk(storage::NodeStore* store, std::string folder);
+  // `store` has its files in `data_dir`, and must outlive this object.
+  SqliteDisk(storage::NodeStore* store, std::string data_dir);
 
   DiskSpace Space() const override;
 
  private:
-  const std::string folder_;
+  const std::string data_dir_;
   const std::optional<std::string> log_link_target_;
 };
 

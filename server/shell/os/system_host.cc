@@ -38,12 +38,12 @@ absl::Status PathError(const fs::path& path, int error) {
   return {code, absl::StrCat(path.string(), ": ", std::generic_category().message(error))};
 }
 
-// For a system call that returns 0 or sets errno.
+// Converts the result of a system call that returns 0 or sets errno.
 absl::Status Checked(int result, const fs::path& path) {
   return result == 0 ? absl::OkStatus() : PathError(path, errno);
 }
 
-// For a call of the stat() family that has filled `found`.
+// Converts the result of a stat() call that has filled `found`.
 absl::StatusOr<FileInfo> ToFileInfo(int result, const struct stat& found, const fs::path& path) {
   if (result != 0) {
     const int error = errno;
@@ -126,7 +126,7 @@ class PosixFile final : public File, public DirectoryLock {
     return ToFileInfo(fstat(descriptor_, &found), found, path_);
   }
 
-  // Where there are no locks, nothing is known.
+  // Succeeds on a file system that does not support locks.
   bool TryLockShared() override {
     return flock(descriptor_, LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK;
   }

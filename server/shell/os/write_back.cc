@@ -13,10 +13,10 @@
 namespace lockstep::server {
 namespace {
 
-// Less costs more calls, and with more a sync of the log waits longer.
+// A smaller step costs more system calls; a larger one delays the log's syncs longer.
 constexpr std::uint64_t kStepBytes = 256 << 10;
 
-thread_local WriteBack* of_thread = nullptr;
+thread_local WriteBack* thread_write_back = nullptr;
 
 // Succeeds without effect where the kernel or a sandbox does not offer the call: no error is consumed then.
 std::error_code SyncRange(int file, std::uint64_t begin, std::uint64_t end) {
@@ -34,11 +34,11 @@ std::error_code SyncRange(int file, std::uint64_t begin, std::uint64_t end) {
   return {error == EINTR ? EIO : error, std::generic_category()};  // writers retry after EINTR
 }
 
-ssize_t Write(int file, const void* bytes, std::size_t size, off_t offset) {
+ssize_t PwriteWithWriteBack(int file, const void* bytes, std::size_t size, off_t offset) {
   const ssize_t written = pwrite(file, bytes, size, offset);
-  if (written > 0 && of_thread != nullptr) {
-    const std::error_code error = of_thread->Written(file, static_cast<std::uint64_t>(offset),
-                                                     static_cast<std::uint64_t>(written));
+  if (written > 0 && thread_write_back != nullptr) {
+    const std::error_code error = thread_write_back->Written(
+        file, static_cast<std::uint64_t>(offset), static_cast<std::uint64_t>(written));
     if (error) {
       errno = error.value();
       return -1;
@@ -55,29 +55,28 @@ std::error_code WriteBack::Written(int file, std::uint64_t offset, std::uint64_t
   }
   if (file != file_) {
     file_ = file;
-    waiting_ = 0;
+    pending_bytes_ = 0;
   }
-  begin_ = waiting_ == 0 ? offset : std::min(begin_, offset);
-  end_ = waiting_ == 0 ? offset + bytes : std::max(end_, offset + bytes);
-  waiting_ += bytes;
-  if (waiting_ >= kStepBytes) {
+  begin_ = pending_bytes_ == 0 ? offset : std::min(begin_, offset);
+  end_ = pending_bytes_ == 0 ? offset + bytes : std::max(end_, offset + bytes);
+  pending_bytes_ += bytes;
+  if (pending_bytes_ >= kStepBytes) {
     error_ = SyncRange(file, begin_, end_);
-    done_ += error_ ? 0 : waiting_;
-    waiting_ = 0;
+    done_ += error_ ? 0 : pending_bytes_;
+    pending_bytes_ = 0;
   }
   return error_;
 }
 
 void WriteBackOfThread::Enable() {
-  // Which of the two calls SQLite makes was decided when it was built. It may know neither, and then nothing is
-  // seen.
+  // SQLite's build decides which of the two calls it uses. If it uses neither, the hook has no effect.
   static const bool enabled = [] {
     sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
     if (vfs == nullptr || vfs->iVersion < 3 || vfs->xSetSystemCall == nullptr) {
       return false;
     }
     for (const char* const name : {"pwrite", "pwrite64"}) {
-      vfs->xSetSystemCall(vfs, name, reinterpret_cast<sqlite3_syscall_ptr>(&Write));
+      vfs->xSetSystemCall(vfs, name, reinterpret_cast<sqlite3_syscall_ptr>(&PwriteWithWriteBack));
     }
     return true;
   }();
@@ -85,10 +84,10 @@ void WriteBackOfThread::Enable() {
 }
 
 WriteBackOfThread::WriteBackOfThread() {
-  CORE_ASSERT(of_thread == nullptr);
-  of_thread = &write_back_;
+  CORE_ASSERT(thread_write_back == nullptr);
+  thread_write_back = &write_back_;
 }
 
-WriteBackOfThread::~WriteBackOfThread() { of_thread = nullptr; }
+WriteBackOfThread::~WriteBackOfThread() { thread_write_back = nullptr; }
 
 }  // namespace lockstep::server

@@ -1,5 +1,5 @@
-// Brings to the disk what is written while it is written. The system would gather it in memory and write all at
-// once, and the small syncs of a node's log on the same disk would wait for that.
+// Flushes a large file incrementally while it is written. Otherwise the kernel would flush all dirty pages in one
+// burst, which stalls the syncs of the Raft log on the same disk.
 //
 // This does not make a file durable: the writer still syncs it. Linux reports a write-back error only once for each
 // open file, so that sync succeeds after an error that was returned here.
@@ -12,30 +12,30 @@
 
 namespace lockstep::server {
 
-// For one writer, who may go from one file to another.
+// Serves one writer, which may switch between files.
 class WriteBack {
  public:
-  // So many bytes were written to `file`, a descriptor, from `offset` on. Waits for the disk each time that a
-  // little has come together. After an error the file has lost data, and every later call returns that error.
+  // Records a write of `bytes` at `offset` to the descriptor `file`, and blocks for a flush once enough has
+  // accumulated. After an error the file has lost data, and every later call returns that error.
   [[nodiscard]] std::error_code Written(int file, std::uint64_t offset, std::uint64_t bytes);
 
-  // Of all that was written, so many bytes were brought to the disk.
+  // Returns the total of bytes flushed.
   std::uint64_t done() const { return done_; }
 
  private:
   std::error_code error_;
   std::uint64_t done_ = 0;
   int file_ = -1;
-  std::uint64_t waiting_ = 0;  // bytes
-  std::uint64_t begin_ = 0;    // where they lie
+  std::uint64_t pending_bytes_ = 0;
+  std::uint64_t begin_ = 0;  // the pending bytes lie in [begin_, end_)
   std::uint64_t end_ = 0;
 };
 
-// Lets a WriteBack see what SQLite writes on the thread that made this, for as long as it lives. One at a time on
-// each thread. Has no effect on databases that lie in a VFS of ours. A write-back error fails SQLite's write.
+// While an instance exists, SQLite's writes on its thread go through a WriteBack, whose errors fail the write. At most
+// one per thread. Has no effect on databases in a custom VFS.
 class WriteBackOfThread {
  public:
-  // To be called before there are threads that use SQLite: without it, nothing is seen.
+  // Installs the hook that instances depend on. Call it before any other thread uses SQLite.
   static void Enable();
 
   WriteBackOfThread();

@@ -13,17 +13,17 @@
 namespace lockstep::server {
 namespace {
 
-// More is worth waking the link's thread for: who brings it has the core to run.
-constexpr std::uint64_t kBytesWrittenByBringerMax = 256 << 10;
+// The link's thread writes anything larger, because the caller runs the Raft core.
+constexpr std::uint64_t kInlineWriteBytesMax = 256 << 10;
 
-// In election timeouts. A ping waits behind what is large, and a connection that carries all it can
-// is not dead. If the peer is, the stream of messages notices it for both.
-constexpr std::int64_t kPatienceInSequence = 10;
+// The ping timeout of a kSequence link, in election timeouts. A ping queues behind large messages, and a saturated
+// connection is not dead. The kMessages link detects a dead peer for both.
+constexpr std::int64_t kSequencePingTimeouts = 10;
 
-// A node that starts connects to its peers a moment before it listens. The backoff begins here then.
+// The initial backoff after PeerAppeared(): a starting node connects to its peers just before it listens.
 constexpr Duration kBackoffAfterAppearance = Milliseconds(2);
 
-std::optional<std::size_t> TurnOf(const std::string& address, const PeerTarget& target) {
+std::optional<std::size_t> AddressIndex(const std::string& address, const PeerTarget& target) {
   const auto found = std::find(target.addresses.begin(), target.addresses.end(), address);
   return found == target.addresses.end()
              ? std::nullopt
@@ -32,12 +32,12 @@ std::optional<std::size_t> TurnOf(const std::string& address, const PeerTarget& 
 
 }  // namespace
 
-PeerLink::PeerLink(PeerTarget target, PeerLoad load, const PeerTransportOptions& options,
-                   net::Outbox::Limits limits, std::shared_ptr<PeerLink> behind)
+PeerLink::PeerLink(PeerTarget target, LinkKind kind, const PeerTransportOptions& options,
+                   net::Outbox::Limits limits, std::shared_ptr<PeerLink> dependent)
     : peer_(target.id),
-      load_(load),
+      kind_(kind),
       options_(options),
-      behind_(std::move(behind)),
+      dependent_(std::move(dependent)),
       outbox_(limits),
       target_(std::move(target)),
       address_(target_.addresses.front()),
@@ -50,29 +50,30 @@ void PeerLink::Open() {
 
 bool PeerLink::Retarget(const PeerTarget& target) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  if (ready_ && !TurnOf(address_, target)) {
+  if (ready_ && !AddressIndex(address_, target)) {
     return false;
   }
-  // Whose turn it is stays so: peers that come and go change the addresses again and again.
-  turn_ = TurnOf(target_.addresses[turn_], target).value_or(0);
+  // Keep the position in the rotation: the addresses change whenever a peer connects or disconnects.
+  address_index_ = AddressIndex(target_.addresses[address_index_], target).value_or(0);
   target_ = target;
   return true;
 }
 
-std::string PeerLink::StrangerIn(const std::optional<net::Answerer>& answerer) const {
-  if (!answerer || options_.cluster == ClusterId()) {
+std::string PeerLink::DescribeMismatch(const std::optional<net::Answerer>& responder) const {
+  if (!responder || options_.cluster == ClusterId()) {
     return "";
   }
-  if (answerer->cluster != options_.cluster) {
-    return absl::StrCat("a node of cluster ", answerer->cluster.value, " responds at this address");
+  if (responder->cluster != options_.cluster) {
+    return absl::StrCat("a node of cluster ", responder->cluster.value,
+                        " responds at this address");
   }
-  if (answerer->id != peer_) {
-    return absl::StrCat("node ", answerer->id.value, " responds at this address");
+  if (responder->id != peer_) {
+    return absl::StrCat("node ", responder->id.value, " responds at this address");
   }
-  const bool other_files = target_.incarnation != Incarnation() &&
-                           answerer->incarnation != Incarnation() &&
-                           answerer->incarnation != target_.incarnation;
-  return other_files ? "a node with this ID but different data responds at this address" : "";
+  const bool other_incarnation = target_.incarnation != Incarnation() &&
+                                 responder->incarnation != Incarnation() &&
+                                 responder->incarnation != target_.incarnation;
+  return other_incarnation ? "a node with this ID but different data responds at this address" : "";
 }
 
 void PeerLink::Queue(raft::Message message) {
@@ -93,23 +94,23 @@ void PeerLink::Pump() {
     if (!ready_) {
       return;
     }
-    if (!writing || outbox_.stats().queued_bytes > kBytesWrittenByBringerMax) {
+    if (!writing || outbox_.stats().queued_bytes > kInlineWriteBytesMax) {
       stream_->Wake();
       return;
     }
     stream = stream_;
   }
-  if (!stream->takes_more()) {
-    return;  // the link's thread knows, and goes on when there is room
+  if (!stream->is_writable()) {
+    return;  // the link's thread continues once the stream is writable
   }
   const bool more_waits = WriteBatch(*stream);
-  if (more_waits || !stream->takes_more()) {
+  if (more_waits || !stream->is_writable()) {
     stream->Wake();
   }
 }
 
 bool PeerLink::WriteBatch(PeerStream& stream) {
-  if (!stream.takes_more()) {
+  if (!stream.is_writable()) {
     return false;
   }
   const std::vector<raft::Message> messages = outbox_.TakeBatch();
@@ -123,25 +124,25 @@ bool PeerLink::WriteBatch(PeerStream& stream) {
   sent_bytes_ += bytes;
   sent_batches_ += messages.empty() ? 0 : 1;
   if (outbox_.NoticedLoss()) {
-    TellLoss();
+    ReportLoss();
   }
-  return stream.takes_more() && outbox_.stats().queued_messages > 0;
+  return stream.is_writable() && outbox_.stats().queued_messages > 0;
 }
 
 void PeerLink::Run() {
   pthread_setname_np(pthread_self(), "peer-link");
   std::unique_lock<std::mutex> lock(mutex_);
   while (!stopped_) {
-    const std::string address = address_ = target_.addresses[turn_];
+    const std::string address = address_ = target_.addresses[address_index_];
     accepted_ = false;
     if (std::exchange(peer_appeared_, false)) {
       backoff_ = std::min(options_.backoff_min, kBackoffAfterAppearance);
     }
-    stranger_.clear();
+    mismatch_.clear();
     lock.unlock();
     const std::string why = Serve(address);
     lock.lock();
-    const Duration backoff = Ended(why);
+    const Duration backoff = OnStreamEnded(why);
     changed_.wait_for(lock, std::chrono::nanoseconds(backoff.ns),
                       [this] { return stopped_ || peer_appeared_; });
   }
@@ -150,54 +151,54 @@ void PeerLink::Run() {
 }
 
 std::string PeerLink::Serve(const std::string& address) {
-  const std::int64_t patience = load_ == PeerLoad::kSequence ? kPatienceInSequence : 1;
-  PeerStream stream(address, options_, options_.election_timeout * patience);
+  const std::int64_t timeouts = kind_ == LinkKind::kSequence ? kSequencePingTimeouts : 1;
+  PeerStream stream(address, options_, options_.election_timeout * timeouts);
   std::unique_lock<std::mutex> writing(writing_);
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     stream_ = &stream;
   }
-  while (stream.failure().empty() && GoesOn(stream)) {
+  while (stream.failure().empty() && ShouldContinue(stream)) {
     if (WriteBatch(stream)) {
       stream.Wake();
     }
-    stream.Tend(writing);
+    stream.Poll(writing);
   }
   const std::lock_guard<std::mutex> lock(mutex_);
   stream_ = nullptr;
   ready_ = false;
-  if (stream.was_refused() && load_ == PeerLoad::kMessages && options_.on_refused && !stopped_) {
+  if (stream.was_refused() && kind_ == LinkKind::kMessages && options_.on_refused && !stopped_) {
     options_.on_refused(peer_);
   }
   return stream.failure().empty() ? "the connection was abandoned" : stream.failure();
 }
 
-bool PeerLink::GoesOn(const PeerStream& stream) {
+bool PeerLink::ShouldContinue(const PeerStream& stream) {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (stopped_) {
     return false;
   }
   if (!accepted_) {
-    return !stream.accepted() || Accept(stream.answerer());
+    return !stream.accepted() || Accept(stream.responder());
   }
-  const bool leaves_stranger =
-      !stranger_.empty() && HasOtherAddresses() &&
+  const bool leaves_foreign_node =
+      !mismatch_.empty() && HasOtherAddresses() &&
       Clock::now() >= accepted_at_ + std::chrono::nanoseconds(options_.election_timeout.ns);
-  return ready_ && !leaves_stranger;
+  return ready_ && !leaves_foreign_node;
 }
 
-bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
-  if (!TurnOf(address_, target_)) {
-    return false;  // the address was taken away meanwhile
+bool PeerLink::Accept(const std::optional<net::Answerer>& responder) {
+  if (!AddressIndex(address_, target_)) {
+    return false;  // the address was removed meanwhile
   }
-  stranger_ = StrangerIn(answerer);
-  if (!stranger_.empty()) {
-    error_ = stranger_;
-    if (HasOtherAddresses() && (answerer->cluster != options_.cluster || answerer->id != peer_)) {
+  mismatch_ = DescribeMismatch(responder);
+  if (!mismatch_.empty()) {
+    error_ = mismatch_;
+    if (HasOtherAddresses() && (responder->cluster != options_.cluster || responder->id != peer_)) {
       return false;
     }
-    // One that has the peer's number must be told what it is: it stays for an election timeout.
-    // Without another address this is the best there is, and the stranger refuses by itself.
+    // A node with the peer's ID but other data must learn of the mismatch, so keep its stream for an election timeout.
+    // Without another address, keep the stream anyway: the foreign node rejects the messages.
   } else {
     backoff_ = options_.backoff_min;
   }
@@ -205,7 +206,7 @@ bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
   ready_ = true;
   accepted_ = true;
   ++streams_opened_;
-  if (load_ == PeerLoad::kMessages) {
+  if (kind_ == LinkKind::kMessages) {
     outbox_.KeepNewest(options_.kept_while_down);
   } else {
     DropStale();
@@ -213,12 +214,12 @@ bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
   return true;
 }
 
-// What is kept follows a gap. Without the report, the leader would wait for its retransmit timeout.
+// The remaining messages follow a gap. Without the report, the leader would wait for its retransmit timeout.
 void PeerLink::DropStale() {
   const std::uint64_t dropped = outbox_.stats().dropped;
   outbox_.DropStale();
   if (outbox_.stats().dropped != dropped) {
-    TellLoss();
+    ReportLoss();
   }
 }
 
@@ -229,41 +230,41 @@ void PeerLink::Reconnect() {
   }
 }
 
-void PeerLink::TellLoss() const {
+void PeerLink::ReportLoss() const {
   if (options_.on_lost && !stopped_) {
     options_.on_lost(peer_);
   }
 }
 
-Duration PeerLink::Ended(const std::string& why) {
+Duration PeerLink::OnStreamEnded(const std::string& why) {
   if (stopped_) {
     return {};
   }
   ++streams_failed_;
-  if (accepted_ && behind_ != nullptr) {
-    behind_->Reconnect();
+  if (accepted_ && dependent_ != nullptr) {
+    dependent_->Reconnect();
   }
-  if (accepted_ && load_ == PeerLoad::kSequence) {
-    outbox_.KeepNewest(0);  // what follows a hole
+  if (accepted_ && kind_ == LinkKind::kSequence) {
+    outbox_.KeepNewest(0);  // the queued messages follow a gap
     static_cast<void>(outbox_.NoticedLoss());
-    TellLoss();
-  } else if (load_ == PeerLoad::kSequence) {
+    ReportLoss();
+  } else if (kind_ == LinkKind::kSequence) {
     DropStale();
   }
-  if (stranger_.empty()) {
+  if (mismatch_.empty()) {
     error_ = why;
   }
-  if (!TurnOf(address_, target_)) {
-    turn_ = 0;
-  } else if (!accepted_ || !stranger_.empty()) {
-    turn_ = (turn_ + 1) % target_.addresses.size();
+  if (!AddressIndex(address_, target_)) {
+    address_index_ = 0;
+  } else if (!accepted_ || !mismatch_.empty()) {
+    address_index_ = (address_index_ + 1) % target_.addresses.size();
   }
-  const Duration backoff = turn_ == 0 || accepted_ ? backoff_ : options_.backoff_min;
-  if (turn_ == 0 || accepted_) {
+  const Duration backoff = address_index_ == 0 || accepted_ ? backoff_ : options_.backoff_min;
+  if (address_index_ == 0 || accepted_) {
     backoff_ = std::min(backoff_ * 2, options_.backoff_max);
   }
-  // After a stream that has lasted, the next attempt tells at once whether the peer's process has ended.
-  if (accepted_ && stranger_.empty() &&
+  // After a long-lived stream, retry immediately, to detect quickly whether the peer's process has exited.
+  if (accepted_ && mismatch_.empty() &&
       Clock::now() >= accepted_at_ + std::chrono::nanoseconds(options_.backoff_max.ns)) {
     return Milliseconds(1);
   }
@@ -294,7 +295,7 @@ void PeerLink::WaitUntilStopped(Clock::time_point deadline) {
 
 PeerLink::Stats PeerLink::stats() const {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return {address_,      target_.addresses, ready_ && stranger_.empty(),
+  return {address_,      target_.addresses, ready_ && mismatch_.empty(),
           error_,        outbox_.stats(),   sent_messages_,
           sent_batches_, streams_opened_,   streams_failed_,
           sent_bytes_};

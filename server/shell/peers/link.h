@@ -1,4 +1,4 @@
-// One of the two connections to a peer (server/shell/peers/transport.h).
+// One of the two outgoing connections to a peer, with its queue and reconnection logic.
 
 #ifndef LOCKSTEP_SERVER_SHELL_PEERS_LINK_H_
 #define LOCKSTEP_SERVER_SHELL_PEERS_LINK_H_
@@ -20,17 +20,16 @@
 
 namespace lockstep::server {
 
-// What a link carries.
-enum class PeerLoad : std::uint8_t {
-  kMessages,  // each for itself
-  kSequence,  // appends with entries, and parts of snapshots
+enum class LinkKind : std::uint8_t {
+  kMessages,  // independent messages: heartbeats, votes, responses
+  kSequence,  // ordered messages: appends with entries, snapshot chunks
 };
 
-// One stream after another to one peer, fed from one outbox. Thread-safe.
+// Sends the messages of one outbox to one peer, and reopens the stream when it breaks. Thread-safe.
 //
-// A thread of its own connects, listens, and writes what is large or had to wait. Small messages are
-// written by whoever brings them, so that they wake no thread on this side. The thread shares the
-// link and is not joined: nothing can interrupt the system while it looks a name up.
+// The link's thread connects, reads, and writes large or delayed batches. The caller writes small messages inline,
+// which saves a wake-up. The thread shares ownership of the link and is not joined, because a DNS lookup cannot be
+// interrupted.
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   using Clock = std::chrono::steady_clock;
@@ -48,27 +47,26 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::uint64_t sent_bytes = 0;
   };
 
-  // `behind` goes the same way: once this link's stream has broken, it begins anew, too.
-  PeerLink(PeerTarget target, PeerLoad load, const PeerTransportOptions& options,
-           net::Outbox::Limits limits, std::shared_ptr<PeerLink> behind = nullptr);
+  // `dependent` is another link to the same peer, which reconnects whenever this link's stream breaks.
+  PeerLink(PeerTarget target, LinkKind kind, const PeerTransportOptions& options,
+           net::Outbox::Limits limits, std::shared_ptr<PeerLink> dependent = nullptr);
 
   // Starts the thread. To be called once.
   void Open();
 
-  // Where the peer may be from now on. False, and nothing is changed, if that is not where the link
-  // leads to.
-  // REQUIRES: target.id is that of before.
+  // Replaces the peer's addresses. Returns false and changes nothing if they omit the connected address.
+  // REQUIRES: target.id is unchanged.
   [[nodiscard]] bool Retarget(const PeerTarget& target);
 
-  // Pump() is to follow.
+  // Call Pump() afterwards.
   void Queue(raft::Message message);
-  // Writes what is queued, or has the link's thread do it. Waits for no connection.
+  // Writes the queued messages, or wakes the link's thread to do so. Never waits for the network.
   void Pump();
 
-  // The peer has connected to this node. If the link is down, it tries again without its backoff.
+  // Reports that the peer has connected to this node. If the link is down, it retries without backoff.
   void PeerAppeared();
 
-  // Ends the link. No loss is told once this has returned; the connection is closed soon after.
+  // Stops the link. No loss is reported after this returns; the connection closes soon after.
   void Stop();
   // Returns when the thread is done, or at `deadline`.
   void WaitUntilStopped(Clock::time_point deadline);
@@ -78,7 +76,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
  private:
   // Ends the stream, if it is up, so that the next one gets a new connection.
   void Reconnect();
-  // Hands the stream one batch if it takes one. True if it would take more that waits.
+  // Writes one batch if the stream is writable. Returns whether another could follow immediately.
   // REQUIRES: writing_ is held.
   bool WriteBatch(PeerStream& stream);
 
@@ -86,44 +84,44 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void Run();
   // Serves one stream to its end, and returns why it has ended.
   std::string Serve(const std::string& address);
-  // Whether the stream is still wanted. Notices that it was accepted.
-  bool GoesOn(const PeerStream& stream);
+  // Returns whether to keep the stream. Calls Accept() once the peer has accepted it.
+  bool ShouldContinue(const PeerStream& stream);
 
-  // With mutex_ held:
-  // False if the stream is not to be used.
-  bool Accept(const std::optional<net::Answerer>& answerer);
+  // The following require mutex_.
+  // Returns false if the stream must not be used.
+  bool Accept(const std::optional<net::Answerer>& responder);
   // Chooses the next address, and returns how long to wait before it is tried.
-  Duration Ended(const std::string& why);
-  // Who has answered, if that is not the peer; else empty.
-  std::string StrangerIn(const std::optional<net::Answerer>& answerer) const;
+  Duration OnStreamEnded(const std::string& why);
+  // Describes the responder if it is not the expected peer. Otherwise returns "".
+  std::string DescribeMismatch(const std::optional<net::Answerer>& responder) const;
   bool HasOtherAddresses() const { return target_.addresses.size() > 1; }
-  void TellLoss() const;
-  // Of a sequence that has waited for a connection. Reports the loss, if there is one.
+  void ReportLoss() const;
+  // Drops ordered messages that became stale while the link was down, and reports any loss.
   void DropStale();
 
   const NodeId peer_;
-  const PeerLoad load_;
+  const LinkKind kind_;
   const PeerTransportOptions options_;
-  const std::shared_ptr<PeerLink> behind_;
+  const std::shared_ptr<PeerLink> dependent_;
   net::Outbox outbox_;
 
-  // Held by whoever uses the stream. Only the link's thread waits for it, and never with mutex_.
+  // Guards the use of the stream. Only the link's thread blocks on it, and never while holding mutex_.
   std::mutex writing_;
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   // Guarded by mutex_:
   bool stopped_ = false;
-  bool done_ = false;  // the thread is
+  bool done_ = false;  // the thread has finished
   PeerTarget target_;
-  std::size_t turn_ = 0;  // of the target's addresses
-  std::string address_;   // of the last stream that was opened
-  std::string stranger_;  // who has accepted that in the peer's place; empty: nobody
+  std::size_t address_index_ = 0;  // into target_.addresses
+  std::string address_;            // the address of the latest stream
+  std::string mismatch_;           // DescribeMismatch() for that stream
   Clock::time_point accepted_at_;
   std::string error_;
-  PeerStream* stream_ = nullptr;  // the thread's; it is taken away with both mutexes held
+  PeerStream* stream_ = nullptr;  // owned by the thread; cleared with both mutexes held
   bool accepted_ = false;         // the peer has accepted the last stream
-  bool ready_ = false;            // and that is still in use
+  bool ready_ = false;            // the accepted stream is still in use
   bool peer_appeared_ = false;    // since the last attempt began
   Duration backoff_;
   Random random_;

@@ -20,13 +20,13 @@ class PeerService::Stream final : public rpc::Exchange {
     introduced_ =
         net::ParseIntroduction(client_.Header(net::kIntroductionKey), service_.self_.cluster);
     if (introduced_) {
-      service_.acquaintance_(*introduced_, true);
+      service_.on_presence_(*introduced_, true);
     }
   }
   ~Stream() override {
     --service_.streams_;
     if (introduced_) {
-      service_.acquaintance_(*introduced_, false);
+      service_.on_presence_(*introduced_, false);
     }
   }
 
@@ -40,12 +40,12 @@ class PeerService::Stream final : public rpc::Exchange {
     if (introduced_) {
       service_.CountReceived(introduced_->id, message.size());
     }
-    message = {};  // it may be a large part of a snapshot
+    message = {};  // free it early: it may hold a large snapshot chunk
     for (const std::string& bytes : batch.messages()) {
       service_.Receive(sender_, bytes);
     }
   }
-  // A sender never ends its half but by cancelling.
+  // Peers never half-close; they cancel.
   void OnHalfClosed() override { client_.Finish({}); }
 
  private:
@@ -55,11 +55,11 @@ class PeerService::Stream final : public rpc::Exchange {
   std::optional<net::PeerAddress> introduced_;
 };
 
-PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, Acquaintance acquaintance,
+PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, OnPresence on_presence,
                          Incarnation incarnation)
     : self_{cluster, self, incarnation},
       sink_(std::move(sink)),
-      acquaintance_(std::move(acquaintance)) {}
+      on_presence_(std::move(on_presence)) {}
 
 void PeerService::AddTo(rpc::Methods* methods) {
   (*methods)[net::kExchangeMethod] = {
@@ -74,8 +74,8 @@ void PeerService::AddTo(rpc::Methods* methods) {
 }
 
 void PeerService::Flush() {
-  if (!gathered_.empty()) {
-    sink_(std::exchange(gathered_, {}));
+  if (!pending_.empty()) {
+    sink_(std::exchange(pending_, {}));
   }
 }
 
@@ -91,7 +91,7 @@ void PeerService::CountReceived(NodeId sender, std::size_t bytes) {
 void PeerService::Receive(const std::string& sender, std::string_view bytes) {
   absl::StatusOr<raft::Message> message = net::DecodeMessage(bytes);
   if (!message.ok()) {
-    ++mangled_;
+    ++malformed_;
     Reject(sender, std::string(message.status().message()));
   } else if (message->cluster != self_.cluster) {
     ++foreign_;
@@ -101,7 +101,7 @@ void PeerService::Receive(const std::string& sender, std::string_view bytes) {
     Reject(sender, absl::StrCat("a message for node ", message->to.value));
   } else {
     ++delivered_;
-    gathered_.push_back(*std::move(message));
+    pending_.push_back(*std::move(message));
   }
 }
 
@@ -112,7 +112,7 @@ void PeerService::Reject(const std::string& sender, std::string_view why) {
 
 PeerServiceStats PeerService::stats() const {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return {streams_, delivered_, mangled_, foreign_, received_bytes_};
+  return {streams_, delivered_, malformed_, foreign_, received_bytes_};
 }
 
 std::string PeerService::last_rejection() const {
@@ -121,7 +121,7 @@ std::string PeerService::last_rejection() const {
 }
 
 rpc::PortOptions PeerPortOptions(Duration election_timeout) {
-  // A batch holds one message at least, whatever its length, and little besides it.
+  // A batch holds at least one message of any size, plus this overhead.
   constexpr std::size_t kBatchFramingBytes = 4096;
   const Duration timeout = std::clamp(election_timeout, Milliseconds(100), Seconds(3600));
   rpc::PortOptions options;
@@ -129,7 +129,7 @@ rpc::PortOptions PeerPortOptions(Duration election_timeout) {
   options.message_bytes_max = net::kPeerMessageBytesMax + (64 << 20) + kBatchFramingBytes;
   options.receiving_bytes_max = 4 * options.message_bytes_max;
   options.stream_window = 16 << 20;
-  // Its answer may wait behind all that it sends.
+  // A ping's response may queue behind the peer's bulk data.
   options.silence = timeout * 5;
   options.answer_time = timeout * 10;
   return options;

@@ -1,9 +1,8 @@
-// The receiving half of a node's connections to its peers: decodes and checks what arrives and
-// hands it on. The sending half is server/shell/peers/transport.h.
+// The receiving half of the peer transport: decodes, validates and delivers Raft messages. The sending half is
+// server/shell/peers/transport.h.
 //
-// A message that is mangled, of another cluster or for another node is counted and dropped; the
-// messages around it and the stream live on. A stream whose batches cannot be read ends with
-// INVALID_ARGUMENT. Nothing that arrives can do more than that.
+// A message that is malformed, from another cluster or for another node is counted and dropped, and the stream
+// continues. A malformed batch ends its stream with INVALID_ARGUMENT. No input can do more harm.
 
 #ifndef LOCKSTEP_SERVER_SHELL_PEERS_SERVICE_H_
 #define LOCKSTEP_SERVER_SHELL_PEERS_SERVICE_H_
@@ -27,42 +26,39 @@ namespace lockstep::server {
 
 struct PeerServiceStats {
   std::uint64_t streams = 0;  // open now
-  // Since the start.
+  // Totals since the start.
   std::uint64_t delivered = 0;
   std::uint64_t mangled = 0;
   std::uint64_t foreign = 0;                            // of another cluster, or for another node
   std::map<NodeId, std::uint64_t> received_bytes = {};  // by the ID that the sender claims
 };
 
-// Belongs to the thread of the port that has its method, but for what is said to be for any thread.
+// Belongs to the thread of the port that serves it, except for the functions marked thread-safe.
 class PeerService {
  public:
-  // Takes the messages that have come in one turn of the port. Those of one stream are in order.
+  // Receives the messages of one iteration of the port's event loop, in order within each stream.
   using Sink = std::function<void(std::vector<raft::Message> messages)>;
 
-  // Told of each stream whose sender has said who it is (net/introduction.h): when it opens, and
-  // once more when it has ended.
-  using Acquaintance = std::function<void(const net::PeerAddress& peer, bool here)>;
+  // Called when a stream opens and when it closes, if its sender has identified itself (net/introduction.h).
+  using OnPresence = std::function<void(const net::PeerAddress& peer, bool is_connected)>;
 
-  // Says on each stream that it is `self`, with the files of `incarnation` (0: not told).
+  // Identifies this node on each stream by `self` and `incarnation`, the identity of its data files (0: omitted).
   PeerService(
       ClusterId cluster, NodeId self, Sink sink,
-      Acquaintance acquaintance = [](const net::PeerAddress&, bool) {},
-      Incarnation incarnation = {});
+      OnPresence on_presence = [](const net::PeerAddress&, bool) {}, Incarnation incarnation = {});
 
-  // The service's method, which may be called for as long as this lives.
+  // Registers the service's method, which must not be called after this object is destroyed.
   void AddTo(rpc::Methods* methods);
 
-  // Gives the sink what has come since the last time.
+  // Passes the messages received since the last call to the sink.
   void Flush();
 
-  // Refuses new streams, for the moments until its port stops. Any thread.
+  // Refuses new streams during shutdown. Thread-safe.
   void Refuse() { refuses_ = true; }
 
-  // Any thread.
+  // Thread-safe.
   PeerServiceStats stats() const;
-  // What was wrong with the last message that was dropped, with its sender's address; empty if none
-  // was. Any thread.
+  // Returns the sender's address and the reason for the last dropped message, or "". Thread-safe.
   std::string last_rejection() const;
 
  private:
@@ -74,21 +70,21 @@ class PeerService {
 
   const net::Answerer self_;
   const Sink sink_;
-  const Acquaintance acquaintance_;
-  std::vector<raft::Message> gathered_;
+  const OnPresence on_presence_;
+  std::vector<raft::Message> pending_;
 
   std::atomic<bool> refuses_ = false;
   std::atomic<std::uint64_t> streams_ = 0;
   std::atomic<std::uint64_t> delivered_ = 0;
-  std::atomic<std::uint64_t> mangled_ = 0;
+  std::atomic<std::uint64_t> malformed_ = 0;
   std::atomic<std::uint64_t> foreign_ = 0;
   mutable std::mutex mutex_;
   std::string last_rejection_;                      // guarded by mutex_
   std::map<NodeId, std::uint64_t> received_bytes_;  // guarded by mutex_
 };
 
-// What a port for peers needs besides its methods: whole snapshots fit in a message, and a peer
-// that was cut off, which says no goodbye, is noticed after some election timeouts.
+// Returns the peer port's options, without methods. A whole snapshot fits in a message, and keepalives detect a
+// partitioned peer within several election timeouts.
 rpc::PortOptions PeerPortOptions(Duration election_timeout);
 
 }  // namespace lockstep::server

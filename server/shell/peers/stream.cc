@@ -27,7 +27,7 @@ int WholeMilliseconds(std::chrono::nanoseconds time) {
       std::chrono::ceil<std::chrono::milliseconds>(time).count(), 0, INT_MAX));
 }
 
-// A member that was added through the API may have its address as gRPC's library writes one.
+// A member that was added through the API may have an address in gRPC's target syntax.
 std::string_view WithoutScheme(std::string_view address) {
   for (const std::string_view scheme : {"dns:///", "dns:", "ipv4:", "ipv6:"}) {
     if (address.starts_with(scheme) && address.rfind(':') > scheme.size()) {
@@ -40,9 +40,9 @@ std::string_view WithoutScheme(std::string_view address) {
 }  // namespace
 
 PeerStream::PeerStream(const std::string& address, const PeerTransportOptions& options,
-                       Duration patience)
-    : ping_after_(options.election_timeout.ns),
-      patience_(patience.ns),
+                       Duration ping_timeout)
+    : ping_interval_(options.election_timeout.ns),
+      ping_timeout_(ping_timeout.ns),
       wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   const absl::StatusOr<Address> parsed = ParseAddress(WithoutScheme(address));
   Check(parsed.status());
@@ -69,8 +69,8 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
     return;
   }
   connection_ = *std::move(opened);
-  // Else the system would send what is stale for minutes after the stream was given up.
-  const int unacknowledged_ms = WholeMilliseconds(ping_after_ + patience_);
+  // Otherwise the kernel would retransmit stale data for minutes after the stream was abandoned.
+  const int unacknowledged_ms = WholeMilliseconds(ping_interval_ + ping_timeout_);
   setsockopt(connection_->fd(), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms,
              sizeof(unacknowledged_ms));
   rpc::Metadata headers;
@@ -79,11 +79,11 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
   }
   call_.KeepOpen(std::move(headers), net::kAnswerKey);
   connection_->Begin(net::kExchangeMethod, &call_);
-  due_ = Clock::now() + std::chrono::nanoseconds(options.backoff_max.ns) + 2 * ping_after_;
+  due_ = Clock::now() + std::chrono::nanoseconds(options.backoff_max.ns) + 2 * ping_interval_;
   Check(connection_->Flush());
 }
 
-bool PeerStream::takes_more() const {
+bool PeerStream::is_writable() const {
   return failure_.empty() && accepted() && !call_.has_unsent() && !connection_->blocked();
 }
 
@@ -97,7 +97,7 @@ std::size_t PeerStream::Write(const std::vector<raft::Message>& messages) {
   return batch.ByteSizeLong();
 }
 
-void PeerStream::Tend(std::unique_lock<std::mutex>& lock) {
+void PeerStream::Poll(std::unique_lock<std::mutex>& lock) {
   if (!failure_.empty()) {
     return;
   }
@@ -125,17 +125,17 @@ void PeerStream::Tend(std::unique_lock<std::mutex>& lock) {
 }
 
 // Without pings, a partition shows only when TCP gives up, and a process that hangs never does.
-void PeerStream::KeepAlive(bool heard) {
+void PeerStream::KeepAlive(bool received) {
   const Clock::time_point now = Clock::now();
-  if (heard) {
-    awaits_answer_ = false;
-    due_ = now + ping_after_;
-  } else if (now >= due_ && awaits_answer_) {
+  if (received) {
+    awaits_response_ = false;
+    due_ = now + ping_interval_;
+  } else if (now >= due_ && awaits_response_) {
     Fail("timed out");
   } else if (now >= due_) {
     connection_->Ping();
-    awaits_answer_ = true;
-    due_ = now + patience_;
+    awaits_response_ = true;
+    due_ = now + ping_timeout_;
   }
 }
 

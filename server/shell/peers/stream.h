@@ -20,54 +20,55 @@ namespace lockstep::server {
 // Used by one thread at a time, except for Wake().
 class PeerStream {
  public:
-  // Looks the host up and connects, which blocks; failure() tells if it could not. Once the peer has
-  // accepted the stream, it has `patience` to answer each ping.
-  PeerStream(const std::string& address, const PeerTransportOptions& options, Duration patience);
+  // Resolves the host and connects, which blocks. Sets failure() on an error. `ping_timeout` applies once the peer has
+  // accepted the stream.
+  PeerStream(const std::string& address, const PeerTransportOptions& options,
+             Duration ping_timeout);
   ~PeerStream();
 
   PeerStream(const PeerStream&) = delete;
   PeerStream& operator=(const PeerStream&) = delete;
 
-  // Why the stream is over, in a few words; empty while it lasts.
+  // Returns why the stream ended, or "" while it is open.
   const std::string& failure() const { return failure_; }
-  // Whether nobody listens at the address.
+  // Whether the connection failed with ECONNREFUSED.
   bool was_refused() const { return was_refused_; }
   bool accepted() const { return call_.accepted(); }
-  // Who has accepted it, if that was said.
-  std::optional<net::Answerer> answerer() const {
+  // Returns the identity of the node that accepted the stream, if it sent one.
+  std::optional<net::Answerer> responder() const {
     return net::ParseAnswerer(call_.wanted_header());
   }
-  // Whether it is up, and the system has taken all that was written.
-  bool takes_more() const;
+  // Whether the stream is up and the kernel has accepted all earlier writes.
+  bool is_writable() const;
 
-  // Sends the messages as one batch. Does not block: Tend() sends what the system does not take now.
-  // Returns the batch's size. REQUIRES: takes_more().
+  // Sends the messages as one batch, and returns its size. Never blocks: Poll() sends the remainder.
+  // REQUIRES: is_writable().
   std::size_t Write(const std::vector<raft::Message>& messages);
 
-  // Waits for the peer, for room to write, for the next ping or for Wake(), and does what is due then.
-  // `lock` guards this stream, and is released during the wait.
-  void Tend(std::unique_lock<std::mutex>& lock);
-  // Ends the wait of Tend(), or the next one. For any thread.
+  // Waits for input, writability, the next ping or Wake(), and handles the event. `lock` guards this stream, and is
+  // released during the wait.
+  void Poll(std::unique_lock<std::mutex>& lock);
+  // Interrupts the current or next Poll(). Thread-safe.
   void Wake() const;
 
  private:
   using Clock = std::chrono::steady_clock;
 
   void Connect(const Address& address, const PeerTransportOptions& options);
-  void KeepAlive(bool heard);
+  void KeepAlive(bool received);
   // The first failure counts.
   void Fail(const std::string& why);
   void Check(const absl::Status& status);
 
-  const std::chrono::nanoseconds ping_after_;
-  const std::chrono::nanoseconds patience_;
+  const std::chrono::nanoseconds ping_interval_;
+  const std::chrono::nanoseconds ping_timeout_;
   const int wake_;
   rpc::ClientCall call_;
   std::unique_ptr<rpc::ClientConnection> connection_;
   std::string failure_;
   bool was_refused_ = false;
-  bool awaits_answer_ = true;  // to the call, or to a ping
-  Clock::time_point due_;      // that answer is; else the next ping
+  bool awaits_response_ = true;  // to the call, or to a ping
+  Clock::time_point due_;        // the deadline of that response, or else the time of the next ping
 };
 
 }  // namespace lockstep::server

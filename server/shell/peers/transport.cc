@@ -13,7 +13,7 @@
 namespace lockstep::server {
 namespace {
 
-// A link that takes longer is still connecting, and ends by itself.
+// A link that takes longer is still connecting, and its thread exits later.
 constexpr std::chrono::milliseconds kShutdownWait(200);
 
 net::Outbox::Limits InSequence(net::Outbox::Limits limits) {
@@ -94,15 +94,15 @@ class PeerTransport::Impl {
       PeerLinkStats stats;
       stats.peer = peer->id;
       for (const auto& link : {peer->messages, peer->sequence}) {
-        const PeerLink::Stats of_link = link->stats();
-        stats.queued_messages += of_link.outbox.queued_messages;
-        stats.queued_bytes += of_link.outbox.queued_bytes;
-        stats.sent_messages += of_link.sent_messages;
-        stats.sent_batches += of_link.sent_batches;
-        stats.dropped_messages += of_link.outbox.dropped;
-        stats.streams_opened += of_link.streams_opened;
-        stats.streams_failed += of_link.streams_failed;
-        stats.sent_bytes += of_link.sent_bytes;
+        const PeerLink::Stats link_stats = link->stats();
+        stats.queued_messages += link_stats.outbox.queued_messages;
+        stats.queued_bytes += link_stats.outbox.queued_bytes;
+        stats.sent_messages += link_stats.sent_messages;
+        stats.sent_batches += link_stats.sent_batches;
+        stats.dropped_messages += link_stats.outbox.dropped;
+        stats.streams_opened += link_stats.streams_opened;
+        stats.streams_failed += link_stats.streams_failed;
+        stats.sent_bytes += link_stats.sent_bytes;
       }
       const PeerLink::Stats messages = peer->messages->stats();
       stats.address = messages.address;
@@ -135,9 +135,9 @@ class PeerTransport::Impl {
   struct Peer {
     Peer(const PeerTarget& target, const PeerTransportOptions& options)
         : id(target.id),
-          sequence(std::make_shared<PeerLink>(target, PeerLoad::kSequence, options,
+          sequence(std::make_shared<PeerLink>(target, LinkKind::kSequence, options,
                                               InSequence(options.outbox))),
-          messages(std::make_shared<PeerLink>(target, PeerLoad::kMessages, options, options.outbox,
+          messages(std::make_shared<PeerLink>(target, LinkKind::kMessages, options, options.outbox,
                                               sequence)) {}
 
     void Open() const {

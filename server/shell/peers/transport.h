@@ -1,15 +1,12 @@
-// The sending half of a node's connections to its peers. Each peer has two long-lived streams: one
-// for what must not wait (heartbeats, votes, answers), one for what is large and comes in sequence
-// (appends with entries, parts of snapshots). Each has a connection of its own, since all that one
-// connection carries waits behind what was written to it before. The receiving half is
-// server/shell/peers/service.h.
+// The sending half of the peer transport. Each peer has two long-lived streams: one for urgent messages (heartbeats,
+// votes, responses), and one for large, ordered ones (appends with entries, snapshot chunks). Each has its own
+// connection, to avoid head-of-line blocking. The receiving half is server/shell/peers/service.h.
 //
-// A stream that ends is opened again after a back-off, forever. Nothing is sent twice by the
-// transport, and what was on its way when a stream broke is lost: the sender is told, and Raft
-// repeats what matters.
+// A broken stream is reopened with backoff, forever. The transport never retransmits: it reports the messages in flight
+// as lost, and Raft retries.
 //
-// A peer may have several addresses. They are tried in turns until it answers at one of them: it
-// itself, as far as it says who it is (net/introduction.h).
+// A peer's addresses are tried in rotation until the expected node responds, as far as the responder identifies itself
+// (net/introduction.h).
 
 #ifndef LOCKSTEP_SERVER_SHELL_PEERS_TRANSPORT_H_
 #define LOCKSTEP_SERVER_SHELL_PEERS_TRANSPORT_H_
@@ -33,26 +30,24 @@ class TlsClient;
 }
 
 struct PeerTransportOptions {
-  // Of all connections (server/shell/rpc/tls.h); null: in the clear. With it, the process must ignore SIGPIPE.
+  // Null means plaintext. With TLS, the process must ignore SIGPIPE.
   std::shared_ptr<const rpc::TlsClient> tls;
-  // What each stream says of this node (net/introduction.h); an empty address: nothing.
+  // The identity that each stream announces (net/introduction.h). Omitted if the address is empty.
   ClusterId cluster;
   net::PeerAddress self;
   net::Outbox::Limits outbox;
-  // Of messages that waited while a peer could not be reached, so many are kept for its return; of
-  // appends and snapshots the last (net::Outbox::DropStale()).
+  // The number of urgent messages kept for an unreachable peer. Among appends and snapshots, only the last are kept
+  // (net::Outbox::DropStale()).
   std::uint64_t kept_while_down = 64;
-  // The wait before a broken stream is opened again: doubles from min to max, less a random part of
-  // up to a half (never less than half of min); starts over once the peer has answered. Between the
-  // addresses of one peer it is min. One attempt to connect may take max. A stream that has lasted
-  // longer than max is opened again at once.
+  // The reconnect backoff doubles from min to max, minus a jitter of up to half, and resets once the peer responds.
+  // Between the addresses of one peer it is min. Max is also the connect timeout, and a stream that has lasted longer
+  // than max is reopened immediately.
   Duration backoff_min = Milliseconds(100);
   Duration backoff_max = Milliseconds(500);
-  // A peer that answers no ping for so long is cut off. Pings leave as often, when idle too.
+  // Serves as both the interval and the timeout of pings, which idle streams send too.
   Duration election_timeout = Milliseconds(1000);
-  // Appends or a snapshot to this peer were lost or dropped, and others may be sent. Called by
-  // any thread, also inside Send(): it must be thread-safe and only enqueue. Not called any more
-  // once Shutdown() has returned.
+  // Reports that appends or a snapshot to `peer` were lost, and that more may be sent. Called on any thread, also
+  // inside Send(), so it must be thread-safe and only enqueue. Never called after Shutdown() has returned.
   std::function<void(NodeId peer)> on_lost;
   // A connection to this peer was refused. Called as on_lost is.
   std::function<void(NodeId peer)> on_refused;
@@ -60,11 +55,11 @@ struct PeerTransportOptions {
 
 class PeerTransport final : public PeerLinks {
  public:
-  // Starts to connect to each peer at once.
-  // REQUIRES: no two peers have the same id.
+  // Starts connecting to all peers.
+  // REQUIRES: their IDs are distinct.
   PeerTransport(PeerTransportOptions options, const std::vector<PeerTarget>& peers);
 
-  // As Shutdown().
+  // Calls Shutdown().
   ~PeerTransport() override;
 
   PeerTransport(const PeerTransport&) = delete;
@@ -72,19 +67,17 @@ class PeerTransport final : public PeerLinks {
 
   void SetPeers(const std::vector<PeerTarget>& peers) override;
 
-  // Sends each message to message.to. Never blocks. Drops (and counts) what is not within the
-  // limits, longer than kPeerMessageBytesMax, or after Shutdown(); ignores unknown peers. What goes
-  // to one peer by the same stream arrives in order while that lasts.
-  // Those for one stream leave together. Thread-safe.
+  // Sends each message to message.to, batched by stream and in order while that stream lasts. Drops and counts messages
+  // that exceed the outbox's limits or kPeerMessageBytesMax, or that follow Shutdown(). Ignores unknown peers. Never
+  // blocks. Thread-safe.
   void Send(std::vector<raft::Message> messages);
 
-  // The peer has connected to this node, so that it is worth connecting to it at once. Thread-safe.
+  // Reports that `peer` has connected to this node, which skips the reconnect backoff. Thread-safe.
   void PeerAppeared(NodeId peer);
 
   std::vector<PeerLinkStats> Stats() const override;
 
-  // Ends all streams, within a fraction of a second. What is queued is dropped. Thread-safe; later
-  // calls do nothing.
+  // Closes all streams within a fraction of a second, and drops queued messages. Thread-safe and idempotent.
   void Shutdown();
 
  private:

@@ -14,11 +14,11 @@ std::size_t AnonymousBytesMax(std::uint64_t ceiling) {
 }
 
 bool DeniedRequestAllowance::Take(std::size_t bytes, Instant now) {
-  constexpr std::size_t kBytesEachSecond = 64 << 10;
+  constexpr std::size_t kBytesPerSecond = 64 << 10;
   constexpr std::size_t kRequestOverhead = 256;
   if (now >= renewal_) {
     renewal_ = now + Seconds(1);
-    bytes_left_ = kBytesEachSecond;
+    bytes_left_ = kBytesPerSecond;
   }
   if (bytes + kRequestOverhead > bytes_left_) {
     return false;
@@ -65,14 +65,14 @@ std::vector<std::uint64_t> AnonymousMemory::Excess(std::size_t bytes_max) const 
   std::vector<std::uint64_t> excess;
   // Somewhat more than needed, so that this scan is rare.
   for (std::size_t left = bytes_; left > bytes_max - bytes_max / 8;) {
-    const auto [of_host, name] = by_bytes.top();
+    const auto [host_bytes, name] = by_bytes.top();
     by_bytes.pop();
     std::deque<std::uint64_t>& connections = hosts[name].connections;
     excess.push_back(connections.front());
     connections.pop_front();
     const std::size_t freed = connections_.at(excess.back()).bytes;
     left -= freed;
-    by_bytes.emplace(of_host - freed, name);
+    by_bytes.emplace(host_bytes - freed, name);
   }
   return excess;
 }

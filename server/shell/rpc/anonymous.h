@@ -29,16 +29,16 @@ struct AnonymousPolicy {
   // Returns the call with OK if its metadata proves a user, and else with the error for the method `path`.
   // Null: no method of the port needs a user.
   std::function<void(std::string_view path, std::unique_ptr<Call> call)> check = nullptr;
-  // Of all anonymous connections together.
+  // The memory budget that all anonymous connections share.
   std::size_t bytes_max = 32 << 20;
-  // Reports connections that were closed for exceeding it.
+  // Reports connections that were closed to stay within the budget.
   std::function<void(std::size_t connections)> on_closed = [](std::size_t) {};
 };
 
-// AnonymousPolicy::bytes_max for a memory ceiling.
+// Returns AnonymousPolicy::bytes_max for a node's memory ceiling.
 std::size_t AnonymousBytesMax(std::uint64_t ceiling);
 
-// Limits the rate at which a port passes requests on whose credentials have failed the check.
+// Rate-limits the requests that a port still dispatches after their credentials have failed the check.
 class DeniedRequestAllowance {
  public:
   // False if a request of this size exceeds what is left of this second's allowance.
@@ -49,14 +49,14 @@ class DeniedRequestAllowance {
   std::size_t bytes_left_ = 0;
 };
 
-// The memory of a port's anonymous connections. IDs ascend with time.
+// Tracks the memory of a port's anonymous connections. Newer connections have higher IDs.
 class AnonymousMemory {
  public:
   void Set(std::uint64_t connection, const std::string& host, std::size_t bytes);
   void Remove(std::uint64_t connection);
 
-  // The connections to close, if all exceed `bytes_max`. Each is of the host that then holds most: first its large
-  // connections, then its oldest.
+  // Returns the connections to close if the total exceeds `bytes_max`. Picks each from the host that then holds the
+  // most memory: its large connections first, then its oldest.
   std::vector<std::uint64_t> Excess(std::size_t bytes_max) const;
 
  private:

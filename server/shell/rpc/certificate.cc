@@ -22,7 +22,7 @@ bool IsIpAddress(const std::string& host) {
          inet_pton(AF_INET6, host.c_str(), address.data()) == 1;
 }
 
-// As OpenSSL reads them, whose text has commas between.
+// Returns a subjectAltName in OpenSSL's comma-separated syntax.
 std::string AlternativeNames(const std::vector<std::string>& hosts) {
   std::string names;
   for (const std::string& host : hosts) {
@@ -47,8 +47,8 @@ bool AddExtension(X509* certificate, X509* issuer, int kind, const std::string& 
   return added;
 }
 
-// Clients refuse two certificates of one issuer that have the same number.
-bool SetNumber(X509* certificate) {
+// Clients reject two certificates with the same issuer and serial number.
+bool SetRandomSerial(X509* certificate) {
   std::uint64_t number = 0;
   return RAND_bytes(reinterpret_cast<unsigned char*>(&number), sizeof(number)) == 1 &&
          ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), number >> 1) == 1;
@@ -56,32 +56,31 @@ bool SetNumber(X509* certificate) {
 
 }  // namespace
 
-CertifiedKey MakeCertificate(const CertificateWanted& wanted, const CertifiedKey* issuer) {
-  CertifiedKey made{.certificate = {X509_new(), {}}, .key = {EVP_EC_gen("P-256"), {}}};
-  X509* const certificate = made.certificate.get();
-  if (certificate == nullptr || made.key == nullptr || !SetNumber(certificate)) {
+CertifiedKey MakeCertificate(const CertificateSpec& spec, const CertifiedKey* issuer) {
+  CertifiedKey result{.certificate = {X509_new(), {}}, .key = {EVP_EC_gen("P-256"), {}}};
+  X509* const certificate = result.certificate.get();
+  if (certificate == nullptr || result.key == nullptr || !SetRandomSerial(certificate)) {
     return {};
   }
   X509* const signed_by = issuer != nullptr ? issuer->certificate.get() : certificate;
   X509_set_version(certificate, X509_VERSION_3);
-  // Clocks differ; and it begins before it ends, also if it has expired.
-  X509_gmtime_adj(X509_getm_notBefore(certificate), std::min(wanted.days - 1, -1) * kDay);
-  X509_gmtime_adj(X509_getm_notAfter(certificate), wanted.days * kDay);
-  X509_set_pubkey(certificate, made.key.get());
+  // Backdated for clock skew, and so that notBefore precedes notAfter in an expired certificate too.
+  X509_gmtime_adj(X509_getm_notBefore(certificate), std::min(spec.days - 1, -1) * kDay);
+  X509_gmtime_adj(X509_getm_notAfter(certificate), spec.days * kDay);
+  X509_set_pubkey(certificate, result.key.get());
   X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_UTF8,
-                             reinterpret_cast<const unsigned char*>(wanted.name.c_str()), -1, -1,
-                             0);
+                             reinterpret_cast<const unsigned char*>(spec.name.c_str()), -1, -1, 0);
   X509_set_issuer_name(certificate, X509_get_subject_name(signed_by));
-  const bool described =
-      wanted.hosts.empty()
+  const bool has_extension =
+      spec.hosts.empty()
           ? AddExtension(certificate, signed_by, NID_basic_constraints, "critical,CA:TRUE")
           : AddExtension(certificate, signed_by, NID_subject_alt_name,
-                         AlternativeNames(wanted.hosts));
-  EVP_PKEY* const signing = issuer != nullptr ? issuer->key.get() : made.key.get();
-  if (!described || X509_sign(certificate, signing, EVP_sha256()) == 0) {
+                         AlternativeNames(spec.hosts));
+  EVP_PKEY* const signing = issuer != nullptr ? issuer->key.get() : result.key.get();
+  if (!has_extension || X509_sign(certificate, signing, EVP_sha256()) == 0) {
     return {};
   }
-  return made;
+  return result;
 }
 
 }  // namespace lockstep::server::rpc

@@ -1,4 +1,4 @@
-// Makes certificates: for nodes that have none of their own, and for those that are measured or tested.
+// Generates X.509 certificates for auto-tls, benchmarks and tests.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATE_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATE_H_
@@ -17,20 +17,19 @@ struct FreeCertificate {
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
 
-// A certificate and the key that belongs to it.
 struct CertifiedKey {
   std::unique_ptr<X509, FreeCertificate> certificate;
   std::unique_ptr<EVP_PKEY, FreeCertificate> key;
 };
 
-struct CertificateWanted {
-  std::string name;                // the subject's
-  std::vector<std::string> hosts;  // names and IP addresses that it is for; none: it signs others
-  int days = 365;                  // that it is good for from now on; below 0, it has expired
+struct CertificateSpec {
+  std::string name;                // the subject's common name
+  std::vector<std::string> hosts;  // DNS names and IP addresses; empty for a CA
+  int days = 365;                  // validity from now; negative: already expired
 };
 
-// Signed by `issuer`, or by itself if that is null. Both pointers are null if it cannot be made.
-CertifiedKey MakeCertificate(const CertificateWanted& wanted, const CertifiedKey* issuer);
+// Returns a certificate signed by `issuer`, or self-signed if that is null. Both pointers are null on failure.
+CertifiedKey MakeCertificate(const CertificateSpec& spec, const CertifiedKey* issuer);
 
 }  // namespace lockstep::server::rpc
 

@@ -12,11 +12,11 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::chrono::seconds kLookEvery(1);
-constexpr std::chrono::seconds kReadEvery(10);
+constexpr std::chrono::seconds kReloadInterval(1);
+constexpr std::chrono::seconds kExpiryReadInterval(10);
 constexpr std::chrono::seconds kWarnBefore(kCertificateWarning.ns / Seconds(1).ns);
-constexpr std::chrono::hours kWarnEvery(24);
-constexpr Duration kRepeatInterval = Seconds(10);
+constexpr std::chrono::hours kExpiryWarningInterval(24);
+constexpr Duration kTlsWarningInterval = Seconds(10);
 
 absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
                                                         rpc::TlsServerSettings settings) {
@@ -85,7 +85,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.key_file = settings.key_file;
     tls.client_ca_file = settings.trusted_ca_file;
     tls.demands_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
-    tls.makes_certificate = settings.auto_tls;
+    tls.is_self_signed = settings.auto_tls;
     auto loaded = LoadFor(certificates->clients_.setting, tls);
     if (!loaded.ok()) {
       return loaded.status();
@@ -98,7 +98,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.key_file = settings.peer_key_file;
     tls.client_ca_file = settings.peer_trusted_ca_file;
     tls.demands_client_cert = !settings.peer_auto_tls;
-    tls.makes_certificate = settings.peer_auto_tls;
+    tls.is_self_signed = settings.peer_auto_tls;
     auto loaded = LoadFor(certificates->peers_.setting, tls);
     if (!loaded.ok()) {
       return loaded.status();
@@ -157,32 +157,32 @@ std::map<std::string, std::int64_t> Certificates::SecondsUntilExpiry() const {
   return left;
 }
 
-void Certificates::Secure(rpc::PortOptions* clients, rpc::PortOptions* peers) {
-  Secure(clients_, clients);
-  Secure(peers_, peers);
+void Certificates::ConfigureTls(rpc::PortOptions* clients, rpc::PortOptions* peers) {
+  ConfigurePort(clients_, clients);
+  ConfigurePort(peers_, peers);
   peers->verifies_client_san = verifies_peer_san_;
 }
 
-void Certificates::Secure(Port& port, rpc::PortOptions* options) {
+void Certificates::ConfigurePort(Port& port, rpc::PortOptions* options) {
   if (port.tls == nullptr) {
     return;
   }
   options->start_tls = [tls = port.tls.get()](int connection) { return tls->Start(connection); };
   options->on_tls_error = [this, setting = port.setting](const std::string& peer,
                                                          const std::string& why) {
-    log_->WriteLimited(LogLevel::kWarning, absl::StrCat("tls ", setting), kRepeatInterval,
+    log_->WriteLimited(LogLevel::kWarning, absl::StrCat("tls ", setting), kTlsWarningInterval,
                        "tls-refused", {Field("peer", peer), Field("reason", why)});
   };
 }
 
-void Certificates::Look() {
+void Certificates::Poll() {
   const auto now = std::chrono::steady_clock::now();
-  if (now < next_) {
+  if (now < next_reload_) {
     return;
   }
-  next_ = now + kLookEvery;
+  next_reload_ = now + kReloadInterval;
   if (now >= next_read_) {
-    next_read_ = now + kReadEvery;
+    next_read_ = now + kExpiryReadInterval;
     ReadExpiries();
   }
   for (Port* const port : {&clients_, &peers_}) {
@@ -196,12 +196,12 @@ void Certificates::Look() {
     }
     if (reload.is_renewed) {
       log_->Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
-      port->told = {};
+      port->warned_at = {};
     }
     const auto wall = std::chrono::system_clock::now();
     const auto left = port->tls->expires() - std::chrono::floor<std::chrono::seconds>(wall);
-    if (left < kWarnBefore && wall - port->told > kWarnEvery) {
-      port->told = wall;
+    if (left < kWarnBefore && wall - port->warned_at > kExpiryWarningInterval) {
+      port->warned_at = wall;
       log_->Write(
           LogLevel::kWarning, "certificate-expires",
           {Field("setting", port->setting),

@@ -1,4 +1,4 @@
-// The certificates of a node's ports: takes up renewed ones, and says in time that one expires.
+// The certificates of a node's ports: reloads renewed files, and warns before a certificate expires.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
@@ -33,36 +33,36 @@ struct OutgoingTls {
 
 class Certificates {
  public:
-  // Reads the files that the settings name. InvalidArgument says which setting's is wrong, and why.
-  // `log` must outlive the certificates.
+  // Reads the files that the settings name. InvalidArgument names the setting and the cause. `log` must outlive the
+  // result.
   static absl::StatusOr<std::unique_ptr<Certificates>> Load(const Settings& settings,
                                                             EventLog* log);
 
-  // As Load(), without keeping anything.
+  // Returns the status that Load() would.
   static absl::Status Check(const Settings& settings) { return Load(settings, nullptr).status(); }
 
-  // Makes the ports speak TLS, if the settings say so. The certificates must outlive them.
-  void Secure(rpc::PortOptions* clients, rpc::PortOptions* peers);
+  // Enables TLS on each port that is configured for it. This object must outlive the ports.
+  void ConfigureTls(rpc::PortOptions* clients, rpc::PortOptions* peers);
 
   const OutgoingTls& outgoing() const { return outgoing_; }
 
-  // To be called now and then, by one thread.
-  void Look();
+  // Reloads changed files and logs expiry warnings. Call it periodically, from one thread.
+  void Poll();
 
-  // By the setting that names the file; negative once expired. Of a CA bundle, the certificate that lasts
-  // longest counts. Certificates that the node renews itself are left out. Thread-safe.
+  // Returns the remaining validity by setting name; negative once expired. In a CA bundle, the latest expiry counts.
+  // Omits auto-tls certificates. Thread-safe.
   std::map<std::string, std::int64_t> SecondsUntilExpiry() const;
 
  private:
   struct Port {
-    const char* setting;  // that names its certificate
+    const char* setting;  // the setting that names the certificate file
     std::unique_ptr<rpc::TlsServer> tls;
-    std::chrono::system_clock::time_point told = {};  // that it expires
+    std::chrono::system_clock::time_point warned_at = {};  // the last expiry warning
     bool is_from_file = false;
   };
 
   explicit Certificates(EventLog* log) : log_(log) {}
-  void Secure(Port& port, rpc::PortOptions* options);
+  void ConfigurePort(Port& port, rpc::PortOptions* options);
   void ReadExpiries();
 
   EventLog* const log_;
@@ -70,12 +70,11 @@ class Certificates {
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
   bool verifies_peer_san_ = false;
   OutgoingTls outgoing_;
-  std::chrono::steady_clock::time_point next_;
-  std::map<std::string, std::string> other_files_;  // by setting: those that no port presents
+  std::chrono::steady_clock::time_point next_reload_;
+  std::map<std::string, std::string> other_files_;  // files that no port presents, by setting
   std::chrono::steady_clock::time_point next_read_;
   mutable std::mutex mutex_;
-  std::map<std::string, std::int64_t>
-      expiries_;  // of other_files_, in Unix time; guarded by mutex_
+  std::map<std::string, std::int64_t> expiries_;  // Unix times for other_files_; guarded by mutex_
 };
 
 }  // namespace lockstep::server

@@ -36,7 +36,7 @@ bool MatchesName(absl::string_view pattern, absl::string_view host) {
   return absl::EqualsIgnoreCase(pattern, host);
 }
 
-bool IsFor(X509* certificate, const std::string& host) {
+bool MatchesHost(X509* certificate, const std::string& host) {
   constexpr int kNoAddress = -2;
   if (const int matches = X509_check_ip_asc(certificate, host.c_str(), 0); matches != kNoAddress) {
     return matches == 1;
@@ -47,7 +47,7 @@ bool IsFor(X509* certificate, const std::string& host) {
 }
 
 // Empty for a client that was given no host.
-std::string HostOf(SSL* connection) {
+std::string ExpectedHost(SSL* connection) {
   X509_VERIFY_PARAM* const parameters = SSL_get0_param(connection);
   if (const char* const name = X509_VERIFY_PARAM_get0_host(parameters, 0)) {
     return name;
@@ -58,8 +58,7 @@ std::string HostOf(SSL* connection) {
   return text;
 }
 
-// Empty unless it has exactly one.
-// All functions return one of OpenSSL's X509_V_ codes.
+// The Verify functions return one of OpenSSL's X509_V_ codes.
 class ChainVerifier {
  public:
   explicit ChainVerifier(TrustSettings settings)
@@ -70,9 +69,9 @@ class ChainVerifier {
   }
 
   int Verify(SSL* connection, X509* leaf, STACK_OF(X509) * presented) const {
-    const bool is_of_client = SSL_is_server(connection) == 1;
+    const bool is_client_cert = SSL_is_server(connection) == 1;
     const Purpose purpose{
-        .usage = static_cast<std::uint32_t>(is_of_client ? XKU_SSL_CLIENT : XKU_SSL_SERVER),
+        .usage = static_cast<std::uint32_t>(is_client_cert ? XKU_SSL_CLIENT : XKU_SSL_SERVER),
         .level = SSL_get_security_level(connection)};
     int result = VerifyChain(store_, leaf, presented, purpose);
     // OpenSSL tries only the first anchor of a name, and takes a certificate with its CA's subject for self-signed.
@@ -87,7 +86,7 @@ class ChainVerifier {
     if (result != X509_V_OK) {
       return result;
     }
-    if (!is_of_client && !IsFor(leaf, HostOf(connection))) {
+    if (!is_client_cert && !MatchesHost(leaf, ExpectedHost(connection))) {
       return X509_V_ERR_HOSTNAME_MISMATCH;
     }
     return IsRevoked(leaf, presented) ? X509_V_ERR_CERT_REVOKED
@@ -143,7 +142,7 @@ class ChainVerifier {
         bits < kSignatureBitsMin) {
       return false;
     }
-    // Each of the two by itself: its dates, key, usage and critical extensions.
+    // Verify each certificate alone, for its dates, key, usage and critical extensions.
     X509_up_ref(leaf);
     const SharedCertificate own(leaf, &X509_free);
     return VerifyChain(StoreOf({anchor}), anchor.get(), nullptr, purpose) == X509_V_OK &&
@@ -165,7 +164,7 @@ class ChainVerifier {
             std::find(names.begin(), names.end(), CommonNameOf(leaf)) != names.end()) &&
            (hosts.empty() ||
             std::any_of(hosts.begin(), hosts.end(),
-                        [leaf](const std::string& host) { return IsFor(leaf, host); }));
+                        [leaf](const std::string& host) { return MatchesHost(leaf, host); }));
   }
 
   const TrustSettings settings_;

@@ -1,4 +1,4 @@
-// Verifies the other end's certificate by the rules of Go's crypto/x509, for which etcd's users have made theirs.
+// Verifies the remote certificate by the rules of Go's crypto/x509, so that certificates made for etcd work.
 //
 // OpenSSL checks signatures, validity, path lengths, name constraints and key sizes. Unlike its defaults:
 //   - any certificate of the CA file is a trust anchor, also an intermediate one, and several may have one name;
@@ -33,7 +33,7 @@ struct TrustSettings {
 // SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it.
 void RequireCertificate(SSL_CTX* context, TrustSettings settings);
 
-// Empty unless its subject has exactly one.
+// Returns the subject's common name, or "" unless there is exactly one.
 std::string CommonNameOf(const X509* certificate);
 
 // The subjectAltNames of a certificate.

@@ -26,7 +26,7 @@ namespace {
 constexpr std::int32_t kStreamWindow = 1 << 22;
 constexpr std::int32_t kConnectionWindow = 1 << 26;
 constexpr std::size_t kWriteSize = 1 << 17;
-// An open call keeps so much memory for its next request.
+// The largest request buffer that an open call keeps for reuse.
 constexpr std::size_t kRequestBytesKept = 4 << 20;
 constexpr Duration kCancelPollInterval = Milliseconds(50);
 
@@ -53,7 +53,7 @@ std::string StatusName(int status) {
              : absl::StrCat("status ", status);
 }
 
-// grpc-message has %XX for what is not plain ASCII.
+// Decodes the %XX escapes of grpc-message.
 std::string PercentDecoded(std::string_view text) {
   std::string decoded;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -69,7 +69,7 @@ std::string PercentDecoded(std::string_view text) {
   return decoded;
 }
 
-// Whole, and not compressed: we never asked for that.
+// Whether `body` is exactly one uncompressed message. This client never offers compression.
 bool IsOneMessage(const std::string& body) {
   std::array<char, Prefix::kBytes> bytes;
   if (body.size() < bytes.size()) {
@@ -81,21 +81,21 @@ bool IsOneMessage(const std::string& body) {
 }
 
 nghttp2_nv Header(std::string_view name, std::string_view value) {
-  // nghttp2 only reads them, whatever its types say.
+  // nghttp2 does not modify the strings.
   return {reinterpret_cast<std::uint8_t*>(const_cast<char*>(name.data())),
           reinterpret_cast<std::uint8_t*>(const_cast<char*>(value.data())), name.size(),
           value.size(), NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
 }
 
-constexpr char kRefused[] = "lockstep/connection-refused";  // a payload of a status
+constexpr char kRefused[] = "lockstep/connection-refused";  // a status payload key
 
-// A server that has hung up shows so in several ways, by what was under way.
+// A close by the server gives different errors, depending on the operation in progress.
 std::string SystemError(int number) {
   return number == ECONNRESET || number == EPIPE ? "the server closed the connection"
                                                  : std::strerror(number);
 }
 
-// 0, or the system's error.
+// Returns 0 or an errno.
 int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration timeout,
                   const std::function<bool()>& cancelled) {
   if (connect(fd, address, size) == 0) {
@@ -122,7 +122,7 @@ int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration time
   return error;
 }
 
-// A connected socket that does not block.
+// Returns a connected, non-blocking socket.
 absl::StatusOr<int> Connect(const Address& address, Duration timeout,
                             const std::function<bool()>& cancelled) {
   addrinfo hints{};
@@ -186,19 +186,19 @@ void ClientCall::AddRequest(const google::protobuf::MessageLite& message) {
   AppendMessage(message, &request_);
 }
 
-void ClientCall::TellHeard() {
-  std::size_t told = 0;
+void ClientCall::DeliverMessages() {
+  std::size_t consumed = 0;
   std::array<char, Prefix::kBytes> bytes;
-  while (response_.size() - told >= bytes.size()) {
-    std::copy_n(response_.data() + told, bytes.size(), bytes.begin());
+  while (response_.size() - consumed >= bytes.size()) {
+    std::copy_n(response_.data() + consumed, bytes.size(), bytes.begin());
     const std::size_t length = Prefix::Read(bytes).length;
-    if (response_.size() - told - bytes.size() < length) {
+    if (response_.size() - consumed - bytes.size() < length) {
       break;
     }
-    heard_(std::string_view(response_).substr(told + bytes.size(), length));
-    told += bytes.size() + length;
+    on_message_(std::string_view(response_).substr(consumed + bytes.size(), length));
+    consumed += bytes.size() + length;
   }
-  response_.erase(0, told);
+  response_.erase(0, consumed);
 }
 
 struct ClientConnection::Callbacks {
@@ -253,15 +253,15 @@ struct ClientConnection::Callbacks {
             static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
         call != nullptr && !call->is_open_) {
       call->response_.append(reinterpret_cast<const char*>(data), size);
-      if (call->heard_ != nullptr) {
-        call->TellHeard();
+      if (call->on_message_ != nullptr) {
+        call->DeliverMessages();
       }
     }
     return 0;
   }
 
-  // HTTP/2 keeps a stream until both have ended it; a call is over when the server has.
-  static void OnAnswer(nghttp2_session* session, const nghttp2_frame_hd& frame) {
+  // HTTP/2 keeps a stream until both sides have ended it, but a call is over once the server has.
+  static void OnResponseFrame(nghttp2_session* session, const nghttp2_frame_hd& frame) {
     auto* const call =
         static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, frame.stream_id));
     if (call == nullptr || !call->is_open_) {
@@ -276,13 +276,13 @@ struct ClientConnection::Callbacks {
   static int OnFrame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
     if (static_cast<ClientConnection*>(user)->has_open_call_) {
       if (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) {
-        OnAnswer(session, frame->hd);
+        OnResponseFrame(session, frame->hd);
       }
     } else if (frame->hd.type == NGHTTP2_GOAWAY) {
       const nghttp2_goaway& goaway = frame->goaway;
       const std::string text(reinterpret_cast<const char*>(goaway.opaque_data),
                              goaway.opaque_data_len);
-      static_cast<ClientConnection*>(user)->going_away_ = absl::StrCat(
+      static_cast<ClientConnection*>(user)->goaway_reason_ = absl::StrCat(
           "the server is closing the connection (", nghttp2_http2_strerror(goaway.error_code),
           text.empty() ? "" : ": ", text, ")");
     }
@@ -297,13 +297,13 @@ struct ClientConnection::Callbacks {
       return 0;
     }
     call->stream_ = 0;
-    Judge(code, call);
-    static_cast<ClientConnection*>(user)->ended_(*call);
+    SetFinalError(code, call);
+    static_cast<ClientConnection*>(user)->on_call_ended_(*call);
     return 0;
   }
 
   // Sets the error of a call whose stream was closed with `code`.
-  static void Judge(std::uint32_t code, ClientCall* call) {
+  static void SetFinalError(std::uint32_t code, ClientCall* call) {
     if (call->grpc_status_ > 0) {
       call->grpc_message_ = call->error_;
       call->error_ = absl::StrCat(StatusName(call->grpc_status_), call->error_.empty() ? "" : ": ",
@@ -321,9 +321,9 @@ struct ClientConnection::Callbacks {
     } else if (call->is_open_) {
       call->error_ = "the server has ended the call";
     } else {
-      const bool is_whole =
-          call->heard_ != nullptr ? call->response_.empty() : IsOneMessage(call->response_);
-      call->error_ = is_whole ? "" : "the response is truncated";
+      const bool is_complete =
+          call->on_message_ != nullptr ? call->response_.empty() : IsOneMessage(call->response_);
+      call->error_ = is_complete ? "" : "the response is truncated";
     }
   }
 
@@ -343,7 +343,7 @@ bool ClientConnection::IsRefused(const absl::Status& status) {
 }
 
 absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
-    const Address& address, Duration timeout, const TlsClient* tls, Ended ended,
+    const Address& address, Duration timeout, const TlsClient* tls, OnCallEnded ended,
     const std::function<bool()>& cancelled) {
   const absl::StatusOr<int> fd = Connect(address, timeout, cancelled);
   if (!fd.ok()) {
@@ -358,8 +358,9 @@ absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
       new ClientConnection(*fd, std::move(session), address, std::move(ended)));
 }
 
-ClientConnection::ClientConnection(int fd, Socket::Tls tls, const Address& address, Ended ended)
-    : socket_(fd, std::move(tls)), name_(address.ToString()), ended_(std::move(ended)) {
+ClientConnection::ClientConnection(int fd, Socket::Tls tls, const Address& address,
+                                   OnCallEnded ended)
+    : socket_(fd, std::move(tls)), name_(address.ToString()), on_call_ended_(std::move(ended)) {
   static nghttp2_session_callbacks* const callbacks = Callbacks::Make();
   nghttp2_option* options = nullptr;
   nghttp2_option_new(&options);
@@ -396,7 +397,7 @@ void ClientConnection::Begin(std::string_view path, ClientCall* call) {
   call->stream_ =
       nghttp2_submit_request(session_, nullptr, headers.data(), headers.size(), &body, call);
   if (call->stream_ < 0) {
-    going_away_ = nghttp2_strerror(call->stream_);  // such as: there were a billion calls
+    goaway_reason_ = nghttp2_strerror(call->stream_);  // e.g., stream IDs are exhausted
   }
 }
 
@@ -415,19 +416,20 @@ void ClientConnection::Cancel(ClientCall* call, const std::string& why) {
   nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, call->stream_, NGHTTP2_CANCEL);
 }
 
-absl::Status ClientConnection::Lost(const std::string& why) const {
-  return absl::UnavailableError(absl::StrCat(name_, ": ", going_away_.empty() ? why : going_away_));
+absl::Status ClientConnection::ConnectionError(const std::string& why) const {
+  return absl::UnavailableError(
+      absl::StrCat(name_, ": ", goaway_reason_.empty() ? why : goaway_reason_));
 }
 
-absl::Status ClientConnection::Closed() const {
+absl::Status ClientConnection::ClosedError() const {
   if (!socket_.tls_error().empty()) {
-    return Lost("TLS: " + socket_.tls_error());
+    return ConnectionError("TLS: " + socket_.tls_error());
   }
-  // A server that refuses a client's certificate may be gone before it has said so.
-  return Lost(SystemError(ECONNRESET) +
-              (socket_.is_tls() && received_bytes_ == 0
-                   ? "; the server may require a client certificate, or reject this one"
-                   : ""));
+  // A server that rejects the client's certificate may close before its alert arrives.
+  return ConnectionError(SystemError(ECONNRESET) +
+                         (socket_.is_tls() && received_bytes_ == 0
+                              ? "; the server may require a client certificate, or reject this one"
+                              : ""));
 }
 
 absl::Status ClientConnection::Receive() {
@@ -435,29 +437,29 @@ absl::Status ClientConnection::Receive() {
   absl::Status status;
   do {
     const ssize_t size = socket_.Read(buffer.data(), buffer.size());
-    if (size == Socket::kLater) {
+    if (size == Socket::kWouldBlock) {
       break;
     }
-    status = size < 0 ? Closed() : Take(buffer.data(), static_cast<std::size_t>(size));
-  } while (status.ok() && socket_.holds_bytes());
+    status = size < 0 ? ClosedError() : Consume(buffer.data(), static_cast<std::size_t>(size));
+  } while (status.ok() && socket_.has_buffered_input());
   return status;
 }
 
-absl::Status ClientConnection::Take(const char* bytes, std::size_t size) {
+absl::Status ClientConnection::Consume(const char* bytes, std::size_t size) {
   received_bytes_ += size;
   const ssize_t taken =
       nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes), size);
   if (taken < 0) {
-    return Lost(
+    return ConnectionError(
         absl::StrCat("HTTP/2 protocol error (", nghttp2_strerror(static_cast<int>(taken)), ")"));
   }
-  const bool over = !going_away_.empty() || nghttp2_session_want_read(session_) == 0;
-  return over ? Lost("HTTP/2 protocol error") : absl::OkStatus();
+  const bool over = !goaway_reason_.empty() || nghttp2_session_want_read(session_) == 0;
+  return over ? ConnectionError("HTTP/2 protocol error") : absl::OkStatus();
 }
 
 absl::Status ClientConnection::Flush() {
-  if (!going_away_.empty()) {
-    return Lost("");
+  if (!goaway_reason_.empty()) {
+    return ConnectionError("");
   }
   for (;;) {
     const std::uint8_t* piece = nullptr;
@@ -466,7 +468,7 @@ absl::Status ClientConnection::Flush() {
       unsent_.append(reinterpret_cast<const char*>(piece), static_cast<std::size_t>(size));
     }
     if (size < 0) {
-      return Lost(nghttp2_strerror(static_cast<int>(size)));
+      return ConnectionError(nghttp2_strerror(static_cast<int>(size)));
     }
     if (unsent_.empty()) {
       return absl::OkStatus();
@@ -475,7 +477,7 @@ absl::Status ClientConnection::Flush() {
     // A TLS write that does not complete may still have sent some records.
     has_sent_ = has_sent_ || written > 0 || socket_.is_established();
     if (written < 0) {
-      return written == Socket::kLater ? absl::OkStatus() : Closed();
+      return written == Socket::kWouldBlock ? absl::OkStatus() : ClosedError();
     }
     unsent_.erase(0, static_cast<std::size_t>(written));
   }

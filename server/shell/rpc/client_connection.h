@@ -1,5 +1,5 @@
-// A client's end of one gRPC connection, at the least cost: nghttp2 on a socket that never blocks, no
-// threads, and all calls that one read brought about leave with one write.
+// A minimal gRPC client connection: nghttp2 on a non-blocking socket, without threads. All calls that are begun while
+// one read is processed go out in one write.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_CLIENT_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_CLIENT_CONNECTION_H_
@@ -29,7 +29,7 @@ namespace lockstep::server::rpc {
 // Headers of a call, by their names in lower case.
 using Metadata = std::map<std::string, std::string, std::less<>>;
 
-// A request and what became of it. It can be used again once it has ended.
+// A request and its outcome. Reusable once the call has ended.
 class ClientCall {
  public:
   void SetRequest(const google::protobuf::MessageLite& message);
@@ -39,16 +39,17 @@ class ClientCall {
   void SetHeader(const std::string& name, std::string value) { headers_[name] = std::move(value); }
   // Keeps the server's header or trailer with this name: see wanted_header().
   void WantHeader(std::string name) { wanted_name_ = std::move(name); }
-  // One more message, for methods that take several. They all leave at once.
+  // Appends a message for a client-streaming method. All messages are sent together.
   void AddRequest(const google::protobuf::MessageLite& message);
 
-  // For methods that answer with any number of messages: `heard` gets each as it comes, and response()
-  // has none. It must not begin or end calls.
-  void Listen(std::function<void(std::string_view message)> heard) { heard_ = std::move(heard); }
+  // Passes each message of a server-streaming method to `on_message` instead of response(). The callback must not begin
+  // or end calls.
+  void Listen(std::function<void(std::string_view message)> on_message) {
+    on_message_ = std::move(on_message);
+  }
 
-  // Makes it an open call: ClientConnection::Send() adds requests for as long as the server lets it
-  // last, and the server's messages are dropped. It begins with `headers`. Of the server's headers it
-  // keeps the one that is named `wanted`.
+  // Makes this an open call: ClientConnection::Send() adds requests until the server ends it, and the server's messages
+  // are dropped. Sends `headers`, and keeps the response header named `wanted`.
   void KeepOpen(Metadata headers, std::string wanted) {
     is_open_ = true;
     headers_ = std::move(headers);
@@ -56,26 +57,25 @@ class ClientCall {
   }
   // Whether the server has sent its headers without ending the call.
   bool accepted() const { return accepted_; }
-  // Empty if the server has not sent it.
+  // Returns the value of the wanted header, or "" if the server has not sent it.
   const std::string& wanted_header() const { return wanted_value_; }
-  // Whether requests wait for the next Flush(), or for the server to make room.
+  // Whether request bytes wait for the next Flush() or for flow control.
   bool has_unsent() const { return sent_ < request_.size(); }
 
-  // Why it failed, in words; empty if it was answered with status 0, and with one whole message unless
-  // somebody listens.
+  // Describes the failure. Empty if the call ended with status OK and, without Listen(), one complete message.
   const std::string& error() const { return error_; }
   // The server's error code and message; Unavailable with error() if the call failed without them.
   absl::Status status() const;
-  // The answer's message. REQUIRES: error() is empty.
+  // Returns the response message. REQUIRES: error() is empty.
   std::string_view response() const { return std::string_view(response_).substr(Prefix::kBytes); }
 
  private:
   friend class ClientConnection;
 
-  // Hands on the messages that are whole.
-  void TellHeard();
+  // Passes the complete messages in response_ to on_message_.
+  void DeliverMessages();
 
-  std::function<void(std::string_view message)> heard_;
+  std::function<void(std::string_view message)> on_message_;
   bool is_open_ = false;
   bool accepted_ = false;
   Metadata headers_;
@@ -94,66 +94,64 @@ class ClientCall {
 // Used by one thread at a time. The text of each error begins with the address and ": ".
 class ClientConnection {
  public:
-  // Hears of each call that has ended. It may begin others, and must do nothing else with the
-  // connection.
-  using Ended = std::function<void(ClientCall&)>;
+  // Called when a call has ended. It may begin other calls, but must not otherwise use the connection.
+  using OnCallEnded = std::function<void(ClientCall&)>;
 
-  // In the clear, if `tls` is null. Unavailable says what the system answered; what TLS does not like
-  // is told by Receive() and Flush().
+  // Connects, in plaintext if `tls` is null. Returns Unavailable with the system's error. TLS errors surface later, in
+  // Receive() and Flush().
   static absl::StatusOr<std::unique_ptr<ClientConnection>> Open(
-      const Address& address, Duration timeout, const TlsClient* tls, Ended ended,
+      const Address& address, Duration timeout, const TlsClient* tls, OnCallEnded ended,
       const std::function<bool()>& cancelled = nullptr);
-  // Whether Open() has failed because nobody listens at the address.
+  // Whether Open() failed with ECONNREFUSED.
   static bool IsRefused(const absl::Status& status);
   ~ClientConnection();
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;
 
   int fd() const { return socket_.descriptor(); }
-  // Whether Flush() could not write all, so that it is to be called again once fd() takes more.
-  // TLS may also wait for the server's part of the handshake, so Flush() follows each Receive().
+  // Whether Flush() must be called again once fd() is writable. TLS may also be waiting for the server's handshake, so
+  // call Flush() after each Receive() too.
   bool blocked() const { return socket_.is_tls() ? socket_.waits_to_write() : !unsent_.empty(); }
-  // Of HTTP/2, since the start.
+  // Returns the total of HTTP/2 bytes received.
   std::uint64_t received_bytes() const { return received_bytes_; }
   // False: the server cannot have received any part of a request.
   bool has_sent() const { return has_sent_; }
 
-  // Sends it with the next Flush(). `path` is the method's, and outlives the call, as `call` does.
+  // Queues `call` to the method `path` for the next Flush(). Both must stay valid until the call has ended.
   void Begin(std::string_view path, ClientCall* call);
   // Sends one more request with the next Flush().
   // REQUIRES: `call` is open, was begun and has not ended; !call->has_unsent().
   void Send(const google::protobuf::MessageLite& request, ClientCall* call);
-  // Asks the server for a sign of life, with the next Flush().
+  // Queues an HTTP/2 PING for the next Flush().
   void Ping();
   // Ends a call that was begun, with `why` as its error, with the next Flush().
   void Cancel(ClientCall* call, const std::string& why);
 
-  // Takes what has arrived. Unavailable: the connection is lost, for the reason given; calls that had
-  // no answer never end.
+  // Processes the available input. Returns Unavailable if the connection is lost; calls in flight then never end.
   absl::Status Receive();
   absl::Status Flush();
 
  private:
   struct Callbacks;
 
-  ClientConnection(int fd, Socket::Tls tls, const Address& address, Ended ended);
-  absl::Status Lost(const std::string& why) const;
-  // The system, or TLS, has ended it.
-  absl::Status Closed() const;
-  absl::Status Take(const char* bytes, std::size_t size);
+  ClientConnection(int fd, Socket::Tls tls, const Address& address, OnCallEnded ended);
+  absl::Status ConnectionError(const std::string& why) const;
+  // Returns the error for a closed socket or a TLS failure.
+  absl::Status ClosedError() const;
+  absl::Status Consume(const char* bytes, std::size_t size);
 
   Socket socket_;
   const std::string name_;
-  const Ended ended_;
+  const OnCallEnded on_call_ended_;
   nghttp2_session* session_ = nullptr;
   std::uint64_t received_bytes_ = 0;
   bool has_sent_ = false;
-  bool has_open_call_ = false;  // it goes on when the server takes no new calls
+  bool has_open_call_ = false;  // an open call continues after GOAWAY
   std::string unsent_;
-  std::string going_away_;  // why the connection takes no more calls, if it does not
+  std::string goaway_reason_;  // non-empty once the connection accepts no more calls
 };
 
-// One call over a connection of its own. The status says in words what went wrong.
+// Makes a unary call over a new connection. Returns the response, or Unavailable for any failure.
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
                                 const TlsClient* tls);

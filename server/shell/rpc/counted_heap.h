@@ -9,10 +9,10 @@
 
 namespace lockstep::server::rpc {
 
-// An allocator that keeps in `*bytes` what it has allocated and not freed. `bytes` must outlive its session.
+// Returns an allocator that tracks its live bytes in `*bytes`, which must outlive the nghttp2 session.
 nghttp2_mem CountingAllocator(std::int64_t* bytes);
 
-// What OpenSSL has allocated on this thread, less what it has freed there. Only differences are meaningful.
+// Returns the bytes that OpenSSL has allocated minus those freed on this thread. Only differences are meaningful.
 std::int64_t TlsBytesOfThread();
 
 }  // namespace lockstep::server::rpc

@@ -12,7 +12,7 @@ namespace {
 
 constexpr Duration kTimeoutMax = Seconds(24 * 3600);
 
-// Before it is escaped, which makes up to three bytes of each.
+// Applies before escaping, which can triple the size.
 constexpr std::size_t kTextMax = 2000;
 
 constexpr std::size_t kInflateStep = 64 << 10;
@@ -90,7 +90,7 @@ std::string EncodeBytes(std::string_view bytes) {
 
 absl::StatusOr<std::string> Decompress(std::string_view compressed, std::size_t max) {
   z_stream stream{};
-  // gzip's header or zlib's, whichever is there: gRPC calls the second "deflate".
+  // Detects a gzip or zlib header. gRPC calls the zlib format "deflate".
   constexpr int kEitherHeader = MAX_WBITS + 32;
   if (inflateInit2(&stream, kEitherHeader) != Z_OK) {
     return absl::ResourceExhaustedError("no memory to decompress a message");

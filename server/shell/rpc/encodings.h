@@ -1,4 +1,4 @@
-// How gRPC writes times, texts and bytes in HTTP/2 headers, and compresses messages. Pure functions, for any thread.
+// gRPC's encodings of HTTP/2 header values, and message decompression. All functions are pure.
 //
 // The protocol: https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
 
@@ -15,19 +15,18 @@
 
 namespace lockstep::server::rpc {
 
-// The time that a client gives a call, from "grpc-timeout": one to eight digits and a unit. At most
-// a day, which a longer one stands for. Nullopt if `text` is none.
+// Parses "grpc-timeout": one to eight digits and a unit. Caps the result at a day. Returns nullopt if malformed.
 std::optional<Duration> ParseTimeout(std::string_view text);
 
-// A status' text as the header "grpc-message" carries it. A long text is cut between two
-// characters: some clients take no status whose headers have more than 8 KiB.
+// Percent-encodes `text` for "grpc-message". Truncates a long text at a character boundary, because some clients reject
+// trailers above 8 KiB.
 std::string EscapeText(std::string_view text);
 
-// Bytes as headers carry them whose names end with "-bin".
+// Encodes the value of a "-bin" header: base64 without padding.
 std::string EncodeBytes(std::string_view bytes);
 
-// A message that its sender has compressed with gzip or deflate. ResourceExhausted if it is larger
-// than `max` bytes, InvalidArgument if it is broken. Takes memory for no more than `max` bytes.
+// Inflates a gzip or deflate message, using memory for at most `max` bytes. Returns ResourceExhausted if the result is
+// larger, and InvalidArgument if the input is corrupt.
 absl::StatusOr<std::string> Decompress(std::string_view compressed, std::size_t max);
 
 }  // namespace lockstep::server::rpc

@@ -6,8 +6,8 @@
 
 namespace lockstep::server::rpc {
 
-bool FrameFilter::Judge() {
-  rest_ = std::size_t{header_[0]} << 16 | std::size_t{header_[1]} << 8 | header_[2];
+bool FrameFilter::ParseHeader() {
+  remaining_ = std::size_t{header_[0]} << 16 | std::size_t{header_[1]} << 8 | header_[2];
   const std::uint32_t stream = (std::uint32_t{header_[5]} & 0x7f) << 24 |
                                std::uint32_t{header_[6]} << 16 | std::uint32_t{header_[7]} << 8 |
                                header_[8];
@@ -18,13 +18,13 @@ bool FrameFilter::Judge() {
   return type != NGHTTP2_RST_STREAM || stream <= last_opened_;
 }
 
-bool FrameFilter::Pass(std::string_view bytes, absl::FunctionRef<bool(std::string_view)> take) {
-  std::size_t passed = 0;  // bytes that were dealt with
+bool FrameFilter::Pass(std::string_view bytes, absl::FunctionRef<bool(std::string_view)> sink) {
+  std::size_t passed = 0;  // bytes forwarded or dropped
   std::size_t at = 0;
   while (at < bytes.size()) {
-    if (rest_ > 0) {
-      const std::size_t taken = std::min(rest_, bytes.size() - at);
-      rest_ -= taken;
+    if (remaining_ > 0) {
+      const std::size_t taken = std::min(remaining_, bytes.size() - at);
+      remaining_ -= taken;
       at += taken;
       if (!passes_) {
         passed = at;
@@ -38,22 +38,22 @@ bool FrameFilter::Pass(std::string_view bytes, absl::FunctionRef<bool(std::strin
     }
     if (header_size_ == kHeaderBytes) {
       header_size_ = 0;
-      passes_ = Judge();
+      passes_ = ParseHeader();
       if (passes_ && had == 0) {
-        continue;  // it goes on with what is before it
+        continue;  // forwarded together with the preceding bytes
       }
     }
-    // All before this header goes on now; the header itself does once it is whole, if it does.
-    if (begins > passed && !take(bytes.substr(passed, begins - passed))) {
+    // Forward all bytes before this header now. The header follows once it is complete, if the frame passes.
+    if (begins > passed && !sink(bytes.substr(passed, begins - passed))) {
       return false;
     }
     passed = at;
     if (header_size_ == 0 && passes_ &&
-        !take({reinterpret_cast<const char*>(header_.data()), kHeaderBytes})) {
+        !sink({reinterpret_cast<const char*>(header_.data()), kHeaderBytes})) {
       return false;
     }
   }
-  return passed == bytes.size() || take(bytes.substr(passed));
+  return passed == bytes.size() || sink(bytes.substr(passed));
 }
 
 }  // namespace lockstep::server::rpc

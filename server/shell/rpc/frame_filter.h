@@ -1,8 +1,6 @@
-// Keeps from nghttp2 what clients send that are well but not exact, and for which it would end
-// their connection, as the standard says.
+// Drops harmless protocol violations of clients, for which nghttp2 would close the connection as the standard requires.
 //
-// gRPC's C library, and so Python, Ruby, PHP and C++, sends RST_STREAM for calls that were cancelled
-// before it had sent anything else of them.
+// gRPC's C core (Python, Ruby, PHP, C++) sends RST_STREAM for a call that was cancelled before its HEADERS were sent.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_FRAME_FILTER_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_FRAME_FILTER_H_
@@ -16,27 +14,29 @@
 
 namespace lockstep::server::rpc {
 
-// For what one client sends, from the first byte on.
+// Filters the input of one connection, from its first byte.
 class FrameFilter {
  public:
-  // Calls `take` with the bytes, in one or more pieces, but not with resets of streams that the
-  // client has not opened. Ends early, and returns false, once `take` does.
-  bool Pass(std::string_view bytes, absl::FunctionRef<bool(std::string_view)> take);
+  // Passes `bytes` to `sink` in one or more pieces, omitting resets of unopened streams. Stops and returns false as
+  // soon as `sink` returns false.
+  bool Pass(std::string_view bytes, absl::FunctionRef<bool(std::string_view)> sink);
 
-  // Until the end of the current frame's header or payload. Never 0.
-  std::size_t bytes_to_boundary() const { return rest_ > 0 ? rest_ : kHeaderBytes - header_size_; }
+  // Returns the bytes left in the current frame's header or payload. Never 0.
+  std::size_t bytes_to_boundary() const {
+    return remaining_ > 0 ? remaining_ : kHeaderBytes - header_size_;
+  }
 
  private:
   static constexpr std::size_t kHeaderBytes = 9;
 
-  // Whether the frame that `header_` begins is to be passed on.
-  bool Judge();
+  // Parses `header_`, and returns whether the frame passes.
+  bool ParseHeader();
 
-  std::size_t rest_ = 24;  // of the client's preface, and then of the frame that is being received
-  bool passes_ = true;     // that frame
+  std::size_t remaining_ = 24;  // bytes of the client preface, then of the current frame
+  bool passes_ = true;          // whether the current frame passes
   std::array<unsigned char, kHeaderBytes> header_{};
-  std::size_t header_size_ = 0;    // so much of it is there
-  std::uint32_t last_opened_ = 0;  // stream
+  std::size_t header_size_ = 0;    // bytes received
+  std::uint32_t last_opened_ = 0;  // a stream ID
 };
 
 }  // namespace lockstep::server::rpc

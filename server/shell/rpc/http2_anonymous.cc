@@ -20,9 +20,9 @@ namespace lockstep::server::rpc {
 namespace {
 
 // A header of a few bytes can stand for 4 KiB, so a turn is limited by frames and not by bytes.
-constexpr int kAnonymousPiecesEachTurn = 64;
+constexpr int kAnonymousPiecesPerTurn = 64;
 
-// Checks and pages of all connections. They outlive a connection that is closed.
+// Limits the credential checks and page requests of all connections, since these outlive a closed connection.
 constexpr long kAnonymousCallsMax = 1024;
 
 // Charged for the objects of a stream and its call.
@@ -72,9 +72,9 @@ std::size_t Http2Connection::NextPieceBytes(int pieces_taken) const {
   if (is_paused()) {
     return 0;
   }
-  return !is_anonymous()                           ? std::string_view::npos
-         : pieces_taken < kAnonymousPiecesEachTurn ? filter_.bytes_to_boundary()
-                                                   : 0;
+  return !is_anonymous()                          ? std::string_view::npos
+         : pieces_taken < kAnonymousPiecesPerTurn ? filter_.bytes_to_boundary()
+                                                  : 0;
 }
 
 std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
@@ -85,7 +85,7 @@ std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
 void Http2Connection::CheckCredentials(Stream& stream) {
   const std::string_view path = stream.api_request ? stream.api_request->path : stream.method_path;
   if (path.empty() || dependencies_.anonymous.check == nullptr || NeedsNoUser(path)) {
-    // Or each such call could cause the verification of a signature.
+    // Drop the token, or each such call could cost a signature verification.
     const auto is_token = [](const auto& header) { return IsTokenHeader(header.first); };
     stream.metadata.token.clear();
     std::erase_if(stream.headers, is_token);
@@ -109,7 +109,7 @@ void Http2Connection::CheckCredentials(Stream& stream) {
     }
   }
   if (check->metadata.token.size() > kAnonymousMessageBytesMax) {
-    check->metadata.token = std::string("-");  // as invalid, and smaller
+    check->metadata.token = std::string("-");  // equally invalid, but smaller
   }
   check->peer = peer_;
   check->began = now_;
@@ -118,19 +118,19 @@ void Http2Connection::CheckCredentials(Stream& stream) {
     check->deadline = std::min(check->deadline, now_ + Seconds(1));
   }
   check->origin = {dependencies_.returns, id_, kCheckOrigin};
-  checked_ = stream.id;
+  checking_stream_ = stream.id;
   dependencies_.anonymous.check(path, std::move(check));
 }
 
 void Http2Connection::EndCheck(Status verdict) {
   has_credentials_ = verdict.ok() && is_anonymous();
-  Stream* const stream = Find(std::exchange(checked_, 0));
-  if (stream == nullptr || stream->answered) {
+  Stream* const stream = Find(std::exchange(checking_stream_, 0));
+  if (stream == nullptr || stream->ignores_input) {
     return;
   }
   stream->denial = std::move(verdict);
   BeginCall(*stream);
-  if (stream->ended) {
+  if (stream->half_closed) {
     EndRequest(*stream);
   }
 }

@@ -19,7 +19,7 @@ absl::Status ToAbsl(const Status& status) { return {status.code, status.text}; }
 
 }  // namespace
 
-void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
+void Http2Connection::AppendApiBody(Stream& stream, std::string_view data) {
   HttpRequest& request = *stream.api_request;
   const std::size_t body_max = dependencies_.api.body_bytes_max;
   if (!request.received.ok()) {
@@ -44,7 +44,7 @@ void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
 
 void Http2Connection::ServeApi(Stream& stream) {
   ReleaseReceived(stream, stream.receiving);
-  stream.answered = true;
+  stream.ignores_input = true;
   stream.is_page = true;
   HttpRequest request = *std::exchange(stream.api_request, std::nullopt);
   request.method = stream.verb == Stream::Verb::kPost ? "POST" : "GET";
@@ -52,7 +52,7 @@ void Http2Connection::ServeApi(Stream& stream) {
   if (request.received.ok()) {
     request.received = ToAbsl(AdmitAnonymous(stream, request.body.size()));
   }
-  stream.api_answer = dependencies_.api.serve(
+  stream.api_response = dependencies_.api.serve(
       std::move(request),
       [wake = &dependencies_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });
   Wake(stream.id);
@@ -60,28 +60,28 @@ void Http2Connection::ServeApi(Stream& stream) {
 
 void Http2Connection::Wake(std::int32_t id) {
   Stream* const stream = Find(id);
-  if (stream == nullptr || stream->api_answer == nullptr) {
+  if (stream == nullptr || stream->api_response == nullptr) {
     return;
   }
   if (stream->has_responded) {
-    stream->Resume();  // FillData() takes the next part
-  } else if (int status = 0; TakeApiPart(*stream, &status)) {
+    stream->Resume();  // FillData() fetches the next chunk
+  } else if (int status = 0; NextApiChunk(*stream, &status)) {
     RespondHttp(*stream, status, "application/json",
                 stream->finished ? std::optional(stream->out.size()) : std::nullopt);
   }
 }
 
-bool Http2Connection::TakeApiPart(Stream& stream, int* status) {
-  std::optional<HttpResponse::Part> part = stream.api_answer->Next();
-  if (!part) {
+bool Http2Connection::NextApiChunk(Stream& stream, int* status) {
+  std::optional<HttpResponse::Part> chunk = stream.api_response->Next();
+  if (!chunk) {
     return false;
   }
-  *status = part->code;
-  stream.out = std::move(part->text);
+  *status = chunk->code;
+  stream.out = std::move(chunk->text);
   stream.sent = 0;
-  stream.finished = part->is_last;
-  stream.moved = now_;
-  stream.CountUntaken();
+  stream.finished = chunk->is_last;
+  stream.last_progress = now_;
+  stream.CountUnsent();
   return true;
 }
 

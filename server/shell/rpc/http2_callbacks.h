@@ -1,4 +1,4 @@
-// How a connection hears from nghttp2. For the files of Http2Connection alone.
+// The nghttp2 callbacks of Http2Connection. Internal to its implementation.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_
@@ -17,19 +17,19 @@
 
 namespace lockstep::server::rpc {
 
-// Resets by the client: every deadline and every cancelled call is one.
-inline constexpr std::uint64_t kResetsAtOnce = 20'000;
-inline constexpr std::uint64_t kResetsEachSecond = 2000;
+// The rate limit on a client's RST_STREAM frames. Each expired or cancelled call causes one.
+inline constexpr std::uint64_t kResetBurst = 20'000;
+inline constexpr std::uint64_t kResetsPerSecond = 2000;
 
-// In the ping that follows a shutdown notice: once it is answered, the client has read the notice.
-inline constexpr std::array<std::uint8_t, 8> kGoodbye = {'g', 'o', 'o', 'd', 'b', 'y', 'e', '.'};
+// The payload of the PING after a shutdown notice. Its ACK proves that the client has read the notice.
+inline constexpr std::array<std::uint8_t, 8> kDrainPing = {'g', 'o', 'o', 'd', 'b', 'y', 'e', '.'};
 
-// So many frames without use are as bad as a reset that a client makes the server send.
-inline constexpr int kWeightOfReset = 10;
+// The abuse score of a reset that the client provokes. A useless frame scores 1.
+inline constexpr int kResetPenalty = 10;
 
-inline constexpr std::size_t kFrameBytes = 256 << 10;  // of answers, if the client takes such
+inline constexpr std::size_t kFrameBytes = 256 << 10;  // the largest DATA frame sent
 
-// nghttp2 calls these from within its functions. They may submit frames, and no more.
+// These run inside nghttp2's functions, so they may only submit frames.
 class Http2Connection::Callbacks {
  public:
   Callbacks() {
@@ -57,7 +57,7 @@ class Http2Connection::Callbacks {
     // passed on to another server, and a body ends with its stream.
     nghttp2_option_set_no_http_messaging(options_, 1);
 #ifdef LOCKSTEP_NGHTTP2_LIMITS_RESETS
-    nghttp2_option_set_stream_reset_rate_limit(options_, kResetsAtOnce, kResetsEachSecond);
+    nghttp2_option_set_stream_reset_rate_limit(options_, kResetBurst, kResetsPerSecond);
 #endif
   }
 
@@ -81,17 +81,17 @@ class Http2Connection::Callbacks {
  private:
   static Http2Connection& Of(void* self) { return *static_cast<Http2Connection*>(self); }
 
-  // Ends one call, which was not served.
+  // Resets a stream whose call was not served.
   static int Refuse(nghttp2_session* session, std::int32_t stream, std::uint32_t error) {
     nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream, error);
     return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
   }
 
   static int OnFrameBegins(nghttp2_session*, const nghttp2_frame_hd* frame, void* self) {
-    // Resets are counted against kResetsAtOnce.
+    // Resets are counted against kResetBurst.
     const bool is_useful = frame->type == NGHTTP2_HEADERS || frame->type == NGHTTP2_DATA ||
                            frame->type == NGHTTP2_RST_STREAM;
-    Of(self).oddities_ += is_useful ? 0 : 1;
+    Of(self).abuse_score_ += is_useful ? 0 : 1;
     return 0;
   }
 
@@ -108,9 +108,9 @@ class Http2Connection::Callbacks {
       return Refuse(session, frame->hd.stream_id, NGHTTP2_ENHANCE_YOUR_CALM);
     }
     Stream* const stream = Of(self).current_;
-    if (stream != nullptr && stream->id == frame->hd.stream_id) {  // and not after its messages
-      Of(self).TakeHeader(*stream, {reinterpret_cast<const char*>(name), name_size},
-                          {reinterpret_cast<const char*>(value), value_size});
+    if (stream != nullptr && stream->id == frame->hd.stream_id) {  // ignores trailers
+      Of(self).HandleHeader(*stream, {reinterpret_cast<const char*>(name), name_size},
+                            {reinterpret_cast<const char*>(value), value_size});
     }
     return 0;
   }
@@ -119,11 +119,11 @@ class Http2Connection::Callbacks {
     Http2Connection& connection = Of(self);
     if (frame->hd.type == NGHTTP2_PING) {
       if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 &&
-          std::equal(kGoodbye.begin(), kGoodbye.end(), frame->ping.opaque_data)) {
+          std::equal(kDrainPing.begin(), kDrainPing.end(), frame->ping.opaque_data)) {
         nghttp2_submit_goaway(session, NGHTTP2_FLAG_NONE,
                               nghttp2_session_get_last_proc_stream_id(session), NGHTTP2_NO_ERROR,
                               nullptr, 0);
-        connection.client_leaves_ = true;
+        connection.drain_acked_ = true;
       }
       return 0;
     }
@@ -140,7 +140,7 @@ class Http2Connection::Callbacks {
         connection.EndRequest(*stream);
       }
     } else if (frame->hd.type == NGHTTP2_DATA && frame->hd.length <= frame->data.padlen) {
-      ++connection.oddities_;  // padding is no data
+      ++connection.abuse_score_;  // padding is no data
     }
     return 0;
   }
@@ -149,7 +149,7 @@ class Http2Connection::Callbacks {
                     std::size_t length, void* self) {
     Of(self).OpenWindow(length);
     if (Stream* const stream = Of(self).Find(id)) {
-      Of(self).TakeData(*stream, {reinterpret_cast<const char*>(data), length});
+      Of(self).HandleData(*stream, {reinterpret_cast<const char*>(data), length});
     }
     return 0;
   }
@@ -157,16 +157,16 @@ class Http2Connection::Callbacks {
   static int OnSent(nghttp2_session* session, const nghttp2_frame* frame, void* self) {
     const bool is_response = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
-      Of(self).oddities_ += kWeightOfReset;
+      Of(self).abuse_score_ += kResetPenalty;
       return 0;
     }
     if (!is_response) {
       return 0;
     }
-    Of(self).oddities_ = std::max(0, Of(self).oddities_ - 4);
+    Of(self).abuse_score_ = std::max(0, Of(self).abuse_score_ - 4);
     if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
       const Stream* const stream = Of(self).Find(frame->hd.stream_id);
-      if (stream != nullptr && !stream->ended) {
+      if (stream != nullptr && !stream->half_closed) {
         // The client need not send the rest.
         nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream->id, NGHTTP2_NO_ERROR);
       }

@@ -14,39 +14,37 @@
 namespace lockstep::server::rpc {
 namespace {
 
-// What is announced to the client. gRPC's clients let calls wait for a free stream, and hang when
-// long ones take all of them: memory is bounded by other means.
+// The advertised stream limit is high, because gRPC clients hang when long-lived calls occupy all streams. Memory is
+// bounded by other means.
 constexpr std::uint32_t kStreamsMax = 100'000;
 constexpr std::size_t kHeaderBytesMax = 64 << 10;
 constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
-constexpr std::size_t kPathMax = 256;        // of a page
+constexpr std::size_t kPathMax = 256;        // for plain HTTP
 
-// Calls of one connection that are served at the same time. The others wait here, so that a client
-// with very many does not keep those of other clients waiting.
+// Limits the calls in flight per connection, so that one busy client does not starve the others.
 constexpr std::size_t kServedMax = 2048;
 
-// A connection may have so many streams however many others have.
-constexpr std::size_t kOwnStreams = 100;
+// A connection may open this many streams even beyond the port's limit.
+constexpr std::size_t kGuaranteedStreams = 100;
 
-// Frames without use that a client may send at once, and those that it may send again each second.
-// gRPC's own clients ping after each few answers.
-constexpr int kOdditiesMax = 10'000;
-constexpr int kOdditiesEachSecond = 500;
-constexpr int kFramesOfCall = 2;  // that gRPC's clients send with each
+// The burst and rate of useless frames that are tolerated. gRPC's own clients ping after every few responses.
+constexpr int kAbuseScoreMax = 10'000;
+constexpr int kAbuseDecayPerSecond = 500;
+constexpr int kControlFramesPerCall = 2;  // as gRPC's clients send them
 
 // See BeginLargeRequest(). A request is large if it exceeds a narrow window.
 constexpr std::uint32_t kNarrowWindow = 16 << 10;
 constexpr std::size_t kLargeRequestBytesMax = 32 << 20;
 constexpr std::size_t kGrantedBytes = 4 << 20;
 
-constexpr std::size_t kReserved = 16 << 10;
+constexpr std::size_t kMessageReserveBytes = 16 << 10;
 
-// A request whose rest does not come, or an answer that nobody takes.
-constexpr Duration kPauseMax = Seconds(60);
-// The same for a response whose memory other clients wait for.
-constexpr Duration kBlockingPauseMax = Seconds(3);
+// Applies to an incomplete request or an unread response.
+constexpr Duration kStreamStallTimeout = Seconds(60);
+// Applies instead while other clients wait for the response's memory.
+constexpr Duration kBlockingStallTimeout = Seconds(3);
 
-Status Failure(absl::StatusCode code, std::string text) {
+Status MakeStatus(absl::StatusCode code, std::string text) {
   return {.code = code, .text = std::move(text)};
 }
 
@@ -57,7 +55,7 @@ bool IsGrpc(std::string_view content_type) {
           content_type[kType.size()] == ';');
 }
 
-// In the words of gRPC for Go, which its clients know.
+// Uses grpc-go's wording, which clients recognize.
 std::string UnknownMethod(std::string_view path) {
   const std::size_t slash = path.rfind('/');
   if (slash == 0 || slash == std::string_view::npos) {
@@ -115,7 +113,7 @@ bool Http2Connection::Receive(std::string_view bytes, Instant now) {
                                       piece.size()) >= 0;
     });
   }
-  return taken && oddities_ <= kOdditiesMax &&
+  return taken && abuse_score_ <= kAbuseScoreMax &&
          (nghttp2_session_want_read(session_) != 0 || nghttp2_session_want_write(session_) != 0);
 }
 
@@ -127,7 +125,7 @@ void Http2Connection::TakeOutput(std::string* out, std::size_t max) {
       out->append(reinterpret_cast<const char*>(frame), static_cast<std::size_t>(length));
       continue;
     }
-    // What was served only now is to be sent, too.
+    // Serving waiting requests may produce more output.
     if (length < 0 || !ServeWaiting()) {
       return;
     }
@@ -142,18 +140,18 @@ void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, 
 
 void Http2Connection::Tick(Instant now) {
   now_ = now;
-  const std::int64_t seconds = (now - forgave_).ns / Seconds(1).ns;
+  const std::int64_t seconds = (now - last_decay_).ns / Seconds(1).ns;
   if (seconds > 0) {
-    oddities_ = static_cast<int>(std::max<std::int64_t>(
-        0, oddities_ - kOdditiesEachSecond * std::min<std::int64_t>(seconds, kOdditiesMax)));
-    forgave_ = now;
+    abuse_score_ = static_cast<int>(std::max<std::int64_t>(
+        0, abuse_score_ - kAbuseDecayPerSecond * std::min<std::int64_t>(seconds, kAbuseScoreMax)));
+    last_decay_ = now;
   }
   for (auto& [id, stream] : streams_) {
-    if (now >= stream->deadline && !stream->answered) {
+    if (now >= stream->deadline && !stream->ignores_input) {
       RespondError(*stream,
-                   Failure(absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"));
+                   MakeStatus(absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"));
     }
-    if (stream->read_timeout != Duration() && now - stream->moved > stream->read_timeout) {
+    if (stream->read_timeout != Duration() && now - stream->last_progress > stream->read_timeout) {
       // The client sees INTERNAL, and must resume its watches on a new stream.
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
       stream->read_timeout = {};
@@ -162,19 +160,20 @@ void Http2Connection::Tick(Instant now) {
     const bool blocks_others =
         stream->finished &&
         ((stream->call != nullptr && stream->call->blocks_others()) ||
-         (stream->api_answer != nullptr && stream->api_answer->blocks_others()));
-    if (now - stream->moved <= (blocks_others ? kBlockingPauseMax : kPauseMax)) {
+         (stream->api_response != nullptr && stream->api_response->blocks_others()));
+    if (now - stream->last_progress <=
+        (blocks_others ? kBlockingStallTimeout : kStreamStallTimeout)) {
       continue;
     }
-    const bool is_unfinished = !stream->ended && stream->untaken.empty() &&
+    const bool is_unfinished = !stream->half_closed && stream->buffered_input.empty() &&
                                (stream->exchange == nullptr || stream->prefix_size != 0);
     if (stream->refusal != 0) {
       RespondHttpError(*stream, stream->refusal);
-    } else if (stream->api_request && !stream->answered) {
+    } else if (stream->api_request && !stream->ignores_input) {
       RespondHttpError(*stream, 408);
-    } else if (!stream->answered && is_unfinished) {
-      RespondError(*stream, Failure(absl::StatusCode::kDeadlineExceeded,
-                                    "timed out waiting for the rest of the request"));
+    } else if (!stream->ignores_input && is_unfinished) {
+      RespondError(*stream, MakeStatus(absl::StatusCode::kDeadlineExceeded,
+                                       "timed out waiting for the rest of the request"));
     } else if ((stream->finished || stream->is_continued()) && stream->waiting_bytes() != 0) {
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
     }
@@ -183,12 +182,13 @@ void Http2Connection::Tick(Instant now) {
 
 void Http2Connection::Drain() {
   nghttp2_submit_shutdown_notice(session_);
-  nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kGoodbye.data());
+  nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kDrainPing.data());
   for (auto& [id, stream] : streams_) {
-    if (stream->exchange != nullptr && !stream->is_continued() && !stream->answered) {
-      RespondError(*stream, Failure(absl::StatusCode::kUnavailable, "the node is shutting down"));
-    } else if (stream->api_answer != nullptr && stream->api_answer->ends_with_client()) {
-      stream->api_answer.reset();
+    if (stream->exchange != nullptr && !stream->is_continued() && !stream->ignores_input) {
+      RespondError(*stream,
+                   MakeStatus(absl::StatusCode::kUnavailable, "the node is shutting down"));
+    } else if (stream->api_response != nullptr && stream->api_response->ends_with_client()) {
+      stream->api_response.reset();
       stream->finished = true;
       stream->has_responded ? stream->Resume() : RespondHttpError(*stream, 503);
     }
@@ -200,16 +200,16 @@ Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
   return found == streams_.end() ? nullptr : found->second.get();
 }
 
-// The request.
+// Receiving requests.
 
 bool Http2Connection::BeginStream(std::int32_t id) {
-  if (dependencies_.streams >= dependencies_.streams_max && streams_.size() >= kOwnStreams) {
-    oddities_ += kWeightOfReset;
+  if (dependencies_.streams >= dependencies_.streams_max && streams_.size() >= kGuaranteedStreams) {
+    abuse_score_ += kResetPenalty;
     return false;
   }
   current_ = streams_.emplace(id, std::make_unique<Stream>(this, id)).first->second.get();
-  current_->moved = now_;
-  oddities_ = std::max(0, oddities_ - kFramesOfCall);
+  current_->last_progress = now_;
+  abuse_score_ = std::max(0, abuse_score_ - kControlFramesPerCall);
   return true;
 }
 
@@ -221,7 +221,7 @@ bool Http2Connection::CountHeader(std::int32_t id, std::size_t bytes) {
   return stream == nullptr || stream->header_bytes <= kHeaderBytesMax;
 }
 
-void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::string_view value) {
+void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::string_view value) {
   if (stream.api_request) {
     stream.api_request->TakeHeader(name, value);
   }
@@ -250,7 +250,7 @@ void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::str
     stream.is_grpc = IsGrpc(value);
   } else if (name == "grpc-timeout") {
     stream.timeout = ParseTimeout(value);
-    stream.wrong_timeout = !stream.timeout;
+    stream.has_invalid_timeout = !stream.timeout;
   } else if (name == "grpc-encoding" && value != "identity") {
     stream.encoding = value == "gzip" || value == "deflate" ? Stream::Encoding::kKnown
                                                             : Stream::Encoding::kUnknown;
@@ -270,7 +270,7 @@ void Http2Connection::EndHeaders(Stream& stream) {
 void Http2Connection::BeginCall(Stream& stream) {
   if (!stream.is_grpc) {
     if (stream.verb == Stream::Verb::kOptions) {
-      stream.answered = true;
+      stream.ignores_input = true;
       stream.refusal = 200;
     } else if (!stream.api_request) {
       RespondPage(stream);
@@ -283,11 +283,11 @@ void Http2Connection::BeginCall(Stream& stream) {
     return;
   }
   if (stream.method == nullptr) {
-    RespondError(stream, Failure(absl::StatusCode::kUnimplemented, UnknownMethod(stream.path)));
+    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented, UnknownMethod(stream.path)));
     return;
   }
-  if (stream.wrong_timeout) {
-    RespondError(stream, Failure(absl::StatusCode::kInternal, "invalid grpc-timeout"));
+  if (stream.has_invalid_timeout) {
+    RespondError(stream, MakeStatus(absl::StatusCode::kInternal, "invalid grpc-timeout"));
     return;
   }
   if (stream.method->open != nullptr) {
@@ -296,7 +296,7 @@ void Http2Connection::BeginCall(Stream& stream) {
       return;
     }
     stream.deadline = stream.timeout ? now_ + *stream.timeout : Instant::Never();
-    stream.in_counts.emplace(stream.method->counts);
+    stream.counted_call.emplace(stream.method->counts);
     stream.exchange = stream.method->open(&stream);
     stream.headers = {};
     if (stream.exchange == nullptr) {
@@ -319,20 +319,20 @@ void Http2Connection::BeginCall(Stream& stream) {
   stream.attachment = stream.call->cancellation.Attach();
 }
 
-void Http2Connection::TakeData(Stream& stream, std::string_view data) {
+void Http2Connection::HandleData(Stream& stream, std::string_view data) {
   const std::size_t length = data.size();
-  stream.moved = now_;
-  if (stream.api_request && !stream.answered) {
-    TakeApiBody(stream, std::exchange(data, {}));
+  stream.last_progress = now_;
+  if (stream.api_request && !stream.ignores_input) {
+    AppendApiBody(stream, std::exchange(data, {}));
   }
-  while (!data.empty() && !stream.answered) {
+  while (!data.empty() && !stream.ignores_input) {
     if (stream.exchange != nullptr && stream.must_wait()) {
-      if (!Receiving(stream, data.size())) {
+      if (!ChargeReceived(stream, data.size())) {
         break;
       }
-      // The window is not opened for it, so that little more than this can come.
-      stream.untaken.append(data);
-      stream.HoldUntaken();
+      // Buffered bytes do not reopen the window, so little more can arrive.
+      stream.buffered_input.append(data);
+      stream.QueueIfUnblocked();
       nghttp2_session_consume_stream(session_, stream.id, length - data.size());
       return;
     }
@@ -348,15 +348,15 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
       if (const std::size_t max = stream.method->message_bytes_max;
           max != 0 && stream.prefix.length > max) {
         const absl::Status error = MessageTooLarge(stream.prefix.length, max);
-        RespondError(stream, Failure(error.code(), std::string(error.message())));
+        RespondError(stream, MakeStatus(error.code(), std::string(error.message())));
         break;
       }
       if (stream.prefix.length > dependencies_.message_bytes_max) {
         // Our clients look for these words (net/status.cc), as they are gRPC's own.
-        RespondError(
-            stream, Failure(absl::StatusCode::kResourceExhausted,
-                            absl::StrCat("Received message larger than max (", stream.prefix.length,
-                                         " vs. ", dependencies_.message_bytes_max, ")")));
+        RespondError(stream, MakeStatus(absl::StatusCode::kResourceExhausted,
+                                        absl::StrCat("Received message larger than max (",
+                                                     stream.prefix.length, " vs. ",
+                                                     dependencies_.message_bytes_max, ")")));
         break;
       }
       // A compressed message counts as the largest that it may be inflated to.
@@ -373,16 +373,16 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
       }
       // A client may claim what it never sends, so only what has arrived counts.
       stream.message.reserve(
-          std::min<std::size_t>(stream.prefix.length, is_anonymous() ? 0 : kReserved));
+          std::min<std::size_t>(stream.prefix.length, is_anonymous() ? 0 : kMessageReserveBytes));
     }
     const std::size_t taken = std::min(stream.prefix.length - stream.message.size(), data.size());
-    if (!Receiving(stream, taken)) {
+    if (!ChargeReceived(stream, taken)) {
       break;
     }
     stream.message.append(data.substr(0, taken));
     data.remove_prefix(taken);
     if (stream.message.size() == stream.prefix.length) {
-      TakeMessage(stream);
+      HandleMessage(stream);
     }
   }
   if (!has_narrow_windows_ || !stream.is_large) {
@@ -420,7 +420,7 @@ void Http2Connection::GrantWindows() {
     }
     granted += stream->prefix.length;
     if (!std::exchange(stream->is_granted, true)) {
-      stream->moved = now_;
+      stream->last_progress = now_;
       nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, id,
                                    static_cast<std::int32_t>(stream->prefix.length));
     }
@@ -432,11 +432,11 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &window, 1);
 }
 
-bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
+bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   std::size_t& all = dependencies_.receiving_bytes;
   if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max) {
-    RespondError(stream, Failure(absl::StatusCode::kResourceExhausted,
-                                 absl::StrCat("too many requests in flight: ", all, " bytes")));
+    RespondError(stream, MakeStatus(absl::StatusCode::kResourceExhausted,
+                                    absl::StrCat("too many requests in flight: ", all, " bytes")));
     return false;
   }
   all += bytes;
@@ -449,18 +449,18 @@ void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
   stream.receiving -= bytes;
 }
 
-void Http2Connection::TakeMessage(Stream& stream) {
+void Http2Connection::HandleMessage(Stream& stream) {
   stream.prefix_size = 0;
   EndLargeRequest(stream);
   std::string message = std::exchange(stream.message, {});
   if (stream.prefix.compressed) {
     if (stream.encoding != Stream::Encoding::kKnown) {
-      RespondError(
-          stream,
-          stream.encoding == Stream::Encoding::kNone
-              ? Failure(absl::StatusCode::kInternal, "a compressed message without grpc-encoding")
-              : Failure(absl::StatusCode::kUnimplemented,
-                        "unsupported grpc-encoding: use identity, gzip or deflate"));
+      RespondError(stream,
+                   stream.encoding == Stream::Encoding::kNone
+                       ? MakeStatus(absl::StatusCode::kInternal,
+                                    "a compressed message without grpc-encoding")
+                       : MakeStatus(absl::StatusCode::kUnimplemented,
+                                    "unsupported grpc-encoding: use identity, gzip or deflate"));
       return;
     }
     absl::StatusOr<std::string> plain = Decompress(
@@ -471,9 +471,9 @@ void Http2Connection::TakeMessage(Stream& stream) {
     }
     if (!plain.ok()) {
       const bool too_large = absl::IsResourceExhausted(plain.status());
-      RespondError(stream, Failure(too_large ? absl::StatusCode::kResourceExhausted
-                                             : absl::StatusCode::kInternal,
-                                   std::string(plain.status().message())));
+      RespondError(stream, MakeStatus(too_large ? absl::StatusCode::kResourceExhausted
+                                                : absl::StatusCode::kInternal,
+                                      std::string(plain.status().message())));
       return;
     }
     message = *std::move(plain);
@@ -483,12 +483,12 @@ void Http2Connection::TakeMessage(Stream& stream) {
     ReleaseReceived(stream, stream.prefix.length);
     stream.exchange->OnMessage(std::move(message));
   } else if (stream.messages > 1) {
-    RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
-                                 "this method takes one request message, but received more"));
+    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented,
+                                    "this method takes one request message, but received more"));
   } else {
-    // A request may wait here for long, and then counts with what it has been inflated to.
+    // A request may wait here for long, so charge its decompressed size.
     ReleaseReceived(stream, stream.prefix.length);
-    if (Receiving(stream, message.size())) {
+    if (ChargeReceived(stream, message.size())) {
       stream.call->request = std::move(message);
       stream.call->began = now_;  // flow control may have held it back
     }
@@ -496,26 +496,26 @@ void Http2Connection::TakeMessage(Stream& stream) {
 }
 
 void Http2Connection::EndRequest(Stream& stream) {
-  stream.ended = true;
-  if (stream.id == checked_) {
+  stream.half_closed = true;
+  if (stream.id == checking_stream_) {
     return;
   }
   if (stream.refusal != 0) {
     RespondHttpError(stream, stream.refusal);
   }
-  if (stream.answered || !stream.untaken.empty()) {
+  if (stream.ignores_input || !stream.buffered_input.empty()) {
     return;
   }
   if (stream.api_request) {
     ServeApi(stream);
   } else if (stream.prefix_size != 0) {
-    RespondError(stream, Failure(absl::StatusCode::kInternal,
-                                 "the request ends in the middle of a message"));
+    RespondError(stream, MakeStatus(absl::StatusCode::kInternal,
+                                    "the request ends in the middle of a message"));
   } else if (stream.exchange != nullptr) {
     stream.exchange->OnHalfClosed();
   } else if (stream.messages == 0) {
-    RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
-                                 "this method takes one request message, but received none"));
+    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented,
+                                    "this method takes one request message, but received none"));
   } else if (waiting_.empty() && CanServe()) {
     Serve(stream);
   } else {
@@ -527,11 +527,11 @@ bool Http2Connection::CanServe() const {
   const std::size_t shares = std::max<std::size_t>(dependencies_.busy_connections, 2);
   const bool has_share = serving_ < kServedMax && serving_ * shares < dependencies_.served.calls &&
                          serving_bytes_ * shares < dependencies_.served.bytes;
-  return (serving_ == 0 || has_share) && untaken_answers_ <= kUntakenAnswersMax;
+  return (serving_ == 0 || has_share) && unsent_unary_bytes_ <= kUnsentUnaryBytesMax;
 }
 
-bool Http2Connection::has_room_for_messages() const {
-  return untaken_messages_ <= (is_anonymous() ? kAnonymousUntakenMax : kUntakenMessagesMax);
+bool Http2Connection::streams_are_writable() const {
+  return unsent_stream_bytes_ <= (is_anonymous() ? kAnonymousUnsentMax : kUnsentStreamBytesMax);
 }
 
 void Http2Connection::OpenWindow(std::size_t bytes) {
@@ -547,7 +547,7 @@ void Http2Connection::Serve(Stream& stream) {
   stream.call->request_bytes = stream.call->request.size();
   serving_bytes_ += stream.call->request_bytes;
   dependencies_.serving_bytes += stream.call->request_bytes;
-  // The stream may be gone before the call is back.
+  // The stream may be closed before the call returns.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);
   method.serve(std::move(stream.call));
@@ -560,37 +560,38 @@ bool Http2Connection::ServeWaiting() {
     if (stream != nullptr && !CanServe()) {
       break;
     }
-    waiting_.pop_front();  // it may be answered, and this called again, before Serve() returns
-    if (stream != nullptr && !stream->answered) {
+    waiting_.pop_front();  // first, because Serve() may reenter this function
+    if (stream != nullptr && !stream->ignores_input) {
       Serve(*stream);
     }
     served = true;
   }
   OpenWindow(0);
-  while (page_ == 0 && untaken_answers_ <= kUntakenAnswersMax && !waiting_pages_.empty()) {
+  while (page_stream_ == 0 && unsent_unary_bytes_ <= kUnsentUnaryBytesMax &&
+         !waiting_pages_.empty()) {
     Stream* const stream = Find(waiting_pages_.front());
     waiting_pages_.pop_front();
     if (stream != nullptr) {
-      page_ = stream->id;
+      page_stream_ = stream->id;
       Call::Return(std::move(stream->call));
     }
     served = true;
   }
-  while (has_room_for_messages() && !held_.empty()) {
-    Stream* const stream = Find(held_.front());
-    held_.pop_front();
+  while (streams_are_writable() && !unblocked_.empty()) {
+    Stream* const stream = Find(unblocked_.front());
+    unblocked_.pop_front();
     if (stream == nullptr) {
       continue;
     }
-    stream->held = false;
-    if (std::exchange(stream->lacks_room, false) && stream->exchange != nullptr) {
+    stream->is_queued = false;
+    if (std::exchange(stream->awaits_writable, false) && stream->exchange != nullptr) {
       stream->exchange->OnWritable();
     }
-    if (!stream->untaken.empty()) {
-      const std::string untaken = std::exchange(stream->untaken, {});
-      ReleaseReceived(*stream, untaken.size());
-      TakeData(*stream, untaken);
-      if (stream->ended && stream->untaken.empty()) {
+    if (!stream->buffered_input.empty()) {
+      const std::string buffered_input = std::exchange(stream->buffered_input, {});
+      ReleaseReceived(*stream, buffered_input.size());
+      HandleData(*stream, buffered_input);
+      if (stream->half_closed && stream->buffered_input.empty()) {
         EndRequest(*stream);
       }
     }

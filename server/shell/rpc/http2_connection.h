@@ -1,7 +1,8 @@
-// gRPC on one client's HTTP/2 connection, without the socket: bytes go in and calls come out; calls
-// come back and bytes go out. Whatever the bytes are, they can end this connection and do no more.
+// The server side of gRPC on one HTTP/2 connection, without the socket. It turns received bytes into calls, and
+// completed calls into bytes to send. Malformed input can at worst close this connection.
 //
-// A connection belongs to one thread.
+// An "exchange" is the handler of a streaming call, and a "page" is the response of a plain HTTP endpoint such as
+// /metrics. A connection belongs to one thread.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
@@ -36,104 +37,101 @@ struct ServedLimits {
   std::size_t bytes = 256 << 20;
 };
 
-// What all connections of a port have in common.
+// The configuration and counters that all connections of a port share.
 struct Dependencies {
   Methods methods;
-  // Pages for browsers and monitors, which may also ask over HTTP/2. Called on other threads.
+  // Renders pages that are requested over HTTP/2. Called on other threads.
   Pages pages = nullptr;
   HttpApi api = {};
-  // Lets Http2Connection::Wake() be called. Any thread.
+  // Schedules Http2Connection::Wake(). Thread-safe.
   std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
   CallReturn* returns = nullptr;
 
-  // A request's message may have so many bytes.
+  // The maximum size of a request message.
   std::size_t message_bytes_max = 4 << 20;
-  // All requests together that are being received. One always may be.
+  // Limits the total size of requests being received. One request is always allowed.
   std::size_t receiving_bytes_max = 256 << 20;
-  std::size_t receiving_bytes = 0;  // now
-  // Bytes of a request that a client may send before any were taken in.
+  std::size_t receiving_bytes = 0;
+  // The initial HTTP/2 flow-control windows.
   std::uint32_t stream_window = 1 << 20;
-  // The same for all requests of a connection.
   std::int32_t connection_window = 64 << 20;
 
   ServedLimits served = {};
-  std::size_t busy_connections = 0;  // that have calls being served
+  std::size_t busy_connections = 0;  // connections with calls being served
   std::size_t serving_bytes = 0;     // the size of those calls' requests
 
-  // Calls and exchanges that are open, all together. A connection always may have some.
+  // Limits the open streams of all connections. Each connection is always allowed a few.
   std::size_t streams_max = 100'000;
-  std::size_t streams = 0;  // now
+  std::size_t streams = 0;
 
   AnonymousPolicy anonymous = {};
   DeniedRequestAllowance denied_requests;
   // Each credential check and page of an anonymous connection holds a copy.
   std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
 
-  // Connections by their ids whose exchanges have more to send, maybe while nothing came from the client:
-  // TakeOutput() is due. For the port to empty.
-  std::vector<std::uint64_t> speaking;
+  // IDs of connections that have new output, perhaps without any input. The port calls TakeOutput() on them and clears
+  // the list.
+  std::vector<std::uint64_t> pending_output;
 };
 
 class Http2Connection {
  public:
-  // `id` is the connection's name in CallOrigin, `peer` the client's in Call::peer. `dependencies`
-  // must outlive the connection.
+  // `id` identifies the connection in CallOrigin, and `peer` becomes Call::peer. `dependencies` must outlive the
+  // connection.
   Http2Connection(std::uint64_t id, std::string peer, Dependencies* dependencies);
   ~Http2Connection();
 
   Http2Connection(const Http2Connection&) = delete;
   Http2Connection& operator=(const Http2Connection&) = delete;
 
-  // Of the client's verified certificate. Before the first bytes.
+  // Sets the common name of the client's verified certificate. Call it before the first Receive().
   void SetCommonName(std::string name) {
     common_name_ = std::make_shared<const std::string>(std::move(name));
     has_credentials_ = true;
   }
 
-  // Takes in what the client has sent by `now`, and begins the calls that are whole by then. False:
-  // the connection is to be closed, once what TakeOutput() still has is sent.
+  // Processes input, and dispatches the requests that it completes. If it returns false, the caller must send the rest
+  // of TakeOutput() and close the connection.
   bool Receive(std::string_view bytes, Instant now);
 
-  // See anonymous.h.
+  // Whether the port requires credentials that this client has not presented yet (anonymous.h).
   bool is_anonymous() const;
-  // A call's credentials are being checked. Receive() only stores its bytes until Answer() has ended that.
-  bool is_paused() const { return checked_ != 0; }
-  // Receive() has stored bytes, and takes them when it is called again, also without new ones.
+  // Whether a credential check is in flight. Receive() only buffers input until Respond() gets the result.
+  bool is_paused() const { return checking_stream_ != 0; }
+  // Whether Receive() has buffered input, and should be called again even without new bytes.
   bool has_input() const { return !input_.empty() && !is_paused(); }
   // The announced size of the large requests that have not arrived completely.
   std::size_t large_request_bytes() const { return large_request_bytes_; }
-  // An estimate of its memory. Takes time for each stream.
+  // Estimates the connection's memory, in time linear in the number of streams.
   std::size_t CountBytes() const;
 
-  // Takes back a call that was begun here. The client may have gone away from it.
+  // Queues the response of a completed call. Drops it if the client has cancelled the call.
   void Answer(std::unique_ptr<Call> call);
 
-  // The API has more for this stream.
+  // Resumes the stream `id`, for which the HTTP API has more output.
   void Wake(std::int32_t id);
 
-  // Appends to `out` what is to be sent, until `out` has `max` bytes or a few more.
+  // Appends pending output to `out` until it has `max` bytes or slightly more.
   void TakeOutput(std::string* out, std::size_t max);
 
-  // Asks the client for a sign of life, which Receive() then gets.
+  // Queues an HTTP/2 PING.
   void Ping();
 
-  // To be called about once a second: what a client does too often is counted by the second, and
-  // ends the connection; a request whose rest does not come is given up, and so is an answer that
-  // nobody takes.
+  // Call it about once a second. Decays the abuse score, by which a flood of useless frames closes the connection, and
+  // times out incomplete requests and unread responses.
   void Tick(Instant now);
 
-  // Tells the client to make new calls elsewhere. Those that it has made, or makes before it reads
-  // this, are served; exchanges end.
+  // Sends GOAWAY and ends streaming calls. Unary calls that the client makes before it reads the GOAWAY are served.
   void Drain();
 
-  // No call is under way, and every answer has left TakeOutput().
+  // Whether no call is in flight and TakeOutput() has returned all responses.
   bool idle() const { return streams_.empty(); }
   // Idle after at least one call, and not anonymous.
   bool is_between_calls() const;
-  // Of answers and messages that the client has not taken.
-  std::size_t untaken_bytes() const { return untaken_answers_ + untaken_messages_; }
-  // As idle() after Drain(), and the client makes no new calls here: it has said so.
-  bool drained() const { return client_leaves_ && idle(); }
+  // Returns the response bytes that wait for the client.
+  std::size_t untaken_bytes() const { return unsent_unary_bytes_ + unsent_stream_bytes_; }
+  // Whether the client has acknowledged Drain() and the connection is idle.
+  bool drained() const { return drain_acked_ && idle(); }
 
  private:
   struct Stream;
@@ -141,33 +139,32 @@ class Http2Connection {
   class Callbacks;
 
   Stream* Find(std::int32_t id);
-  // False if there are too many.
+  // Returns false if too many streams are open.
   bool BeginStream(std::int32_t id);
-  // Of a name and a value. False if the request has too many.
+  // Counts a header's name and value. Returns false if the request's headers are too large.
   bool CountHeader(std::int32_t id, std::size_t bytes);
-  void TakeHeader(Stream& stream, std::string_view name, std::string_view value);
+  void HandleHeader(Stream& stream, std::string_view name, std::string_view value);
   void EndHeaders(Stream& stream);
   void BeginCall(Stream& stream);
-  void TakeData(Stream& stream, std::string_view data);
-  void TakeMessage(Stream& stream);
+  void HandleData(Stream& stream, std::string_view data);
+  void HandleMessage(Stream& stream);
   void EndRequest(Stream& stream);
   bool CanServe() const;
-  bool has_room_for_messages() const;
-  // Lets the client send so many more bytes, once none of its requests waits.
+  bool streams_are_writable() const;
+  // Returns `bytes` to the connection's flow-control window, as soon as no request is waiting.
   void OpenWindow(std::size_t bytes);
-  // Clients send all their requests at once, a frame of each in turn. If too many large ones have begun, all
-  // streams get a narrow window, and only the oldest may send their rest.
+  // Clients interleave the frames of concurrent requests. If too many large requests have begun, all streams get a
+  // narrow window, and only the oldest may send their rest.
   void BeginLargeRequest(Stream& stream);
   void EndLargeRequest(Stream& stream);
   void GrantWindows();
   void SetStreamWindow(std::uint32_t bytes);
   void Serve(Stream& stream);
-  // What had to wait and need not any more: requests, and messages of exchanges. False if there was
-  // none.
+  // Dispatches the requests and stream messages that are no longer blocked. Returns false if there were none.
   bool ServeWaiting();
   void EndStream(std::int32_t id);
-  // Counts bytes that wait to be served. False, and the call has ended, if there are too many.
-  bool Receiving(Stream& stream, std::size_t bytes);
+  // Counts received bytes against the port's limit. Beyond it, fails the call and returns false.
+  bool ChargeReceived(Stream& stream, std::size_t bytes);
   void ReleaseReceived(Stream& stream, std::size_t bytes);
 
   // How much input to take next in one Receive(); 0: no more.
@@ -177,17 +174,17 @@ class Http2Connection {
   // Calls BeginCall(), now or from EndCheck().
   void CheckCredentials(Stream& stream);
   void EndCheck(Status verdict);
-  // The error for a message of this size, or OK if it is to be read.
+  // Returns OK if a message of this size may be read, or else the error to respond with.
   Status AdmitAnonymous(const Stream& stream, std::size_t bytes);
 
-  void TakeApiBody(Stream& stream, std::string_view data);
+  void AppendApiBody(Stream& stream, std::string_view data);
   void ServeApi(Stream& stream);
-  // False if the API has none yet.
-  bool TakeApiPart(Stream& stream, int* status);
+  // Returns false if no chunk is ready.
+  bool NextApiChunk(Stream& stream, int* status);
 
   void Continue(Stream& stream, Call& call);
   void RespondPage(Stream& stream);
-  // `length` is empty for a body in parts.
+  // `length` is nullopt for a streamed body.
   void RespondHttp(Stream& stream, int status, std::string_view type,
                    std::optional<std::size_t> length);
   void RespondError(Stream& stream, Status status);
@@ -203,26 +200,26 @@ class Http2Connection {
   nghttp2_session* session_ = nullptr;
   std::int64_t session_bytes_ = 0;
   FrameFilter filter_;
-  std::string input_;  // that filter_ has not seen
+  std::string input_;  // not yet passed to filter_
   bool has_credentials_ = false;
-  std::int32_t checked_ = 0;  // the stream whose credentials are being checked
+  std::int32_t checking_stream_ = 0;  // 0 unless a credential check is in flight
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
-  Stream* current_ = nullptr;         // whose headers are being received
-  std::deque<std::int32_t> waiting_;  // whole requests that cannot be served yet
+  Stream* current_ = nullptr;         // the stream whose headers are being received
+  std::deque<std::int32_t> waiting_;  // complete requests that cannot be served yet
   std::deque<std::int32_t> waiting_pages_;
-  std::int32_t page_ = 0;          // the stream whose page is being made
-  std::deque<std::int32_t> held_;  // exchanges with messages that wait, but not for their client
-  std::size_t serving_ = 0;        // calls that have not come back
-  std::size_t serving_bytes_ = 0;  // of their requests
+  std::int32_t page_stream_ = 0;        // the stream whose page is being rendered
+  std::deque<std::int32_t> unblocked_;  // exchanges for ServeWaiting() to resume
+  std::size_t serving_ = 0;             // calls in flight
+  std::size_t serving_bytes_ = 0;       // the size of their requests
   std::size_t withheld_window_ = 0;
-  std::map<std::int32_t, Stream*> large_requests_;  // unary ones that have not arrived whole
-  std::size_t large_request_bytes_ = 0;             // by their prefixes
+  std::map<std::int32_t, Stream*> large_requests_;  // incomplete unary requests
+  std::size_t large_request_bytes_ = 0;             // their announced size
   bool has_narrow_windows_ = false;
-  std::size_t untaken_answers_ = 0;
-  std::size_t untaken_messages_ = 0;  // of exchanges
-  int oddities_ = 0;                  // what a client has no need to do often
-  Instant forgave_;                   // some oddities, for the time since then
-  bool client_leaves_ = false;        // has answered to Drain()
+  std::size_t unsent_unary_bytes_ = 0;
+  std::size_t unsent_stream_bytes_ = 0;
+  int abuse_score_ = 0;  // grows with useless frames and provoked resets
+  Instant last_decay_;   // when abuse_score_ last decayed
+  bool drain_acked_ = false;
   Instant now_;
 };
 

@@ -1,4 +1,4 @@
-// What Http2Connection says to its client.
+// Http2Connection: sending responses.
 
 #include <algorithm>
 #include <array>
@@ -18,14 +18,14 @@ namespace lockstep::server::rpc {
 namespace {
 
 template <std::size_t kName, std::size_t kValue>
-nghttp2_nv Fixed(const char (&name)[kName], const char (&value)[kValue]) {
+nghttp2_nv StaticHeader(const char (&name)[kName], const char (&value)[kValue]) {
   return {reinterpret_cast<std::uint8_t*>(const_cast<char*>(name)),
           reinterpret_cast<std::uint8_t*>(const_cast<char*>(value)), kName - 1, kValue - 1,
           NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
 }
 
-// Copied by nghttp2, and kept out of its table of headers that come again.
-nghttp2_nv Copied(std::string_view name, std::string_view value) {
+// nghttp2 copies this header, and keeps it out of the HPACK dynamic table.
+nghttp2_nv CopiedHeader(std::string_view name, std::string_view value) {
   return {reinterpret_cast<std::uint8_t*>(const_cast<char*>(name.data())),
           reinterpret_cast<std::uint8_t*>(const_cast<char*>(value.data())), name.size(),
           value.size(), NGHTTP2_NV_FLAG_NO_INDEX};
@@ -33,16 +33,16 @@ nghttp2_nv Copied(std::string_view name, std::string_view value) {
 
 nghttp2_nv GrpcStatus(absl::StatusCode code) {
   if (code == absl::StatusCode::kOk) {
-    return Fixed("grpc-status", "0");
+    return StaticHeader("grpc-status", "0");
   }
   static constexpr std::array<const char*, 17> kNumbers = {
       "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15", "16"};
   const auto number = static_cast<std::size_t>(code);
   CORE_ASSERT(number < kNumbers.size());
-  return Copied("grpc-status", kNumbers[number]);
+  return CopiedHeader("grpc-status", kNumbers[number]);
 }
 
-// How a call ended, as headers. What they point to lives as long as this.
+// A call's status as headers, which point into this object.
 class StatusHeaders {
  public:
   explicit StatusHeaders(const Status& status)
@@ -50,9 +50,9 @@ class StatusHeaders {
 
   void AddTo(std::vector<nghttp2_nv>* headers) const {
     headers->push_back(GrpcStatus(status_.code));
-    headers->push_back(Copied("grpc-message", text_));
+    headers->push_back(CopiedHeader("grpc-message", text_));
     if (!status_.detail_name.empty()) {
-      headers->push_back(Copied(status_.detail_name, detail_));
+      headers->push_back(CopiedHeader(status_.detail_name, detail_));
     }
   }
 
@@ -69,25 +69,26 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
     EndCheck(std::move(call->status));
     return;
   }
-  if (call->origin.stream == page_) {
-    page_ = 0;
+  if (call->origin.stream == page_stream_) {
+    page_stream_ = 0;
   } else {
     dependencies_.busy_connections -= --serving_ == 0 ? 1 : 0;
     serving_bytes_ -= call->request_bytes;
     dependencies_.serving_bytes -= call->request_bytes;
   }
   if (Stream* const stream = Find(call->origin.stream)) {
-    stream->answered = true;
-    stream->moved = now_;
+    stream->ignores_input = true;
+    stream->last_progress = now_;
     if (stream->is_page) {
-      PageCall& asked = static_cast<PageCall&>(*call);
-      if (!asked.page) {
+      PageCall& page_call = static_cast<PageCall&>(*call);
+      if (!page_call.page) {
         RespondHttpError(*stream, 404);
       } else {
-        stream->out = std::move(asked.page->text);
+        stream->out = std::move(page_call.page->text);
         stream->finished = true;
-        stream->CountUntaken();
-        RespondHttp(*stream, asked.page->code, asked.page->content_type, stream->out.size());
+        stream->CountUnsent();
+        RespondHttp(*stream, page_call.page->code, page_call.page->content_type,
+                    stream->out.size());
       }
     } else if (call->continuation != nullptr) {
       Continue(*stream, *call);
@@ -100,8 +101,8 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
       if (call->tail != nullptr) {
         stream->SendPart(std::move(call->tail));
       }
-      stream->call = std::move(call);  // with what it holds until the client has its answer
-      stream->CountUntaken();
+      stream->call = std::move(call);  // holds its resources until the response is sent
+      stream->CountUnsent();
       StartResponse(*stream);
     }
   }
@@ -109,10 +110,10 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
 }
 
 void Http2Connection::Continue(Stream& stream, Call& call) {
-  stream.answered = false;
+  stream.ignores_input = false;
   stream.deadline = call.deadline;
   if (call.counted) {
-    stream.in_counts.emplace(*std::move(call.counted));
+    stream.counted_call.emplace(*std::move(call.counted));
   }
   stream.exchange = rpc::Continue(call, &stream);
   StartResponse(stream);
@@ -120,8 +121,8 @@ void Http2Connection::Continue(Stream& stream, Call& call) {
 
 void Http2Connection::RespondPage(Stream& stream) {
   if (stream.verb != Stream::Verb::kGet && stream.verb != Stream::Verb::kHead) {
-    // Once all is here: curl takes an earlier answer for an error of the connection.
-    stream.answered = true;
+    // Respond after the whole request: curl treats an earlier response as a connection error.
+    stream.ignores_input = true;
     stream.refusal = stream.method != nullptr ? 415 : 405;
     return;
   }
@@ -137,11 +138,11 @@ void Http2Connection::RespondPage(Stream& stream) {
       return;
     }
   }
-  stream.answered = true;
+  stream.ignores_input = true;
   stream.is_page = true;
   stream.call = std::move(call);
   stream.call->origin = {dependencies_.returns, id_, stream.id};
-  waiting_pages_.push_back(stream.id);  // a page is large, and takes long to make: one at a time
+  waiting_pages_.push_back(stream.id);  // one at a time: pages are large and slow to render
 }
 
 void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view type,
@@ -150,15 +151,15 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
   const std::string code = std::to_string(status);
   const std::string bytes = std::to_string(length.value_or(0));
   const auto others = dependencies_.api.Headers(status, stream.origin);
-  std::vector<nghttp2_nv> headers = {Copied(":status", code)};
+  std::vector<nghttp2_nv> headers = {CopiedHeader(":status", code)};
   if (!type.empty()) {
-    headers.push_back(Copied("content-type", type));
+    headers.push_back(CopiedHeader("content-type", type));
   }
   if (length) {
-    headers.push_back(Copied("content-length", bytes));
+    headers.push_back(CopiedHeader("content-length", bytes));
   }
   for (const auto& [name, value] : others) {
-    headers.push_back(Copied(name, value));
+    headers.push_back(CopiedHeader(name, value));
   }
   const nghttp2_data_provider body{.source = {.ptr = &stream},
                                    .read_callback = &Callbacks::ReadData};
@@ -168,38 +169,38 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
 }
 
 void Http2Connection::RespondHttpError(Stream& stream, int status) {
-  stream.answered = true;
+  stream.ignores_input = true;
   stream.refusal = 0;
   RespondHttp(stream, status, "", 0);
 }
 
-// Without a message, all that is to be said goes into one frame.
+// Unless the response has begun, sends a single Trailers-Only frame.
 void Http2Connection::RespondError(Stream& stream, Status status) {
-  stream.answered = true;
-  // What counts no more must go: the stream stays for as long as the client keeps its half open.
+  stream.ignores_input = true;
+  // Free the buffers with their charge: the stream lives as long as the client keeps its half open.
   ReleaseReceived(stream, stream.receiving);
   EndLargeRequest(stream);
   stream.call.reset();
   std::string().swap(stream.message);
-  std::string().swap(stream.untaken);
+  std::string().swap(stream.buffered_input);
   if (stream.exchange != nullptr) {
     stream.exchange.reset();
     stream.Finish(std::move(status));
     return;
   }
   const StatusHeaders end(status);
-  std::vector<nghttp2_nv> headers = {Fixed(":status", "200"),
-                                     Fixed("content-type", "application/grpc")};
+  std::vector<nghttp2_nv> headers = {StaticHeader(":status", "200"),
+                                     StaticHeader("content-type", "application/grpc")};
   end.AddTo(&headers);
   if (stream.encoding == Stream::Encoding::kUnknown) {
-    headers.push_back(Fixed("grpc-accept-encoding", "identity,deflate,gzip"));
+    headers.push_back(StaticHeader("grpc-accept-encoding", "identity,deflate,gzip"));
   }
   nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), nullptr);
 }
 
 void Http2Connection::StartResponse(Stream& stream) {
   static const std::array<nghttp2_nv, 2> usual = {
-      {Fixed(":status", "200"), Fixed("content-type", "application/grpc")}};
+      {StaticHeader(":status", "200"), StaticHeader("content-type", "application/grpc")}};
   const nghttp2_data_provider body{.source = {.ptr = &stream},
                                    .read_callback = &Callbacks::ReadData};
   if (stream.response_headers.empty()) {
@@ -208,7 +209,7 @@ void Http2Connection::StartResponse(Stream& stream) {
   }
   std::vector<nghttp2_nv> headers(usual.begin(), usual.end());
   for (const auto& [name, value] : stream.response_headers) {
-    headers.push_back(Copied(name, value));
+    headers.push_back(CopiedHeader(name, value));
   }
   nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), &body);
 }
@@ -216,16 +217,16 @@ void Http2Connection::StartResponse(Stream& stream) {
 std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t length,
                                       std::uint32_t* flags) {
   if (int status = 0;
-      stream.api_answer != nullptr && !stream.finished && stream.waiting_bytes() == 0) {
-    TakeApiPart(stream, &status);
+      stream.api_response != nullptr && !stream.finished && stream.waiting_bytes() == 0) {
+    NextApiChunk(stream, &status);
   }
   const std::size_t filled = std::min(length, stream.out.size() - stream.sent);
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
   stream.Refill();
-  stream.moved = now_;
-  stream.CountUntaken();
-  stream.HoldUntaken();
+  stream.last_progress = now_;
+  stream.CountUnsent();
+  stream.QueueIfUnblocked();
   if (stream.sent == stream.out.size()) {
     if (!stream.finished) {
       stream.deferred = filled == 0;

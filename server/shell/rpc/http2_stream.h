@@ -1,4 +1,4 @@
-// What a connection knows of each call that is open on it. For the files of Http2Connection alone.
+// The per-stream state of Http2Connection. Internal to its implementation.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
@@ -19,20 +19,20 @@
 
 namespace lockstep::server::rpc {
 
-// An exchange takes no more messages while so much waits for its client, and neither does any while
-// so much waits on their connection. Calls wait while so much of answers does.
-inline constexpr std::size_t kUntakenMax = Client::kWritableBelowBytes;
-inline constexpr std::size_t kUntakenMessagesMax = 16 << 20;
-inline constexpr std::size_t kUntakenAnswersMax = 16 << 20;
+// Backpressure on unsent response bytes. A streaming call gets no more input beyond the first limit, and none of a
+// connection's streaming calls beyond the second. Unary calls wait beyond the third.
+inline constexpr std::size_t kUnsentPerStreamMax = Client::kWritableBelowBytes;
+inline constexpr std::size_t kUnsentStreamBytesMax = 16 << 20;
+inline constexpr std::size_t kUnsentUnaryBytesMax = 16 << 20;
 
-// Of an anonymous connection.
+// The limits of an anonymous connection.
 inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
-inline constexpr std::size_t kAnonymousUntakenMax = 64 << 10;
-inline constexpr std::size_t kAnonymousPagesMax = 8;  // that wait
+inline constexpr std::size_t kAnonymousUnsentMax = 64 << 10;
+inline constexpr std::size_t kAnonymousPagesMax = 8;  // queued page requests
 // CallOrigin::stream of a credential check.
 inline constexpr std::int32_t kCheckOrigin = -1;
 
-// Asks for a page as a call does, since pages may take a while to make.
+// Renders a page as a slow call, off the port's thread.
 class Http2Connection::PageCall final : public Call {
  public:
   PageCall(const Pages* pages, std::string path) : pages_(*pages), path_(std::move(path)) {}
@@ -40,7 +40,7 @@ class Http2Connection::PageCall final : public Call {
   bool takes_long() const override { return true; }
 
   std::optional<Page> page;
-  std::shared_ptr<void> ticket;  // of an anonymous connection
+  std::shared_ptr<void> ticket;  // set on an anonymous connection
 
  private:
   const Pages& pages_;
@@ -48,18 +48,18 @@ class Http2Connection::PageCall final : public Call {
 };
 
 struct Http2Connection::Stream final : public Client {
-  Stream(Http2Connection* of, std::int32_t number) : connection(*of), id(number) {
+  Stream(Http2Connection* owner, std::int32_t number) : connection(*owner), id(number) {
     ++connection.dependencies_.streams;
   }
   ~Stream() override {
     --connection.dependencies_.streams;
-    untaken_total() -= counted;
+    unsent_total() -= counted;
   }
 
   void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
   void SendBytes(std::string_view next) override { SendOne(next); }
   void BeginMessage(std::size_t bytes) override {
-    std::string& to = End();
+    std::string& to = OutputBuffer();
     to.append(Prefix::kBytes, '\0');
     Prefix{.compressed = false, .length = static_cast<std::uint32_t>(bytes)}.Write(
         to.data() + to.size() - Prefix::kBytes);
@@ -69,7 +69,7 @@ struct Http2Connection::Stream final : public Client {
     unencoded_bytes += part->bytes();
     parts.push_back({std::move(part), {}});
     Refill();
-    Added();
+    OnOutputAdded();
   }
   void Finish(Status end) override {
     if (finished) {
@@ -77,18 +77,18 @@ struct Http2Connection::Stream final : public Client {
     }
     status = std::move(end);
     finished = true;
-    answered = true;
-    if (in_counts) {
-      in_counts->End(status);
+    ignores_input = true;
+    if (counted_call) {
+      counted_call->End(status);
     }
-    // The client may have waited for long, and has its time to take the answer.
-    moved = connection.now_;
+    // Restart the stall timeout: the stream may have been idle for long.
+    last_progress = connection.now_;
     Resume();
   }
   std::size_t waiting_bytes() const override { return out.size() - sent + unencoded_bytes; }
   void SetReadTimeout(Duration limit) override {
     if (std::exchange(read_timeout, limit) == Duration()) {
-      moved = connection.now_;
+      last_progress = connection.now_;
     }
   }
   const std::string& peer() const override { return *connection.peer_; }
@@ -106,23 +106,23 @@ struct Http2Connection::Stream final : public Client {
 
   template <class Message>
   void SendOne(const Message& next) {
-    std::string& to = End();
+    std::string& to = OutputBuffer();
     const std::size_t before = to.size();
     AppendMessage(next, &to);
     unencoded_bytes += parts.empty() ? 0 : to.size() - before;
-    Added();
+    OnOutputAdded();
   }
-  // Where bytes are added to the response.
-  std::string& End() {
-    // A slow client never has all. What it has goes once that is as much as the rest, which moves.
+  // Returns the buffer to which response bytes are appended.
+  std::string& OutputBuffer() {
+    // A slow client never drains `out`. Erase the sent prefix once it is as large as the rest, to amortize the move.
     if (sent >= out.size() - sent) {
       out.erase(0, std::exchange(sent, 0));
     }
     return parts.empty() ? out : parts.back().after;
   }
-  void Added() {
-    CountUntaken();
-    lacks_room = lacks_room || waiting_bytes() > kUntakenMax;
+  void OnOutputAdded() {
+    CountUnsent();
+    awaits_writable = awaits_writable || waiting_bytes() > kUnsentPerStreamMax;
     Resume();
   }
   // Encodes the next piece once `out` is sent.
@@ -141,33 +141,33 @@ struct Http2Connection::Stream final : public Client {
   }
 
   bool is_exchange() const { return method != nullptr && method->open != nullptr; }
-  // What its headers take beyond those of any ordinary call.
+  // Returns the header bytes beyond those of an ordinary call.
   std::size_t metadata_bytes() const {
     return header_bytes - std::min<std::size_t>(header_bytes, 1024);
   }
   // A unary call whose response an exchange sends.
   bool is_continued() const { return exchange != nullptr && !is_exchange(); }
-  std::size_t& untaken_total() {
-    return is_exchange() ? connection.untaken_messages_ : connection.untaken_answers_;
+  std::size_t& unsent_total() {
+    return is_exchange() ? connection.unsent_stream_bytes_ : connection.unsent_unary_bytes_;
   }
-  // After each change of `out` or `sent`. The tail of a unary call counts against answers-bytes-max instead, so that
-  // one large list does not hold back all other calls of its connection.
-  void CountUntaken() {
+  // Call it after each change of `out` or `sent`. The tail of a unary call counts against answers-bytes-max instead, so
+  // that one large list does not hold back all other calls of its connection.
+  void CountUnsent() {
     const std::size_t bytes = waiting_bytes() - (call != nullptr ? unencoded_bytes : 0);
-    untaken_total() += bytes - counted;
+    unsent_total() += bytes - counted;
     counted = bytes;
   }
   bool must_wait() const {
-    return !untaken.empty() || waiting_bytes() > kUntakenMax ||
-           !connection.has_room_for_messages() || is_busy();
+    return !buffered_input.empty() || waiting_bytes() > kUnsentPerStreamMax ||
+           !connection.streams_are_writable() || is_busy();
   }
   bool is_busy() const { return exchange != nullptr && !exchange->takes_more(); }
-  // Once its client has taken enough, an exchange with `untaken` messages, or more to say, waits for its
-  // turn.
-  void HoldUntaken() {
-    if ((!untaken.empty() || lacks_room) && !held && waiting_bytes() <= kUntakenMax && !is_busy()) {
-      held = true;
-      connection.held_.push_back(id);
+  // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
+  void QueueIfUnblocked() {
+    if ((!buffered_input.empty() || awaits_writable) && !is_queued &&
+        waiting_bytes() <= kUnsentPerStreamMax && !is_busy()) {
+      is_queued = true;
+      connection.unblocked_.push_back(id);
     }
   }
 
@@ -175,7 +175,7 @@ struct Http2Connection::Stream final : public Client {
     if (deferred) {
       deferred = false;
       nghttp2_session_resume_data(connection.session_, id);
-      connection.dependencies_.speaking.push_back(connection.id_);
+      connection.dependencies_.pending_output.push_back(connection.id_);
     }
   }
 
@@ -185,42 +185,42 @@ struct Http2Connection::Stream final : public Client {
   // The request's headers.
   std::size_t header_bytes = 0;
   enum class Verb { kOther, kGet, kHead, kPost, kOptions } verb = Verb::kOther;
-  std::string path;  // of what may be a page
+  std::string path;  // set unless it names a gRPC method
   const Method* method = nullptr;
   std::string_view method_path;
   bool is_grpc = false;
   enum class Encoding { kNone, kKnown, kUnknown } encoding = Encoding::kNone;
-  bool wrong_timeout = false;
+  bool has_invalid_timeout = false;
   std::optional<Duration> timeout;
   CallMetadata metadata;
   std::string origin;
-  std::optional<HttpRequest> api_request;                    // if the path is one of the API
-  std::vector<std::pair<std::string, std::string>> headers;  // all others, of an exchange
-  Status denial;  // why its credentials have failed the check of an anonymous connection
+  std::optional<HttpRequest> api_request;                    // set for a path of the HTTP API
+  std::vector<std::pair<std::string, std::string>> headers;  // other headers, for an exchange
+  Status denial;  // the error of a failed credential check
 
   // The request's messages.
   std::array<char, Prefix::kBytes> prefix_bytes{};
-  std::size_t prefix_size = 0;  // so much of it is there
+  std::size_t prefix_size = 0;  // bytes received
   Prefix prefix;
   std::size_t receiving = 0;  // counted in Dependencies::receiving_bytes
   std::string message;
-  Instant moved;            // when something of the request came, or of the answer went
+  Instant last_progress;    // when data was last received or sent
   bool is_large = false;    // is in large_requests_
-  bool is_granted = false;  // its window has room for all of the message
+  bool is_granted = false;  // the window covers the whole message
   int messages = 0;
-  bool ended = false;     // the client has sent all
-  bool answered = false;  // what still comes is of no use
-  int refusal = 0;        // HTTP's status for it, to be sent when the client has sent all
+  bool half_closed = false;    // the client has sent END_STREAM
+  bool ignores_input = false;  // the response is decided
+  int refusal = 0;             // an HTTP status to send once the request has ended
 
-  std::unique_ptr<Call> call;          // until it is served, and again with its answer
-  std::unique_ptr<Exchange> exchange;  // if messages go in both directions
-  std::unique_ptr<HttpResponse> api_answer;
-  std::shared_ptr<void> attachment;      // of Call::cancellation
-  Instant deadline = Instant::Never();   // of an exchange
-  std::optional<CountedCall> in_counts;  // of an exchange
-  std::string untaken;                   // the exchange's input while its client does not read
-  bool held = false;                     // is in held_
-  bool lacks_room = false;               // the exchange waits for OnWritable()
+  std::unique_ptr<Call> call;          // null while it is being served
+  std::unique_ptr<Exchange> exchange;  // set for a streaming call
+  std::unique_ptr<HttpResponse> api_response;
+  std::shared_ptr<void> attachment;         // from Call::cancellation
+  Instant deadline = Instant::Never();      // exchanges only
+  std::optional<CountedCall> counted_call;  // exchanges only
+  std::string buffered_input;               // held back while the client does not read
+  bool is_queued = false;                   // is in unblocked_
+  bool awaits_writable = false;
 
   // The response.
   std::vector<std::pair<std::string, std::string>> response_headers;
@@ -230,14 +230,14 @@ struct Http2Connection::Stream final : public Client {
     std::unique_ptr<MessageTail> tail;
     std::string after;
   };
-  std::list<Part> parts;            // follow `out`, which is not all sent while there are any
-  std::size_t unencoded_bytes = 0;  // of them
-  std::size_t counted = 0;          // in untaken_total()
+  std::list<Part> parts;            // follow `out`; non-empty only while `out` has unsent bytes
+  std::size_t unencoded_bytes = 0;  // the size of `parts`
+  std::size_t counted = 0;          // in unsent_total()
   bool finished = false;            // nothing follows `out` and `parts` but `status`
   Duration read_timeout;
   bool deferred = false;
-  bool is_page = false;        // or an answer of the API: it has no trailer
-  bool has_responded = false;  // over plain HTTP
+  bool is_page = false;        // a plain HTTP response, also of the API: no trailers
+  bool has_responded = false;  // plain HTTP headers were submitted
   Status status;
 };
 

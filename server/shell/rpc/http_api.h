@@ -1,5 +1,5 @@
-// An API for programs that speak HTTP, whoever serves it: requests with a body, and answers that may
-// come in parts.
+// The interface between an HTTP API and the HTTP/1.1 and HTTP/2 servers: requests with a body, and responses that may
+// be streamed.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
@@ -25,41 +25,41 @@ using HttpMetadata = std::map<std::string, std::string, std::less<>>;
 
 struct HttpRequest {
   std::string method;  // "POST"
-  std::string path;    // without what follows a question mark
+  std::string path;    // without the query string
   std::string peer;    // as rpc::Call::peer
   std::string body;
-  // Why the body is not here, if it is not.
+  // An error if the request could not be received.
   absl::Status received;
   HttpMetadata metadata;
   std::optional<Duration> timeout = {};  // from the header Grpc-Timeout
   bool has_more = false;  // HttpResponse::Send() brings further bodies, as over a WebSocket
 
-  // Takes one header, by its name in lower case. Ignores those that mean nothing here.
+  // Records a header, whose name must be in lower case. Ignores unknown headers.
   void TakeHeader(std::string_view name, std::string_view value);
 };
 
-// What a client gets. Belongs to the thread that has asked for it, and is destroyed when the client has all of it
-// or is gone.
+// A response in progress. Belongs to the thread that made the request, which destroys it once it is sent or the client
+// has disconnected.
 class HttpResponse {
  public:
-  // JSON.
+  // A piece of the JSON body.
   struct Part {
     std::string text;
     bool is_last = true;
-    int code = 200;  // HTTP's. Only that of the first part counts.
-    // It is of a stream, which clients read by chunks even if it has no other part.
+    int code = 200;  // the HTTP status; only the first chunk's counts
+    // Whether it belongs to a stream, which clients read chunk by chunk even if there is only one.
     bool is_streamed = false;
   };
 
   virtual ~HttpResponse() = default;
-  // What is there for the client. Nullopt: nothing yet. The server asks again after it was woken.
+  // Returns the next chunk, or nullopt if none is ready. The server calls again after a wake.
   virtual std::optional<Part> Next() = 0;
-  // Whether it is of no use once its client sends no more. Any other answer is still given then.
+  // Whether to abandon the response when the client half-closes. Other responses are still sent.
   virtual bool ends_with_client() const { return false; }
   // Whether other clients wait for the memory of this response.
   virtual bool blocks_others() const { return false; }
 
-  // A further body, smaller than kSmallBodyBytes. REQUIRES: HttpRequest::has_more.
+  // Passes a further request body, smaller than kSmallBodyBytes. REQUIRES: HttpRequest::has_more.
   virtual void Send(std::string /*body*/) {}
   // False: no further body should be read until the next wake, or until Next() has returned more.
   virtual bool takes_more() const { return true; }
@@ -69,13 +69,12 @@ class HttpResponse {
 // An API without `serves` has no paths.
 struct HttpApi {
   std::function<bool(const std::string& path)> serves = nullptr;
-  // Thread-safe; must not block. `wake` may be called from any thread for as long
-  // as the answer lives.
+  // Starts a request. Thread-safe; must not block. Any thread may call `wake` while the response exists.
   std::function<std::unique_ptr<HttpResponse>(HttpRequest request, std::function<void()> wake)>
       serve = nullptr;
   // A larger body is not received.
   std::size_t body_bytes_max = 0;
-  // Whose web pages may call it, and read the server's other pages; "*": all.
+  // The origins that may call the API and the server's other endpoints; "*" allows all.
   std::vector<std::string> cors_origins = {};
   // The hosts that requests without TLS may name, against DNS rebinding. Empty, or with "*": all.
   std::vector<std::string> allowed_hosts = {};
@@ -87,8 +86,8 @@ struct HttpApi {
   bool AllowsCookie(std::string_view origin, std::string_view host, bool is_encrypted) const;
   // `host` is the header Host, perhaps with a port.
   bool AllowsHost(std::string_view host) const;
-  // For a response with this status to a request with this header Origin, which may be empty. Names are in
-  // lower case.
+  // Returns the extra response headers, with lower-case names, for `status` and the request's Origin, which may be
+  // empty.
   std::vector<std::pair<std::string, std::string>> Headers(int status,
                                                            std::string_view origin) const;
 };

@@ -11,7 +11,7 @@
 namespace lockstep::server::rpc {
 namespace {
 
-net::CallResult Failure(const absl::Status& status, bool was_sent) {
+net::CallResult FailedCall(const absl::Status& status, bool was_sent) {
   return {{.code = status.code(), .text = std::string(status.message()), .was_sent = was_sent}};
 }
 
@@ -22,11 +22,11 @@ net::CallResult NodeTransport::Call(const std::string& address, std::string_view
                                     const net::CallParameters& parameters) {
   const absl::StatusOr<Address> parsed = ParseAddress(address);
   if (!parsed.ok()) {
-    return Failure(absl::UnavailableError(parsed.status().message()), false);
+    return FailedCall(absl::UnavailableError(parsed.status().message()), false);
   }
   const Instant now = net::SystemEnvironment().Now();
   if (parameters.deadline <= now) {
-    return Failure(absl::DeadlineExceededError(address + ": timed out"), false);
+    return FailedCall(absl::DeadlineExceededError(address + ": timed out"), false);
   }
   InvokeOptions options{.timeout = parameters.deadline - now,
                         .tls = tls_.get(),
@@ -46,12 +46,12 @@ net::CallResult NodeTransport::Call(const std::string& address, std::string_view
   }
 
   if (const CallOutcome outcome = RunCall(*parsed, method, options, &call); !outcome.status.ok()) {
-    return Failure(outcome.status, outcome.was_sent);
+    return FailedCall(outcome.status, outcome.was_sent);
   }
   if (call.status().ok()) {
     return {.status = {}, .response = std::string(call.response())};
   }
-  net::CallResult result = Failure(call.status(), true);
+  net::CallResult result = FailedCall(call.status(), true);
   if (!absl::Base64Unescape(call.wanted_header(), &result.status.detail)) {
     result.status.detail.clear();
   }

@@ -1,4 +1,4 @@
-// A page for a browser or a monitor, whoever serves it.
+// A page is the complete response of a read-only HTTP endpoint, such as /metrics or /health.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PAGE_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PAGE_H_
@@ -12,11 +12,11 @@ namespace lockstep::server {
 struct Page {
   std::string content_type;
   std::string text;
-  int code = 200;  // HTTP's
+  int code = 200;  // the HTTP status
 };
 
-// The page at `target`, or nullopt if there is none: a path, and perhaps a question mark with options after
-// it ("/livez?verbose"). Pages pass over options that they do not know. Thread-safe.
+// Returns the page for `target`, a path with an optional query ("/livez?verbose"), or nullopt if there is none. Ignores
+// unknown query parameters. Thread-safe.
 using Pages = std::function<std::optional<Page>(const std::string& target)>;
 
 }  // namespace lockstep::server

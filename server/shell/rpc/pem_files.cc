@@ -20,7 +20,7 @@ namespace {
 
 using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
 
-absl::Status Invalid(const std::string& path, const std::string& cause) {
+absl::Status PemError(const std::string& path, const std::string& cause) {
   ERR_clear_error();
   return absl::InvalidArgumentError(absl::StrCat(path, ": ", cause));
 }
@@ -33,7 +33,7 @@ absl::StatusOr<std::string> ReadBytes(const std::string& path) {
   return bytes;
 }
 
-// Without empty lines and indentation, which OpenSSL does not accept.
+// Strips empty lines and indentation, which OpenSSL does not accept.
 Bio OpenPem(const std::string& bytes) {
   Bio bio(BIO_new(BIO_s_mem()), &BIO_free);
   for (const absl::string_view line : absl::StrSplit(bytes, '\n')) {
@@ -44,8 +44,7 @@ Bio OpenPem(const std::string& bytes) {
   return bio;
 }
 
-// Why `bytes` have no PEM block with a `thing`.
-std::string WhyNone(const std::string& bytes, const std::string& thing) {
+std::string ExplainMissingBlock(const std::string& bytes, const std::string& kind) {
   const auto has = [&bytes](const char* text) { return absl::StrContains(bytes, text); };
   if (bytes.empty()) {
     return "the file is empty";
@@ -60,18 +59,18 @@ std::string WhyNone(const std::string& bytes, const std::string& thing) {
     return bytes.front() == '\x30' ? "the file is DER or PKCS #12: convert it to PEM"
                                    : "the file is not PEM";
   }
-  const bool wants_key = thing == "private key";
+  const bool wants_key = kind == "private key";
   if (wants_key && has("ENCRYPTED")) {
     return "the key has a passphrase: remove that with 'openssl pkey'";
   }
   if (has("PRIVATE KEY-----") != has("CERTIFICATE-----") && has("PRIVATE KEY-----") != wants_key) {
-    return absl::StrCat("the file has no ", thing, ", but a ",
+    return absl::StrCat("the file has no ", kind, ", but a ",
                         wants_key ? "certificate" : "private key", ": the two may be swapped");
   }
-  return absl::StrCat("the file has no readable ", thing);
+  return absl::StrCat("the file has no readable ", kind);
 }
 
-// In place of a prompt on the terminal.
+// Keeps OpenSSL from prompting on the terminal.
 int NoPassphrase(char*, int, int, void*) { return -1; }
 
 std::string ToHex(const ASN1_INTEGER* serial) {
@@ -83,7 +82,7 @@ std::string ToHex(const ASN1_INTEGER* serial) {
   return text;
 }
 
-// Whether reading has stopped for want of a further block, and not at a broken one.
+// Whether reading stopped at the end of the input, and not at a corrupt block.
 bool IsAtEnd() {
   const bool is_at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
   ERR_clear_error();
@@ -103,11 +102,11 @@ absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::strin
     certificates.emplace_back(next, &X509_free);
   }
   if (!IsAtEnd()) {
-    return Invalid(
+    return PemError(
         path, absl::StrCat("certificate ", certificates.size() + 1, " is corrupt or truncated"));
   }
   if (certificates.empty()) {
-    return Invalid(path, WhyNone(*bytes, "certificate"));
+    return PemError(path, ExplainMissingBlock(*bytes, "certificate"));
   }
   return certificates;
 }
@@ -120,7 +119,7 @@ absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path
   EVP_PKEY* const key =
       PEM_read_bio_PrivateKey(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr);
   if (key == nullptr) {
-    return Invalid(path, WhyNone(*bytes, "private key"));
+    return PemError(path, ExplainMissingBlock(*bytes, "private key"));
   }
   return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
 }
@@ -139,7 +138,7 @@ absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path)
     X509_free(certificate);
   }
   if (key == nullptr) {
-    return Invalid(path, WhyNone(*bytes, "public key or certificate"));
+    return PemError(path, ExplainMissingBlock(*bytes, "public key or certificate"));
   }
   return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
 }
@@ -160,7 +159,7 @@ absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path
       lists.emplace_back(next, &X509_CRL_free);
     }
     if (!IsAtEnd() || lists.empty()) {
-      return Invalid(path, "the file is not a certificate revocation list in DER or PEM");
+      return PemError(path, "the file is not a certificate revocation list in DER or PEM");
     }
   }
   std::set<std::string> serials;

@@ -1,4 +1,4 @@
-// Certificates, keys and revocation lists from files. InvalidArgument names the file and the cause.
+// Reads certificates, keys and revocation lists. Errors are InvalidArgument, and name the file and the cause.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PEM_FILES_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PEM_FILES_H_
@@ -17,19 +17,19 @@ namespace lockstep::server::rpc {
 
 using SharedCertificate = std::shared_ptr<X509>;
 
-// At least one, in the order of the file.
+// Returns at least one certificate, in file order.
 absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::string& path);
 
-// Without a passphrase.
+// Fails if the key has a passphrase.
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path);
 
-// The first public key, also in PKCS #1 form, or else the key of the first certificate.
+// Returns the first public key, also in PKCS #1 form, or else the key of the first certificate.
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path);
 
-// As SerialOf() gives them. The file is DER, or PEM with one list or more.
+// Returns serial numbers in the form of SerialOf(). The file is DER, or PEM with one or more lists.
 absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path);
 
-// In hexadecimal digits.
+// Returns the serial number in hexadecimal.
 std::string SerialOf(const X509* certificate);
 
 }  // namespace lockstep::server::rpc

@@ -27,23 +27,22 @@ namespace {
 
 constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-// From one connection in one turn: no client keeps the others waiting.
+// Limits per connection and turn, so that no client starves the others.
 constexpr std::size_t kReadBytes = 64 << 10;
 constexpr std::size_t kWriteBytes = 128 << 10;
-constexpr int kWritesEachTurn = 8;
-constexpr int kReadsAtTheEnd = 16;
+constexpr int kWritesPerTurn = 8;
+constexpr int kReadsAtShutdown = 16;
 
-// Until a client has said what it speaks.
-constexpr Duration kPrefaceTime = Seconds(10);
-// Of a client that does not take what is sent to it.
-constexpr Duration kPauseMax = Seconds(60);
-constexpr Duration kPauseWithoutPings = Seconds(2 * 3600);
-// Of a client of the server for HTTP/1.1 that does not end after its last answer.
-constexpr Duration kRelaySilence = Seconds(10);
-// Of a client that was told the last thing and does not end; and what it may still have sent.
-constexpr Duration kPartingMax = Seconds(2);
-constexpr std::size_t kPartingBytesMax = 1 << 20;
-// While the port drains, or a SAN verification or an upload is pending.
+constexpr Duration kPrefaceTimeout = Seconds(10);
+// Timeouts for a client that does not read.
+constexpr Duration kWriteStallTimeout = Seconds(60);
+constexpr Duration kTimeoutWithoutPings = Seconds(2 * 3600);
+// The time that an HTTP/1.1 client has to close after its last response.
+constexpr Duration kRelayCloseTimeout = Seconds(10);
+// Limits on the wait, and on the discarded input, in Linger().
+constexpr Duration kLingerTimeout = Seconds(2);
+constexpr std::size_t kLingerBytesMax = 1 << 20;
+// The poll interval while the port drains, or a SAN verification or an upload is pending.
 constexpr Duration kPollTick = Milliseconds(20);
 // Anonymous connections get at least this much of each turn.
 constexpr Duration kAnonymousSliceMin = Milliseconds(1);
@@ -60,7 +59,7 @@ Instant Now() {
               .count()};
 }
 
-// As gRPC names a client. Those of a Unix socket have no address, and differ by `id`.
+// Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
 std::string PeerOf(int connection, std::uint64_t id) {
   sockaddr_storage address{};
   socklen_t length = sizeof(address);
@@ -95,32 +94,32 @@ struct Port::Connection {
         socket(descriptor, std::move(tls)),
         peer(PeerOf(descriptor, number)),
         opened(now),
-        heard(now) {}
+        last_received(now) {}
 
   const std::uint64_t id;
   Socket socket;
   const std::string peer;
   const Instant opened;
-  Instant heard;
-  Instant moved;  // when it took something, if anything waits
-  Instant asked;  // whether it is there, if later than `heard`
+  Instant last_received;
+  Instant last_sent;  // meaningful while `unsent` is not empty
+  Instant ping_sent;  // a ping is outstanding if this is after `last_received`
   std::uint32_t watched = 0;
   std::uint32_t inner_watched = 0;
 
-  std::string first;  // until it is known what the client speaks
+  std::string first;  // input before the protocol is known
   std::unique_ptr<Http2Connection> http2;
   std::unique_ptr<Relay> relay;
 
   std::string unsent;
   bool verifying = false;      // it is in verifying_
   bool awaits_upload = false;  // it is queued in uploads_
-  bool touched = false;        // it is in touched_ or anonymous_turns_
+  bool is_scheduled = false;   // it is in scheduled_ or anonymous_turns_
   bool is_accounted = false;   // it is in anonymous_memory_
-  std::int64_t tls_bytes = 0;  // that OpenSSL has kept from its reads
-  bool ending = false;         // once all is sent
-  // When it was told the last thing; what it still says is not read. Never: it was not yet.
-  Instant parted = Instant::Never();
-  std::size_t skipped = 0;  // bytes since
+  std::int64_t tls_bytes = 0;  // memory that OpenSSL has kept from reads
+  bool closing = false;        // linger once all output is sent
+  // When Linger() was called, or Never.
+  Instant lingering_since = Instant::Never();
+  std::size_t skipped = 0;  // bytes discarded since then
 };
 
 Port::Port(PortOptions options)
@@ -144,7 +143,7 @@ Port::Port(PortOptions options)
       const auto found = connections_.find(id);
       if (found != connections_.end() && found->second->http2 != nullptr) {
         found->second->http2->Wake(stream);
-        Touch(*found->second);
+        ScheduleWrite(*found->second);
       }
     });
   };
@@ -152,9 +151,9 @@ Port::Port(PortOptions options)
   wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   CORE_ASSERT(epoll_ >= 0 && wake_ >= 0);
   std::uint32_t watched = 0;
-  Watch(wake_, kWakeId, &watched, EPOLLIN);
+  SetEvents(wake_, kWakeId, &watched, EPOLLIN);
   thread_ = std::thread([this] { Loop(); });
-  long_thread_ = std::thread([this] { RunLong(); });
+  slow_thread_ = std::thread([this] { RunSlowCalls(); });
 }
 
 Port::~Port() {
@@ -182,7 +181,7 @@ void Port::Serve(int connection, bool is_plaintext) {
 
 void Port::Return(std::unique_ptr<Call> call) {
   if (call->takes_long()) {
-    long_calls_.Put(std::move(call));
+    slow_calls_.Put(std::move(call));
     return;
   }
   const std::lock_guard<std::mutex> lock(mutex_);
@@ -198,11 +197,11 @@ void Port::Run(std::function<void()> task) {
 
 std::size_t Port::waiting_responses() {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return returned_.size() + long_calls_.size();
+  return returned_.size() + slow_calls_.size();
 }
 
 void Port::Drain(Duration grace) {
-  const auto drained = std::make_shared<std::promise<void>>();  // perhaps after this has returned
+  const auto drained = std::make_shared<std::promise<void>>();  // may outlive this call
   Run([this, drained] {
     StartDraining();
     drained_ = drained;
@@ -222,14 +221,14 @@ void Port::Stop(Duration grace) {
     eventfd_write(wake_, 1);
   }
   thread_.join();
-  long_calls_.Close();
-  long_thread_.join();
+  slow_calls_.Close();
+  slow_thread_.join();
 }
 
-void Port::RunLong() {
+void Port::RunSlowCalls() {
   pthread_setname_np(pthread_self(), (std::string(options_.name) + "-long").c_str());
   std::vector<std::unique_ptr<Call>> calls;
-  while (long_calls_.TakeAll(std::nullopt, &calls)) {
+  while (slow_calls_.TakeAll(std::nullopt, &calls)) {
     for (std::unique_ptr<Call>& call : calls) {
       call->Complete();
       const std::lock_guard<std::mutex> lock(mutex_);
@@ -248,32 +247,32 @@ void Port::Loop() {
   now_ = Now();
   next_tick_ = now_ + tick_;
   while (!Finished()) {
-    TakeArrivals();
+    ProcessInbox();
     options_.after_turn();
-    for (const std::uint64_t id : std::exchange(dependencies_.speaking, {})) {
+    for (const std::uint64_t id : std::exchange(dependencies_.pending_output, {})) {
       if (const auto found = connections_.find(id); found != connections_.end()) {
-        Touch(*found->second);
+        ScheduleWrite(*found->second);
       }
     }
-    for (const std::uint64_t id : std::exchange(touched_, {})) {
+    for (const std::uint64_t id : std::exchange(scheduled_, {})) {
       if (const auto found = connections_.find(id); found != connections_.end()) {
         Connection& connection = *found->second;
         if (IsAnonymous(connection) || connection.is_accounted) {
           anonymous_turns_.push_back(id);
           Account(connection);
         } else {
-          connection.touched = false;
+          connection.is_scheduled = false;
           Write(connection);
         }
       }
     }
     ServeAnonymous();
-    options_.after_turn();  // writing may have made room for calls that waited
+    options_.after_turn();  // writing may have unblocked waiting calls
     StartUploadTurns();
     const Duration rest = draining_ || uploads_.has_waiting() || !verifying_.empty()
                               ? kPollTick
                               : std::max(next_tick_ - now_, Duration{0});
-    const int wait = unread_.empty() && touched_.empty() && anonymous_turns_.empty() && MaySleep()
+    const int wait = unread_.empty() && scheduled_.empty() && anonymous_turns_.empty() && MaySleep()
                          ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
                          : 0;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
@@ -297,13 +296,13 @@ void Port::Loop() {
   }
   for (auto& [id, connection] : connections_) {
     shutdown(connection->socket.descriptor(), SHUT_WR);
-    for (int i = 0; i < kReadsAtTheEnd && SkipInput(*connection); ++i) {
+    for (int i = 0; i < kReadsAtShutdown && SkipInput(*connection); ++i) {
     }
   }
   connections_.clear();
 }
 
-void Port::TakeArrivals() {
+void Port::ProcessInbox() {
   std::vector<std::unique_ptr<Call>> returned;
   std::vector<std::unique_ptr<Call>> completed;
   std::vector<std::pair<int, bool>> accepted;
@@ -330,7 +329,7 @@ void Port::TakeArrivals() {
     const auto found = connections_.find(call->origin.connection);
     if (found != connections_.end() && found->second->http2 != nullptr) {
       found->second->http2->Answer(std::move(call));
-      Touch(*found->second);
+      ScheduleWrite(*found->second);
     }
   }
 }
@@ -359,12 +358,13 @@ void Port::Open(int descriptor, bool is_plaintext) {
   Connection& connection =
       *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
            .first->second;
-  const std::size_t of_host = ++connections_of_host_[HostOf(connection.peer)];
-  if (of_host > 1 && 2 * of_host > connections_.size() && !options_.admits_greedy(descriptor)) {
+  const std::size_t host_connections = ++connections_by_host_[HostOf(connection.peer)];
+  if (host_connections > 1 && 2 * host_connections > connections_.size() &&
+      !options_.admits_greedy(descriptor)) {
     Close(connection);
     return;
   }
-  Watch(descriptor, id, &connection.watched, EPOLLIN);
+  SetEvents(descriptor, id, &connection.watched, EPOLLIN);
   Account(connection);
 }
 
@@ -382,7 +382,7 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
   if (connection.verifying) {
     return;
   }
-  if (connection.parted != Instant::Never()) {
+  if (connection.lingering_since != Instant::Never()) {
     if (!SkipInput(connection)) {
       Close(connection);
     }
@@ -393,12 +393,13 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
     return;
   }
   if (IsAnonymous(connection)) {
-    Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);  // until its turn
-    Touch(connection);
+    // Stop polling until its turn in ServeAnonymous().
+    SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+    ScheduleWrite(connection);
     return;
   }
   if ((events & EPOLLOUT) != 0) {
-    Touch(connection);
+    ScheduleWrite(connection);
   }
   if ((events & ~EPOLLOUT) != 0 || connection.socket.is_tls()) {
     Read(connection);
@@ -408,12 +409,12 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
 void Port::Read(Connection& connection) {
   if (connection.http2 != nullptr &&
       (connection.http2->is_paused() || connection.http2->has_input())) {
-    connection.heard = now_;
-    Hear(connection, {});
+    connection.last_received = now_;
+    Receive(connection, {});
     return;
   }
   if (AwaitsUploadTurn(connection)) {
-    Touch(connection);  // Write() stops polling for input
+    ScheduleWrite(connection);  // Write() stops polling for input
     return;
   }
   const std::int64_t tls_bytes_before = TlsBytesOfThread();
@@ -422,23 +423,23 @@ void Port::Read(Connection& connection) {
   if (read == Socket::kClosed) {
     if (!connection.socket.tls_error().empty()) {
       options_.on_tls_error(connection.peer, connection.socket.tls_error());
-      Part(connection);  // TLS has told the client why
+      Linger(connection);  // lets the TLS alert reach the client
       return;
     }
     Close(connection);
     return;
   }
-  if (read == Socket::kLater) {
-    Touch(connection);  // TLS may have to write
+  if (read == Socket::kWouldBlock) {
+    ScheduleWrite(connection);  // TLS may have to write
     return;
   }
-  if (connection.socket.holds_bytes()) {
+  if (connection.socket.has_buffered_input()) {
     unread_.push_back(connection.id);
   }
   const std::string_view bytes(input_.data(), static_cast<std::size_t>(read));
-  connection.heard = now_;
+  connection.last_received = now_;
   if (connection.http2 != nullptr) {
-    Hear(connection, bytes);
+    Receive(connection, bytes);
     uploads_.OnRead(connection.id, bytes.size(), connection.http2->large_request_bytes() > 0);
   } else {
     connection.first.append(bytes);
@@ -472,26 +473,26 @@ void Port::Admit(Connection& connection) {
   switch (verdict) {
     case Verdict::kPending:
       verifying_.push_back(connection.id);
-      Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+      SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
       return;
     case Verdict::kMismatch:
       options_.on_tls_error(connection.peer,
                             "the certificate's subjectAltName does not match the source address: "
                             "add the address to it, or set peer-skip-client-san-verification");
-      Part(connection);
+      Linger(connection);
       return;
     case Verdict::kMatch:
       if (waited) {
-        Watch(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
+        SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
         unread_.push_back(connection.id);
       }
-      Begin(connection, std::exchange(connection.first, {}));
+      DetectProtocol(connection, std::exchange(connection.first, {}));
   }
 }
 
-void Port::Begin(Connection& connection, std::string first) {
+void Port::DetectProtocol(Connection& connection, std::string first) {
   if (draining_) {
-    Close(connection);  // before it was greeted: its client tries another node
+    Close(connection);  // before the server's preface, so the client tries another node
     return;
   }
   if (kPreface.substr(0, first.size()) == std::string_view(first).substr(0, kPreface.size())) {
@@ -504,7 +505,7 @@ void Port::Begin(Connection& connection, std::string first) {
     if (const X509* const certificate = connection.socket.verified_certificate()) {
       connection.http2->SetCommonName(CommonNameOf(certificate));
     }
-    Hear(connection, first);
+    Receive(connection, first);
     return;
   }
   std::array<int, 2> pair{-1, -1};
@@ -522,10 +523,10 @@ void Port::Begin(Connection& connection, std::string first) {
   PumpRelay(connection);
 }
 
-void Port::Hear(Connection& connection, std::string_view bytes) {
+void Port::Receive(Connection& connection, std::string_view bytes) {
   received_bytes_.fetch_add(bytes.size(), std::memory_order_relaxed);
-  connection.ending = !connection.http2->Receive(bytes, now_) || connection.ending;
-  Touch(connection);
+  connection.closing = !connection.http2->Receive(bytes, now_) || connection.closing;
+  ScheduleWrite(connection);
 }
 
 void Port::PumpRelay(Connection& connection) {
@@ -535,27 +536,29 @@ void Port::PumpRelay(Connection& connection) {
     return;
   }
   if (!relay.server_ended()) {
-    connection.heard = now_;
+    connection.last_received = now_;
   }
-  if (connection.socket.holds_bytes() && (relay.client_events(connection.socket) & EPOLLIN) != 0) {
+  if (connection.socket.has_buffered_input() &&
+      (relay.client_events(connection.socket) & EPOLLIN) != 0) {
     unread_.push_back(connection.id);
   }
-  Watch(connection.socket.descriptor(), connection.id, &connection.watched,
-        relay.client_events(connection.socket));
-  Watch(relay.inner(), connection.id | kInnerBit, &connection.inner_watched, relay.inner_events());
+  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched,
+            relay.client_events(connection.socket));
+  SetEvents(relay.inner(), connection.id | kInnerBit, &connection.inner_watched,
+            relay.inner_events());
 }
 
-void Port::Touch(Connection& connection) {
-  if (!std::exchange(connection.touched, true)) {
-    touched_.push_back(connection.id);
+void Port::ScheduleWrite(Connection& connection) {
+  if (!std::exchange(connection.is_scheduled, true)) {
+    scheduled_.push_back(connection.id);
   }
 }
 
 void Port::Write(Connection& connection) {
-  if (connection.verifying || connection.parted != Instant::Never()) {
+  if (connection.verifying || connection.lingering_since != Instant::Never()) {
     return;
   }
-  const int writes = IsAnonymous(connection) ? 1 : kWritesEachTurn;
+  const int writes = IsAnonymous(connection) ? 1 : kWritesPerTurn;
   for (int i = 0; i < writes; ++i) {
     if (connection.unsent.empty() && connection.http2 != nullptr) {
       scratch_.clear();
@@ -570,48 +573,49 @@ void Port::Write(Connection& connection) {
       Close(connection);
       return;
     }
-    const std::size_t sent = taken == Socket::kLater ? 0 : static_cast<std::size_t>(taken);
+    const std::size_t sent = taken == Socket::kWouldBlock ? 0 : static_cast<std::size_t>(taken);
     sent_bytes_.fetch_add(sent, std::memory_order_relaxed);
     if (sent > 0 || connection.unsent.empty()) {
-      connection.moved = now_;
+      connection.last_sent = now_;
     }
     if (connection.unsent.empty()) {
       connection.unsent.assign(scratch_, sent);
       scratch_.clear();
     } else {
-      // There was no room, and now there is: the client reads.
-      connection.heard = sent > 0 ? now_ : connection.heard;
+      // Progress on a full socket proves that the client is alive.
+      connection.last_received = sent > 0 ? now_ : connection.last_received;
       connection.unsent.erase(0, sent);
     }
-    if (taken == Socket::kLater) {
+    if (taken == Socket::kWouldBlock) {
       break;
     }
     if (i + 1 == writes) {
-      Touch(connection);
+      ScheduleWrite(connection);
     }
   }
-  if (connection.ending && connection.unsent.empty()) {
-    Part(connection);
+  if (connection.closing && connection.unsent.empty()) {
+    Linger(connection);
     return;
   }
   if (connection.http2 != nullptr && connection.http2->is_paused()) {
-    Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+    SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, 0);
     return;
   }
   if (connection.http2 != nullptr && connection.http2->has_input()) {
     unread_.push_back(connection.id);
   }
   const bool to_write = !connection.unsent.empty() || connection.socket.waits_to_write();
-  Watch(connection.socket.descriptor(), connection.id, &connection.watched,
-        (connection.awaits_upload ? 0U : EPOLLIN) | (to_write ? EPOLLOUT : 0U));
+  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched,
+            (connection.awaits_upload ? 0U : EPOLLIN) | (to_write ? EPOLLOUT : 0U));
 }
 
-void Port::Watch(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events) {
+void Port::SetEvents(int descriptor, std::uint64_t id, std::uint32_t* watched,
+                     std::uint32_t events) {
   if (*watched == events) {
     return;
   }
   epoll_event event{.events = events, .data = {.u64 = id}};
-  // One that is watched for nothing would still tell of its end, again and again.
+  // With an empty event mask, epoll would still report a hang-up in every turn.
   epoll_ctl(epoll_,
             *watched == 0 ? EPOLL_CTL_ADD
             : events == 0 ? EPOLL_CTL_DEL
@@ -620,12 +624,12 @@ void Port::Watch(int descriptor, std::uint64_t id, std::uint32_t* watched, std::
   *watched = events;
 }
 
-void Port::Part(Connection& connection) {
-  connection.parted = now_;
+void Port::Linger(Connection& connection) {
+  connection.lingering_since = now_;
   connection.unsent.clear();
-  connection.http2.reset();  // its calls are over
+  connection.http2.reset();  // cancels its calls
   shutdown(connection.socket.descriptor(), SHUT_WR);
-  Watch(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
+  SetEvents(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
 }
 
 bool Port::SkipInput(Connection& connection) {
@@ -634,14 +638,14 @@ bool Port::SkipInput(Connection& connection) {
     return read < 0 && (errno == EAGAIN || errno == EINTR);
   }
   connection.skipped += static_cast<std::size_t>(read);
-  return connection.skipped <= kPartingBytesMax;
+  return connection.skipped <= kLingerBytesMax;
 }
 
-// The system stops to watch what is closed.
+// Closing the socket also removes it from epoll.
 void Port::Close(Connection& connection) {
-  const auto host = connections_of_host_.find(HostOf(connection.peer));
+  const auto host = connections_by_host_.find(HostOf(connection.peer));
   if (--host->second == 0) {
-    connections_of_host_.erase(host);
+    connections_by_host_.erase(host);
   }
   anonymous_memory_.Remove(connection.id);
   connections_.erase(connection.id);
@@ -694,13 +698,13 @@ void Port::ServeAnonymous() {
       }
     };
     step([this](Connection& connection) {
-      if (!connection.verifying && connection.parted == Instant::Never() &&
+      if (!connection.verifying && connection.lingering_since == Instant::Never() &&
           connection.relay == nullptr) {
         Read(connection);
       }
     });
     step([this](Connection& connection) {
-      connection.touched = false;
+      connection.is_scheduled = false;
       if (connection.relay == nullptr) {
         Write(connection);
       }
@@ -710,55 +714,57 @@ void Port::ServeAnonymous() {
 }
 
 void Port::Tick() {
-  // A client that may be silent for longer may also take nothing for so long.
-  const Duration pause_max =
-      std::max(kPauseMax, options_.silence == Duration() ? kPauseWithoutPings : options_.silence);
-  std::vector<std::uint64_t> gone;
+  // A longer keepalive interval also extends the time for which a client may not read.
+  const Duration stall_timeout = std::max(
+      kWriteStallTimeout, options_.silence == Duration() ? kTimeoutWithoutPings : options_.silence);
+  std::vector<std::uint64_t> expired;
   for (auto& [id, connection] : connections_) {
-    if (connection->parted != Instant::Never()) {
-      if (now_ - connection->parted > kPartingMax) {
-        gone.push_back(id);
+    if (connection->lingering_since != Instant::Never()) {
+      if (now_ - connection->lingering_since > kLingerTimeout) {
+        expired.push_back(id);
       }
       continue;
     }
     if (connection->relay != nullptr) {
       const bool has_ended = connection->relay->server_ended();
-      if (!has_ended && !connection->relay->holds_answer()) {
-        connection->heard = now_;  // the server has limits of its own, and may have nothing to say
-      } else if (now_ - connection->heard > (has_ended ? kRelaySilence : pause_max)) {
-        gone.push_back(id);
+      if (!has_ended && !connection->relay->has_unsent_response()) {
+        connection->last_received = now_;  // the HTTP/1.1 server has its own timeouts
+      } else if (now_ - connection->last_received >
+                 (has_ended ? kRelayCloseTimeout : stall_timeout)) {
+        expired.push_back(id);
       }
       continue;
     }
     if (connection->http2 == nullptr) {
-      if (now_ - connection->opened > kPrefaceTime) {
-        gone.push_back(id);
+      if (now_ - connection->opened > kPrefaceTimeout) {
+        expired.push_back(id);
       }
       continue;
     }
-    if (!connection->unsent.empty() && now_ - connection->moved > pause_max) {
-      gone.push_back(id);  // it may go on asking
+    if (!connection->unsent.empty() && now_ - connection->last_sent > stall_timeout) {
+      expired.push_back(id);  // even if it still sends requests
       continue;
     }
     connection->http2->Tick(now_);
     if (connection->awaits_upload) {
-      connection->heard = now_;  // the response to a ping would not be read
+      connection->last_received = now_;  // the response to a ping would not be read
     }
-    if (connection->asked > connection->heard) {
+    if (connection->ping_sent > connection->last_received) {
       // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
       const Duration grace =
-          connection->http2->is_between_calls() ? kPauseWithoutPings : Duration();
-      if (now_ - connection->asked > std::max(options_.answer_time, grace)) {
-        gone.push_back(id);
+          connection->http2->is_between_calls() ? kTimeoutWithoutPings : Duration();
+      if (now_ - connection->ping_sent > std::max(options_.answer_time, grace)) {
+        expired.push_back(id);
         continue;
       }
-    } else if (options_.silence != Duration() && now_ - connection->heard > options_.silence) {
-      connection->asked = now_;
+    } else if (options_.silence != Duration() &&
+               now_ - connection->last_received > options_.silence) {
+      connection->ping_sent = now_;
       connection->http2->Ping();
     }
-    Touch(*connection);
+    ScheduleWrite(*connection);
   }
-  for (const std::uint64_t id : gone) {
+  for (const std::uint64_t id : expired) {
     Close(*connections_.at(id));
   }
 }
@@ -770,7 +776,7 @@ void Port::StartDraining() {
   for (auto& [id, connection] : connections_) {
     if (connection->http2 != nullptr) {
       connection->http2->Drain();
-      Touch(*connection);
+      ScheduleWrite(*connection);
     }
   }
 }
@@ -779,8 +785,9 @@ bool Port::Drained() const {
   return std::all_of(connections_.begin(), connections_.end(), [](const auto& each) {
     const Connection& connection = *each.second;
     return connection.http2 != nullptr
-               ? connection.http2->drained() && connection.unsent.empty() && !connection.touched
-               : connection.relay == nullptr || !connection.relay->owes_answer();
+               ? connection.http2->drained() && connection.unsent.empty() &&
+                     !connection.is_scheduled
+               : connection.relay == nullptr || !connection.relay->awaits_response();
   });
 }
 

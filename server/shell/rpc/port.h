@@ -1,10 +1,9 @@
-// A port that clients speak gRPC to. One thread reads and writes all connections, on epoll.
+// A gRPC server for the connections of one port. One thread reads and writes all of them, with epoll.
 //
-// What came in on all of them since the last turn is taken in together, and each connection gets
-// all that is ready for it with one write. So the more there is to do, the less each request costs,
-// and nothing waits for company.
+// Each iteration of the event loop (a "turn") processes all available input, and sends each connection's output in one
+// write. Batches thus grow with the load, and no request waits for a batch to fill.
 //
-// Who speaks HTTP/1.1 instead is handed to a server for that. The first bytes tell.
+// Connections whose first bytes are not HTTP/2's are relayed to an HTTP/1.1 server.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_PORT_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_PORT_H_
@@ -32,47 +31,43 @@
 namespace lockstep::server::rpc {
 
 struct PortOptions {
-  const char* name = "port";  // of its threads, at most 12 characters
+  const char* name = "port";  // names the threads; at most 12 characters
   Methods methods;
-  // A request's message may have so many bytes.
+  // The maximum size of a request message.
   std::size_t message_bytes_max = 4 << 20;
-  // All requests together that are being received. One always may be.
+  // Limits the total size of requests being received. One request is always allowed.
   std::size_t receiving_bytes_max = 256 << 20;
   // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
   std::size_t upload_budget_bytes = SIZE_MAX;
-  // Bytes of a request that a client may send before any were taken in.
+  // The initial HTTP/2 flow-control windows.
   std::uint32_t stream_window = 1 << 20;
-  // The same for all requests of a connection.
   std::int32_t connection_window = 64 << 20;
   ServedLimits served = {};
   AnonymousPolicy anonymous = {};
-  // A client that is silent for so long is asked whether it is there, and has so long to answer. 0: it is
-  // never asked.
+  // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
   Duration silence = Seconds(10);
   Duration answer_time = Seconds(5);
-  // Called on the port's thread after each turn in which methods were called: they may gather what
-  // they hand on.
+  // Called on the port's thread after each turn in which methods were called, so that they can batch their work.
   std::function<void()> after_turn = [] {};
-  // Whether a new connection is served although its host has more than half of all. Called on the
-  // port's thread.
+  // Decides whether to admit a connection from a host that has over half of all connections. Called on the port's
+  // thread.
   std::function<bool(int connection)> admits_greedy = [](int) { return true; };
-  // Takes over a connection whose client speaks HTTP/1.1. Null: there is no such server.
+  // Takes ownership of an HTTP/1.1 connection. If null, such connections are closed.
   std::function<void(int connection, const std::string& peer, bool is_encrypted)> serve_http =
       nullptr;
-  // The same pages for clients that ask over HTTP/2.
+  // The plain HTTP endpoints and the HTTP API, for clients that request them over HTTP/2.
   Pages pages = nullptr;
-  // And the same API.
   HttpApi api = {};
-  // Encrypts a new connection; null: clients speak in the clear. Called on the port's thread.
+  // Starts TLS on a new connection; null means plaintext. Called on the port's thread.
   std::function<Socket::Tls(int descriptor)> start_tls = nullptr;
   // A client's certificate must name the address that it connects from.
   bool verifies_client_san = false;
-  // Told why a client's TLS handshake failed. Called on the port's thread.
+  // Reports a failed TLS handshake. Called on the port's thread.
   std::function<void(const std::string& peer, const std::string& why)> on_tls_error =
       [](const std::string&, const std::string&) {};
 };
 
-// Bytes that clients have sent and taken, ever, without what TLS adds.
+// Total bytes, without TLS overhead.
 struct Traffic {
   std::uint64_t received_bytes = 0;
   std::uint64_t sent_bytes = 0;
@@ -81,42 +76,40 @@ struct Traffic {
 class Port final : public CallReturn {
  public:
   explicit Port(PortOptions options);
-  // As Stop(0).
+  // Calls Stop() without a grace period.
   ~Port() override;
 
-  // Serves a connection, which does not block and is the port's from now on. `is_plaintext` overrides
-  // PortOptions::start_tls. Any thread.
+  // Takes ownership of a non-blocking socket and serves it. `is_plaintext` overrides PortOptions::start_tls.
+  // Thread-safe.
   void Serve(int connection, bool is_plaintext = false);
 
-  // Any thread.
+  // Thread-safe.
   void Return(std::unique_ptr<Call> call) override;
 
-  // Calls `task` on the port's thread, in the order in which tasks came. Any thread.
+  // Runs `task` on the port's thread, in FIFO order. Thread-safe.
   void Run(std::function<void()> task);
 
-  // Calls that were returned and are not completed. Any thread.
+  // Returns the number of calls that were returned but not yet completed. Thread-safe.
   std::size_t waiting_responses();
-  // Of those who speak gRPC. Any thread.
+  // Counts only HTTP/2 connections. Thread-safe.
   Traffic traffic() const { return {received_bytes_, sent_bytes_}; }
 
-  // Tells clients to go elsewhere, and returns once they have gone with the answers to all their
-  // calls, or after `grace`. What they still ask until then is served, but nobody new is. Any thread
-  // but the port's.
+  // Sends GOAWAY, and waits up to `grace` until all clients have acknowledged it and have their responses. Still serves
+  // their requests, but refuses new connections. Must not be called on the port's thread.
   void Drain(Duration grace);
 
-  // Drains, and ends. REQUIRES: each call that is under way will be returned before the port is
-  // destroyed.
+  // Drains, and joins the threads. REQUIRES: every call in flight is returned before the port is destroyed.
   void Stop(Duration grace);
 
  private:
   struct Connection;
 
-  // Ends the thread's sleep, so that it takes what was left. REQUIRES: mutex_ is held.
+  // Wakes the port's thread. REQUIRES: mutex_ is held.
   void WakeLocked();
   void Loop();
-  // Takes what other threads have left.
-  void TakeArrivals();
-  // False if there is more by now. Otherwise whoever leaves something wakes this thread.
+  // Handles the connections, tasks and calls that other threads have queued.
+  void ProcessInbox();
+  // Returns false if more work is queued. Otherwise the next producer wakes this thread.
   bool MaySleep();
   void Open(int descriptor, bool is_plaintext);
   void OnReady(std::uint64_t id, std::uint32_t events);
@@ -124,33 +117,33 @@ class Port final : public CallReturn {
   // Returns whether the connection must wait for a turn in uploads_, and queues it if necessary.
   bool AwaitsUploadTurn(Connection& connection);
   void StartUploadTurns();
-  // Calls Begin() if the client passes SAN verification. Nothing is read while that is pending.
+  // Calls DetectProtocol() if the client passes SAN verification. Nothing is read while that is pending.
   void Admit(Connection& connection);
-  // Finds out what the client speaks by its first bytes.
-  void Begin(Connection& connection, std::string first);
-  void Hear(Connection& connection, std::string_view bytes);
+  // Chooses HTTP/2 or the HTTP/1.1 relay by the client's first bytes.
+  void DetectProtocol(Connection& connection, std::string first);
+  void Receive(Connection& connection, std::string_view bytes);
   void PumpRelay(Connection& connection);
-  void Touch(Connection& connection);
+  void ScheduleWrite(Connection& connection);
   void Write(Connection& connection);
-  void Watch(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events);
-  // Ends the port's side, and waits for the client to end its own: a socket that is closed with
-  // unread input takes back what was sent last.
-  void Part(Connection& connection);
-  // Reads what nobody wants to know any more. False if the client has ended, or sends too much of it.
+  void SetEvents(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events);
+  // Half-closes, and waits for the client to close. Closing a socket with unread input sends a reset, which discards
+  // the last output.
+  void Linger(Connection& connection);
+  // Discards input. Returns false if the client has closed or has sent too much.
   bool SkipInput(Connection& connection);
   void Close(Connection& connection);
   bool IsAnonymous(const Connection& connection) const;
-  // Updates its part of anonymous_memory_, and closes connections beyond the budget, perhaps this one.
+  // Updates anonymous_memory_, and closes connections beyond the budget, perhaps this one.
   void Account(Connection& connection);
   // Reads and writes anonymous connections in turn, for as long as the others have just taken.
   void ServeAnonymous();
   void Tick();
   void StartDraining();
-  // Whether no client is left whom it would harm if the port ended.
+  // Whether the port can close without any client losing a response.
   bool Drained() const;
-  // Whether the port was stopped and can end.
+  // Whether the event loop can exit after Stop().
   bool Finished();
-  void RunLong();
+  void RunSlowCalls();
 
   PortOptions options_;
   Dependencies dependencies_;
@@ -160,7 +153,7 @@ class Port final : public CallReturn {
   std::mutex mutex_;
   bool asleep_ = false;  // guarded by mutex_, as all below
   std::vector<std::unique_ptr<Call>> returned_;
-  std::vector<std::unique_ptr<Call>> completed_;  // by the thread for long ones
+  std::vector<std::unique_ptr<Call>> completed_;  // by slow_thread_
   std::vector<std::pair<int, bool>> accepted_;    // the arguments of Serve()
   std::vector<std::function<void()>> tasks_;
   bool stopping_ = false;
@@ -172,10 +165,10 @@ class Port final : public CallReturn {
 
   // The port's thread only.
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Connection>> connections_;
-  absl::flat_hash_map<std::string, std::size_t> connections_of_host_;  // none is 0
+  absl::flat_hash_map<std::string, std::size_t> connections_by_host_;  // no entry is 0
   std::uint64_t last_id_ = 0;
-  std::vector<std::uint64_t> touched_;
-  std::vector<std::uint64_t> unread_;  // hold bytes that the system does not tell of
+  std::vector<std::uint64_t> scheduled_;
+  std::vector<std::uint64_t> unread_;  // have buffered input that epoll does not report
   std::deque<std::uint64_t> anonymous_turns_;
   AnonymousMemory anonymous_memory_;
   UploadQueue uploads_{options_.upload_budget_bytes};
@@ -187,12 +180,12 @@ class Port final : public CallReturn {
   const Duration tick_;
   Instant next_tick_;
   bool draining_ = false;
-  std::shared_ptr<std::promise<void>> drained_;  // whom to tell once it is done
+  std::shared_ptr<std::promise<void>> drained_;  // fulfilled when draining is complete
   Instant stop_by_ = Instant::Never();
 
-  Mailbox<std::unique_ptr<Call>> long_calls_;
+  Mailbox<std::unique_ptr<Call>> slow_calls_;
   std::thread thread_;
-  std::thread long_thread_;
+  std::thread slow_thread_;
 };
 
 }  // namespace lockstep::server::rpc

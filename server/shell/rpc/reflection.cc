@@ -15,7 +15,7 @@ namespace {
 using google::protobuf::DescriptorPool;
 using google::protobuf::FileDescriptor;
 
-// `file`, which tools look for first, and all that it imports, each once.
+// Adds `file` first, as tools expect, and then each transitive import once.
 template <class Response>
 void AddFile(const FileDescriptor& file, std::set<const FileDescriptor*>* added,
              Response* response) {
@@ -50,10 +50,10 @@ class Reflector final : public Exchange {
     const DescriptorPool& pool = *DescriptorPool::generated_pool();
     switch (request.message_request_case()) {
       case Request::kFileByFilename:
-        Tell(pool.FindFileByName(request.file_by_filename()), &response);
+        SetFileResponse(pool.FindFileByName(request.file_by_filename()), &response);
         break;
       case Request::kFileContainingSymbol:
-        Tell(pool.FindFileContainingSymbol(request.file_containing_symbol()), &response);
+        SetFileResponse(pool.FindFileContainingSymbol(request.file_containing_symbol()), &response);
         break;
       case Request::kListServices:
         for (const std::string& service : services_) {
@@ -61,14 +61,14 @@ class Reflector final : public Exchange {
         }
         break;
       default:  // no message of ours can be extended
-        Tell(nullptr, &response);
+        SetFileResponse(nullptr, &response);
     }
     client_.Send(response);
   }
   void OnHalfClosed() override { client_.Finish({}); }
 
  private:
-  static void Tell(const FileDescriptor* file, Response* response) {
+  static void SetFileResponse(const FileDescriptor* file, Response* response) {
     if (file == nullptr) {
       response->mutable_error_response()->set_error_code(
           static_cast<int>(absl::StatusCode::kNotFound));

@@ -1,5 +1,4 @@
-// gRPC's reflection service, by which tools learn what a server can be asked for
-// (net/proto/reflection_v1.proto).
+// gRPC's reflection service, by which tools discover a server's methods (net/proto/reflection_v1.proto).
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_REFLECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_REFLECTION_H_
@@ -11,8 +10,8 @@
 
 namespace lockstep::server::rpc {
 
-// Tells of `services`, such as "lockstep.v1.Kv", and of itself, under its newer and its older name.
-// REQUIRES: their descriptors are linked in.
+// Adds the v1 and v1alpha methods, which list themselves and `services`, such as "lockstep.v1.Kv".
+// REQUIRES: the services' descriptors are linked in.
 void AddReflection(std::vector<std::string> services, Methods* methods);
 
 }  // namespace lockstep::server::rpc

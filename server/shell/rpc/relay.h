@@ -1,5 +1,5 @@
-// Carries a client's bytes to a server in this process that wants a socket of its own, and back.
-// The port has read the first bytes by the time it knows what they are, and TLS ends there.
+// Copies bytes between a client and an in-process server that needs its own socket. The client's socket cannot be
+// handed over: the port has consumed its first bytes, and terminates TLS.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_RELAY_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_RELAY_H_
@@ -11,47 +11,45 @@
 
 namespace lockstep::server::rpc {
 
-// Holds at most some ten kilobytes in each direction. Belongs to one thread.
+// Buffers at most a few tens of kilobytes in each direction. Belongs to one thread.
 class Relay {
  public:
-  // Owns `inner`, which does not block: the near end of a pair whose other end the server has.
-  // `first` was read already.
+  // Takes ownership of `inner`, the non-blocking end of a socket pair that leads to the server. `first` is the input
+  // that was already read from the client.
   Relay(int inner, std::string first);
 
   int inner() const { return inner_.descriptor(); }
 
-  // Moves some of what can be moved. False once both are done with each other.
+  // Copies a bounded amount in both directions. Returns false once the connection is finished.
   bool Pump(Socket& client);
 
-  // The client has asked something since the server last said something.
-  bool owes_answer() const { return owes_answer_; }
-  // The server has said all, and the client has not ended yet.
+  // Whether the client has sent data since the server last did.
+  bool awaits_response() const { return awaits_response_; }
+  // Whether the server has closed its end.
   bool server_ended() const { return server_ended_; }
-  // The client has not taken what is there for it.
-  bool holds_answer() const { return !to_client_.held.empty(); }
+  bool has_unsent_response() const { return !to_client_.buffer.empty(); }
 
-  // What to wait for next, as epoll's events. None: this socket has nothing to tell, and must not be
-  // watched.
+  // Return the epoll events to wait for. If there are none, the socket must be removed from epoll.
   std::uint32_t client_events(const Socket& client) const;
   std::uint32_t inner_events() const;
 
  private:
   // One direction.
   struct Flow {
-    std::string held;
-    std::uint64_t carried = 0;
+    std::string buffer;
+    std::uint64_t bytes_copied = 0;
   };
   enum class End { kNone, kSender, kReceiver };
 
-  // Which of the two is gone, if one is.
-  static End Move(Socket& from, Socket& to, Flow* flow);
+  // Returns which side has closed, if any.
+  static End Copy(Socket& from, Socket& to, Flow* flow);
 
   Socket inner_;
   Flow to_inner_;
   Flow to_client_;
-  bool client_ended_ = false;  // sends no more
+  bool client_ended_ = false;  // the client has half-closed
   bool server_ended_ = false;
-  bool owes_answer_ = false;
+  bool awaits_response_ = false;
 };
 
 }  // namespace lockstep::server::rpc

@@ -18,47 +18,48 @@ Socket::~Socket() { close(descriptor_); }
 ssize_t Socket::Read(char* to, std::size_t max) {
   if (tls_ != nullptr) {
     ERR_clear_error();
-    return Judge(SSL_read(tls_.get(), to, static_cast<int>(std::min<std::size_t>(max, INT_MAX))));
+    return TranslateTlsResult(
+        SSL_read(tls_.get(), to, static_cast<int>(std::min<std::size_t>(max, INT_MAX))));
   }
   const ssize_t bytes = recv(descriptor_, to, max, 0);
   if (bytes > 0) {
     return bytes;
   }
-  return bytes < 0 && (errno == EAGAIN || errno == EINTR) ? kLater : kClosed;
+  return bytes < 0 && (errno == EAGAIN || errno == EINTR) ? kWouldBlock : kClosed;
 }
 
 ssize_t Socket::Write(std::string_view bytes) {
   if (tls_ != nullptr) {
     ERR_clear_error();
-    return Judge(SSL_write(tls_.get(), bytes.data(),
-                           static_cast<int>(std::min<std::size_t>(bytes.size(), INT_MAX))));
+    return TranslateTlsResult(SSL_write(
+        tls_.get(), bytes.data(), static_cast<int>(std::min<std::size_t>(bytes.size(), INT_MAX))));
   }
-  const ssize_t taken = send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-  if (taken > 0) {
-    return taken;
+  const ssize_t written = send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  if (written > 0) {
+    return written;
   }
-  return errno == EAGAIN || errno == EINTR ? kLater : kClosed;
+  return errno == EAGAIN || errno == EINTR ? kWouldBlock : kClosed;
 }
 
 void Socket::EndWriting() {
   if (is_tls() && is_established() && tls_error_.empty()) {
-    SSL_shutdown(tls_.get());  // sends close_notify, if there is room
+    SSL_shutdown(tls_.get());  // sends close_notify unless the socket is full
     ERR_clear_error();
   }
   shutdown(descriptor_, SHUT_WR);
 }
 
-ssize_t Socket::Judge(int result) {
+ssize_t Socket::TranslateTlsResult(int result) {
   waits_to_write_ = false;
   if (result > 0) {
     return result;
   }
   switch (SSL_get_error(tls_.get(), result)) {
     case SSL_ERROR_WANT_READ:
-      return kLater;
+      return kWouldBlock;
     case SSL_ERROR_WANT_WRITE:
       waits_to_write_ = true;
-      return kLater;
+      return kWouldBlock;
     case SSL_ERROR_SSL: {
       const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
       tls_error_ = reason != nullptr ? reason : "TLS connection error";

@@ -1,4 +1,4 @@
-// The bytes of one TCP connection, in the clear or through TLS.
+// A stream socket, in plaintext or with TLS.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_SOCKET_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_SOCKET_H_
@@ -16,15 +16,15 @@ namespace lockstep::server::rpc {
 // Never blocks. Belongs to one thread.
 class Socket {
  public:
-  static constexpr ssize_t kLater = -1;   // nothing now; the system will tell when
-  static constexpr ssize_t kClosed = -2;  // for good
+  static constexpr ssize_t kWouldBlock = -1;
+  static constexpr ssize_t kClosed = -2;
 
   struct Free {
     void operator()(SSL* tls) const { SSL_free(tls); }
   };
   using Tls = std::unique_ptr<SSL, Free>;
 
-  // Owns `descriptor`, which does not block. `tls` is null for a connection in the clear.
+  // Takes ownership of the non-blocking `descriptor`. `tls` is null for plaintext.
   Socket(int descriptor, Tls tls);
   ~Socket();
 
@@ -40,31 +40,31 @@ class Socket {
     return is_tls() ? SSL_get0_peer_certificate(tls_.get()) : nullptr;
   }
 
-  // The same if it was verified; null otherwise.
+  // Returns the peer's certificate if it was verified, or else null.
   const X509* verified_certificate() const {
     const bool verifies = is_tls() && (SSL_get_verify_mode(tls_.get()) & SSL_VERIFY_PEER) != 0;
     return verifies && SSL_get_verify_result(tls_.get()) == X509_V_OK ? peer_certificate()
                                                                       : nullptr;
   }
 
-  // How many bytes were read, above 0, or kLater or kClosed.
+  // Returns the positive number of bytes read, kWouldBlock or kClosed.
   ssize_t Read(char* to, std::size_t max);
-  // How many bytes were taken, above 0, or kLater or kClosed. REQUIRES: `bytes` is not empty.
+  // Returns the positive number of bytes written, kWouldBlock or kClosed. REQUIRES: `bytes` is not empty.
   ssize_t Write(std::string_view bytes);
 
-  // Tells the other end that nothing more comes.
+  // Half-closes the connection.
   void EndWriting();
 
-  // Bytes are here that the system will not tell of.
-  bool holds_bytes() const { return tls_ != nullptr && SSL_pending(tls_.get()) > 0; }
-  // TLS waits for room to write, although it was asked to read.
+  // Whether OpenSSL holds decrypted bytes, which epoll does not report.
+  bool has_buffered_input() const { return tls_ != nullptr && SSL_pending(tls_.get()) > 0; }
+  // Whether TLS waits for the socket to become writable, which can also happen in Read().
   bool waits_to_write() const { return waits_to_write_; }
 
   // Why TLS ended the connection; empty if it did not.
   const std::string& tls_error() const { return tls_error_; }
 
  private:
-  ssize_t Judge(int result);
+  ssize_t TranslateTlsResult(int result);
 
   const int descriptor_;
   const Tls tls_;

@@ -23,21 +23,21 @@
 namespace lockstep::server::rpc {
 namespace {
 
-// HTTP/2 forbids all others of TLS 1.2 that OpenSSL has.
-constexpr char kUsualCiphers[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
+// HTTP/2 forbids OpenSSL's other TLS 1.2 suites.
+constexpr char kDefaultCiphers[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-constexpr std::chrono::hours kRenewOwnBefore(31 * 24);
+constexpr std::chrono::hours kRenewSelfSignedBefore(31 * 24);
 
-absl::Status Invalid(const std::string& what) {
+absl::Status OpenSslError(const std::string& what) {
   const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
   return absl::InvalidArgumentError(absl::StrCat(what, ": ", reason != nullptr ? reason : "wrong"));
 }
 
-int NumberOf(TlsVersion version) {
+int OpenSslVersion(TlsVersion version) {
   return version == TlsVersion::kTls12 ? TLS1_2_VERSION : TLS1_3_VERSION;
 }
 
-// OpenSSL has names of its own. Empty if none of the suites is one of TLS 1.2 that it has.
+// Converts RFC names to OpenSSL's. Returns "" if no usable TLS 1.2 suite remains.
 absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
   std::vector<std::string> translated;
   for (std::string suite :
@@ -58,13 +58,13 @@ absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
   return absl::StrJoin(translated, ":");
 }
 
-absl::Status Enforce(SSL_CTX* tls, const TlsPolicy& policy) {
-  if (SSL_CTX_set_min_proto_version(tls, NumberOf(policy.version_min)) != 1 ||
-      SSL_CTX_set_max_proto_version(tls, NumberOf(policy.version_max)) != 1) {
-    return Invalid("tls-min-version, tls-max-version");
+absl::Status ApplyPolicy(SSL_CTX* tls, const TlsPolicy& policy) {
+  if (SSL_CTX_set_min_proto_version(tls, OpenSslVersion(policy.version_min)) != 1 ||
+      SSL_CTX_set_max_proto_version(tls, OpenSslVersion(policy.version_max)) != 1) {
+    return OpenSslError("tls-min-version, tls-max-version");
   }
   const absl::StatusOr<std::string> ciphers = policy.cipher_suites.empty()
-                                                  ? absl::StatusOr<std::string>(kUsualCiphers)
+                                                  ? absl::StatusOr<std::string>(kDefaultCiphers)
                                                   : TranslateCiphers(policy.cipher_suites);
   if (!ciphers.ok()) {
     return ciphers.status();
@@ -76,10 +76,10 @@ absl::Status Enforce(SSL_CTX* tls, const TlsPolicy& policy) {
                : absl::InvalidArgumentError("cipher-suites: none of them can be used with TLS 1.2");
   }
   return SSL_CTX_set_cipher_list(tls, ciphers->c_str()) == 1 ? absl::OkStatus()
-                                                             : Invalid("cipher-suites");
+                                                             : OpenSslError("cipher-suites");
 }
 
-// "h2" for gRPC, "http/1.1" for pages. Who offers neither is let in, too: the first bytes tell.
+// ALPN: selects "h2" or "http/1.1". A client without ALPN is admitted too: its first bytes decide.
 int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_length,
                    const unsigned char* offered, unsigned int offered_length, void*) {
   static constexpr std::array<unsigned char, 12> kServed = {2,   'h', '2', 8,   'h', 't',
@@ -93,9 +93,9 @@ int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_len
   return SSL_TLSEXT_ERR_OK;
 }
 
-// Makes this certificate the one that the other end is shown.
-absl::Status Show(SSL_CTX* tls, const TlsContents& contents, const std::string& cert_file,
-                  const std::string& key_file) {
+// Sets the certificate chain and key that this side presents.
+absl::Status UseCertificate(SSL_CTX* tls, const TlsContents& contents, const std::string& cert_file,
+                            const std::string& key_file) {
   const std::vector<SharedCertificate>& chain = contents.chain;
   if (chain.empty()) {
     return absl::InvalidArgumentError("no certificate file is set");
@@ -105,10 +105,10 @@ absl::Status Show(SSL_CTX* tls, const TlsContents& contents, const std::string& 
         return SSL_CTX_ctrl(tls, SSL_CTRL_CHAIN_CERT, 1, each.get()) ==
                1;  // SSL_CTX_add1_chain_cert()
       })) {
-    return Invalid(cert_file);
+    return OpenSslError(cert_file);
   }
   return SSL_CTX_use_PrivateKey(tls, contents.key.get()) == 1 ? absl::OkStatus()
-                                                              : Invalid(key_file);
+                                                              : OpenSslError(key_file);
 }
 
 void Trust(SSL_CTX* tls, const TlsContents& contents, const TlsPolicy& policy) {
@@ -116,7 +116,7 @@ void Trust(SSL_CTX* tls, const TlsContents& contents, const TlsPolicy& policy) {
 }
 
 // Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
-std::string AsCertified(const std::string& host) {
+std::string NormalizeHost(const std::string& host) {
   return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
 }
 
@@ -125,34 +125,34 @@ absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
   ERR_clear_error();
   TlsContext context(SSL_CTX_new(TLS_server_method()), &SSL_CTX_free);
   if (context == nullptr) {
-    return Invalid("TLS");
+    return OpenSslError("TLS");
   }
   SSL_CTX* const tls = context.get();
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF |
                                SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                             SSL_MODE_RELEASE_BUFFERS);
-  // Or a read would not return for as long as a client sends key updates.
+  // With auto-retry, a read would not return as long as a client sends key updates.
   SSL_CTX_clear_mode(tls, SSL_MODE_AUTO_RETRY);
-  // A client that offers to resume a session gets a full handshake, so its certificate is verified anew.
+  // Disable session resumption, so that every connection's certificate is verified.
   SSL_CTX_set_num_tickets(tls, 0);
   SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
 
-  if (absl::Status status = Enforce(tls, settings.policy); !status.ok()) {
+  if (absl::Status status = ApplyPolicy(tls, settings.policy); !status.ok()) {
     return status;
   }
-  if (settings.makes_certificate) {
+  if (settings.is_self_signed) {
     const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
     if (own.key == nullptr || SSL_CTX_use_certificate(tls, own.certificate.get()) != 1 ||
         SSL_CTX_use_PrivateKey(tls, own.key.get()) != 1) {
-      return Invalid("cannot generate a self-signed certificate");
+      return OpenSslError("cannot generate a self-signed certificate");
     }
     return context;
   }
-  if (absl::Status shown = Show(tls, contents, settings.cert_file, settings.key_file);
-      !shown.ok()) {
-    return shown;
+  if (absl::Status status = UseCertificate(tls, contents, settings.cert_file, settings.key_file);
+      !status.ok()) {
+    return status;
   }
   if (settings.demands_client_cert) {
     Trust(tls, contents, settings.policy);
@@ -166,9 +166,9 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
   TlsContext context(SSL_CTX_new(TLS_client_method()), &SSL_CTX_free);
   SSL_CTX* const tls = context.get();
   if (tls == nullptr) {
-    return Invalid("TLS");
+    return OpenSslError("TLS");
   }
-  if (absl::Status status = Enforce(tls, policy); !status.ok()) {
+  if (absl::Status status = ApplyPolicy(tls, policy); !status.ok()) {
     return status;
   }
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
@@ -179,8 +179,9 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
     Trust(tls, contents, policy);
   }
   if (!files.cert_file.empty()) {
-    if (absl::Status shown = Show(tls, contents, files.cert_file, files.key_file); !shown.ok()) {
-      return shown;
+    if (absl::Status status = UseCertificate(tls, contents, files.cert_file, files.key_file);
+        !status.ok()) {
+      return status;
     }
   }
   return context;
@@ -190,8 +191,8 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
 
 absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings settings) {
   TlsPaths paths;
-  const bool makes_certificate = settings.makes_certificate;
-  if (!makes_certificate) {
+  const bool is_self_signed = settings.is_self_signed;
+  if (!is_self_signed) {
     paths = {settings.cert_file, settings.key_file};
     if (settings.demands_client_cert) {
       paths.ca_file = settings.client_ca_file;
@@ -202,14 +203,14 @@ absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings set
       ReloadingContext files,
       ReloadingContext::Load(std::move(paths),
                              std::bind_front(&BuildServerContext, std::move(settings))));
-  return std::unique_ptr<TlsServer>(new TlsServer(std::move(files), makes_certificate));
+  return std::unique_ptr<TlsServer>(new TlsServer(std::move(files), is_self_signed));
 }
 
 Socket::Tls TlsServer::Start(int descriptor) {
   Socket::Tls tls;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    tls.reset(SSL_new(context_.get()));  // which holds the context for as long as it lives
+    tls.reset(SSL_new(context_.get()));  // keeps a reference to the context
   }
   if (tls != nullptr) {
     SSL_set_fd(tls.get(), descriptor);
@@ -220,7 +221,7 @@ Socket::Tls TlsServer::Start(int descriptor) {
 
 TlsReload TlsServer::Renew() {
   TlsReload reload = files_.Reload();
-  if (makes_certificate_ && expires() < std::chrono::system_clock::now() + kRenewOwnBefore) {
+  if (is_self_signed_ && expires() < std::chrono::system_clock::now() + kRenewSelfSignedBefore) {
     absl::Status rebuilt = files_.Rebuild();
     reload.is_renewed = rebuilt.ok();
     if (!rebuilt.ok()) {
@@ -266,7 +267,7 @@ Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
   if (tls == nullptr) {
     return nullptr;
   }
-  std::string name = AsCertified(host);
+  std::string name = NormalizeHost(host);
   if (name.empty()) {
     return nullptr;  // OpenSSL would check no name at all
   }
@@ -274,7 +275,7 @@ Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
     if (SSL_set1_host(tls.get(), name.c_str()) != 1) {
       return nullptr;
     }
-    // What the macro SSL_set_tlsext_host_name() does, with a cast that compilers warn of.
+    // Expands SSL_set_tlsext_host_name(), whose cast causes a compiler warning.
     SSL_ctrl(tls.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
   }
   SSL_set_fd(tls.get(), descriptor);

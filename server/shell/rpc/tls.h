@@ -1,4 +1,4 @@
-// Both ends of TLS: certificates from files that may be renewed at any time.
+// TLS servers and clients whose certificate files may be renewed at any time.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_TLS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_TLS_H_
@@ -19,28 +19,27 @@
 
 namespace lockstep::server::rpc {
 
-// What a connection may negotiate and accept, at either end.
+// The versions, ciphers and certificates that a server or client accepts.
 struct TlsPolicy {
   TlsVersion version_min = TlsVersion::kTls12;
   TlsVersion version_max = TlsVersion::kTls13;
-  // For TLS 1.2, by their names in RFC 5246 and its successors, separated by commas. Empty: those
-  // that HTTP/2 allows and nobody has broken. TLS 1.3 has no others.
+  // TLS 1.2 suites by their RFC names, separated by commas. If empty, the secure ones that HTTP/2 allows. TLS 1.3 has
+  // only such suites.
   std::string cipher_suites;
-  // What the other end's certificate must also meet, if it is verified: see TrustSettings and TlsPaths.
+  // Further conditions on the remote certificate, if it is verified: see TrustSettings and TlsPaths.
   std::string crl_file = {};
   std::vector<std::string> common_names = {};
   std::vector<std::string> hosts = {};
 };
 
 struct TlsServerSettings {
-  // Paths of PEM files: the server's certificate with those that lead to its issuer, and its key.
+  // Paths of PEM files: the server's certificate chain and its key.
   std::string cert_file;
   std::string key_file;
-  // In place of the files, the server makes a certificate for itself. Who connects cannot check it.
-  bool makes_certificate = false;
-  // Clients must show a certificate.
+  // Generates a self-signed certificate instead, which clients cannot verify.
+  bool is_self_signed = false;
   bool demands_client_cert = false;
-  // Who signs the clients' certificates; empty: whom the system trusts.
+  // The CAs of client certificates. If empty, the system's.
   std::string client_ca_file;
   TlsPolicy policy;
 };
@@ -51,24 +50,22 @@ class TlsServer {
   // InvalidArgument names the file or the setting that is wrong, and why.
   static absl::StatusOr<std::unique_ptr<TlsServer>> Load(TlsServerSettings settings);
 
-  // The server's end of a new connection; null if there is no memory for it.
+  // Returns the TLS session for an accepted connection, or null if out of memory.
   Socket::Tls Start(int descriptor);
 
-  // Reloads changed files for new connections. A certificate of the server's own is replaced a month before it
-  // expires. To be called by one thread.
+  // Reloads changed files for new connections, and replaces a self-signed certificate a month before it expires. Only
+  // one thread may call it.
   TlsReload Renew();
 
-  // Until when the server's certificate is good.
+  // Returns the expiry time of the server's certificate.
   std::chrono::sys_seconds expires() const;
 
  private:
-  TlsServer(ReloadingContext files, bool makes_certificate)
-      : files_(std::move(files)),
-        makes_certificate_(makes_certificate),
-        context_(files_.context()) {}
+  TlsServer(ReloadingContext files, bool is_self_signed)
+      : files_(std::move(files)), is_self_signed_(is_self_signed), context_(files_.context()) {}
 
   ReloadingContext files_;
-  const bool makes_certificate_;
+  const bool is_self_signed_;
   mutable std::mutex mutex_;
   TlsContext context_;  // guarded by mutex_
 };
@@ -80,9 +77,8 @@ class TlsClient {
   static absl::StatusOr<std::shared_ptr<const TlsClient>> Load(const net::TlsFiles& files,
                                                                const TlsPolicy& policy = {});
 
-  // The client's end of a new connection to `host`, whose certificate must name it; null if there is
-  // no memory for it. Files that have changed are read first. If they are wrong, the last good ones
-  // stay in use.
+  // Returns the TLS session for a connection to `host`, which the server's certificate must name, or null on failure.
+  // Reloads changed files first; if they are invalid, the last good ones stay in use.
   Socket::Tls Start(int descriptor, const std::string& host) const;
 
  private:

@@ -11,7 +11,7 @@
 namespace lockstep::server::rpc {
 namespace {
 
-// A text that changes when one of the files does, or its owner or mode.
+// Returns a string that changes with the content, owner or mode of any of the files.
 std::string StampOf(const std::vector<std::string>& paths) {
   std::string stamp;
   for (const std::string& path : paths) {

@@ -36,14 +36,14 @@ constexpr std::uint64_t kHeartbeatsMin = 5;  // in an election timeout
 constexpr std::uint64_t kElectionTimeoutMax = 50'000;
 
 absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
-absl::Status Wrong(std::string_view flag, const std::string& what) {
+absl::Status FlagError(std::string_view flag, const std::string& what) {
   return Invalid(absl::StrCat("--", std::string(flag), ": ", what));
 }
-absl::Status Wrong(std::string_view flag, const absl::Status& why) {
-  return Wrong(flag, std::string(why.message()));
+absl::Status FlagError(std::string_view flag, const absl::Status& why) {
+  return FlagError(flag, std::string(why.message()));
 }
 
-std::vector<std::string> PartsOf(const std::string& list) {
+std::vector<std::string> SplitList(const std::string& list) {
   std::vector<std::string> parts;
   for (const absl::string_view part : absl::StrSplit(list, ',')) {
     if (const absl::string_view word = absl::StripAsciiWhitespace(part); !word.empty()) {
@@ -56,7 +56,7 @@ std::vector<std::string> PartsOf(const std::string& list) {
 // Whether the flag has a value other than its default.
 bool IsActive(const Values& values, std::string_view flag) {
   const std::string value = values.Get(flag);
-  return !value.empty() && value != FindFlag(flag)->initial;
+  return !value.empty() && value != FindFlag(flag)->default_value;
 }
 
 bool HasTls(const std::vector<Url>& urls) {
@@ -71,9 +71,10 @@ std::optional<Address> FirstTcpAddress(const std::vector<Url>& urls) {
 
 // A member dials its peers with the scheme on which it listens.
 absl::Status PlaintextPeer(std::string_view flag, const Url& url) {
-  return Wrong(flag, absl::StrCat(url.ToString(),
-                                  " would be dialed in plaintext, because --listen-peer-urls has "
-                                  "http: use one scheme for all peer URLs"));
+  return FlagError(flag,
+                   absl::StrCat(url.ToString(),
+                                " would be dialed in plaintext, because --listen-peer-urls has "
+                                "http: use one scheme for all peer URLs"));
 }
 
 // A configuration file replaces all flags and variables.
@@ -83,32 +84,35 @@ absl::Status CheckNoSecurityLost(const Values& replaced, const Values& file) {
     const std::string used = file.Get(flag.name);
     if ((flag.is_security() && IsActive(replaced, flag.name) && lost != used) ||
         (ListensWithTls(flag.name, lost) && !ListensWithTls(flag.name, used))) {
-      return Wrong(flag.name,
-                   "this flag or its variable would be ignored because of --config-file: move it "
-                   "into the file");
+      return FlagError(
+          flag.name,
+          "this flag or its variable would be ignored because of --config-file: move it "
+          "into the file");
     }
   }
   return absl::OkStatus();
 }
 
-// Makes settings of values, step by step. The first thing that is wrong ends it.
+// Translates the values of etcd's flags to settings. Stops at the first error.
 class Translation {
  public:
   explicit Translation(const Values& values) : values_(values) {
     settings_.etcd.emplace();
     settings_.etcd->notes = values.notes;
     settings_.log_format = LogFormat::kEtcd;
-    settings_.listen_metrics = std::nullopt;  // the port for clients serves them as well
+    settings_.listen_metrics = std::nullopt;  // the client port serves metrics too
   }
 
   absl::StatusOr<Settings> Run() {
     for (absl::Status (Translation::*const step)() :
-         {&Translation::RefuseOthers, &Translation::TakeSame, &Translation::TakeName,
-          &Translation::TakeWalDirectory, &Translation::TakeClients, &Translation::TakeMetrics,
-          &Translation::TakeClientTls, &Translation::TakeClientProtocols, &Translation::TakePeers,
-          &Translation::TakeInitialCluster, &Translation::TakeTiming, &Translation::TakeLimits,
-          &Translation::TakeAuth, &Translation::TakeHistory, &Translation::TakeLog,
-          &Translation::TakeOwnSettings}) {
+         {&Translation::RejectUnsupported, &Translation::CopyEquivalents,
+          &Translation::TranslateName, &Translation::TranslateWalDirectory,
+          &Translation::TranslateClients, &Translation::TranslateMetrics,
+          &Translation::TranslateClientTls, &Translation::TranslateClientProtocols,
+          &Translation::TranslatePeers, &Translation::TranslateInitialCluster,
+          &Translation::TranslateTiming, &Translation::TranslateLimits, &Translation::TranslateAuth,
+          &Translation::TranslateHistory, &Translation::TranslateLog,
+          &Translation::ApplyLockstepSettings}) {
       if (absl::Status status = (this->*step)(); !status.ok()) {
         return status;
       }
@@ -128,26 +132,26 @@ class Translation {
  private:
   StartedAsEtcd& etcd() { return *settings_.etcd; }
 
-  absl::Status RefuseOthers() {
+  absl::Status RejectUnsupported() {
     for (const Flag& flag : AllFlags()) {
       if (flag.use == Use::kRefused && IsActive(values_, flag.name)) {
-        return Wrong(flag.name, absl::StrCat("not supported; ", flag.help));
+        return FlagError(flag.name, absl::StrCat("not supported; ", flag.help));
       }
     }
     return absl::OkStatus();
   }
 
-  // `flag` is the one that people know.
-  absl::Status Hand(std::string_view flag, std::string_view setting, const std::string& value) {
+  // Sets `setting`. An error names `flag`, which the user gave.
+  absl::Status Set(std::string_view flag, std::string_view setting, const std::string& value) {
     const absl::Status status = Give(*FindSetting(setting), {value}, &settings_);
-    return status.ok() ? status : Wrong(flag, status);
+    return status.ok() ? status : FlagError(flag, status);
   }
 
-  absl::Status TakeSame() {
+  absl::Status CopyEquivalents() {
     for (const Flag& flag : AllFlags()) {
       const std::string value = values_.Get(flag.name);
       if (flag.setting != nullptr && !value.empty()) {
-        if (absl::Status status = Hand(flag.name, flag.setting, value); !status.ok()) {
+        if (absl::Status status = Set(flag.name, flag.setting, value); !status.ok()) {
           return status;
         }
       }
@@ -155,18 +159,18 @@ class Translation {
     return absl::OkStatus();
   }
 
-  absl::Status TakeName() {
+  absl::Status TranslateName() {
     etcd().name = values_.Get("name");
     const std::string& name = etcd().name;
     if (name.empty() || !IsUtf8(name) || name.find_first_of("=,") != std::string::npos ||
         std::any_of(name.begin(), name.end(), absl::ascii_iscntrl)) {
-      return Wrong("name", "must be UTF-8 text without '=', ',' and control characters");
+      return FlagError("name", "must be UTF-8 text without '=', ',' and control characters");
     }
-    const std::string folder = values_.Get("data-dir");
-    return Hand("data-dir", "data-dir", folder.empty() ? name + ".etcd" : folder);
+    const std::string data_dir = values_.Get("data-dir");
+    return Set("data-dir", "data-dir", data_dir.empty() ? name + ".etcd" : data_dir);
   }
 
-  absl::Status TakeWalDirectory() {
+  absl::Status TranslateWalDirectory() {
     namespace fs = std::filesystem;
     const std::string given = values_.Get("wal-dir");
     if (given.empty()) {
@@ -179,13 +183,13 @@ class Translation {
     };
     const fs::path wal = resolve(given);
     if (error) {
-      return Wrong("wal-dir", absl::StrCat(given, ": ", error.message()));
+      return FlagError("wal-dir", absl::StrCat(given, ": ", error.message()));
     }
     if (fs::exists(wal, error) && !fs::is_directory(wal, error)) {
-      return Wrong("wal-dir", absl::StrCat(given, " is not a directory"));
+      return FlagError("wal-dir", absl::StrCat(given, " is not a directory"));
     }
     if (wal.string().find('\n') != std::string::npos) {
-      return Wrong("wal-dir", "the path has a line break");
+      return FlagError("wal-dir", "the path has a line break");
     }
     const fs::path member = resolve(fs::path(settings_.data_dir) / "member");
     // etcd's default, spelled out. member/ holds no data here, and may be replaced.
@@ -197,14 +201,14 @@ class Translation {
     return absl::OkStatus();
   }
 
-  // Without duplicates.
+  // Returns the flag's URLs without duplicates.
   absl::StatusOr<std::vector<Url>> UrlsOf(std::string_view flag,
                                           absl::StatusOr<Url> (*parse)(std::string_view)) {
     std::vector<Url> urls;
-    for (const std::string& part : PartsOf(values_.Get(flag))) {
+    for (const std::string& part : SplitList(values_.Get(flag))) {
       const absl::StatusOr<Url> url = parse(part);
       if (!url.ok()) {
-        return Wrong(flag, url.status());
+        return FlagError(flag, url.status());
       }
       if (std::find(urls.begin(), urls.end(), *url) == urls.end()) {
         urls.push_back(*url);
@@ -213,16 +217,16 @@ class Translation {
     return urls;
   }
 
-  // All of them have one scheme.
+  // Requires at least one URL, and the same scheme for all.
   absl::StatusOr<std::vector<Url>> PeerUrlsOf(std::string_view flag) {
     absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseUrl);
     if (urls.ok() && urls->empty()) {
-      return Wrong(flag, "a URL is required");
+      return FlagError(flag, "a URL is required");
     }
     if (urls.ok() && std::any_of(urls->begin(), urls->end(), [&urls](const Url& url) {
           return url.is_encrypted != urls->front().is_encrypted;
         })) {
-      return Wrong(flag, "mixing http and https is not supported");
+      return FlagError(flag, "mixing http and https is not supported");
     }
     return urls;
   }
@@ -238,16 +242,17 @@ class Translation {
       if (std::any_of(all->begin(), all->end(), [&url](const Url& other) {
             return other.address == url.address && other.socket_path == url.socket_path;
           })) {
-        return Wrong(flag, absl::StrCat(url.ToString(),
-                                        " has the address of another URL: give each its own port"));
+        return FlagError(flag,
+                         absl::StrCat(url.ToString(),
+                                      " has the address of another URL: give each its own port"));
       }
       all->push_back(url);
     }
     *first = FirstTcpAddress(*all).value_or(Address{"localhost", 0});
-    return all->empty() ? Wrong(flag, "a URL is required") : absl::OkStatus();
+    return all->empty() ? FlagError(flag, "a URL is required") : absl::OkStatus();
   }
 
-  absl::Status TakeClients() {
+  absl::Status TranslateClients() {
     for (const char* const flag : {"listen-client-urls", "listen-client-http-urls"}) {
       if (absl::Status status = Listen(flag, &settings_.listen_client, &settings_.client_urls);
           !status.ok()) {
@@ -256,7 +261,7 @@ class Translation {
     }
     if (values_.IsGiven("listen-client-urls") && !values_.IsGiven("advertise-client-urls") &&
         !values_.from_file) {
-      return Wrong("advertise-client-urls", "is required with --listen-client-urls");
+      return FlagError("advertise-client-urls", "is required with --listen-client-urls");
     }
     const absl::StatusOr<std::vector<Url>> advertised =
         UrlsOf("advertise-client-urls", &ParseClientUrl);
@@ -264,7 +269,7 @@ class Translation {
       return advertised.status();
     }
     if (advertised->empty()) {
-      return Wrong("advertise-client-urls", "a URL is required");
+      return FlagError("advertise-client-urls", "a URL is required");
     }
     settings_.advertise_client = FirstTcpAddress(*advertised).value_or(*settings_.listen_client);
     for (const Url& url : *advertised) {
@@ -275,7 +280,7 @@ class Translation {
       const std::string limit = absl::StrCat("the name and the client URLs may have ",
                                              raft::kAddressBytesMax, " bytes together");
       if (urls.size() == 1) {
-        return Wrong("advertise-client-urls", limit);
+        return FlagError("advertise-client-urls", limit);
       }
       etcd().notes.push_back(absl::StrCat(urls.back(), " is not in the member list: ", limit));
       urls.pop_back();
@@ -283,18 +288,18 @@ class Translation {
     return absl::OkStatus();
   }
 
-  absl::Status TakeMetrics() {
+  absl::Status TranslateMetrics() {
     constexpr char kFlag[] = "listen-metrics-urls";
     return values_.Get(kFlag).empty()
                ? absl::OkStatus()
                : Listen(kFlag, &settings_.listen_metrics, &settings_.metrics_urls);
   }
 
-  absl::Status TakeClientTls() {
+  absl::Status TranslateClientTls() {
     const bool metrics_use_tls = HasTls(settings_.metrics_urls);
     if (!HasTls(settings_.client_urls)) {
       if (!metrics_use_tls) {
-        return TakePlaintext("", "listen-client-urls");
+        return CheckPlaintext("", "listen-client-urls");
       }
       if (absl::Status status = RefuseClientAuth("", "--listen-client-urls has http; use https");
           !status.ok()) {
@@ -305,10 +310,10 @@ class Translation {
       settings_.auto_tls = values_.IsOn("auto-tls");
       return settings_.auto_tls
                  ? RefuseClientAuth("", "--auto-tls verifies no certificates; set --cert-file")
-                 : Wrong("cert-file",
-                         absl::StrCat("is required where --listen-",
-                                      HasTls(settings_.client_urls) ? "client" : "metrics",
-                                      "-urls has https"));
+                 : FlagError("cert-file",
+                             absl::StrCat("is required where --listen-",
+                                          HasTls(settings_.client_urls) ? "client" : "metrics",
+                                          "-urls has https"));
     }
     settings_.cert_file = values_.Get("cert-file");
     settings_.key_file = values_.Get("key-file");
@@ -322,25 +327,26 @@ class Translation {
         etcd().notes.push_back(absl::StrCat("clients at ", url.ToString(), " need no certificate"));
       }
     }
-    settings_.client_certificates = {.crl_file = values_.Get("client-crl-file"),
-                                     .common_names = {},
-                                     .hosts = PartsOf(values_.Get("client-cert-allowed-hostname"))};
+    settings_.client_certificates = {
+        .crl_file = values_.Get("client-crl-file"),
+        .common_names = {},
+        .hosts = SplitList(values_.Get("client-cert-allowed-hostname"))};
     return CheckLists({"client-cert-allowed-hostname"});
   }
 
   // A list of commas alone would allow everybody.
   absl::Status CheckLists(std::initializer_list<const char*> flags) const {
     for (const char* const flag : flags) {
-      if (IsActive(values_, flag) && PartsOf(values_.Get(flag)).empty()) {
-        return Wrong(flag, "the list is empty");
+      if (IsActive(values_, flag) && SplitList(values_.Get(flag)).empty()) {
+        return FlagError(flag, "the list is empty");
       }
     }
     return absl::OkStatus();
   }
 
-  absl::Status TakeClientProtocols() {
-    const absl::StatusOr<Duration> interval = TimeOf("grpc-keepalive-interval", Duration{1});
-    const absl::StatusOr<Duration> timeout = TimeOf("grpc-keepalive-timeout", Duration{1});
+  absl::Status TranslateClientProtocols() {
+    const absl::StatusOr<Duration> interval = DurationOf("grpc-keepalive-interval", Duration{1});
+    const absl::StatusOr<Duration> timeout = DurationOf("grpc-keepalive-timeout", Duration{1});
     if (!interval.ok() || !timeout.ok()) {
       return interval.ok() ? timeout.status() : interval.status();
     }
@@ -349,12 +355,12 @@ class Translation {
     settings_.client_keepalive_interval = pings ? std::max(*interval, Seconds(1)) : Duration();
     settings_.client_keepalive_timeout = *timeout;
     settings_.serves_json = values_.IsOn("enable-grpc-gateway");
-    settings_.cors_origins = PartsOf(values_.Get("cors"));
-    settings_.allowed_hosts = PartsOf(values_.Get("host-whitelist"));
+    settings_.cors_origins = SplitList(values_.Get("cors"));
+    settings_.allowed_hosts = SplitList(values_.Get("host-whitelist"));
     return CheckLists({"host-whitelist"});
   }
 
-  // For a port that cannot verify certificates. `prefix` is that of its flags.
+  // Rejects client authentication flags on a port that cannot verify certificates. `prefix` is "" or "peer-".
   absl::Status RefuseClientAuth(const std::string& prefix, const std::string& why) {
     std::vector<std::string> flags = {"client-crl-file", "client-cert-allowed-hostname"};
     if (!prefix.empty()) {
@@ -363,13 +369,14 @@ class Translation {
     flags.insert(flags.begin(), {prefix + "client-cert-auth", prefix + "trusted-ca-file"});
     for (const std::string& flag : flags) {
       if (IsActive(values_, flag)) {
-        return Wrong(flag, absl::StrCat("cannot be enforced: ", why, ", or remove this setting"));
+        return FlagError(flag,
+                         absl::StrCat("cannot be enforced: ", why, ", or remove this setting"));
       }
     }
     return absl::OkStatus();
   }
 
-  absl::Status TakePlaintext(const std::string& prefix, const char* urls) {
+  absl::Status CheckPlaintext(const std::string& prefix, const char* urls) {
     for (const std::string& flag : {prefix + "cert-file", prefix + "auto-tls"}) {
       if (IsActive(values_, flag)) {
         etcd().notes.push_back(
@@ -379,7 +386,7 @@ class Translation {
     return RefuseClientAuth(prefix, absl::StrCat("--", urls, " has http; use https"));
   }
 
-  absl::Status TakePeers() {
+  absl::Status TranslatePeers() {
     const absl::StatusOr<std::vector<Url>> listen = PeerUrlsOf("listen-peer-urls");
     if (!listen.ok()) {
       return listen.status();
@@ -400,7 +407,7 @@ class Translation {
       if (chosen.is_encrypted) {
         return PlaintextPeer("initial-advertise-peer-urls", chosen);
       }
-      return TakePlaintext("peer-", "listen-peer-urls");
+      return CheckPlaintext("peer-", "listen-peer-urls");
     }
     settings_.peer_auto_tls =
         values_.Get("peer-cert-file").empty() && values_.IsOn("peer-auto-tls");
@@ -410,7 +417,7 @@ class Translation {
     }
     for (const char* const flag : {"peer-cert-file", "peer-key-file", "peer-trusted-ca-file"}) {
       if (values_.Get(flag).empty()) {
-        return Wrong(flag, "is required where --listen-peer-urls has https");
+        return FlagError(flag, "is required where --listen-peer-urls has https");
       }
     }
     settings_.peer_cert_file = values_.Get("peer-cert-file");
@@ -420,25 +427,25 @@ class Translation {
     settings_.peer_client_cert_file = values_.Get("peer-client-cert-file");
     settings_.peer_client_key_file = values_.Get("peer-client-key-file");
     if (settings_.peer_client_cert_file.empty() != settings_.peer_client_key_file.empty()) {
-      return Wrong("peer-client-cert-file", "must be set together with --peer-client-key-file");
+      return FlagError("peer-client-cert-file", "must be set together with --peer-client-key-file");
     }
     settings_.peer_certificates = {.crl_file = values_.Get("peer-crl-file"),
-                                   .common_names = PartsOf(values_.Get("peer-cert-allowed-cn")),
-                                   .hosts = PartsOf(values_.Get("peer-cert-allowed-hostname"))};
+                                   .common_names = SplitList(values_.Get("peer-cert-allowed-cn")),
+                                   .hosts = SplitList(values_.Get("peer-cert-allowed-hostname"))};
     return CheckLists({"peer-cert-allowed-cn", "peer-cert-allowed-hostname"});
   }
 
-  absl::Status TakeInitialCluster() {
+  absl::Status TranslateInitialCluster() {
     constexpr char kFlag[] = "initial-cluster";
     std::map<std::string, std::vector<Url>> urls_by_name;
-    for (const std::string& part : PartsOf(values_.Get(kFlag))) {
+    for (const std::string& part : SplitList(values_.Get(kFlag))) {
       const std::size_t equals = part.find('=');
       if (equals == std::string::npos) {
-        return Wrong(kFlag, absl::StrCat("'", part, "' is not of the form NAME=URL"));
+        return FlagError(kFlag, absl::StrCat("'", part, "' is not of the form NAME=URL"));
       }
       const absl::StatusOr<Url> url = ParseUrl(part.substr(equals + 1));
       if (!url.ok()) {
-        return Wrong(kFlag, url.status());
+        return FlagError(kFlag, url.status());
       }
       if (url->is_encrypted && !settings_.peers_use_tls()) {
         return PlaintextPeer(kFlag, *url);
@@ -460,16 +467,17 @@ class Translation {
       etcd().initial_cluster.push_back({etcd().name, *settings_.advertise_peer});
     }
     if (etcd().initial_cluster.size() > raft::kMembersMax) {
-      return Wrong(kFlag,
-                   absl::StrCat("a cluster can have at most ", raft::kMembersMax, " members"));
+      return FlagError(kFlag,
+                       absl::StrCat("a cluster can have at most ", raft::kMembersMax, " members"));
     }
     const std::string state = values_.Get("initial-cluster-state");
     if (state != "new" && state != "existing") {
-      return Wrong("initial-cluster-state",
-                   absl::StrCat("'", state, "' is neither new nor existing"));
+      return FlagError("initial-cluster-state",
+                       absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
-    // k3s and RKE2 name a joining member's peer URL only there. Of two spellings, the list's is that of all members.
+    // k3s and RKE2 give a joining member's peer URL only in --initial-cluster. If the two flags spell one address
+    // differently, use the list's spelling, which all members share.
     const bool is_only_listed = etcd().joins && !IsActive(values_, "initial-advertise-peer-urls");
     for (const StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
       if (peer.name == etcd().name &&
@@ -479,30 +487,31 @@ class Translation {
     }
     etcd().forces_new_cluster = values_.IsOn("force-new-cluster");
     const std::string token = values_.Get("initial-cluster-token");
-    return Hand("initial-cluster-token", "cluster-name",
-                token.empty() ? FindFlag("initial-cluster-token")->initial : token);
+    return Set("initial-cluster-token", "cluster-name",
+               token.empty() ? FindFlag("initial-cluster-token")->default_value : token);
   }
 
-  absl::Status TakeTiming() {
+  absl::Status TranslateTiming() {
     settings_.core.raft.early_election = values_.IsOn("initial-election-tick-advance");
     const std::uint64_t heartbeat = CountOf("heartbeat-ms");
     const std::uint64_t election = CountOf("election-timeout-ms");
     if (election > kElectionTimeoutMax) {
-      return Wrong("election-timeout",
-                   absl::StrCat(election, " is more than ", kElectionTimeoutMax));
+      return FlagError("election-timeout",
+                       absl::StrCat(election, " is more than ", kElectionTimeoutMax));
     }
     if (election < kHeartbeatsMin * heartbeat) {
-      return Wrong("election-timeout", absl::StrCat(election, " is less than ", kHeartbeatsMin,
-                                                    " times --heartbeat-interval, ", heartbeat));
+      return FlagError("election-timeout",
+                       absl::StrCat(election, " is less than ", kHeartbeatsMin,
+                                    " times --heartbeat-interval, ", heartbeat));
     }
     const auto stall =
         static_cast<std::uint64_t>(settings_.core.raft.disk_stall_timeout.ns / 1'000'000);
     return election <= stall
                ? absl::OkStatus()
-               : Hand("election-timeout", "disk-stall-timeout-ms", absl::StrCat(election));
+               : Set("election-timeout", "disk-stall-timeout-ms", absl::StrCat(election));
   }
 
-  // As TakeSame() has handed it on.
+  // Returns the number that CopyEquivalents() has set, or 0.
   std::uint64_t CountOf(const char* setting) const {
     std::uint64_t count = 0;
     const auto given = settings_.given.find(setting);
@@ -510,11 +519,11 @@ class Translation {
                                                                                              : 0;
   }
 
-  // A number beyond what works here counts as the nearest one that does.
-  absl::Status HandCount(std::string_view flag, std::string_view setting, std::uint64_t max) {
+  // Like Set(), but clamps a number to [1, max].
+  absl::Status SetClamped(std::string_view flag, std::string_view setting, std::uint64_t max) {
     std::uint64_t count = 0;
     if (!absl::SimpleAtoi(values_.Get(flag), &count)) {
-      return Hand(flag, setting, values_.Get(flag));  // it may have a unit
+      return Set(flag, setting, values_.Get(flag));  // it may have a unit
     }
     const std::string note =
         absl::StrCat("--", std::string(flag), " is capped at ", max, ", the maximum");
@@ -522,18 +531,18 @@ class Translation {
         std::find(etcd().notes.begin(), etcd().notes.end(), note) == etcd().notes.end()) {
       etcd().notes.push_back(note);
     }
-    return Hand(flag, setting, absl::StrCat(std::clamp<std::uint64_t>(count, 1, max)));
+    return Set(flag, setting, absl::StrCat(std::clamp<std::uint64_t>(count, 1, max)));
   }
 
-  absl::Status TakeLimits() {
+  absl::Status TranslateLimits() {
     absl::Status status = values_.Get("snapshot-count") == "0"
                               ? absl::OkStatus()
-                              : HandCount("snapshot-count", "checkpoint-entries", 1'000'000'000);
+                              : SetClamped("snapshot-count", "checkpoint-entries", 1'000'000'000);
     status.Update(
-        HandCount("max-txn-ops", "transaction-operations-max", kv::kCommandOperationsMax));
+        SetClamped("max-txn-ops", "transaction-operations-max", kv::kCommandOperationsMax));
     // A key or a value may be as large as the request that has it.
     for (const char* const setting : {"request-bytes-max", "key-bytes-max", "value-bytes-max"}) {
-      status.Update(HandCount("max-request-bytes", setting, kRequestBytesMaxMax));
+      status.Update(SetClamped("max-request-bytes", setting, kRequestBytesMaxMax));
     }
     if (!status.ok()) {
       return status;
@@ -543,39 +552,39 @@ class Translation {
     }
     std::int64_t quota = 0;
     if (!absl::SimpleAtoi(values_.Get("quota-backend-bytes"), &quota)) {
-      return Wrong("quota-backend-bytes", "expected a whole number of bytes");
+      return FlagError("quota-backend-bytes", "expected a whole number of bytes");
     }
     constexpr std::int64_t kQuotaMax = std::int64_t{1} << 40;
-    status = Hand("quota-backend-bytes", "data-bytes-max",
-                  absl::StrCat(std::clamp<std::int64_t>(quota, 0, kQuotaMax)));
+    status = Set("quota-backend-bytes", "data-bytes-max",
+                 absl::StrCat(std::clamp<std::int64_t>(quota, 0, kQuotaMax)));
     if (!status.ok()) {
       return status;
     }
     if (!absl::SimpleAtoi(values_.Get("max-learners"), &etcd().learners_max)) {
-      return Wrong("max-learners", "expected a whole number");
+      return FlagError("max-learners", "expected a whole number");
     }
     return absl::OkStatus();
   }
 
-  // Of a flag that has times such as "10m".
-  absl::StatusOr<Duration> TimeOf(std::string_view flag, Duration unit) const {
+  // Parses a flag's duration, such as "10m". A bare number counts in `unit`.
+  absl::StatusOr<Duration> DurationOf(std::string_view flag, Duration unit) const {
     const std::string text = values_.Get(flag);
     const std::optional<Duration> time = text.empty() ? Duration() : ParseDuration(text, unit);
     if (!time) {
-      return Wrong(flag, absl::StrCat("'", text, "' is not a duration such as 30m"));
+      return FlagError(flag, absl::StrCat("'", text, "' is not a duration such as 30m"));
     }
     return *time;
   }
 
   // As in etcd, a number out of range means the default.
-  absl::Status TakeAuth() {
+  absl::Status TranslateAuth() {
     std::int64_t ttl = 0;
     std::int64_t cost = 0;
     for (const auto& [flag, number] :
          {std::pair("auth-token-ttl", &ttl), std::pair("bcrypt-cost", &cost)}) {
       if (const std::string text = values_.Get(flag);
           !text.empty() && !absl::SimpleAtoi(text, number)) {
-        return Wrong(flag, absl::StrCat("'", text, "' is not a whole number"));
+        return FlagError(flag, absl::StrCat("'", text, "' is not a whole number"));
       }
     }
     if (ttl > 0) {
@@ -588,34 +597,34 @@ class Translation {
     return absl::OkStatus();
   }
 
-  absl::Status TakeHistory() {
+  absl::Status TranslateHistory() {
     constexpr char kProgress[] = "watch-progress-notify-interval";
     constexpr char kRetention[] = "auto-compaction-retention";
     constexpr Duration kYear = Seconds(365 * 24 * 3600);  // the longest time of a setting
     const auto milliseconds = [](Duration time) { return absl::StrCat(time.ns / 1'000'000); };
     std::uint64_t number = 0;
     if (!values_.from_file && absl::SimpleAtoi(values_.Get(kProgress), &number) && number != 0) {
-      return Wrong(kProgress, "a unit is missing, as in 10m");
+      return FlagError(kProgress, "a unit is missing, as in 10m");
     }
-    const absl::StatusOr<Duration> progress = TimeOf(kProgress, Duration{1});
+    const absl::StatusOr<Duration> progress = DurationOf(kProgress, Duration{1});
     if (!progress.ok()) {
       return progress.status();
     }
     if (*progress != Duration()) {
-      if (absl::Status status = Hand(kProgress, "watch-progress-ms",
-                                     milliseconds(std::clamp(*progress, Milliseconds(100), kYear)));
+      if (absl::Status status = Set(kProgress, "watch-progress-ms",
+                                    milliseconds(std::clamp(*progress, Milliseconds(100), kYear)));
           !status.ok()) {
         return status;
       }
     }
     const std::string mode = values_.Get("auto-compaction-mode");
     if (mode != "periodic" && mode != "revision") {
-      return Wrong("auto-compaction-mode",
-                   absl::StrCat("'", mode, "' is neither periodic nor revision"));
+      return FlagError("auto-compaction-mode",
+                       absl::StrCat("'", mode, "' is neither periodic nor revision"));
     }
-    // In mode revision, etcd takes the nanoseconds of a time for a number of revisions.
+    // In revision mode, etcd reads a duration's nanoseconds as a number of revisions.
     const absl::StatusOr<Duration> kept =
-        TimeOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600));
+        DurationOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600));
     if (!kept.ok()) {
       return kept.status();
     }
@@ -625,53 +634,55 @@ class Translation {
     }
     return *kept == Duration()
                ? absl::OkStatus()
-               : Hand(kRetention, "history-age-ms",
-                      *kept > kYear ? "0" : milliseconds(std::max(*kept, Milliseconds(1))));
+               : Set(kRetention, "history-age-ms",
+                     *kept > kYear ? "0" : milliseconds(std::max(*kept, Milliseconds(1))));
   }
 
-  // Who the member is, where it listens and whom it trusts follows from etcd's flags alone.
-  absl::Status TakeOwnSettings() {
+  // The member's identity, addresses and TLS settings can only be set through etcd's flags.
+  absl::Status ApplyLockstepSettings() {
     constexpr char kFlag[] = "lockstep-settings";
-    for (const std::string& part : PartsOf(values_.Get(kFlag))) {
+    for (const std::string& part : SplitList(values_.Get(kFlag))) {
       const std::size_t equals = part.find('=');
       const std::string name = part.substr(0, equals);
       const Setting* const setting = FindSetting(name);
       if (setting == nullptr || equals == std::string::npos) {
-        return Wrong(
+        return FlagError(
             kFlag,
             absl::StrCat("'", part, "' is not NAME=VALUE with a setting of 'lockstepd --help'"));
       }
-      const std::set<std::string> of_etcd = {"Node", "Joining", "Addresses", "Encryption", "Log"};
+      const std::set<std::string> derived_groups = {"Node", "Joining", "Addresses", "Encryption",
+                                                    "Log"};
       const std::set<std::string> without_flag = {"repair", "auto-move", "allow-empty-cluster"};
-      if (of_etcd.contains(setting->group) && !without_flag.contains(name)) {
-        return Wrong(kFlag, absl::StrCat(name, " is derived from etcd's flags: set those instead"));
+      if (derived_groups.contains(setting->group) && !without_flag.contains(name)) {
+        return FlagError(kFlag,
+                         absl::StrCat(name, " is derived from etcd's flags: set those instead"));
       }
       if (const absl::Status status = Give(*setting, {part.substr(equals + 1)}, &settings_);
           !status.ok()) {
-        return Wrong(kFlag, absl::StrCat(name, ": ", std::string(status.message())));
+        return FlagError(kFlag, absl::StrCat(name, ": ", std::string(status.message())));
       }
     }
     return absl::OkStatus();
   }
 
-  absl::Status TakeLog() {
+  absl::Status TranslateLog() {
     const std::string level = values_.Get("log-level");
-    // The levels above have no lines of their own here.
+    // Lockstep has no level above error.
     const bool is_above = level == "panic" || level == "dpanic" || level == "fatal";
-    if (absl::Status status = Hand("log-level", "log-level",
-                                   values_.IsOn("debug") ? "debug"
-                                   : is_above            ? "error"
-                                                         : level);
+    if (absl::Status status = Set("log-level", "log-level",
+                                  values_.IsOn("debug") ? "debug"
+                                  : is_above            ? "error"
+                                                        : level);
         !status.ok()) {
       return status;
     }
     const std::string format = values_.Get("log-format");
     if (format != "json" && format != "console") {
-      return Wrong("log-format", absl::StrCat("'", format, "' is neither json nor console"));
+      return FlagError("log-format", absl::StrCat("'", format, "' is neither json nor console"));
     }
     settings_.log_format = format == "json" ? LogFormat::kEtcd : LogFormat::kLogfmt;
-    for (const std::string& output : PartsOf(values_.Get("log-outputs"))) {
-      // The journal has standard error.
+    for (const std::string& output : SplitList(values_.Get("log-outputs"))) {
+      // systemd sends standard error to the journal.
       const bool is_error = output == "default" || output == "systemd/journal";
       etcd().log_outputs.push_back(is_error ? "stderr" : output);
     }
@@ -682,7 +693,7 @@ class Translation {
   Settings settings_;
 };
 
-// Scripts take the first line apart.
+// Scripts parse the first line.
 std::string DescribeEtcdVersion() {
   utsname system{};
   const std::string machine = uname(&system) == 0 ? system.machine : "unknown";

@@ -1,4 +1,4 @@
-// lockstepd as etcd: takes etcd's flags, variables and configuration file for its own settings.
+// Translates etcd's flags, environment variables and configuration file to lockstepd's settings.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_COMMAND_LINE_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_COMMAND_LINE_H_
@@ -12,12 +12,12 @@
 
 namespace lockstep::server::etcd {
 
-// `arguments` without the program's name, and the variables as "NAME=VALUE". InvalidArgument is one line
-// for standard error.
+// `arguments` excludes the program's name, and `environment` holds "NAME=VALUE" strings. An error is InvalidArgument,
+// with one line for standard error.
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments,
                                             const std::vector<std::string>& environment);
 
-// InvalidArgument names the flag at fault. Otherwise Check() of the settings is OK.
+// Returns validated settings, or InvalidArgument that names the flag at fault.
 absl::StatusOr<Settings> SettingsOf(const Values& values);
 
 }  // namespace lockstep::server::etcd

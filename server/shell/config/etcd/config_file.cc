@@ -25,7 +25,7 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Groups of keys stand for flags that begin alike.
+// A nested mapping, whose keys correspond to flags with a common prefix.
 struct Group {
   const char* name;
   const char* prefix;
@@ -108,7 +108,7 @@ class Reader {
     for (bool is_first = true;; is_first = false) {
       yaml_document_delete(&document_.yaml);
       if (yaml_parser_load(parser.get(), &document_.yaml) == 0) {
-        return At(parser->problem_mark.line, parser->problem);
+        return ErrorAt(parser->problem_mark.line, parser->problem);
       }
       const yaml_node_t* const root = yaml_document_get_root_node(&document_.yaml);
       if (root == nullptr) {
@@ -120,7 +120,7 @@ class Reader {
       if (!is_first) {
         ignored_.assign(PairsOf(*root).begin(), PairsOf(*root).end());
       } else if (!IsNull(*root)) {
-        status = TakeAll(*root, nullptr);
+        status = ReadMapping(*root, nullptr);
       }
       status.Update(CheckIgnored(is_first ? "unknown key; correct or remove it"
                                           : "only the first YAML document is read; move it there"));
@@ -134,7 +134,7 @@ class Reader {
   // By key. Of keys that differ only in case, the lower-case one comes last and wins, as in etcd.
   using Entries = std::map<std::string, yaml_node_pair_t>;
 
-  absl::Status At(std::size_t line, const std::string& what) const {
+  absl::Status ErrorAt(std::size_t line, const std::string& what) const {
     return absl::InvalidArgumentError(absl::StrCat(path_, ":", line + 1, ": ", what));
   }
 
@@ -154,7 +154,7 @@ class Reader {
     return text.empty() || text == "~" || text == "null";
   }
 
-  // The texts of a list with commas between; nullopt for what is neither a text nor a list of texts.
+  // Returns a scalar's text, a list of scalars joined by commas, or else nullopt.
   std::optional<std::string> ValueOf(const yaml_node_t& node) {
     if (node.type == YAML_SCALAR_NODE) {
       return TextOf(node);
@@ -192,8 +192,9 @@ class Reader {
     return key.starts_with(group->prefix) ? key : absl::StrCat(group->prefix, key);
   }
 
-  absl::Status AtKey(const yaml_node_pair_t& pair, const std::string& what) {
-    return At(Node(pair.key).start_mark.line, absl::StrCat(TextOf(Node(pair.key)), ": ", what));
+  absl::Status ErrorAtKey(const yaml_node_pair_t& pair, const std::string& what) {
+    return ErrorAt(Node(pair.key).start_mark.line,
+                   absl::StrCat(TextOf(Node(pair.key)), ": ", what));
   }
 
   bool Differ(const yaml_node_pair_t& one, const yaml_node_pair_t& other) {
@@ -210,7 +211,7 @@ class Reader {
   // The entries of a mapping, with those of its merge keys (<<).
   absl::StatusOr<Entries> Resolve(const yaml_node_t& mapping, int depth) {
     if (mapping.type != YAML_MAPPING_NODE) {
-      return At(mapping.start_mark.line, "expected a mapping of keys to values");
+      return ErrorAt(mapping.start_mark.line, "expected a mapping of keys to values");
     }
     if (const auto found = resolved_.find(&mapping); found != resolved_.end()) {
       return found->second;
@@ -220,7 +221,7 @@ class Reader {
     Entries merged;
     for (const yaml_node_pair_t& pair : PairsOf(mapping)) {
       if (Node(pair.key).type != YAML_SCALAR_NODE) {
-        return At(Node(pair.key).start_mark.line, "a key must be a scalar");
+        return ErrorAt(Node(pair.key).start_mark.line, "a key must be a scalar");
       }
       const std::string name = TextOf(Node(pair.key));
       if (name == "<<") {
@@ -231,7 +232,7 @@ class Reader {
       }
       yaml_node_pair_t& entry = own.emplace(name, pair).first->second;
       if (SuggestsSecurity(name) && !IsNull(Node(entry.value)) && Differ(entry, pair)) {
-        return AtKey(pair, kDuplicate);
+        return ErrorAtKey(pair, kDuplicate);
       }
       if (!IsNull(Node(pair.value))) {
         entry = pair;
@@ -244,7 +245,7 @@ class Reader {
   // Adds the entries of the merge key `pair` to `merged`. `own` has the keys that precede it.
   absl::Status Merge(const yaml_node_pair_t& pair, int depth, const Entries& own, Entries* merged) {
     if (depth == kMergeDepthMax) {
-      return AtKey(pair, "merges form a cycle, or are nested too deeply");
+      return ErrorAtKey(pair, "merges form a cycle, or are nested too deeply");
     }
     const yaml_node_t& value = Node(pair.value);
     Entries added;
@@ -260,9 +261,9 @@ class Reader {
       // YAML's specification keeps the earlier value, and etcd's parser replaces it.
       const Entries& earlier = own.contains(name) ? own : *merged;
       if (earlier.contains(name) && Differ(earlier.at(name), entry)) {
-        return AtKey(pair,
-                     absl::StrCat("ambiguous, because ", name,
-                                  " is already set: use one merge key, before all other keys"));
+        return ErrorAtKey(
+            pair, absl::StrCat("ambiguous, because ", name,
+                               " is already set: use one merge key, before all other keys"));
       }
     }
     merged->merge(added);
@@ -279,7 +280,7 @@ class Reader {
       const yaml_node_t& key = Node(pair.key);
       const yaml_node_t& value = Node(pair.value);
       if (key.type != YAML_SCALAR_NODE) {
-        return At(key.start_mark.line, "a key must be a scalar");
+        return ErrorAt(key.start_mark.line, "a key must be a scalar");
       }
       const std::string name = LowerCase(TextOf(key));
       const bool defines_anchor =
@@ -292,7 +293,7 @@ class Reader {
       }
       if (resembles_group || (value.type != YAML_MAPPING_NODE && SuggestsSecurity(name)) ||
           ListensWithTls(name, ValueOf(value).value_or(""))) {
-        return AtKey(pair, absl::StrCat("a security setting would be ignored: ", why));
+        return ErrorAtKey(pair, absl::StrCat("a security setting would be ignored: ", why));
       }
       if (visited.insert(&value).second) {
         ignored_.insert(ignored_.end(), PairsOf(value).begin(), PairsOf(value).end());
@@ -301,33 +302,34 @@ class Reader {
     return absl::OkStatus();
   }
 
-  absl::Status TakeAll(const yaml_node_t& mapping, const Group* group) {
+  absl::Status ReadMapping(const yaml_node_t& mapping, const Group* group) {
     const absl::StatusOr<Entries> entries = Resolve(mapping, 0);
     if (!entries.ok()) {
       return entries.status();
     }
     for (const auto& [name, pair] : *entries) {
-      if (absl::Status status = Take(name, pair, group); !status.ok()) {
+      if (absl::Status status = ReadEntry(name, pair, group); !status.ok()) {
         return status;
       }
     }
     return absl::OkStatus();
   }
 
-  absl::Status Take(const std::string& name, const yaml_node_pair_t& pair, const Group* group) {
+  absl::Status ReadEntry(const std::string& name, const yaml_node_pair_t& pair,
+                         const Group* group) {
     const yaml_node_t& value = Node(pair.value);
     if (IsNull(value)) {
       return absl::OkStatus();  // as if it were not there
     }
     if (group == nullptr && FindGroup(name) != nullptr) {
-      return TakeAll(value, FindGroup(name));
+      return ReadMapping(value, FindGroup(name));
     }
     const std::string flag = FlagOf(LowerCase(name), group);
     if (FindFlag(flag) == nullptr) {
       // Client ports never verify the source address, so there is nothing to skip.
       if (group != nullptr && SuggestsSecurity(group->name) && !IsUnset(value) &&
           flag != "skip-client-san-verification") {
-        return AtKey(
+        return ErrorAtKey(
             pair, absl::StrCat("not supported in ", group->name,
                                ": correct or remove it; to restrict access, use a dedicated CA"));
       }
@@ -341,20 +343,20 @@ class Reader {
     used_.insert(&value);
     std::optional<std::string> text = ValueOf(value);
     if (!text) {
-      return AtKey(pair, "expected a string or a list of strings");
+      return ErrorAtKey(pair, "expected a string or a list of strings");
     }
     const Flag& known = *FindFlag(flag);
     if (text->empty() && !known.is_security()) {
       return absl::OkStatus();  // the default stays
     }
-    if (std::int64_t initial = 0; absl::SimpleAtoi(known.initial, &initial)) {
+    if (std::int64_t default_value = 0; absl::SimpleAtoi(known.default_value, &default_value)) {
       text = AsInteger(*text);
     }
     if (values_.Contradicts(flag, *text)) {
-      return AtKey(pair, kDuplicate);
+      return ErrorAtKey(pair, kDuplicate);
     }
     const absl::Status status = values_.Set(flag, *text);
-    return status.ok() ? status : AtKey(pair, std::string(status.message()));
+    return status.ok() ? status : ErrorAtKey(pair, std::string(status.message()));
   }
 
   const std::string path_;

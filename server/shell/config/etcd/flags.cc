@@ -11,9 +11,9 @@
 namespace lockstep::server::etcd {
 namespace {
 
-constexpr char kBeforeRelease[] = "experimental-";
+constexpr char kExperimentalPrefix[] = "experimental-";
 
-// Names that etcd has given up.
+// Flags that etcd has renamed.
 struct Renamed {
   const char* before;
   const char* now;
@@ -23,227 +23,230 @@ constexpr Renamed kRenamed[] = {
     {"compact-hash-check-enabled", "compact-hash-check"},
 };
 
-constexpr char kOtherMaker[] = "specific to etcd's implementation";
+constexpr char kEtcdSpecific[] = "specific to etcd's implementation";
 constexpr char kTraces[] = "distributed tracing is not implemented";
 constexpr char kDiscovery[] = "list the members in --initial-cluster";
 constexpr char kNoProxy[] = "the v2 proxy is not implemented";
 
 std::vector<Flag> MakeFlags() {
   return {
-      {"name", "default", Use::kServed, "Name of this member."},
-      {"data-dir", "", Use::kServed, "Path to the data directory. Default: NAME.etcd."},
-      {"wal-dir", "", Use::kServed,
+      {"name", "default", Use::kSupported, "Name of this member."},
+      {"data-dir", "", Use::kSupported, "Path to the data directory. Default: NAME.etcd."},
+      {"wal-dir", "", Use::kSupported,
        "Path to a dedicated directory for the Raft log. The log is moved there, or back, at "
        "startup."},
-      {"config-file", "", Use::kServed,
+      {"config-file", "", Use::kSupported,
        "Path to a YAML or JSON file with these flags as keys. Other flags and environment "
        "variables are then ignored; a security setting among them must agree with the file."},
 
-      {"listen-client-urls", "http://localhost:2379", Use::kServed,
+      {"listen-client-urls", "http://localhost:2379", Use::kSupported,
        "URLs to listen on for clients (http, https, unix or unixs), separated by commas."},
-      {"advertise-client-urls", "http://localhost:2379", Use::kServed,
+      {"advertise-client-urls", "http://localhost:2379", Use::kSupported,
        "Client URLs to advertise in the member list, separated by commas."},
-      {"listen-peer-urls", "http://localhost:2380", Use::kServed,
+      {"listen-peer-urls", "http://localhost:2380", Use::kSupported,
        "URLs to listen on for peers, separated by commas."},
-      {"initial-advertise-peer-urls", "http://localhost:2380", Use::kServed,
+      {"initial-advertise-peer-urls", "http://localhost:2380", Use::kSupported,
        "Peer URLs to advertise to the other members. Of several, they use the lowest address."},
-      {"listen-metrics-urls", "", Use::kServed,
+      {"listen-metrics-urls", "", Use::kSupported,
        "Additional URLs for the metrics and health endpoints. https uses the client TLS settings."},
-      {"listen-client-http-urls", "", Use::kServed,
+      {"listen-client-http-urls", "", Use::kSupported,
        "Additional client URLs. Every client URL serves both gRPC and HTTP."},
-      {"metrics", "basic", Use::kNothing,
+      {"metrics", "basic", Use::kIgnored,
        "all metrics are always exported, whether basic or extensive"},
 
-      {"initial-cluster", "", Use::kServed,
+      {"initial-cluster", "", Use::kSupported,
        "Members of a new cluster, or all members including this one if it was added: "
        "NAME=URL,NAME=URL. Default: this member alone."},
-      {"initial-cluster-state", "new", Use::kServed,
+      {"initial-cluster-state", "new", Use::kSupported,
        "State of the cluster: new, or existing if this member was added to a running one. Like the "
        "other initial- flags, ignored once the member has data."},
-      {"initial-cluster-token", "etcd-cluster", Use::kServed,
+      {"initial-cluster-token", "etcd-cluster", Use::kSupported,
        "Token that distinguishes clusters bootstrapped at the same URLs."},
-      {"force-new-cluster", "false", Use::kServed,
+      {"force-new-cluster", "false", Use::kSupported,
        "Create a new one-member cluster from this member's data, after the permanent loss of a "
        "quorum."},
       {"discovery-srv", "", Use::kRefused, kDiscovery},
       {"discovery-srv-name", "", Use::kRefused, kDiscovery},
       {"discovery", "", Use::kRefused, kDiscovery},
       {"discovery-proxy", "", Use::kRefused, kDiscovery},
-      {"discovery-fallback", "proxy", Use::kNothing, "discovery is not implemented"},
+      {"discovery-fallback", "proxy", Use::kIgnored, "discovery is not implemented"},
       {"discovery-token", "", Use::kRefused, kDiscovery},
       {"discovery-endpoints", "", Use::kRefused, kDiscovery},
-      {"discovery-dial-timeout", "2s", Use::kNothing, "discovery is not implemented"},
-      {"discovery-request-timeout", "5s", Use::kNothing, "discovery is not implemented"},
-      {"discovery-keepalive-time", "2s", Use::kNothing, "discovery is not implemented"},
-      {"discovery-keepalive-timeout", "6s", Use::kNothing, "discovery is not implemented"},
-      {"discovery-insecure-transport", "true", Use::kNothing, "discovery is not implemented"},
-      {"discovery-insecure-skip-tls-verify", "false", Use::kNothing,
+      {"discovery-dial-timeout", "2s", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-request-timeout", "5s", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-keepalive-time", "2s", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-keepalive-timeout", "6s", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-insecure-transport", "true", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-insecure-skip-tls-verify", "false", Use::kIgnored,
        "discovery is not implemented"},
-      {"discovery-cert", "", Use::kNothing, "discovery is not implemented"},
-      {"discovery-key", "", Use::kNothing, "discovery is not implemented"},
-      {"discovery-cacert", "", Use::kNothing, "discovery is not implemented"},
-      {"discovery-user", "", Use::kNothing, "discovery is not implemented"},
-      {"discovery-password", "", Use::kNothing, "discovery is not implemented"},
+      {"discovery-cert", "", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-key", "", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-cacert", "", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-user", "", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-password", "", Use::kIgnored, "discovery is not implemented"},
 
-      {"cert-file", "", Use::kServed,
+      {"cert-file", "", Use::kSupported,
        "Path to the server certificate (PEM) for https client URLs."},
-      {"key-file", "", Use::kServed, "Path to the private key (PEM) of --cert-file."},
-      {"trusted-ca-file", "", Use::kServed,
+      {"key-file", "", Use::kSupported, "Path to the private key (PEM) of --cert-file."},
+      {"trusted-ca-file", "", Use::kSupported,
        "Path to the CA bundle (PEM) that verifies client certificates. If set, clients must "
        "present one."},
-      {"client-cert-auth", "false", Use::kServed,
+      {"client-cert-auth", "false", Use::kSupported,
        "Require a certificate from every client (mutual TLS)."},
-      {"peer-cert-file", "", Use::kServed, "Path to the certificate (PEM) for https peer URLs."},
-      {"peer-key-file", "", Use::kServed, "Path to the private key (PEM) of --peer-cert-file."},
-      {"peer-trusted-ca-file", "", Use::kServed,
+      {"peer-cert-file", "", Use::kSupported, "Path to the certificate (PEM) for https peer URLs."},
+      {"peer-key-file", "", Use::kSupported, "Path to the private key (PEM) of --peer-cert-file."},
+      {"peer-trusted-ca-file", "", Use::kSupported,
        "Path to the CA bundle (PEM) that verifies peer certificates. Required with https peer "
        "URLs."},
-      {"peer-client-cert-auth", "false", Use::kServed,
+      {"peer-client-cert-auth", "false", Use::kSupported,
        "Require certificates from peers. Implied by --peer-trusted-ca-file."},
-      {"tls-min-version", "TLS1.2", Use::kServed, "Minimum TLS version: TLS1.2 or TLS1.3.",
+      {"tls-min-version", "TLS1.2", Use::kSupported, "Minimum TLS version: TLS1.2 or TLS1.3.",
        "tls-min-version"},
-      {"tls-max-version", "", Use::kServed, "Maximum TLS version: TLS1.2 or TLS1.3.",
+      {"tls-max-version", "", Use::kSupported, "Maximum TLS version: TLS1.2 or TLS1.3.",
        "tls-max-version"},
-      {"cipher-suites", "", Use::kServed, "TLS 1.2 cipher suites, separated by commas.",
+      {"cipher-suites", "", Use::kSupported, "TLS 1.2 cipher suites, separated by commas.",
        "cipher-suites"},
-      {"auto-tls", "false", Use::kServed,
+      {"auto-tls", "false", Use::kSupported,
        "Generate a self-signed certificate for client URLs, in place of --cert-file. Clients "
        "cannot verify it."},
-      {"peer-auto-tls", "false", Use::kServed,
+      {"peer-auto-tls", "false", Use::kSupported,
        "Generate a self-signed certificate for peer URLs. Members do not verify each other."},
-      {"self-signed-cert-validity", "1", Use::kNothing,
+      {"self-signed-cert-validity", "1", Use::kIgnored,
        "self-signed certificates are renewed automatically"},
-      {"client-cert-file", "", Use::kNothing, "the member never connects to its own client port"},
-      {"client-key-file", "", Use::kNothing, "the member never connects to its own client port"},
-      {"peer-client-cert-file", "", Use::kServed,
+      {"client-cert-file", "", Use::kIgnored, "the member never connects to its own client port"},
+      {"client-key-file", "", Use::kIgnored, "the member never connects to its own client port"},
+      {"peer-client-cert-file", "", Use::kSupported,
        "Path to the certificate (PEM) for outgoing peer connections, in place of "
        "--peer-cert-file."},
-      {"peer-client-key-file", "", Use::kServed,
+      {"peer-client-key-file", "", Use::kSupported,
        "Path to the private key (PEM) of --peer-client-cert-file."},
-      {"client-crl-file", "", Use::kServed,
+      {"client-crl-file", "", Use::kSupported,
        "Path to the revocation list (DER or PEM) for client certificates."},
-      {"peer-crl-file", "", Use::kServed,
+      {"peer-crl-file", "", Use::kSupported,
        "Path to the revocation list (DER or PEM) for peer certificates."},
-      {"client-cert-allowed-hostname", "", Use::kServed,
+      {"client-cert-allowed-hostname", "", Use::kSupported,
        "Allowed host names; a client certificate must be valid for one of them."},
-      {"peer-cert-allowed-cn", "", Use::kServed,
+      {"peer-cert-allowed-cn", "", Use::kSupported,
        "Allowed common names; a peer certificate must have one of them."},
-      {"peer-cert-allowed-hostname", "", Use::kServed,
+      {"peer-cert-allowed-hostname", "", Use::kSupported,
        "Allowed host names; a peer certificate must be valid for one of them."},
-      {"peer-skip-client-san-verification", "false", Use::kServed,
+      {"peer-skip-client-san-verification", "false", Use::kSupported,
        "Accept a peer from an address that is not in its certificate's subjectAltName."},
 
-      {"heartbeat-interval", "100", Use::kServed, "Heartbeat interval in milliseconds.",
+      {"heartbeat-interval", "100", Use::kSupported, "Heartbeat interval in milliseconds.",
        "heartbeat-ms"},
-      {"election-timeout", "1000", Use::kServed,
+      {"election-timeout", "1000", Use::kSupported,
        "Election timeout in milliseconds; at least five times --heartbeat-interval.",
        "election-timeout-ms"},
-      {"snapshot-count", "10000", Use::kServed, "Number of log entries between two checkpoints."},
-      {"quota-backend-bytes", "0", Use::kServed,
+      {"snapshot-count", "10000", Use::kSupported,
+       "Number of log entries between two checkpoints."},
+      {"quota-backend-bytes", "0", Use::kSupported,
        "Quota in bytes for data and history; beyond it, puts are refused until space is freed. 0 "
        "or less: unlimited."},
-      {"auto-compaction-mode", "periodic", Use::kServed,
+      {"auto-compaction-mode", "periodic", Use::kSupported,
        "Meaning of --auto-compaction-retention: periodic or revision."},
-      {"auto-compaction-retention", "0", Use::kServed,
+      {"auto-compaction-retention", "0", Use::kSupported,
        "History to retain: a duration such as 30m, a number of hours, or in revision mode a number "
        "of revisions. 0: one day, at most 256 MiB."},
-      {"max-txn-ops", "128", Use::kServed,
+      {"max-txn-ops", "128", Use::kSupported,
        "Maximum number of operations in a transaction, up to 65536."},
-      {"max-request-bytes", "1572864", Use::kServed,
+      {"max-request-bytes", "1572864", Use::kSupported,
        "Maximum size in bytes of a request, and of a key or value in it, up to 15 MiB."},
-      {"max-learners", "1", Use::kServed, "Maximum number of learners."},
-      {"watch-progress-notify-interval", "10m", Use::kServed,
+      {"max-learners", "1", Use::kSupported, "Maximum number of learners."},
+      {"watch-progress-notify-interval", "10m", Use::kSupported,
        "Interval of progress notifications on idle watches."},
-      {"max-concurrent-streams", "4294967295", Use::kNothing,
+      {"max-concurrent-streams", "4294967295", Use::kIgnored,
        "requests are limited by their total size instead"},
-      {"grpc-keepalive-min-time", "5s", Use::kNothing, "pings are accepted at any rate"},
-      {"grpc-keepalive-interval", "2h", Use::kServed,
+      {"grpc-keepalive-min-time", "5s", Use::kIgnored, "pings are accepted at any rate"},
+      {"grpc-keepalive-interval", "2h", Use::kSupported,
        "Idle time after which the server pings a client. 0: never."},
-      {"grpc-keepalive-timeout", "20s", Use::kServed,
+      {"grpc-keepalive-timeout", "20s", Use::kSupported,
        "Time to wait for the response to a ping before closing the connection. 0: unlimited."},
-      {"strict-reconfig-check", "true", Use::kNothing,
+      {"strict-reconfig-check", "true", Use::kIgnored,
        "a membership change that would lose the quorum is always rejected"},
-      {"pre-vote", "true", Use::kNothing, "pre-vote is always enabled"},
-      {"initial-election-tick-advance", "true", Use::kServed,
+      {"pre-vote", "true", Use::kIgnored, "pre-vote is always enabled"},
+      {"initial-election-tick-advance", "true", Use::kSupported,
        "After a restart, elect a leader without waiting for --election-timeout."},
 
-      {"logger", "zap", Use::kNothing, "the log always has zap's format"},
-      {"log-level", "info", Use::kServed,
+      {"logger", "zap", Use::kIgnored, "the log always has zap's format"},
+      {"log-level", "info", Use::kSupported,
        "Minimum level to log: debug, info, warn, error, panic or fatal."},
-      {"log-outputs", "default", Use::kServed,
+      {"log-outputs", "default", Use::kSupported,
        "Log destinations: stderr, stdout or file paths, separated by commas."},
-      {"log-format", "json", Use::kServed, "Log format: json, or console for lines of NAME=VALUE."},
-      {"log-package-levels", "", Use::kNothing, "--log-level applies to all components"},
-      {"debug", "false", Use::kServed, "Same as --log-level debug."},
+      {"log-format", "json", Use::kSupported,
+       "Log format: json, or console for lines of NAME=VALUE."},
+      {"log-package-levels", "", Use::kIgnored, "--log-level applies to all components"},
+      {"debug", "false", Use::kSupported, "Same as --log-level debug."},
       {"enable-log-rotation", "false", Use::kRefused, "use journald or logrotate"},
-      {"log-rotation-config-json", "", Use::kNothing, "the log is not rotated"},
-      {"warning-apply-duration", "100ms", Use::kNothing, "latencies are exported as metrics"},
-      {"warning-unary-request-duration", "300ms", Use::kNothing,
+      {"log-rotation-config-json", "", Use::kIgnored, "the log is not rotated"},
+      {"warning-apply-duration", "100ms", Use::kIgnored, "latencies are exported as metrics"},
+      {"warning-unary-request-duration", "300ms", Use::kIgnored,
        "latencies are exported as metrics"},
 
-      {"auth-token", "simple", Use::kServed,
+      {"auth-token", "simple", Use::kSupported,
        "Token type: simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m].",
        "auth-token"},
-      {"auth-token-ttl", "300", Use::kServed,
+      {"auth-token-ttl", "300", Use::kSupported,
        "Time in seconds that a simple token stays valid after its last use."},
-      {"bcrypt-cost", "10", Use::kServed,
+      {"bcrypt-cost", "10", Use::kSupported,
        "Cost of new bcrypt password hashes, 4 to 31. Any other number means 10."},
-      {"enable-grpc-gateway", "true", Use::kServed, "Serve the API as JSON over HTTP."},
-      {"cors", "*", Use::kServed,
+      {"enable-grpc-gateway", "true", Use::kSupported, "Serve the API as JSON over HTTP."},
+      {"cors", "*", Use::kSupported,
        "Origins allowed for cross-origin requests (CORS), separated by commas."},
-      {"host-whitelist", "*", Use::kServed,
+      {"host-whitelist", "*", Use::kSupported,
        "Host names accepted in plaintext HTTP/1 requests, separated by commas."},
-      {"enable-pprof", "false", Use::kNothing, "Go's profiler does not apply"},
-      {"enable-v2", "false", Use::kNothing, "only the v3 API is served, as by etcd 3.6"},
+      {"enable-pprof", "false", Use::kIgnored, "Go's profiler does not apply"},
+      {"enable-v2", "false", Use::kIgnored, "only the v3 API is served, as by etcd 3.6"},
       {"enable-v2v3", "", Use::kRefused, "only the v3 API is served"},
-      {"v2-deprecation", "", Use::kNothing, "only the v3 API is served"},
+      {"v2-deprecation", "", Use::kIgnored, "only the v3 API is served"},
       {"proxy", "off", Use::kRefused, kNoProxy},
-      {"proxy-failure-wait", "5000", Use::kNothing, kNoProxy},
-      {"proxy-refresh-interval", "30000", Use::kNothing, kNoProxy},
-      {"proxy-dial-timeout", "1000", Use::kNothing, kNoProxy},
-      {"proxy-write-timeout", "5000", Use::kNothing, kNoProxy},
-      {"proxy-read-timeout", "0", Use::kNothing, kNoProxy},
+      {"proxy-failure-wait", "5000", Use::kIgnored, kNoProxy},
+      {"proxy-refresh-interval", "30000", Use::kIgnored, kNoProxy},
+      {"proxy-dial-timeout", "1000", Use::kIgnored, kNoProxy},
+      {"proxy-write-timeout", "5000", Use::kIgnored, kNoProxy},
+      {"proxy-read-timeout", "0", Use::kIgnored, kNoProxy},
       {"enable-distributed-tracing", "false", Use::kRefused, kTraces},
-      {"distributed-tracing-address", "localhost:4317", Use::kNothing, kTraces},
-      {"distributed-tracing-service-name", "etcd", Use::kNothing, kTraces},
-      {"distributed-tracing-instance-id", "", Use::kNothing, kTraces},
-      {"distributed-tracing-sampling-rate", "0", Use::kNothing, kTraces},
+      {"distributed-tracing-address", "localhost:4317", Use::kIgnored, kTraces},
+      {"distributed-tracing-service-name", "etcd", Use::kIgnored, kTraces},
+      {"distributed-tracing-instance-id", "", Use::kIgnored, kTraces},
+      {"distributed-tracing-sampling-rate", "0", Use::kIgnored, kTraces},
 
-      {"feature-gates", "", Use::kNothing, "members always compare their data"},
-      {"initial-corrupt-check", "false", Use::kNothing, "members always compare their data"},
-      {"corrupt-check-time", "0s", Use::kNothing, "members always compare their data"},
-      {"compact-hash-check", "false", Use::kNothing, "members always compare their data"},
-      {"compact-hash-check-time", "1m", Use::kNothing, "members always compare their data"},
-      {"enable-lease-checkpoint", "false", Use::kNothing, "leader elections never extend leases"},
-      {"enable-lease-checkpoint-persist", "false", Use::kNothing,
+      {"feature-gates", "", Use::kIgnored, "members always compare their data"},
+      {"initial-corrupt-check", "false", Use::kIgnored, "members always compare their data"},
+      {"corrupt-check-time", "0s", Use::kIgnored, "members always compare their data"},
+      {"compact-hash-check", "false", Use::kIgnored, "members always compare their data"},
+      {"compact-hash-check-time", "1m", Use::kIgnored, "members always compare their data"},
+      {"enable-lease-checkpoint", "false", Use::kIgnored, "leader elections never extend leases"},
+      {"enable-lease-checkpoint-persist", "false", Use::kIgnored,
        "leader elections never extend leases"},
-      {"stop-grpc-service-on-defrag", "false", Use::kNothing, "defragmentation is not needed"},
-      {"txn-mode-write-with-shared-buffer", "true", Use::kNothing, kOtherMaker},
-      {"bootstrap-defrag-threshold-megabytes", "0", Use::kNothing, "defragmentation is not needed"},
-      {"snapshot-catchup-entries", "5000", Use::kNothing,
+      {"stop-grpc-service-on-defrag", "false", Use::kIgnored, "defragmentation is not needed"},
+      {"txn-mode-write-with-shared-buffer", "true", Use::kIgnored, kEtcdSpecific},
+      {"bootstrap-defrag-threshold-megabytes", "0", Use::kIgnored, "defragmentation is not needed"},
+      {"snapshot-catchup-entries", "5000", Use::kIgnored,
        "entries that a follower needs stay in the log, up to 64 MiB"},
-      {"max-snapshots", "5", Use::kNothing, kOtherMaker},
-      {"max-wals", "5", Use::kNothing, kOtherMaker},
-      {"compaction-batch-limit", "1000", Use::kNothing, kOtherMaker},
-      {"compaction-sleep-interval", "10ms", Use::kNothing, kOtherMaker},
-      {"backend-batch-interval", "0s", Use::kNothing, kOtherMaker},
-      {"backend-batch-limit", "0", Use::kNothing, kOtherMaker},
-      {"backend-bbolt-freelist-type", "map", Use::kNothing, kOtherMaker},
-      {"memory-mlock", "false", Use::kNothing, kOtherMaker},
-      {"unsafe-no-fsync", "false", Use::kNothing, "acknowledged writes are always synced to disk"},
-      {"downgrade-check-time", "5s", Use::kNothing, kOtherMaker},
-      {"raft-read-timeout", "5s", Use::kNothing, "members detect lost connections automatically"},
-      {"raft-write-timeout", "5s", Use::kNothing, "members detect lost connections automatically"},
-      {"socket-reuse-port", "false", Use::kNothing, "each port belongs to one process"},
-      {"socket-reuse-address", "false", Use::kNothing, "SO_REUSEADDR is always set"},
+      {"max-snapshots", "5", Use::kIgnored, kEtcdSpecific},
+      {"max-wals", "5", Use::kIgnored, kEtcdSpecific},
+      {"compaction-batch-limit", "1000", Use::kIgnored, kEtcdSpecific},
+      {"compaction-sleep-interval", "10ms", Use::kIgnored, kEtcdSpecific},
+      {"backend-batch-interval", "0s", Use::kIgnored, kEtcdSpecific},
+      {"backend-batch-limit", "0", Use::kIgnored, kEtcdSpecific},
+      {"backend-bbolt-freelist-type", "map", Use::kIgnored, kEtcdSpecific},
+      {"memory-mlock", "false", Use::kIgnored, kEtcdSpecific},
+      {"unsafe-no-fsync", "false", Use::kIgnored, "acknowledged writes are always synced to disk"},
+      {"downgrade-check-time", "5s", Use::kIgnored, kEtcdSpecific},
+      {"raft-read-timeout", "5s", Use::kIgnored, "members detect lost connections automatically"},
+      {"raft-write-timeout", "5s", Use::kIgnored, "members detect lost connections automatically"},
+      {"socket-reuse-port", "false", Use::kIgnored, "each port belongs to one process"},
+      {"socket-reuse-address", "false", Use::kIgnored, "SO_REUSEADDR is always set"},
 
-      {"lockstep-settings", "", Use::kServed,
+      {"lockstep-settings", "", Use::kSupported,
        "Settings of 'lockstepd --help' that etcd has no flag for, as NAME=VALUE,NAME=VALUE. They "
        "override other flags."},
-      {"check-config", "false", Use::kServed, "Validate the settings and the TLS files, and exit."},
-      {"version", "false", Use::kServed,
+      {"check-config", "false", Use::kSupported,
+       "Validate the settings and the TLS files, and exit."},
+      {"version", "false", Use::kSupported,
        "Print the etcd version that this program is compatible with, and exit."},
-      {"help", "false", Use::kServed, "Print this help and exit."},
+      {"help", "false", Use::kSupported, "Print this help and exit."},
   };
 }
 
@@ -259,10 +262,11 @@ void AppendFlags(const char* heading, Use use, std::string* text) {
   for (const Flag& flag : AllFlags()) {
     if (flag.use == use) {
       const std::string name = absl::StrCat("  --", flag.name);
-      absl::StrAppend(
-          text, name, std::string(name.size() < 37 ? 37 - name.size() : 1, ' '),
-          *flag.initial == '\0' || flag.is_switch() ? "" : absl::StrCat("[", flag.initial, "] "),
-          flag.help, "\n");
+      absl::StrAppend(text, name, std::string(name.size() < 37 ? 37 - name.size() : 1, ' '),
+                      *flag.default_value == '\0' || flag.is_switch()
+                          ? ""
+                          : absl::StrCat("[", flag.default_value, "] "),
+                      flag.help, "\n");
     }
   }
 }
@@ -270,11 +274,11 @@ void AppendFlags(const char* heading, Use use, std::string* text) {
 }  // namespace
 
 bool Flag::is_switch() const {
-  const std::string_view value = initial;
+  const std::string_view value = default_value;
   return value == "true" || value == "false";
 }
 
-bool Flag::is_security() const { return use != Use::kNothing && SuggestsSecurity(name); }
+bool Flag::is_security() const { return use != Use::kIgnored && SuggestsSecurity(name); }
 
 const std::vector<Flag>& AllFlags() {
   static const std::vector<Flag> flags = MakeFlags();
@@ -282,8 +286,8 @@ const std::vector<Flag>& AllFlags() {
 }
 
 const Flag* FindFlag(std::string_view name) {
-  if (name.starts_with(kBeforeRelease)) {
-    name.remove_prefix(sizeof(kBeforeRelease) - 1);
+  if (name.starts_with(kExperimentalPrefix)) {
+    name.remove_prefix(sizeof(kExperimentalPrefix) - 1);
   }
   for (const Renamed& renamed : kRenamed) {
     if (name == renamed.before) {
@@ -315,8 +319,8 @@ std::string DescribeFlags() {
       "two\n"
       "dashes, and '=' or a space before its value. Each flag is also an environment variable:\n"
       "ETCD_DATA_DIR for --data-dir. Flags override variables; security settings must agree.\n";
-  AppendFlags("Flags:", Use::kServed, &text);
-  AppendFlags("Accepted without effect:", Use::kNothing, &text);
+  AppendFlags("Flags:", Use::kSupported, &text);
+  AppendFlags("Accepted without effect:", Use::kIgnored, &text);
   AppendFlags("Refused unless left at the default:", Use::kRefused, &text);
   return absl::StrCat(text, "\n", DescribeExitCodes());
 }

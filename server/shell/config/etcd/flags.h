@@ -1,5 +1,5 @@
-// The flags of etcd, and what becomes of each. A flag is also a variable of the environment and a key of
-// the configuration file.
+// The table of etcd's flags, and how lockstepd treats each. Every flag is also an environment variable and a key of the
+// configuration file.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_FLAGS_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_FLAGS_H_
@@ -12,18 +12,18 @@
 namespace lockstep::server::etcd {
 
 enum class Use : std::uint8_t {
-  kServed,   // does what it says
-  kNothing,  // is taken, and there is nothing to do
-  kRefused,  // is an error, unless it asks for what is so anyway
+  kSupported,
+  kIgnored,  // accepted without effect
+  kRefused,  // an error unless left at its default
 };
 
 struct Flag {
   const char* name;
-  const char* initial;  // what holds without it; "true" or "false" makes it a switch
+  const char* default_value;  // "true" or "false" makes the flag a switch
   Use use;
-  // kServed: what it does. kNothing: why there is nothing to do. kRefused: what to do instead.
+  // The flag's effect (kSupported), why it has none (kIgnored), or the alternative (kRefused).
   const char* help;
-  // A setting of Lockstep (server/shell/config/table.cc) that takes the value as it is; null: there is none.
+  // The Lockstep setting (server/shell/config/table.cc) that takes the value unchanged, or null.
   const char* setting = nullptr;
 
   bool is_switch() const;
@@ -32,10 +32,10 @@ struct Flag {
   bool is_security() const;
 };
 
-// In the order of --help.
+// Returns the flags in the order of --help.
 const std::vector<Flag>& AllFlags();
 
-// Also by the name that it had in an earlier release of etcd. Null: there is no such flag.
+// Also accepts the names of earlier etcd releases. Returns null for an unknown flag.
 const Flag* FindFlag(std::string_view name);
 
 // Whether the name of a flag or key, known or not, suggests a security setting. Ignores case.
@@ -44,7 +44,7 @@ bool SuggestsSecurity(std::string_view name);
 // Whether a flag or key with this value makes a port use TLS.
 bool ListensWithTls(std::string_view name, std::string_view value);
 
-// What `etcd --help` prints.
+// Returns the text of `etcd --help`.
 std::string DescribeFlags();
 
 }  // namespace lockstep::server::etcd

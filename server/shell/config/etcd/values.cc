@@ -11,16 +11,14 @@
 namespace lockstep::server::etcd {
 namespace {
 
-constexpr char kPrefix[] = "ETCD_";
-
-absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
+constexpr char kVariablePrefix[] = "ETCD_";
 
 }  // namespace
 
 absl::Status Values::Set(std::string_view name, const std::string& text) {
   const Flag* const flag = FindFlag(name);
   if (flag == nullptr) {
-    return Invalid("unknown flag");
+    return absl::InvalidArgumentError("unknown flag");
   }
   std::string value = text;
   if (flag->is_switch()) {
@@ -29,7 +27,7 @@ absl::Status Values::Set(std::string_view name, const std::string& text) {
     const std::optional<bool> on =
         word == "t" || word == "f" ? std::optional(word == "t") : ParseSwitch(text);
     if (!on) {
-      return Invalid(absl::StrCat("'", text, "' is neither true nor false"));
+      return absl::InvalidArgumentError(absl::StrCat("'", text, "' is neither true nor false"));
     }
     value = *on ? "true" : "false";
   }
@@ -57,7 +55,7 @@ std::string Values::Get(std::string_view name) const {
   }
   const Flag* const flag = FindFlag(name);
   CORE_ASSERT(flag != nullptr);
-  return flag->initial;
+  return flag->default_value;
 }
 
 absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
@@ -66,7 +64,7 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
     const std::string& argument = arguments[i];
     const std::size_t dashes = argument.starts_with("--") ? 2 : argument.starts_with("-") ? 1 : 0;
     if (dashes == 0 || argument.size() == dashes) {
-      return Invalid(absl::StrCat("'", argument, "' is not a flag"));
+      return absl::InvalidArgumentError(absl::StrCat("'", argument, "' is not a flag"));
     }
     const std::size_t equals = argument.find('=');
     std::string name = argument.substr(dashes, equals - dashes);
@@ -75,29 +73,31 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
     }
     const Flag* const flag = FindFlag(name);
     if (flag == nullptr) {
-      return Invalid(absl::StrCat("unknown flag --", name));
+      return absl::InvalidArgumentError(absl::StrCat("unknown flag --", name));
     }
     std::string value = "true";
     if (equals != std::string::npos) {
       value = argument.substr(equals + 1);
     } else if (!flag->is_switch()) {
       if (++i == arguments.size()) {
-        return Invalid(absl::StrCat("--", name, ": the value is missing"));
+        return absl::InvalidArgumentError(absl::StrCat("--", name, ": the value is missing"));
       }
       value = arguments[i];
       // With an unset shell variable, `--name $NAME --client-cert-auth` would lose the second flag.
       if (const Flag* const next =
               value.starts_with("--") ? FindFlag(value.substr(2, value.find('=') - 2)) : nullptr;
           next != nullptr && next->is_security()) {
-        return Invalid(absl::StrCat("--", name, ": the value is missing before --", next->name));
+        return absl::InvalidArgumentError(
+            absl::StrCat("--", name, ": the value is missing before --", next->name));
       }
     }
     if (value.empty() && values.Contradicts(name, value)) {
-      return Invalid(
+      return absl::InvalidArgumentError(
           absl::StrCat("--", name, ": given twice, and the empty value would disable it"));
     }
     if (const absl::Status status = values.Set(name, value); !status.ok()) {
-      return Invalid(absl::StrCat("--", name, ": ", std::string(status.message())));
+      return absl::InvalidArgumentError(
+          absl::StrCat("--", name, ": ", std::string(status.message())));
     }
   }
   return values;
@@ -109,11 +109,11 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
   for (const std::string& variable : environment) {
     const std::size_t equals = variable.find('=');
     const std::string name = variable.substr(0, equals);
-    if (!name.starts_with(kPrefix) || equals == std::string::npos ||
+    if (!name.starts_with(kVariablePrefix) || equals == std::string::npos ||
         equals + 1 == variable.size() || name == "ETCD_UNSUPPORTED_ARCH") {
       continue;
     }
-    std::string flag = LowerCase(std::string_view(name).substr(sizeof(kPrefix) - 1));
+    std::string flag = LowerCase(std::string_view(name).substr(sizeof(kVariablePrefix) - 1));
     for (char& c : flag) {
       c = c == '_' ? '-' : c;
     }
@@ -126,17 +126,19 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
         std::string_view(known->name) == "check-config") {
       values->notes.push_back(absl::StrCat("unrecognized environment variable ", name));
     } else if (values->Contradicts(flag, variable.substr(equals + 1))) {
-      return Invalid(absl::StrCat(name, " conflicts with --", known->name, ": remove one of them"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(name, " conflicts with --", known->name, ": remove one of them"));
     } else if (values->IsGiven(known->name)) {
       values->notes.push_back(absl::StrCat(name, " has no effect: --", known->name, " is given"));
     } else if (const absl::Status status = values->Set(flag, variable.substr(equals + 1));
                !status.ok()) {
-      return Invalid(absl::StrCat(name, ": ", std::string(status.message())));
+      return absl::InvalidArgumentError(absl::StrCat(name, ": ", std::string(status.message())));
     }
   }
   for (const auto& [name, flag] : obsolete) {
     if (values->Get(flag).empty()) {
-      return Invalid(absl::StrCat(name, " would be ignored: use --", flag, " or its variable"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(name, " would be ignored: use --", flag, " or its variable"));
     }
   }
   return absl::OkStatus();

@@ -1,4 +1,4 @@
-// What the flags of etcd are set to, wherever that was said.
+// The values of etcd's flags, from the command line, the environment or a configuration file.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_VALUES_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_ETCD_VALUES_H_
@@ -15,8 +15,8 @@ namespace lockstep::server::etcd {
 
 class Values {
  public:
-  // Takes the value of a flag, by any name that it ever had. What was set before is replaced.
-  // InvalidArgument if there is no such flag, or if a switch is told something else than yes or no.
+  // Sets or replaces a flag's value; former names work too. Returns InvalidArgument for an unknown flag, or for a
+  // switch whose value is not a boolean.
   absl::Status Set(std::string_view flag, const std::string& text);
 
   // Whether `text` differs from the value that a security flag has been given, or asks for
@@ -25,28 +25,27 @@ class Values {
   bool Contradicts(std::string_view flag, const std::string& text) const;
 
   bool IsGiven(std::string_view flag) const;
-  // What it was set to, else what holds without it; a switch is "true" or "false".
+  // Returns the given value or the default; a switch is "true" or "false".
   // REQUIRES: there is such a flag.
   std::string Get(std::string_view flag) const;
   bool IsOn(std::string_view flag) const { return Get(flag) == "true"; }
 
-  // What people should know, and what is no error.
+  // Warnings to log at startup.
   std::vector<std::string> notes;
-  // Numbers without a unit are nanoseconds, where flags have times with one.
+  // In a configuration file, a duration without a unit is in nanoseconds.
   bool from_file = false;
 
  private:
   std::map<std::string, std::string, std::less<>> given_;
 };
 
-// The program's arguments, without its name. InvalidArgument names the first that is wrong.
+// Parses the arguments after the program's name. InvalidArgument names the first invalid one.
 absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments);
 
-// Adds what variables say (each "NAME=VALUE") of flags that are not set. Those that begin as etcd's do
-// and mean nothing are noted.
+// Sets the flags that are not given yet from `environment` ("NAME=VALUE"). Adds a note for each unknown ETCD_ variable.
 absl::Status AddVariables(const std::vector<std::string>& environment, Values* values);
 
-// All that a file in YAML or JSON says. InvalidArgument has the form "FILE:LINE: what is wrong".
+// Reads a YAML or JSON file. InvalidArgument has the form "FILE:LINE: what is wrong".
 absl::StatusOr<Values> ReadConfigFile(const std::string& path);
 
 }  // namespace lockstep::server::etcd
