@@ -147,7 +147,7 @@ std::vector<Flag> MakeFlags() {
        "Meaning of --auto-compaction-retention: periodic or revision."},
       {"auto-compaction-retention", "0", Use::kSupported,
        "History to retain: a duration such as 30m, a number of hours, or in revision mode a number "
-       "of revisions. 0: one day, at most 256 MiB."},
+       "of revisions. 0: one day."},
       {"max-txn-ops", "128", Use::kSupported,
        "Maximum number of operations in a transaction, up to 65536."},
       {"max-request-bytes", "1572864", Use::kSupported,
@@ -223,7 +223,7 @@ std::vector<Flag> MakeFlags() {
       {"txn-mode-write-with-shared-buffer", "true", Use::kIgnored, kEtcdSpecific},
       {"bootstrap-defrag-threshold-megabytes", "0", Use::kIgnored, "defragmentation is not needed"},
       {"snapshot-catchup-entries", "5000", Use::kIgnored,
-       "entries that a follower needs stay in the log, up to 64 MiB"},
+       "entries that a follower needs stay in the log, up to snapshot-log-bytes-max"},
       {"max-snapshots", "5", Use::kIgnored, kEtcdSpecific},
       {"max-wals", "5", Use::kIgnored, kEtcdSpecific},
       {"compaction-batch-limit", "1000", Use::kIgnored, kEtcdSpecific},
