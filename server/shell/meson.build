@@ -71,7 +71,7 @@ peers_lib = static_library('peers', peers_src, include_directories : root_inc, d
 peers_dep = declare_dependency(link_with : peers_lib, dependencies : peers_deps)
 
 # The table of settings, by which lockstepctl reads some flags too.
-settings_src = files('config/ignored_settings.cc', 'config/normalize.cc', 'config/rows.cc', 'config/table.cc')
+settings_src = files('config/ignored_settings.cc', 'config/rows.cc', 'config/table.cc')
 if grouped
   settings_src = custom_target('settings_groups', input : settings_src, kwargs : named_groups['settings'])
 endif
