@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -210,22 +211,13 @@ absl::Status Check(const Settings& settings) {
   if (settings.data_dir.empty()) {
     return Invalid("data-dir is required");
   }
-  if (const absl::Status status = settings.etcd           ? absl::OkStatus()
-                                  : settings.bootstraps() ? CheckBootstrap(settings)
-                                  : settings.joins()      ? CheckJoining(settings)
-                                                          : CheckMembers(settings);
-      !status.ok()) {
-    return status;
-  }
-  if (const absl::Status status = CheckAddresses(settings); !status.ok()) {
-    return status;
-  }
-  if (const absl::Status status = CheckEncryption(settings); !status.ok()) {
-    return status;
-  }
-  if (const absl::Status status = CheckBackups(settings); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(settings.etcd           ? absl::OkStatus()
+                           : settings.bootstraps() ? CheckBootstrap(settings)
+                           : settings.joins()      ? CheckJoining(settings)
+                                                   : CheckMembers(settings));
+  LOCKSTEP_RETURN_IF_ERROR(CheckAddresses(settings));
+  LOCKSTEP_RETURN_IF_ERROR(CheckEncryption(settings));
+  LOCKSTEP_RETURN_IF_ERROR(CheckBackups(settings));
   if (settings.auto_join && !settings.bootstraps()) {
     return Invalid("auto-join requires bootstrap-expect");
   }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -33,17 +34,11 @@ absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* member
   }
   const std::string addresses = text.substr(equals + 1);
   const std::size_t comma = addresses.find(',');
-  const absl::StatusOr<Address> peer = ParseDialed(addresses.substr(0, comma));
-  if (!peer.ok()) {
-    return peer.status();
-  }
-  Member member{*peer, std::nullopt};
+  LOCKSTEP_ASSIGN_OR_RETURN(const Address peer, ParseDialed(addresses.substr(0, comma)));
+  Member member{peer, std::nullopt};
   if (comma != std::string::npos) {
-    const absl::StatusOr<Address> client = ParseDialed(addresses.substr(comma + 1));
-    if (!client.ok()) {
-      return client.status();
-    }
-    member.client = *client;
+    LOCKSTEP_ASSIGN_OR_RETURN(const Address client, ParseDialed(addresses.substr(comma + 1)));
+    member.client = client;
   }
   if (!members->emplace(NodeId{*id}, member).second) {
     return absl::InvalidArgumentError(absl::StrCat("node ", *id, " is listed twice"));
@@ -121,11 +116,8 @@ Setting Listen(const char* name, const char* group, const char* unset,
               settings->*field = std::nullopt;
               return absl::OkStatus();
             }
-            const absl::StatusOr<Address> address = ParseAddress(values.front());
-            if (!address.ok()) {
-              return address.status();
-            }
-            settings->*field = *address;
+            LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseAddress(values.front()));
+            settings->*field = address;
             return absl::OkStatus();
           },
           .show = [=](const Settings& settings) -> std::string {
@@ -141,11 +133,8 @@ Setting Dialed(const char* name, const char* group, std::optional<Address> Setti
           .help = help,
           .kind = SettingKind::kText,
           .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            const absl::StatusOr<Address> address = ParseDialed(values.front());
-            if (!address.ok()) {
-              return address.status();
-            }
-            settings->*field = *address;
+            LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseDialed(values.front()));
+            settings->*field = address;
             return absl::OkStatus();
           },
           .show = &ShowNothing};
@@ -161,11 +150,8 @@ Setting DialedList(const char* name, const char* group, std::vector<Address> Set
           .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             std::vector<Address> addresses;
             for (const std::string& value : values) {
-              const absl::StatusOr<Address> address = ParseDialed(value);
-              if (!address.ok()) {
-                return address.status();
-              }
-              addresses.push_back(*address);
+              LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseDialed(value));
+              addresses.push_back(address);
             }
             settings->*field = std::move(addresses);
             return absl::OkStatus();
@@ -183,9 +169,7 @@ Setting MemberList(const char* name, const char* group, std::map<NodeId, Member>
           .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
             std::map<NodeId, Member> members;
             for (const std::string& value : values) {
-              if (const absl::Status status = AddMember(value, &members); !status.ok()) {
-                return status;
-              }
+              LOCKSTEP_RETURN_IF_ERROR(AddMember(value, &members));
             }
             settings->*field = std::move(members);
             return absl::OkStatus();

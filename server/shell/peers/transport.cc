@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 #include <mutex>
-#include <span>
 #include <utility>
 
 #include "core/assert.h"
@@ -23,171 +22,149 @@ net::Outbox::Limits InSequence(net::Outbox::Limits limits) {
 
 }  // namespace
 
-class PeerTransport::Impl {
- public:
-  Impl(PeerTransportOptions options, const std::vector<PeerTarget>& peers)
-      : options_(std::move(options)) {
-    CORE_ASSERT(options_.backoff_min.ns > 0);
-    CORE_ASSERT(options_.backoff_min <= options_.backoff_max);
-    SetPeers(peers);
+struct PeerTransport::Peer {
+  Peer(const PeerTarget& target, const PeerTransportOptions& options)
+      : id(target.id),
+        sequence(std::make_shared<PeerLink>(target, LinkKind::kSequence, options,
+                                            InSequence(options.outbox))),
+        messages(std::make_shared<PeerLink>(target, LinkKind::kMessages, options, options.outbox,
+                                            sequence)) {}
+
+  void Open() const {
+    messages->Open();
+    sequence->Open();
+  }
+  [[nodiscard]] bool Retarget(const PeerTarget& target) const {
+    return messages->Retarget(target) && sequence->Retarget(target);
+  }
+  void Stop() const {
+    messages->Stop();
+    sequence->Stop();
   }
 
-  void SetPeers(const std::vector<PeerTarget>& targets) {
-    std::vector<std::shared_ptr<Peer>> added;
-    {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      if (shut_down_) {
-        return;
-      }
-      std::vector<std::shared_ptr<Peer>> peers;
-      for (const PeerTarget& target : targets) {
-        CORE_ASSERT(Find(peers, target.id) == nullptr);
-        CORE_ASSERT(!target.addresses.empty());
-        std::shared_ptr<Peer> peer = Find(peers_, target.id);
-        if (peer == nullptr || !peer->Retarget(target)) {
-          peer = std::make_shared<Peer>(target, options_);
-          added.push_back(peer);
-        }
-        peers.push_back(std::move(peer));
-      }
-      for (const std::shared_ptr<Peer>& peer : peers_) {
-        if (std::find(peers.begin(), peers.end(), peer) == peers.end()) {
-          peer->Stop();
-        }
-      }
-      peers_ = std::move(peers);
-    }
-    for (const std::shared_ptr<Peer>& peer : added) {
-      peer->Open();
-    }
-  }
-
-  void Send(std::span<raft::Message> messages) {
-    const std::vector<std::shared_ptr<Peer>> all = peers();
-    std::vector<PeerLink*> links;
-    for (raft::Message& message : messages) {
-      const std::shared_ptr<Peer> peer = Find(all, message.to);
-      if (peer == nullptr) {
-        continue;
-      }
-      PeerLink* const link = (net::GoesInSequence(message) ? peer->sequence : peer->messages).get();
-      link->Queue(std::move(message));
-      if (std::find(links.begin(), links.end(), link) == links.end()) {
-        links.push_back(link);
-      }
-    }
-    for (PeerLink* const link : links) {
-      link->Pump();
-    }
-  }
-
-  void PeerAppeared(NodeId id) const {
-    if (const std::shared_ptr<Peer> peer = Find(peers(), id)) {
-      peer->sequence->PeerAppeared();
-      peer->messages->PeerAppeared();
-    }
-  }
-
-  std::vector<PeerLinkStats> Stats() const {
-    std::vector<PeerLinkStats> all;
-    for (const std::shared_ptr<Peer>& peer : peers()) {
-      PeerLinkStats stats;
-      stats.peer = peer->id;
-      for (const auto& link : {peer->messages, peer->sequence}) {
-        const PeerLink::Stats link_stats = link->stats();
-        stats.queued_messages += link_stats.outbox.queued_messages;
-        stats.queued_bytes += link_stats.outbox.queued_bytes;
-        stats.sent_messages += link_stats.sent_messages;
-        stats.sent_batches += link_stats.sent_batches;
-        stats.dropped_messages += link_stats.outbox.dropped;
-        stats.streams_opened += link_stats.streams_opened;
-        stats.streams_failed += link_stats.streams_failed;
-        stats.sent_bytes += link_stats.sent_bytes;
-      }
-      const PeerLink::Stats messages = peer->messages->stats();
-      stats.address = messages.address;
-      stats.addresses = messages.addresses;
-      stats.connected = messages.connected;
-      stats.error = messages.error;
-      all.push_back(std::move(stats));
-    }
-    return all;
-  }
-
-  void Shutdown() {
-    std::vector<std::shared_ptr<Peer>> all;
-    {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      shut_down_ = true;
-      all = peers_;
-    }
-    for (const std::shared_ptr<Peer>& peer : all) {
-      peer->Stop();
-    }
-    const auto deadline = std::chrono::steady_clock::now() + kShutdownWait;
-    for (const std::shared_ptr<Peer>& peer : all) {
-      peer->messages->WaitUntilStopped(deadline);
-      peer->sequence->WaitUntilStopped(deadline);
-    }
-  }
-
- private:
-  struct Peer {
-    Peer(const PeerTarget& target, const PeerTransportOptions& options)
-        : id(target.id),
-          sequence(std::make_shared<PeerLink>(target, LinkKind::kSequence, options,
-                                              InSequence(options.outbox))),
-          messages(std::make_shared<PeerLink>(target, LinkKind::kMessages, options, options.outbox,
-                                              sequence)) {}
-
-    void Open() const {
-      messages->Open();
-      sequence->Open();
-    }
-    [[nodiscard]] bool Retarget(const PeerTarget& target) const {
-      return messages->Retarget(target) && sequence->Retarget(target);
-    }
-    void Stop() const {
-      messages->Stop();
-      sequence->Stop();
-    }
-
-    const NodeId id;
-    const std::shared_ptr<PeerLink> sequence;
-    const std::shared_ptr<PeerLink> messages;
-  };
-
-  static std::shared_ptr<Peer> Find(const std::vector<std::shared_ptr<Peer>>& peers, NodeId id) {
-    const auto found =
-        std::find_if(peers.begin(), peers.end(), [id](const auto& peer) { return peer->id == id; });
-    return found == peers.end() ? nullptr : *found;
-  }
-
-  std::vector<std::shared_ptr<Peer>> peers() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    return peers_;
-  }
-
-  const PeerTransportOptions options_;
-  mutable std::mutex mutex_;
-  // Guarded by mutex_:
-  std::vector<std::shared_ptr<Peer>> peers_;
-  bool shut_down_ = false;
+  const NodeId id;
+  const std::shared_ptr<PeerLink> sequence;
+  const std::shared_ptr<PeerLink> messages;
 };
 
 PeerTransport::PeerTransport(PeerTransportOptions options, const std::vector<PeerTarget>& peers)
-    : impl_(std::make_unique<Impl>(std::move(options), peers)) {}
+    : options_(std::move(options)) {
+  CORE_ASSERT(options_.backoff_min.ns > 0);
+  CORE_ASSERT(options_.backoff_min <= options_.backoff_max);
+  SetPeers(peers);
+}
 
 PeerTransport::~PeerTransport() { Shutdown(); }
 
-void PeerTransport::SetPeers(const std::vector<PeerTarget>& peers) { impl_->SetPeers(peers); }
+void PeerTransport::SetPeers(const std::vector<PeerTarget>& targets) {
+  std::vector<std::shared_ptr<Peer>> added;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (shut_down_) {
+      return;
+    }
+    std::vector<std::shared_ptr<Peer>> peers;
+    for (const PeerTarget& target : targets) {
+      CORE_ASSERT(Find(peers, target.id) == nullptr);
+      CORE_ASSERT(!target.addresses.empty());
+      std::shared_ptr<Peer> peer = Find(peers_, target.id);
+      if (peer == nullptr || !peer->Retarget(target)) {
+        peer = std::make_shared<Peer>(target, options_);
+        added.push_back(peer);
+      }
+      peers.push_back(std::move(peer));
+    }
+    for (const std::shared_ptr<Peer>& peer : peers_) {
+      if (std::find(peers.begin(), peers.end(), peer) == peers.end()) {
+        peer->Stop();
+      }
+    }
+    peers_ = std::move(peers);
+  }
+  for (const std::shared_ptr<Peer>& peer : added) {
+    peer->Open();
+  }
+}
 
-void PeerTransport::Send(std::vector<raft::Message> messages) { impl_->Send(messages); }
+void PeerTransport::Send(std::vector<raft::Message> messages) {
+  const std::vector<std::shared_ptr<Peer>> all = peers();
+  std::vector<PeerLink*> links;
+  for (raft::Message& message : messages) {
+    const std::shared_ptr<Peer> peer = Find(all, message.to);
+    if (peer == nullptr) {
+      continue;
+    }
+    PeerLink* const link = (net::GoesInSequence(message) ? peer->sequence : peer->messages).get();
+    link->Queue(std::move(message));
+    if (std::find(links.begin(), links.end(), link) == links.end()) {
+      links.push_back(link);
+    }
+  }
+  for (PeerLink* const link : links) {
+    link->Pump();
+  }
+}
 
-std::vector<PeerLinkStats> PeerTransport::Stats() const { return impl_->Stats(); }
+void PeerTransport::PeerAppeared(NodeId id) {
+  if (const std::shared_ptr<Peer> peer = Find(peers(), id)) {
+    peer->sequence->PeerAppeared();
+    peer->messages->PeerAppeared();
+  }
+}
 
-void PeerTransport::PeerAppeared(NodeId peer) { impl_->PeerAppeared(peer); }
+std::vector<PeerLinkStats> PeerTransport::Stats() const {
+  std::vector<PeerLinkStats> all;
+  for (const std::shared_ptr<Peer>& peer : peers()) {
+    PeerLinkStats stats;
+    stats.peer = peer->id;
+    for (const auto& link : {peer->messages, peer->sequence}) {
+      const PeerLink::Stats link_stats = link->stats();
+      stats.queued_messages += link_stats.outbox.queued_messages;
+      stats.queued_bytes += link_stats.outbox.queued_bytes;
+      stats.sent_messages += link_stats.sent_messages;
+      stats.sent_batches += link_stats.sent_batches;
+      stats.dropped_messages += link_stats.outbox.dropped;
+      stats.streams_opened += link_stats.streams_opened;
+      stats.streams_failed += link_stats.streams_failed;
+      stats.sent_bytes += link_stats.sent_bytes;
+    }
+    const PeerLink::Stats messages = peer->messages->stats();
+    stats.address = messages.address;
+    stats.addresses = messages.addresses;
+    stats.connected = messages.connected;
+    stats.error = messages.error;
+    all.push_back(std::move(stats));
+  }
+  return all;
+}
 
-void PeerTransport::Shutdown() { impl_->Shutdown(); }
+void PeerTransport::Shutdown() {
+  std::vector<std::shared_ptr<Peer>> all;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    shut_down_ = true;
+    all = peers_;
+  }
+  for (const std::shared_ptr<Peer>& peer : all) {
+    peer->Stop();
+  }
+  const auto deadline = std::chrono::steady_clock::now() + kShutdownWait;
+  for (const std::shared_ptr<Peer>& peer : all) {
+    peer->messages->WaitUntilStopped(deadline);
+    peer->sequence->WaitUntilStopped(deadline);
+  }
+}
+
+std::shared_ptr<PeerTransport::Peer> PeerTransport::Find(
+    const std::vector<std::shared_ptr<Peer>>& peers, NodeId id) {
+  const auto found =
+      std::find_if(peers.begin(), peers.end(), [id](const auto& peer) { return peer->id == id; });
+  return found == peers.end() ? nullptr : *found;
+}
+
+std::vector<std::shared_ptr<PeerTransport::Peer>> PeerTransport::peers() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return peers_;
+}
 
 }  // namespace lockstep::server

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -65,15 +66,15 @@ class PeerTransport final : public PeerLinks {
   PeerTransport(const PeerTransport&) = delete;
   PeerTransport& operator=(const PeerTransport&) = delete;
 
-  void SetPeers(const std::vector<PeerTarget>& peers) override;
+  void SetPeers(const std::vector<PeerTarget>& targets) override;
 
   // Sends each message to message.to, batched by stream and in order while that stream lasts. Drops and counts messages
   // that exceed the outbox's limits or kPeerMessageBytesMax, or that follow Shutdown(). Ignores unknown peers. Never
   // blocks. Thread-safe.
   void Send(std::vector<raft::Message> messages);
 
-  // Reports that `peer` has connected to this node, which skips the reconnect backoff. Thread-safe.
-  void PeerAppeared(NodeId peer);
+  // Reports that the peer `id` has connected to this node, which skips the reconnect backoff. Thread-safe.
+  void PeerAppeared(NodeId id);
 
   std::vector<PeerLinkStats> Stats() const override;
 
@@ -81,8 +82,15 @@ class PeerTransport final : public PeerLinks {
   void Shutdown();
 
  private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
+  struct Peer;
+
+  static std::shared_ptr<Peer> Find(const std::vector<std::shared_ptr<Peer>>& peers, NodeId id);
+  std::vector<std::shared_ptr<Peer>> peers() const;
+
+  const PeerTransportOptions options_;
+  mutable std::mutex mutex_;
+  std::vector<std::shared_ptr<Peer>> peers_;  // guarded by mutex_
+  bool shut_down_ = false;                    // guarded by mutex_
 };
 
 }  // namespace lockstep::server

@@ -8,6 +8,7 @@
 #include "net/tls.h"
 #include "server/node/base/health_rules.h"
 #include "server/shell/rpc/pem_files.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -63,16 +64,12 @@ net::TlsFiles FilesToClientPorts(const Settings& settings) {
 }  // namespace
 
 absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
-  const auto to_peers =
-      rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings, settings.peer_certificates));
-  if (!to_peers.ok()) {
-    return to_peers.status();
-  }
-  const auto to_clients = rpc::TlsClient::Load(FilesToClientPorts(settings), PolicyOf(settings));
-  if (!to_clients.ok()) {
-    return to_clients.status();
-  }
-  return OutgoingTls{.peers = *to_peers, .clients = *to_clients};
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const auto to_peers,
+      rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings, settings.peer_certificates)));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto to_clients,
+                            rpc::TlsClient::Load(FilesToClientPorts(settings), PolicyOf(settings)));
+  return OutgoingTls{.peers = to_peers, .clients = to_clients};
 }
 
 absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings& settings,

@@ -31,25 +31,8 @@ constexpr std::size_t kRequestBytesKept = 4 << 20;
 constexpr Duration kCancelPollInterval = Milliseconds(50);
 
 std::string StatusName(int status) {
-  static constexpr std::array<const char*, 17> kNames = {"OK",
-                                                         "CANCELLED",
-                                                         "UNKNOWN",
-                                                         "INVALID_ARGUMENT",
-                                                         "DEADLINE_EXCEEDED",
-                                                         "NOT_FOUND",
-                                                         "ALREADY_EXISTS",
-                                                         "PERMISSION_DENIED",
-                                                         "RESOURCE_EXHAUSTED",
-                                                         "FAILED_PRECONDITION",
-                                                         "ABORTED",
-                                                         "OUT_OF_RANGE",
-                                                         "UNIMPLEMENTED",
-                                                         "INTERNAL",
-                                                         "UNAVAILABLE",
-                                                         "DATA_LOSS",
-                                                         "UNAUTHENTICATED"};
-  return status >= 0 && status < static_cast<int>(kNames.size())
-             ? kNames[static_cast<std::size_t>(status)]
+  return status >= 0 && status <= static_cast<int>(absl::StatusCode::kUnauthenticated)
+             ? absl::StatusCodeToString(static_cast<absl::StatusCode>(status))
              : absl::StrCat("status ", status);
 }
 

@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/shell/os/read_file.h"
+#include "storage/status.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -23,14 +24,6 @@ using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
 absl::Status PemError(const std::string& path, const std::string& cause) {
   ERR_clear_error();
   return absl::InvalidArgumentError(absl::StrCat(path, ": ", cause));
-}
-
-absl::StatusOr<std::string> ReadBytes(const std::string& path) {
-  absl::StatusOr<std::string> bytes = ReadFile(path);
-  if (!bytes.ok()) {
-    return absl::InvalidArgumentError(bytes.status().message());
-  }
-  return bytes;
 }
 
 // Strips empty lines and indentation, which OpenSSL does not accept.
@@ -92,11 +85,8 @@ bool IsAtEnd() {
 }  // namespace
 
 absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::string& path) {
-  const absl::StatusOr<std::string> bytes = ReadBytes(path);
-  if (!bytes.ok()) {
-    return bytes.status();
-  }
-  const Bio bio = OpenPem(*bytes);
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
+  const Bio bio = OpenPem(bytes);
   std::vector<SharedCertificate> certificates;
   while (X509* const next = PEM_read_bio_X509_AUX(bio.get(), nullptr, &NoPassphrase, nullptr)) {
     certificates.emplace_back(next, &X509_free);
@@ -106,54 +96,45 @@ absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::strin
         path, absl::StrCat("certificate ", certificates.size() + 1, " is corrupt or truncated"));
   }
   if (certificates.empty()) {
-    return PemError(path, ExplainMissingBlock(*bytes, "certificate"));
+    return PemError(path, ExplainMissingBlock(bytes, "certificate"));
   }
   return certificates;
 }
 
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path) {
-  const absl::StatusOr<std::string> bytes = ReadBytes(path);
-  if (!bytes.ok()) {
-    return bytes.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
   EVP_PKEY* const key =
-      PEM_read_bio_PrivateKey(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr);
+      PEM_read_bio_PrivateKey(OpenPem(bytes).get(), nullptr, &NoPassphrase, nullptr);
   if (key == nullptr) {
-    return PemError(path, ExplainMissingBlock(*bytes, "private key"));
+    return PemError(path, ExplainMissingBlock(bytes, "private key"));
   }
   return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
 }
 
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path) {
-  const absl::StatusOr<std::string> bytes = ReadBytes(path);
-  if (!bytes.ok()) {
-    return bytes.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
   EVP_PKEY* key = nullptr;
-  if (absl::StrContains(*bytes, "PUBLIC KEY-----")) {
-    key = PEM_read_bio_PUBKEY(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr);
+  if (absl::StrContains(bytes, "PUBLIC KEY-----")) {
+    key = PEM_read_bio_PUBKEY(OpenPem(bytes).get(), nullptr, &NoPassphrase, nullptr);
   } else if (X509* const certificate =
-                 PEM_read_bio_X509_AUX(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr)) {
+                 PEM_read_bio_X509_AUX(OpenPem(bytes).get(), nullptr, &NoPassphrase, nullptr)) {
     key = X509_get_pubkey(certificate);
     X509_free(certificate);
   }
   if (key == nullptr) {
-    return PemError(path, ExplainMissingBlock(*bytes, "public key or certificate"));
+    return PemError(path, ExplainMissingBlock(bytes, "public key or certificate"));
   }
   return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
 }
 
 absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path) {
-  const absl::StatusOr<std::string> bytes = ReadBytes(path);
-  if (!bytes.ok()) {
-    return bytes.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
   std::vector<std::unique_ptr<X509_CRL, decltype(&X509_CRL_free)>> lists;
-  const auto* der = reinterpret_cast<const unsigned char*>(bytes->data());
-  if (X509_CRL* const list = d2i_X509_CRL(nullptr, &der, static_cast<long>(bytes->size()))) {
+  const auto* der = reinterpret_cast<const unsigned char*>(bytes.data());
+  if (X509_CRL* const list = d2i_X509_CRL(nullptr, &der, static_cast<long>(bytes.size()))) {
     lists.emplace_back(list, &X509_CRL_free);
   } else {
-    const Bio bio = OpenPem(*bytes);
+    const Bio bio = OpenPem(bytes);
     while (X509_CRL* const next =
                PEM_read_bio_X509_CRL(bio.get(), nullptr, &NoPassphrase, nullptr)) {
       lists.emplace_back(next, &X509_CRL_free);

@@ -63,20 +63,18 @@ absl::Status ApplyPolicy(SSL_CTX* tls, const TlsPolicy& policy) {
       SSL_CTX_set_max_proto_version(tls, OpenSslVersion(policy.version_max)) != 1) {
     return OpenSslError("tls-min-version, tls-max-version");
   }
-  const absl::StatusOr<std::string> ciphers = policy.cipher_suites.empty()
-                                                  ? absl::StatusOr<std::string>(kDefaultCiphers)
-                                                  : TranslateCiphers(policy.cipher_suites);
-  if (!ciphers.ok()) {
-    return ciphers.status();
-  }
-  if (ciphers->empty()) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string ciphers,
+                            policy.cipher_suites.empty()
+                                ? absl::StatusOr<std::string>(kDefaultCiphers)
+                                : TranslateCiphers(policy.cipher_suites));
+  if (ciphers.empty()) {
     return policy.version_max == TlsVersion::kTls13 &&
                    SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1
                ? absl::OkStatus()
                : absl::InvalidArgumentError("cipher-suites: none of them can be used with TLS 1.2");
   }
-  return SSL_CTX_set_cipher_list(tls, ciphers->c_str()) == 1 ? absl::OkStatus()
-                                                             : OpenSslError("cipher-suites");
+  return SSL_CTX_set_cipher_list(tls, ciphers.c_str()) == 1 ? absl::OkStatus()
+                                                            : OpenSslError("cipher-suites");
 }
 
 // ALPN: selects "h2" or "http/1.1". A client without ALPN is admitted too: its first bytes decide.
@@ -139,9 +137,7 @@ absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
   SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
 
-  if (absl::Status status = ApplyPolicy(tls, settings.policy); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(ApplyPolicy(tls, settings.policy));
   if (settings.is_self_signed) {
     const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
     if (own.key == nullptr || SSL_CTX_use_certificate(tls, own.certificate.get()) != 1 ||
@@ -150,10 +146,7 @@ absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
     }
     return context;
   }
-  if (absl::Status status = UseCertificate(tls, contents, settings.cert_file, settings.key_file);
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(UseCertificate(tls, contents, settings.cert_file, settings.key_file));
   if (settings.demands_client_cert) {
     Trust(tls, contents, settings.policy);
   }
@@ -168,9 +161,7 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
   if (tls == nullptr) {
     return OpenSslError("TLS");
   }
-  if (absl::Status status = ApplyPolicy(tls, policy); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(ApplyPolicy(tls, policy));
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
   static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
@@ -179,10 +170,7 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
     Trust(tls, contents, policy);
   }
   if (!files.cert_file.empty()) {
-    if (absl::Status status = UseCertificate(tls, contents, files.cert_file, files.key_file);
-        !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(UseCertificate(tls, contents, files.cert_file, files.key_file));
   }
   return context;
 }

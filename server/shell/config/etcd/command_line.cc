@@ -28,6 +28,7 @@
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/listener.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -113,9 +114,7 @@ class Translation {
           &Translation::TranslateTiming, &Translation::TranslateLimits, &Translation::TranslateAuth,
           &Translation::TranslateHistory, &Translation::TranslateLog,
           &Translation::ApplyLockstepSettings}) {
-      if (absl::Status status = (this->*step)(); !status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR((this->*step)());
     }
     for (const Flag& flag : AllFlags()) {
       const bool is_secret =
@@ -123,9 +122,7 @@ class Translation {
       settings_.etcd->flags.emplace_back(flag.name,
                                          is_secret ? "(redacted)" : values_.Get(flag.name));
     }
-    if (absl::Status status = Check(settings_); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Check(settings_));
     return std::move(settings_);
   }
 
@@ -151,9 +148,7 @@ class Translation {
     for (const Flag& flag : AllFlags()) {
       const std::string value = values_.Get(flag.name);
       if (flag.setting != nullptr && !value.empty()) {
-        if (absl::Status status = Set(flag.name, flag.setting, value); !status.ok()) {
-          return status;
-        }
+        LOCKSTEP_RETURN_IF_ERROR(Set(flag.name, flag.setting, value));
       }
     }
     return absl::OkStatus();
@@ -234,11 +229,8 @@ class Translation {
   // Adds the URLs of `flag` to `all`, and sets `first` to the first TCP address of these. Without one, its
   // port is 0, and it is never bound.
   absl::Status Listen(std::string_view flag, std::optional<Address>* first, std::vector<Url>* all) {
-    const absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseClientUrl);
-    if (!urls.ok()) {
-      return urls.status();
-    }
-    for (const Url& url : *urls) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Url> urls, UrlsOf(flag, &ParseClientUrl));
+    for (const Url& url : urls) {
       if (std::any_of(all->begin(), all->end(), [&url](const Url& other) {
             return other.address == url.address && other.socket_path == url.socket_path;
           })) {
@@ -254,25 +246,19 @@ class Translation {
 
   absl::Status TranslateClients() {
     for (const char* const flag : {"listen-client-urls", "listen-client-http-urls"}) {
-      if (absl::Status status = Listen(flag, &settings_.listen_client, &settings_.client_urls);
-          !status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(Listen(flag, &settings_.listen_client, &settings_.client_urls));
     }
     if (values_.IsGiven("listen-client-urls") && !values_.IsGiven("advertise-client-urls") &&
         !values_.from_file) {
       return FlagError("advertise-client-urls", "is required with --listen-client-urls");
     }
-    const absl::StatusOr<std::vector<Url>> advertised =
-        UrlsOf("advertise-client-urls", &ParseClientUrl);
-    if (!advertised.ok()) {
-      return advertised.status();
-    }
-    if (advertised->empty()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Url> advertised,
+                              UrlsOf("advertise-client-urls", &ParseClientUrl));
+    if (advertised.empty()) {
       return FlagError("advertise-client-urls", "a URL is required");
     }
-    settings_.advertise_client = FirstTcpAddress(*advertised).value_or(*settings_.listen_client);
-    for (const Url& url : *advertised) {
+    settings_.advertise_client = FirstTcpAddress(advertised).value_or(*settings_.listen_client);
+    for (const Url& url : advertised) {
       etcd().client_urls.push_back(url.ToString());
     }
     std::vector<std::string>& urls = etcd().client_urls;
@@ -387,23 +373,18 @@ class Translation {
   }
 
   absl::Status TranslatePeers() {
-    const absl::StatusOr<std::vector<Url>> listen = PeerUrlsOf("listen-peer-urls");
-    if (!listen.ok()) {
-      return listen.status();
-    }
-    const absl::StatusOr<std::vector<Url>> advertised = PeerUrlsOf("initial-advertise-peer-urls");
-    if (!advertised.ok()) {
-      return advertised.status();
-    }
-    const Url& chosen = ChoosePeerUrl(*advertised);
-    if (advertised->size() > 1) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Url> listen, PeerUrlsOf("listen-peer-urls"));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Url> advertised,
+                              PeerUrlsOf("initial-advertise-peer-urls"));
+    const Url& chosen = ChoosePeerUrl(advertised);
+    if (advertised.size() > 1) {
       etcd().notes.push_back(
           absl::StrCat("of --initial-advertise-peer-urls, peers use only ", chosen.ToString()));
     }
-    settings_.listen_peer = listen->front().address;
-    settings_.peer_urls = *listen;
+    settings_.listen_peer = listen.front().address;
+    settings_.peer_urls = listen;
     settings_.advertise_peer = chosen.address;
-    if (!listen->front().is_encrypted) {
+    if (!listen.front().is_encrypted) {
       if (chosen.is_encrypted) {
         return PlaintextPeer("initial-advertise-peer-urls", chosen);
       }
@@ -606,16 +587,10 @@ class Translation {
     if (!values_.from_file && absl::SimpleAtoi(values_.Get(kProgress), &number) && number != 0) {
       return FlagError(kProgress, "a unit is missing, as in 10m");
     }
-    const absl::StatusOr<Duration> progress = DurationOf(kProgress, Duration{1});
-    if (!progress.ok()) {
-      return progress.status();
-    }
-    if (*progress != Duration()) {
-      if (absl::Status status = Set(kProgress, "watch-progress-ms",
-                                    milliseconds(std::clamp(*progress, Milliseconds(100), kYear)));
-          !status.ok()) {
-        return status;
-      }
+    LOCKSTEP_ASSIGN_OR_RETURN(const Duration progress, DurationOf(kProgress, Duration{1}));
+    if (progress != Duration()) {
+      LOCKSTEP_RETURN_IF_ERROR(Set(kProgress, "watch-progress-ms",
+                                   milliseconds(std::clamp(progress, Milliseconds(100), kYear))));
     }
     const std::string mode = values_.Get("auto-compaction-mode");
     if (mode != "periodic" && mode != "revision") {
@@ -623,19 +598,17 @@ class Translation {
                        absl::StrCat("'", mode, "' is neither periodic nor revision"));
     }
     // In revision mode, etcd reads a duration's nanoseconds as a number of revisions.
-    const absl::StatusOr<Duration> kept =
-        DurationOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600));
-    if (!kept.ok()) {
-      return kept.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const Duration kept,
+        DurationOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600)));
     if (mode == "revision") {
-      settings_.history_revisions_max = static_cast<std::uint64_t>(kept->ns);
+      settings_.history_revisions_max = static_cast<std::uint64_t>(kept.ns);
       return absl::OkStatus();
     }
-    return *kept == Duration()
+    return kept == Duration()
                ? absl::OkStatus()
                : Set(kRetention, "history-age-ms",
-                     *kept > kYear ? "0" : milliseconds(std::max(*kept, Milliseconds(1))));
+                     kept > kYear ? "0" : milliseconds(std::max(kept, Milliseconds(1))));
   }
 
   // The member's identity, addresses and TLS settings can only be set through etcd's flags.
@@ -669,13 +642,10 @@ class Translation {
     const std::string level = values_.Get("log-level");
     // Lockstep has no level above error.
     const bool is_above = level == "panic" || level == "dpanic" || level == "fatal";
-    if (absl::Status status = Set("log-level", "log-level",
-                                  values_.IsOn("debug") ? "debug"
-                                  : is_above            ? "error"
-                                                        : level);
-        !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Set("log-level", "log-level",
+                                 values_.IsOn("debug") ? "debug"
+                                 : is_above            ? "error"
+                                                       : level));
     const std::string format = values_.Get("log-format");
     if (format != "json" && format != "console") {
       return FlagError("log-format", absl::StrCat("'", format, "' is neither json nor console"));
@@ -725,18 +695,14 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     return invocation;
   }
   invocation.checks_only = values->IsOn("check-config");
-  if (const absl::Status status = AddVariables(environment, &*values); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(AddVariables(environment, &*values));
   if (const std::string file = values->Get("config-file"); !file.empty()) {
     const Values replaced = *values;
     values = ReadConfigFile(file);
     if (!values.ok()) {
       return values.status();
     }
-    if (const absl::Status status = CheckNoSecurityLost(replaced, *values); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckNoSecurityLost(replaced, *values));
     values->notes.push_back(absl::StrCat("all settings are read from ", file,
                                          "; flags and environment variables are ignored"));
   }

@@ -21,6 +21,7 @@
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/etcd/values.h"
 #include "server/shell/os/read_file.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -225,9 +226,7 @@ class Reader {
       }
       const std::string name = TextOf(Node(pair.key));
       if (name == "<<") {
-        if (absl::Status status = Merge(pair, depth, own, &merged); !status.ok()) {
-          return status;
-        }
+        LOCKSTEP_RETURN_IF_ERROR(Merge(pair, depth, own, &merged));
         continue;
       }
       yaml_node_pair_t& entry = own.emplace(name, pair).first->second;
@@ -303,14 +302,9 @@ class Reader {
   }
 
   absl::Status ReadMapping(const yaml_node_t& mapping, const Group* group) {
-    const absl::StatusOr<Entries> entries = Resolve(mapping, 0);
-    if (!entries.ok()) {
-      return entries.status();
-    }
-    for (const auto& [name, pair] : *entries) {
-      if (absl::Status status = ReadEntry(name, pair, group); !status.ok()) {
-        return status;
-      }
+    LOCKSTEP_ASSIGN_OR_RETURN(const Entries entries, Resolve(mapping, 0));
+    for (const auto& [name, pair] : entries) {
+      LOCKSTEP_RETURN_IF_ERROR(ReadEntry(name, pair, group));
     }
     return absl::OkStatus();
   }
@@ -370,11 +364,8 @@ class Reader {
 }  // namespace
 
 absl::StatusOr<Values> ReadConfigFile(const std::string& path) {
-  const absl::StatusOr<std::string> text = ReadFile(path);
-  if (!text.ok()) {
-    return text.status();
-  }
-  return Reader(path).Read(DecodeText(*text));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
+  return Reader(path).Read(DecodeText(text));
 }
 
 }  // namespace lockstep::server::etcd
