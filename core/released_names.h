@@ -6,6 +6,7 @@
 namespace lockstep {
 
 using AskWatchProgress = struct RequestWatchProgress;
+using ForgetParts = struct DiscardParts;
 using WatchAnswer = struct WatchResponse;
 
 }  // namespace lockstep

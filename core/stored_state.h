@@ -12,6 +12,7 @@
 
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
+#include "core/released_names.h"
 #include "core/types.h"
 
 namespace lockstep {
@@ -45,9 +46,9 @@ struct ReceivedPart {
 };
 
 // Deletes the staged snapshot chunks from state.db.
-struct ForgetParts {};
+struct DiscardParts {};
 
-using StateWrite = std::variant<Checkpoint, ReceivedPart, ForgetParts>;
+using StateWrite = std::variant<Checkpoint, ReceivedPart, DiscardParts>;
 
 // Values to read from the current data in state.db. Report them with Replica::ValuesRead(). Loads may complete in any
 // order relative to each other and to writes.

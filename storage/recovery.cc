@@ -131,7 +131,7 @@ kv::Image BeginningOf(const LastState& old, NodeId node, raft::Member member) {
   members.proposed_origin = {};
   member.voter = true;
   members.members[node] = std::move(member);
-  return kv::SuccessorOf(
+  return kv::MakeRecoveredImage(
       old.image, {.begins_at = {SkipFrom(old.last.index.value,
                                          std::uint64_t{std::numeric_limits<std::int64_t>::max()})},
                   .revision = {SkipFrom(old.image.summary.revision.value, kv::kRevisionMax)},

@@ -27,7 +27,7 @@ Effects Replica::Impl::TakeEffects() {
     loads_.SetInstalling(checkpoints_.is_installing());
   }
   if (from_node.received_unused) {
-    effects_.state_writes.emplace_back(ForgetParts{});
+    effects_.state_writes.emplace_back(DiscardParts{});
   }
   digests_.AddTo(from_node.messages, node_);
   RequestCommitNotices(from_node.messages);

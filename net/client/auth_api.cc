@@ -12,7 +12,7 @@ namespace {
 namespace pb = etcdserverpb;
 
 template <class Response>
-Outcome<Response> CallAuth(Caller& caller, const std::string& name, Repeated idempotency,
+Outcome<Response> CallAuth(Caller& caller, const std::string& name, Idempotency idempotency,
                            const google::protobuf::MessageLite& request,
                            const CallOptions& options) {
   const std::string path = "/etcdserverpb.Auth/" + name;
@@ -23,17 +23,17 @@ Outcome<Response> CallAuth(Caller& caller, const std::string& name, Repeated ide
 }  // namespace
 
 Outcome<pb::AuthEnableResponse> Client::AuthEnable(CallOptions options) {
-  return CallAuth<pb::AuthEnableResponse>(*caller_, "AuthEnable", Repeated::kChangesNothing,
+  return CallAuth<pb::AuthEnableResponse>(*caller_, "AuthEnable", Idempotency::kIdempotent,
                                           pb::AuthEnableRequest(), options);
 }
 
 Outcome<pb::AuthDisableResponse> Client::AuthDisable(CallOptions options) {
-  return CallAuth<pb::AuthDisableResponse>(*caller_, "AuthDisable", Repeated::kChangesNothing,
+  return CallAuth<pb::AuthDisableResponse>(*caller_, "AuthDisable", Idempotency::kIdempotent,
                                            pb::AuthDisableRequest(), options);
 }
 
 Outcome<pb::AuthStatusResponse> Client::AuthStatus(CallOptions options) {
-  return CallAuth<pb::AuthStatusResponse>(*caller_, "AuthStatus", Repeated::kHasNoEffect,
+  return CallAuth<pb::AuthStatusResponse>(*caller_, "AuthStatus", Idempotency::kReadOnly,
                                           pb::AuthStatusRequest(), options);
 }
 
@@ -47,16 +47,16 @@ Outcome<pb::AuthUserAddResponse> Client::UserAdd(const std::string& user,
   request.set_name(user);
   request.set_password(password.value_or(""));
   request.mutable_options()->set_no_password(!password);
-  return CallAuth<pb::AuthUserAddResponse>(*caller_, "UserAdd", Repeated::kActsAgain, request,
-                                           options);
+  return CallAuth<pb::AuthUserAddResponse>(*caller_, "UserAdd", Idempotency::kNotIdempotent,
+                                           request, options);
 }
 
 Outcome<pb::AuthUserDeleteResponse> Client::UserDelete(const std::string& user,
                                                        CallOptions options) {
   pb::AuthUserDeleteRequest request;
   request.set_name(user);
-  return CallAuth<pb::AuthUserDeleteResponse>(*caller_, "UserDelete", Repeated::kActsAgain, request,
-                                              options);
+  return CallAuth<pb::AuthUserDeleteResponse>(*caller_, "UserDelete", Idempotency::kNotIdempotent,
+                                              request, options);
 }
 
 Outcome<pb::AuthUserChangePasswordResponse> Client::UserChangePassword(const std::string& user,
@@ -65,8 +65,8 @@ Outcome<pb::AuthUserChangePasswordResponse> Client::UserChangePassword(const std
   pb::AuthUserChangePasswordRequest request;
   request.set_name(user);
   request.set_password(password);
-  return CallAuth<pb::AuthUserChangePasswordResponse>(*caller_, "UserChangePassword",
-                                                      Repeated::kActsAgain, request, options);
+  return CallAuth<pb::AuthUserChangePasswordResponse>(
+      *caller_, "UserChangePassword", Idempotency::kNotIdempotent, request, options);
 }
 
 Outcome<pb::AuthUserGrantRoleResponse> Client::UserGrantRole(const std::string& user,
@@ -76,7 +76,7 @@ Outcome<pb::AuthUserGrantRoleResponse> Client::UserGrantRole(const std::string& 
   request.set_user(user);
   request.set_role(role);
   return CallAuth<pb::AuthUserGrantRoleResponse>(*caller_, "UserGrantRole",
-                                                 Repeated::kChangesNothing, request, options);
+                                                 Idempotency::kIdempotent, request, options);
 }
 
 Outcome<pb::AuthUserRevokeRoleResponse> Client::UserRevokeRole(const std::string& user,
@@ -85,35 +85,35 @@ Outcome<pb::AuthUserRevokeRoleResponse> Client::UserRevokeRole(const std::string
   pb::AuthUserRevokeRoleRequest request;
   request.set_name(user);
   request.set_role(role);
-  return CallAuth<pb::AuthUserRevokeRoleResponse>(*caller_, "UserRevokeRole", Repeated::kActsAgain,
-                                                  request, options);
+  return CallAuth<pb::AuthUserRevokeRoleResponse>(*caller_, "UserRevokeRole",
+                                                  Idempotency::kNotIdempotent, request, options);
 }
 
 Outcome<pb::AuthUserGetResponse> Client::UserGet(const std::string& user, CallOptions options) {
   pb::AuthUserGetRequest request;
   request.set_name(user);
-  return CallAuth<pb::AuthUserGetResponse>(*caller_, "UserGet", Repeated::kHasNoEffect, request,
+  return CallAuth<pb::AuthUserGetResponse>(*caller_, "UserGet", Idempotency::kReadOnly, request,
                                            options);
 }
 
 Outcome<pb::AuthUserListResponse> Client::UserList(CallOptions options) {
-  return CallAuth<pb::AuthUserListResponse>(*caller_, "UserList", Repeated::kHasNoEffect,
+  return CallAuth<pb::AuthUserListResponse>(*caller_, "UserList", Idempotency::kReadOnly,
                                             pb::AuthUserListRequest(), options);
 }
 
 Outcome<pb::AuthRoleAddResponse> Client::RoleAdd(const std::string& role, CallOptions options) {
   pb::AuthRoleAddRequest request;
   request.set_name(role);
-  return CallAuth<pb::AuthRoleAddResponse>(*caller_, "RoleAdd", Repeated::kActsAgain, request,
-                                           options);
+  return CallAuth<pb::AuthRoleAddResponse>(*caller_, "RoleAdd", Idempotency::kNotIdempotent,
+                                           request, options);
 }
 
 Outcome<pb::AuthRoleDeleteResponse> Client::RoleDelete(const std::string& role,
                                                        CallOptions options) {
   pb::AuthRoleDeleteRequest request;
   request.set_role(role);
-  return CallAuth<pb::AuthRoleDeleteResponse>(*caller_, "RoleDelete", Repeated::kActsAgain, request,
-                                              options);
+  return CallAuth<pb::AuthRoleDeleteResponse>(*caller_, "RoleDelete", Idempotency::kNotIdempotent,
+                                              request, options);
 }
 
 Outcome<pb::AuthRoleGrantPermissionResponse> Client::RoleGrantPermission(
@@ -122,7 +122,7 @@ Outcome<pb::AuthRoleGrantPermissionResponse> Client::RoleGrantPermission(
   request.set_name(role);
   request.mutable_perm()->CopyFrom(permission);
   return CallAuth<pb::AuthRoleGrantPermissionResponse>(*caller_, "RoleGrantPermission",
-                                                       Repeated::kChangesNothing, request, options);
+                                                       Idempotency::kIdempotent, request, options);
 }
 
 Outcome<pb::AuthRoleRevokePermissionResponse> Client::RoleRevokePermission(const std::string& role,
@@ -132,19 +132,19 @@ Outcome<pb::AuthRoleRevokePermissionResponse> Client::RoleRevokePermission(const
   request.set_role(role);
   request.set_key(keys.key);
   request.set_range_end(keys.end);
-  return CallAuth<pb::AuthRoleRevokePermissionResponse>(*caller_, "RoleRevokePermission",
-                                                        Repeated::kActsAgain, request, options);
+  return CallAuth<pb::AuthRoleRevokePermissionResponse>(
+      *caller_, "RoleRevokePermission", Idempotency::kNotIdempotent, request, options);
 }
 
 Outcome<pb::AuthRoleGetResponse> Client::RoleGet(const std::string& role, CallOptions options) {
   pb::AuthRoleGetRequest request;
   request.set_role(role);
-  return CallAuth<pb::AuthRoleGetResponse>(*caller_, "RoleGet", Repeated::kHasNoEffect, request,
+  return CallAuth<pb::AuthRoleGetResponse>(*caller_, "RoleGet", Idempotency::kReadOnly, request,
                                            options);
 }
 
 Outcome<pb::AuthRoleListResponse> Client::RoleList(CallOptions options) {
-  return CallAuth<pb::AuthRoleListResponse>(*caller_, "RoleList", Repeated::kHasNoEffect,
+  return CallAuth<pb::AuthRoleListResponse>(*caller_, "RoleList", Idempotency::kReadOnly,
                                             pb::AuthRoleListRequest(), options);
 }
 

@@ -110,7 +110,7 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     if (!error) {
       return std::nullopt;
     }
-    maybe_done = maybe_done || (method.idempotency != Repeated::kHasNoEffect && !error->certain);
+    maybe_done = maybe_done || (method.idempotency != Idempotency::kReadOnly && !error->certain);
     const MonitorLock lock(*monitor_);
     if (closed_ || (call.cancelled_ && call.cancelled_())) {
       return end(CheckInterrupted(call).value_or(*error));
@@ -123,15 +123,15 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
                call.leaderless_.empty()) {
       absl::StrAppend(&call.last_error_, "; check the endpoints and the TLS settings");
     }
-    const Next next = AfterError(method.idempotency, *error, maybe_done);
-    if (next == Next::kEnd ||
+    const RetryAction next = ChooseRetryAction(method.idempotency, *error, maybe_done);
+    if (next == RetryAction::kFail ||
         (!maybe_done && method.is_final != nullptr && method.is_final(*error))) {
       if (!error->certain) {
         endpoints_.MarkFailed(*address);
       }
       return end(*error);
     }
-    if (next == Next::kAgain) {
+    if (next == RetryAction::kRetry) {
       BackOff(call);
     } else {
       FailOver(call, *address, *error);
@@ -370,7 +370,7 @@ std::optional<Error> Caller::Try(Call& call, const Method& method, const std::st
   Duration& timeout = call.attempt_timeout_;
   // A request that must not be retried gets all the remaining time.
   const Duration granted =
-      method.idempotency == Repeated::kActsAgain ? left : std::min(timeout, left);
+      method.idempotency == Idempotency::kNotIdempotent ? left : std::min(timeout, left);
   CallParameters parameters =
       ParametersOf(call, now + granted, std::min(options_.connect_timeout, left / 2));
   std::optional<Error> error = Authenticate(call, address, parameters);

@@ -28,7 +28,7 @@ namespace lockstep::net {
 
 struct Method {
   std::string_view path;
-  Repeated idempotency;
+  Idempotency idempotency;
   // Selects additional errors that are not retried, unless an attempt may have been executed.
   bool (*is_final)(const Error&) = nullptr;
 };

@@ -100,7 +100,7 @@ template <class Response, class Request>
 Outcome<Response> Write(Caller& caller, SessionWriter& writer, std::string_view path,
                         Request request, const CallOptions& options) {
   Caller::Call call(caller, options, Caller::Route::kLeader);
-  return writer.Write<Response>(call, {path, Repeated::kIsNoticed}, std::move(request));
+  return writer.Write<Response>(call, {path, Idempotency::kDeduplicated}, std::move(request));
 }
 
 bool IsUnsupported(const Error& error) {
@@ -165,7 +165,7 @@ Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions 
   const v1::GetRequest request =
       EncodeRead({.keys = keys, .consistency = read.consistency, .max_age = read.max_age});
   const auto outcome = InvokeAtLeader<v1::GetResponse>(
-      *caller_, {"/lockstep.v1.Kv/Get", Repeated::kHasNoEffect}, request, options);
+      *caller_, {"/lockstep.v1.Kv/Get", Idempotency::kReadOnly}, request, options);
   if (outcome.done() && outcome.value().results_size() != request.keys_size()) {
     return NotDone{ErrorKind::kUnknown, "the response is malformed"};
   }
@@ -269,7 +269,7 @@ Outcome<MachineReply> Client::Query(const std::string& machine, const std::strin
   request.set_consistency(get.consistency());
   request.set_max_age_ms(get.max_age_ms());
   const auto outcome = InvokeAtLeader<v1::QueryResponse>(
-      *caller_, {"/lockstep.v1.Kv/Query", Repeated::kHasNoEffect}, request, options);
+      *caller_, {"/lockstep.v1.Kv/Query", Idempotency::kReadOnly}, request, options);
   return Mapped<MachineReply>(outcome, DecodeMachineReply<v1::QueryResponse>);
 }
 
@@ -277,7 +277,7 @@ Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options
   v1::AdvanceRevisionRequest request;
   request.set_revision(at_least.value);
   const auto outcome = InvokeForwardable<v1::AdvanceRevisionResponse>(
-      *caller_, {"/lockstep.v1.Kv/AdvanceRevision", Repeated::kChangesNothing, IsUnsupported},
+      *caller_, {"/lockstep.v1.Kv/AdvanceRevision", Idempotency::kIdempotent, IsUnsupported},
       request, options);
   return Mapped<Revision>(outcome, [](const v1::AdvanceRevisionResponse& response) {
     return Revision{response.header().revision()};
@@ -286,7 +286,7 @@ Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options
 
 Outcome<v1::SessionsResponse> Client::Sessions(CallOptions options) {
   return InvokeAtLeader<v1::SessionsResponse>(*caller_,
-                                              {"/lockstep.v1.Kv/Sessions", Repeated::kHasNoEffect},
+                                              {"/lockstep.v1.Kv/Sessions", Idempotency::kReadOnly},
                                               v1::SessionsRequest(), options);
 }
 
@@ -294,42 +294,43 @@ Outcome<bool> Client::CloseSession(SessionId session, CallOptions options) {
   v1::CloseSessionRequest request;
   request.set_session_id(session.value);
   const auto outcome = InvokeForwardable<v1::CloseSessionResponse>(
-      *caller_, {"/lockstep.v1.Kv/CloseSession", Repeated::kChangesNothing}, request, options);
+      *caller_, {"/lockstep.v1.Kv/CloseSession", Idempotency::kIdempotent}, request, options);
   return Mapped<bool>(outcome,
                       [](const v1::CloseSessionResponse& response) { return response.existed(); });
 }
 
 Outcome<v1::MembersResponse> Client::Members(CallOptions options) {
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/Members", Repeated::kHasNoEffect}, v1::MembersRequest(),
+      *caller_, {"/lockstep.v1.Cluster/Members", Idempotency::kReadOnly}, v1::MembersRequest(),
       options);
 }
 
 Outcome<v1::JoinClusterResponse> Client::JoinCluster(const v1::JoinClusterRequest& request,
                                                      CallOptions options) {
   return InvokeAtLeader<v1::JoinClusterResponse>(
-      *caller_, {"/lockstep.v1.Cluster/JoinCluster", Repeated::kChangesNothing}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/JoinCluster", Idempotency::kIdempotent}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::LeaveCluster(NodeId node, CallOptions options) {
   v1::LeaveClusterRequest request;
   request.set_node_id(node.value);
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/LeaveCluster", Repeated::kActsAgain}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/LeaveCluster", Idempotency::kNotIdempotent}, request,
+      options);
 }
 
 Outcome<v1::MembersResponse> Client::Promote(NodeId learner, CallOptions options) {
   v1::PromoteRequest request;
   request.set_node_id(learner.value);
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/Promote", Repeated::kActsAgain}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/Promote", Idempotency::kNotIdempotent}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Demote(NodeId voter, CallOptions options) {
   v1::DemoteRequest request;
   request.set_node_id(voter.value);
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/Demote", Repeated::kActsAgain}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/Demote", Idempotency::kNotIdempotent}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Replace(NodeId leaving, NodeId learner, CallOptions options) {
@@ -337,20 +338,21 @@ Outcome<v1::MembersResponse> Client::Replace(NodeId leaving, NodeId learner, Cal
   request.set_leaving_id(leaving.value);
   request.set_node_id(learner.value);
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/Replace", Repeated::kActsAgain}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/Replace", Idempotency::kNotIdempotent}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::UpdateMember(const v1::UpdateMemberRequest& request,
                                                   CallOptions options) {
   return InvokeAtLeader<v1::MembersResponse>(
-      *caller_, {"/lockstep.v1.Cluster/UpdateMember", Repeated::kActsAgain}, request, options);
+      *caller_, {"/lockstep.v1.Cluster/UpdateMember", Idempotency::kNotIdempotent}, request,
+      options);
 }
 
 Outcome<NodeId> Client::TransferLeadership(NodeId target, CallOptions options) {
   v1::TransferLeadershipRequest request;
   request.set_node_id(target.value);
   const auto outcome = InvokeAtLeader<v1::TransferLeadershipResponse>(
-      *caller_, {"/lockstep.v1.Cluster/TransferLeadership", Repeated::kActsAgain}, request,
+      *caller_, {"/lockstep.v1.Cluster/TransferLeadership", Idempotency::kNotIdempotent}, request,
       options);
   return Mapped<NodeId>(outcome, [](const v1::TransferLeadershipResponse& response) {
     return NodeId{response.node_id()};

@@ -16,7 +16,7 @@ namespace pb = etcdserverpb;
 
 constexpr Caller::Route kAnyMember = Caller::Route::kAnyMember;
 constexpr char kTxn[] = "/etcdserverpb.KV/Txn";
-constexpr Method kTimeToLive = {"/etcdserverpb.Lease/LeaseTimeToLive", Repeated::kHasNoEffect};
+constexpr Method kTimeToLive = {"/etcdserverpb.Lease/LeaseTimeToLive", Idempotency::kReadOnly};
 // The maximum number of renewals in flight on one stream.
 constexpr std::size_t kRenewalsMax = 1000;
 
@@ -68,7 +68,7 @@ Error ErrorOfStream(const CallStream& stream) {
 }  // namespace
 
 Outcome<pb::RangeResponse> Client::Range(const pb::RangeRequest& request, CallOptions options) {
-  return Invoke<pb::RangeResponse>(*caller_, {"/etcdserverpb.KV/Range", Repeated::kHasNoEffect},
+  return Invoke<pb::RangeResponse>(*caller_, {"/etcdserverpb.KV/Range", Idempotency::kReadOnly},
                                    request, options);
 }
 
@@ -89,7 +89,7 @@ Outcome<pb::TxnResponse> Client::Txn(const pb::TxnRequest& request, CallOptions 
                                      TxnOptions txn) {
   Caller::Call call(*caller_, options, kAnyMember);
   if (!CanWrite(request)) {
-    return caller_->Invoke<pb::TxnResponse>(call, {kTxn, Repeated::kHasNoEffect}, request);
+    return caller_->Invoke<pb::TxnResponse>(call, {kTxn, Idempotency::kReadOnly}, request);
   }
   const Outcome<v1::ExecuteResponse> executed = writer_->Execute(call, request.SerializeAsString());
   if (const std::optional<Error> error = executed.error()) {
@@ -97,7 +97,8 @@ Outcome<pb::TxnResponse> Client::Txn(const pb::TxnRequest& request, CallOptions 
       return *error;
     }
     return caller_->Invoke<pb::TxnResponse>(
-        call, {kTxn, txn.idempotent ? Repeated::kChangesNothing : Repeated::kActsAgain}, request);
+        call, {kTxn, txn.idempotent ? Idempotency::kIdempotent : Idempotency::kNotIdempotent},
+        request);
   }
   pb::TxnResponse response;
   if (!ParseResponse(executed.value().txn(), &response)) {
@@ -109,7 +110,7 @@ Outcome<pb::TxnResponse> Client::Txn(const pb::TxnRequest& request, CallOptions 
 Outcome<pb::CompactionResponse> Client::Compact(const pb::CompactionRequest& request,
                                                 CallOptions options) {
   auto outcome = Invoke<pb::CompactionResponse>(
-      *caller_, {"/etcdserverpb.KV/Compact", Repeated::kChangesNothing}, request, options);
+      *caller_, {"/etcdserverpb.KV/Compact", Idempotency::kIdempotent}, request, options);
   return RetryFailedWith(outcome, ErrorCause::kCompacted) ? pb::CompactionResponse() : outcome;
 }
 
@@ -123,7 +124,7 @@ Outcome<pb::LeaseGrantResponse> Client::LeaseGrant(pb::LeaseGrantRequest request
         static_cast<std::int64_t>(environment().RandomNumber() >> 2 | std::uint64_t{1} << 62));
   }
   auto outcome = caller_->Invoke<pb::LeaseGrantResponse>(
-      call, {"/etcdserverpb.Lease/LeaseGrant", Repeated::kChangesNothing}, request);
+      call, {"/etcdserverpb.Lease/LeaseGrant", Idempotency::kIdempotent}, request);
   std::optional<Error> error = outcome.error();
   if (!error) {
     return outcome;
@@ -151,7 +152,7 @@ Outcome<pb::LeaseRevokeResponse> Client::LeaseRevoke(std::int64_t lease, CallOpt
   pb::LeaseRevokeRequest request;
   request.set_id(lease);
   auto outcome = Invoke<pb::LeaseRevokeResponse>(
-      *caller_, {"/etcdserverpb.Lease/LeaseRevoke", Repeated::kChangesNothing}, request, options);
+      *caller_, {"/etcdserverpb.Lease/LeaseRevoke", Idempotency::kIdempotent}, request, options);
   return RetryFailedWith(outcome, ErrorCause::kLeaseNotFound) ? pb::LeaseRevokeResponse() : outcome;
 }
 
@@ -162,13 +163,13 @@ Outcome<pb::LeaseTimeToLiveResponse> Client::LeaseTimeToLive(
 
 Outcome<pb::LeaseLeasesResponse> Client::LeaseLeases(CallOptions options) {
   return Invoke<pb::LeaseLeasesResponse>(
-      *caller_, {"/etcdserverpb.Lease/LeaseLeases", Repeated::kHasNoEffect},
+      *caller_, {"/etcdserverpb.Lease/LeaseLeases", Idempotency::kReadOnly},
       pb::LeaseLeasesRequest(), options);
 }
 
 Outcome<std::vector<std::int64_t>> Client::LeaseKeepAlive(const std::vector<std::int64_t>& leases,
                                                           CallOptions options) {
-  constexpr Method kMethod = {"/etcdserverpb.Lease/LeaseKeepAlive", Repeated::kHasNoEffect};
+  constexpr Method kMethod = {"/etcdserverpb.Lease/LeaseKeepAlive", Idempotency::kReadOnly};
   std::vector<std::int64_t> ttls;
   if (leases.empty()) {
     return ttls;
@@ -207,7 +208,7 @@ Outcome<std::vector<std::int64_t>> Client::LeaseKeepAlive(const std::vector<std:
 Outcome<std::uint64_t> Client::Snapshot(const std::function<bool(std::string_view)>& take,
                                         CallOptions options) {
   constexpr Method kMethod = {
-      "/etcdserverpb.Maintenance/Snapshot", Repeated::kHasNoEffect, [](const Error& error) {
+      "/etcdserverpb.Maintenance/Snapshot", Idempotency::kReadOnly, [](const Error& error) {
         if (error.kind == ErrorKind::kNotReady && error.cause == ErrorCause::kUnauthenticated) {
           return false;  // a new login helps
         }

@@ -3,28 +3,29 @@
 namespace lockstep::net {
 namespace {
 
-Next RetryActionForWrite(const Error& error, bool maybe_done) {
+RetryAction RetryActionForWrite(const Error& error, bool maybe_done) {
   switch (error.kind) {
     case ErrorKind::kAcknowledged:
-      return Next::kEnd;
+      return RetryAction::kFail;
     case ErrorKind::kUnknownSession:
       // Without the session, the cluster no longer knows whether an earlier attempt was executed.
-      return maybe_done ? Next::kEnd : Next::kAgain;
+      return maybe_done ? RetryAction::kFail : RetryAction::kRetry;
     default:
-      return Next::kElsewhere;
+      return RetryAction::kRetryElsewhere;
   }
 }
 
 }  // namespace
 
-Next AfterError(Repeated idempotency, const Error& error, bool maybe_done) {
+RetryAction ChooseRetryAction(Idempotency idempotency, const Error& error, bool maybe_done) {
   if (error.kind == ErrorKind::kInvalid || error.kind == ErrorKind::kNoSpace) {
-    return Next::kEnd;
+    return RetryAction::kFail;
   }
-  if (idempotency == Repeated::kIsNoticed) {
+  if (idempotency == Idempotency::kDeduplicated) {
     return RetryActionForWrite(error, maybe_done);
   }
-  return idempotency == Repeated::kActsAgain && maybe_done ? Next::kEnd : Next::kElsewhere;
+  return idempotency == Idempotency::kNotIdempotent && maybe_done ? RetryAction::kFail
+                                                                  : RetryAction::kRetryElsewhere;
 }
 
 }  // namespace lockstep::net

@@ -98,14 +98,14 @@ Outcome<v1::ExecuteResponse> SessionWriter::Execute(Caller::Call& call, std::str
   if (!has_execute) {
     // Probe before opening a session: etcd has no sessions, and followers of 0.2 do not forward OpenSession.
     auto probe = caller_.Invoke<v1::ExecuteResponse>(
-        call, {kExecute, Repeated::kHasNoEffect, IsUnimplemented}, request);
+        call, {kExecute, Idempotency::kReadOnly, IsUnimplemented}, request);
     if (!probe.done()) {
       return probe;
     }
   }
   request.set_txn(std::move(txn));
-  auto outcome = Write<v1::ExecuteResponse>(call, {kExecute, Repeated::kIsNoticed, IsUnimplemented},
-                                            std::move(request));
+  auto outcome = Write<v1::ExecuteResponse>(
+      call, {kExecute, Idempotency::kDeduplicated, IsUnimplemented}, std::move(request));
   const MonitorLock lock(caller_.monitor());
   has_execute_ = !outcome.Is(ErrorCause::kUnimplemented);
   return outcome;
@@ -152,7 +152,7 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
   request.set_owner(caller_.options().name);
   // A session whose response was lost just expires.
   const auto opened = caller_.Invoke<v1::OpenSessionResponse>(
-      call, {"/lockstep.v1.Kv/OpenSession", Repeated::kHasNoEffect}, request,
+      call, {"/lockstep.v1.Kv/OpenSession", Idempotency::kReadOnly}, request,
       [&](const std::optional<Error>&) -> std::optional<Error> {
         request.set_forward(call.forwards());
         return std::nullopt;

@@ -13,7 +13,7 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-constexpr Method kWatch = {"/etcdserverpb.Watch/Watch", Repeated::kHasNoEffect};
+constexpr Method kWatch = {"/etcdserverpb.Watch/Watch", Idempotency::kReadOnly};
 constexpr Duration kPause = Milliseconds(100);
 // How long a connected member may be silent before it has created the watch.
 constexpr Duration kCreateTimeout = Seconds(5);

@@ -13,8 +13,8 @@ namespace lockstep::sim {
 class FaultFreePeriod {
  public:
   // Mark the start and the end of a lasting disturbance: a fault or an operator's request. Calls nest.
-  void Begins() { ++active_; }
-  void Ends(SimTime now) {
+  void BeginDisturbance() { ++active_; }
+  void EndDisturbance(SimTime now) {
     --active_;
     Disturbed(now);
   }

@@ -26,7 +26,7 @@ struct Evidence {
     kStored,     // the last writes that `node` began or completed
     kStarted,    // the last start of `node`, and its last crash
     kSent,       // the last message that `node` sent
-    kAnswered,   // the last response of `node`, and its request
+    kResponded,  // the last response of `node`, and its request
     kOperation,  // the operation at position `operation` of the history
     kCall,       // the call with the number `operation` (TraceRecorder::NextCall), and its end
     kNote,       // the note with the number `operation`

@@ -102,7 +102,7 @@ template <Evidence::Kind kEvidence = Evidence::Kind::kSent, class... Words>
 [[noreturn]] void Fail(Property property, const SimNode& node, const Words&... words) {
   Fail(property, {{.kind = kEvidence, .node = node.id()}}, node.id(), words...);
 }
-inline constexpr Evidence::Kind kAtResponse = Evidence::Kind::kAnswered;
+inline constexpr Evidence::Kind kAtResponse = Evidence::Kind::kResponded;
 inline constexpr Evidence::Kind kAtStart = Evidence::Kind::kStarted;
 inline constexpr Evidence::Kind kAtWrite = Evidence::Kind::kStored;
 

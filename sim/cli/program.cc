@@ -75,8 +75,8 @@ void RequirePlan(const std::string& command, const PlanSource& source) {
 }
 
 int Main(int argc, char** argv, const Application* application) {
-  const std::string program = ShellWord(argv[0]);
-  storage::TakeStandardDescriptors();
+  const std::string program = ShellQuoted(argv[0]);
+  storage::ReserveStandardDescriptors();
   google::protobuf::SetLogHandler(nullptr);  // corrupt messages are part of the simulation
   CLI::App app(
       application == nullptr

@@ -151,8 +151,9 @@ int Run(const RunCommand& command, const std::string& program) {
     std::fputs(WritePlan(plan).c_str(), stdout);
     return kExitClean;
   }
-  const std::string what = command.plan.file.has_value() ? "--plan " + ShellWord(*command.plan.file)
-                                                         : "--" + NameOf(*plan.origin);
+  const std::string what = command.plan.file.has_value()
+                               ? "--plan " + ShellQuoted(*command.plan.file)
+                               : "--" + NameOf(*plan.origin);
   const Provenance provenance = ProvenanceOf(plan, program + " run " + what);
   absl::PrintF("%s\nversion     %s\n", provenance.command, provenance.version);
   if (command.plan.file.has_value() && plan.origin.has_value()) {

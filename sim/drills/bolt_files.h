@@ -69,7 +69,7 @@ inline std::string BytesOf(const Buckets& buckets) {
 }
 
 inline absl::StatusOr<Reader> ReaderOf(std::string_view bytes) {
-  return Reader::Take(std::make_unique<MemoryFile>(bytes), "database");
+  return Reader::FromFile(std::make_unique<MemoryFile>(bytes), "database");
 }
 
 // Parses a bbolt database.

@@ -96,13 +96,13 @@ void DeployedNode::Exit(server::StartFailure why) {
   last_exit_ = std::move(why);
   machine_.is_exiting = true;
   Scheduler& scheduler = deployment_.scheduler_;
-  scheduler.Call(scheduler.now(), [this, &scheduler, exited = machine_.life()] {
-    if (machine_.life() != exited) {
+  scheduler.Call(scheduler.now(), [this, &scheduler, exited = machine_.restart_count()] {
+    if (machine_.restart_count() != exited) {
       return;
     }
     Kill();
-    scheduler.Call(scheduler.now() + kRestartDelay, [this, killed = machine_.life()] {
-      if (machine_.life() == killed) {
+    scheduler.Call(scheduler.now() + kRestartDelay, [this, killed = machine_.restart_count()] {
+      if (machine_.restart_count() == killed) {
         Launch();
       }
     });
@@ -198,12 +198,12 @@ std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& p
   }
   return Link{
       .to = to,
-      .process = to->machine_.life(),
+      .process = to->machine_.restart_count(),
       .is_member = peer.incarnation == Incarnation() || peer.incarnation == other.incarnation};
 }
 
 void DeployedNode::Announce(DeployedNode& to, bool is_present) {
-  to.directory().SetPresent({config().raft.id, addresses().peer.ToString()}, is_present);
+  to.directory().SetInbound({config().raft.id, addresses().peer.ToString()}, is_present);
 }
 
 void DeployedNode::Send(raft::Message message) {
@@ -275,7 +275,7 @@ server::Settings Deployment::ChartFlags(std::size_t number, std::size_t replicas
 
 server::Settings Deployment::EtcdFlags(std::size_t number, std::size_t members, std::size_t site) {
   server::Settings flags = CommonFlags(number, site);
-  server::StartedAsEtcd& etcd = flags.etcd.emplace();
+  server::EtcdModeSettings& etcd = flags.etcd.emplace();
   etcd.name = absl::StrCat("m", number);
   etcd.client_urls = {"http://" + flags.advertise_client->ToString()};
   for (std::size_t each = 0; each < members; ++each) {

@@ -66,10 +66,10 @@ class DeployedNode final : private Machine::Owner {
  private:
   struct Link {
     DeployedNode* to = nullptr;
-    std::uint64_t process = 0;  // its machine's life() when the link was opened
+    std::uint64_t process = 0;  // its machine's restart_count() when the link was opened
     bool is_member = false;     // `to` has the expected incarnation
 
-    bool is_open() const { return to->machine_.life() == process; }
+    bool is_open() const { return to->machine_.restart_count() == process; }
   };
 
   void Launch();

@@ -65,7 +65,7 @@ class RecoveryDrill : public DrillMachine {
       const auto record = server::ReadJoinRecord(files(), "/").value_or(std::nullopt);
       return record && record->files_made;
     };
-    if (server::RecordDecides(files(), "/").value_or(false) && !has_new_files()) {
+    if (server::JoinRecordOverridesId(files(), "/").value_or(false) && !has_new_files()) {
       return false;
     }
     MoveDatabases();
@@ -290,7 +290,7 @@ class RecoveryDrill : public DrillMachine {
            ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin.value);
     }
     const Index begin = replica.machine().applied_index();
-    node.GoOn([&] { return replica.node().commit_index() > begin; });
+    node.RunUntil([&] { return replica.node().commit_index() > begin; });
     CheckOldClients(&node);
     CheckOldHistory(&node);
     CheckNewHistory(&node);
@@ -328,7 +328,7 @@ class RecoveryDrill : public DrillMachine {
   void CheckNewHistory(StandaloneNode* node) const {
     const kv::Machine& machine = node->replica().machine();
     const auto put = [&](const char* value) {
-      node->Ask(kv::Transact{.transaction = kv::PutTransaction("k", value)});
+      node->Execute(kv::Transact{.transaction = kv::PutTransaction("k", value)});
       return machine.revision();
     };
     const Revision first = put("first");
@@ -346,7 +346,7 @@ class RecoveryDrill : public DrillMachine {
       Fail("the new cluster wrote key k at revisions ", first.value, " and ", second.value,
            ", but a watch or a read from revision ", first.value, " does not return those writes");
     }
-    if (!std::holds_alternative<kv::Compacted>(node->Ask(kv::Compact{second})) ||
+    if (!std::holds_alternative<kv::Compacted>(node->Execute(kv::Compact{second})) ||
         !read_first().empty()) {
       Fail("a compaction at revision ", second.value, " must make revision ", first.value,
            " unreadable, but failed or had no effect");
@@ -405,7 +405,7 @@ class RecoveryDrill : public DrillMachine {
 
   // Acts as clients that have seen everything the old cluster committed, on any node.
   void CheckOldClients(StandaloneNode* node) {
-    const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
+    const kv::CommandResult opened = node->Execute(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
       Fail("opening a session ",
@@ -414,7 +414,7 @@ class RecoveryDrill : public DrillMachine {
            ", the highest that the old cluster can have used");
     }
     const std::vector<kv::Command> in_flight = CommandsInFlight();
-    const std::vector<kv::CommandResult> responses = node->Ask(in_flight);
+    const std::vector<kv::CommandResult> responses = node->Execute(in_flight);
     for (std::size_t i = 0; i < responses.size(); ++i) {
       if (responses[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
         Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session.value,
@@ -423,7 +423,7 @@ class RecoveryDrill : public DrillMachine {
     }
     CheckKeys(node->replica().machine());
 
-    const kv::CommandResult done = node->Ask(kv::Transact{
+    const kv::CommandResult done = node->Execute(kv::Transact{
         .session = session->session, .sequence = 1, .transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision <= judge_.reference().revision()) {

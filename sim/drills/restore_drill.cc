@@ -127,7 +127,7 @@ class RestoreDrill : public DrillMachine {
     }
     options_.data_dir = directory;
     options_.identity = {flags_.cluster_id(), flags_.node_id};
-    options_.members = flags_.beginning();
+    options_.members = flags_.initial_membership();
     options_.checks_hash = random().Chance(2, 3);
     options_.mark_compacted = random().Chance(1, 3);
     if (options_.mark_compacted) {
@@ -401,7 +401,7 @@ class RestoreDrill : public DrillMachine {
         model_.store().ChangesBetween(compacted, DataRevision());
     const auto is_same = [](const kv::KeyRow& row, const ModelStore::Change& change) {
       return row.id.revision == change.id.revision && row.key_value.key == change.key &&
-             (change.made ? row.key_value == *change.made : row.key_value.version == 0);
+             (change.key_value ? row.key_value == *change.key_value : row.key_value.version == 0);
     };
     if (!std::equal(rows.begin(), rows.end(), changes.begin(), changes.end(), is_same)) {
       Fail("the restored history has ", rows.size(), " changes after revision ", compacted.value,
@@ -452,9 +452,9 @@ class RestoreDrill : public DrillMachine {
   void Serve(Started started) {
     StandaloneNode node = RunAsLeader(std::move(started), settings_);
     const Index begin = node.replica().machine().applied_index();
-    node.GoOn([&] { return node.replica().machine().applied_index() > begin; });
+    node.RunUntil([&] { return node.replica().machine().applied_index() > begin; });
     const kv::CommandResult done =
-        node.Ask(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
+        node.Execute(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision != ExpectedRevision().Next()) {
       Fail("the first write after the restore ",

@@ -118,8 +118,9 @@ class SalvageDrill : public DrillMachine {
       constexpr std::uint64_t kSteps = 90;
       Interrupt(kSteps);
       absl::Status status = RunCommand(command);
-      const bool is_complete = !FindCopy().empty() &&
-                               !disk().Exists((options_.data_dir / server::kRecoveryName).string());
+      const bool is_complete =
+          !FindCopy().empty() &&
+          !disk().Exists((options_.data_dir / server::kRecoveryMarkerName).string());
       if (is_complete || !was_interrupted()) {
         return is_complete ? absl::OkStatus() : status;
       }

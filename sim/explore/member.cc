@@ -233,7 +233,7 @@ void Member::Take(Facts& facts) {
     writes_.push_back(*std::move(effects.write));
   }
   for (const raft::Message& message : effects.messages) {
-    CheckPromise(message, disk_, checkpoint_.position.index);
+    CheckDurableBeforeSend(message, disk_, checkpoint_.position.index);
   }
   facts.messages = std::move(effects.messages);
   facts.events = std::move(effects.events);

@@ -365,7 +365,7 @@ std::vector<FaultRow> DiskFaults() {
        .begin =
            [](ActiveFault& active) {
              if (MayRestartEmpty(active.targets, active.id)) {
-               active.Crash(&SimNode::WipeAndForget);
+               active.Crash(&SimNode::WipeAndStartFresh);
              }
            }},
       {.kind = FaultKind::kLoseVolume,
@@ -376,7 +376,7 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .corrupts_files = true,
-       .in_company = true,
+       .only_in_scenarios = true,
        .begin =
            [](ActiveFault& active) {
              if (MayAutoJoin(active.targets, active.node())) {

@@ -72,7 +72,7 @@ bool MayLoseFiles(const Plan& plan) {
 
 bool MayStopMember(const Plan& plan) {
   return MayLoseFiles(plan) || std::ranges::any_of(plan.faults, [](const Fault& fault) {
-           return RowOf(fault.kind).in_company && fault.kind != FaultKind::kTransfer &&
+           return RowOf(fault.kind).only_in_scenarios && fault.kind != FaultKind::kTransfer &&
                   fault.kind != FaultKind::kPrefer;
          });
 }

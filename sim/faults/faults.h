@@ -51,7 +51,7 @@ struct FaultRow {
   // ---- Plan generation
 
   // The fault is generated only together with others (sim/plan/generate), never on its own schedule.
-  bool in_company = false;
+  bool only_in_scenarios = false;
   // The fault runs a test on a private machine (sim/drills), and costs as much as many node starts.
   bool is_drill = false;
 

@@ -42,11 +42,11 @@ NodeId LeaderOf(const Nodes& nodes) {
   return leader;
 }
 
-Nemesis::Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& story,
+Nemesis::Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& recorder,
                  FaultFreePeriod& fault_free)
     : targets_(targets),
       trace_(trace),
-      story_(story),
+      recorder_(recorder),
       fault_free_(fault_free),
       downtime_(static_cast<std::size_t>(targets.plan.settings.nodes),
                 Microseconds(targets.plan.settings.election_timeout_us)) {}
@@ -85,18 +85,18 @@ std::size_t Nemesis::Begin(const Fault& fault) {
       return number;
     }
   }
-  if (story_.on()) {
+  if (recorder_.on()) {
     const bool drawn = row.node && fault.node == kCurrentLeader;
-    story_.Tell(EventOf(story::Kind::kFault, active,
-                        Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
+    recorder_.Record(EventOf(story::Kind::kFault, active,
+                             Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
   }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | active.id.value);
-  fault_free_.Begins();
+  fault_free_.BeginDisturbance();
   row.begin(active);
   if (row.lasts) {
     targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
   } else {
-    fault_free_.Ends(active.now());
+    fault_free_.EndDisturbance(active.now());
   }
   return number;
 }
@@ -109,12 +109,12 @@ void Nemesis::End(std::size_t number) {
   active.ended = true;
   const FaultRow& row = RowOf(active.fault.kind);
   if (row.lasts) {
-    fault_free_.Ends(active.now());
+    fault_free_.EndDisturbance(active.now());
   }
   if (row.end != nullptr) {
     row.end(active);
-    if (story_.on()) {
-      story_.Tell(EventOf(story::Kind::kFaultEnd, active, "ends: " + Describe(active.fault)));
+    if (recorder_.on()) {
+      recorder_.Record(EventOf(story::Kind::kFaultEnd, active, "ends: " + Describe(active.fault)));
     }
   }
 }
@@ -134,7 +134,7 @@ void Nemesis::Handle(const Event& event) {
 void Nemesis::Heal() {
   healed_ = true;
   targets_.operators.Heal();
-  story_.Healed();
+  recorder_.Healed();
   for (std::size_t i = 0; i < faults_.size(); ++i) {
     if (!IsLasting(faults_[i])) {
       End(i);
@@ -216,15 +216,15 @@ void Nemesis::ApplyPendingCrashes() {
     } else if (NeedsUpgrade(*node)) {
       Upgrade(*node);
     }
-    if (node->life() != 0 && upgrades_.erase(node->id()) != 0) {
-      fault_free_.Ends(targets_.scheduler.now());
+    if (node->restart_count() != 0 && upgrades_.erase(node->id()) != 0) {
+      fault_free_.EndDisturbance(targets_.scheduler.now());
     }
   }
 }
 
 bool Nemesis::NeedsUpgrade(const SimNode& node) const {
   return targets_.plan.settings.upgrade != 0 && node.running() &&
-         (node.IsOfFirstRelease() || node.IsOfRelease02()) &&
+         (node.RunsFirstRelease() || node.RunsRelease02()) &&
          std::any_of(targets_.nodes.begin(), targets_.nodes.end(), [&node](const auto& each) {
            return each->running() && each->replica().node().IsOutdated(node.id());
          });
@@ -236,7 +236,7 @@ void Nemesis::Upgrade(SimNode& node) {
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
   const auto [due, is_new] = upgrades_.emplace(node.id(), later);
   if (is_new) {
-    fault_free_.Begins();
+    fault_free_.BeginDisturbance();
   }
   if (healed_ || targets_.scheduler.now() >= due->second) {
     Crash(node, {});
@@ -246,7 +246,7 @@ void Nemesis::Upgrade(SimNode& node) {
 void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
   // A supervisor backs off before it restarts a process that has exited.
   const Duration pause = Microseconds(targets_.plan.settings.election_timeout_us / 10 + 1);
-  const Duration down = node.stops_by_itself() ? std::max(downtime, pause) : downtime;
+  const Duration down = node.exits_voluntarily() ? std::max(downtime, pause) : downtime;
   (node.*how)();
   targets_.probes.Count(down < Microseconds(targets_.plan.settings.election_timeout_us)
                             ? Probe::kRestartWithinElectionTimeout
@@ -256,12 +256,13 @@ void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
     targets_.probes.Count(Probe::kWholeClusterDown);
   }
   targets_.scheduler.After(healed_ ? pause : down, EventKind::kRestart,
-                           static_cast<std::uint16_t>(node.id().value), node.life());
+                           static_cast<std::uint16_t>(node.id().value), node.restart_count());
   if (node.successor() != NodeId()) {
     SimNode& successor = *targets_.nodes[node.successor().value - 1];
-    successor.Succeed(node);
+    successor.InheritMachine(node);
     targets_.scheduler.After({}, EventKind::kRestart,
-                             static_cast<std::uint16_t>(successor.id().value), successor.life());
+                             static_cast<std::uint16_t>(successor.id().value),
+                             successor.restart_count());
   }
 }
 
@@ -273,7 +274,7 @@ void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*h
 
 void Nemesis::Restart(const Event& event) {
   SimNode& target = *targets_.nodes[std::size_t{event.target} - 1];
-  if (target.may_start() && target.life() == event.life && !IsKeptDown(target.id())) {
+  if (target.may_start() && target.restart_count() == event.life && !IsKeptDown(target.id())) {
     target.Start();
   }
 }

@@ -77,7 +77,7 @@ struct ActiveFault {
   std::vector<std::pair<NodeId, NodeId>> cuts{};  // links that this fault has cut
   struct DiskCopy {
     std::unique_ptr<Disk> disk;
-    std::uint32_t life = 0;
+    std::uint32_t restart_count = 0;
     raft::HardState hard_state;
     Index last_index;
   };
@@ -87,7 +87,7 @@ struct ActiveFault {
 class Nemesis {
  public:
   // REQUIRES: all referenced objects outlive this.
-  Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& story,
+  Nemesis(const Targets& targets, Trace& trace, story::TraceRecorder& recorder,
           FaultFreePeriod& fault_free);
 
   // Begins `fault` now, regardless of Fault::at. Returns the number to pass to End().
@@ -132,7 +132,7 @@ class Nemesis {
 
   const Targets targets_;
   Trace& trace_;
-  story::TraceRecorder& story_;
+  story::TraceRecorder& recorder_;
   FaultFreePeriod& fault_free_;
 
   std::vector<Duration> downtime_;

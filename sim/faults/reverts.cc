@@ -20,8 +20,8 @@ raft::HardState HardStateOf(const raft::Node& raft) {
 
 bool IsIdleFollower(const SimNode& node) {
   return node.running() && !node.paused() && !node.has_foreign_identity() &&
-         !node.has_altered_data() && !node.driver().stores_log() && !node.driver().effects_wait() &&
-         node.replica().node().role() == Role::kFollower;
+         !node.has_altered_data() && !node.driver().stores_log() &&
+         !node.driver().has_pending_effects() && node.replica().node().role() == Role::kFollower;
 }
 
 // Whether reverting now loses no vote, and no entry that another member could lack.
@@ -41,8 +41,9 @@ void RevertWhenHarmless(ActiveFault& active) {
   if (IsIdleFollower(node)) {
     const raft::Node& raft = node.replica().node();
     if (active.copy.disk == nullptr && raft.commit_index() == raft.log().last_index()) {
-      active.copy = {node.disk().Clone(), node.life(), HardStateOf(raft), raft.log().last_index()};
-    } else if (active.copy.disk != nullptr && node.life() == active.copy.life &&
+      active.copy = {node.disk().Clone(), node.restart_count(), HardStateOf(raft),
+                     raft.log().last_index()};
+    } else if (active.copy.disk != nullptr && node.restart_count() == active.copy.restart_count &&
                IsSafeToRevert(active)) {
       active.Crash();
       node.disk().RevertTo(*active.copy.disk);

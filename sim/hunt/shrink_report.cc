@@ -61,7 +61,7 @@ std::string ToJson(const ShrinkResult& result) {
 }
 
 std::string ToRepeat(const std::string& path, const Failure& failure, const std::string& program) {
-  return program + " run --plan " + ShellWord(path) +
+  return program + " run --plan " + ShellQuoted(path) +
          (failure.property == kDeterminism ? " --double-check" : " --trace");
 }
 

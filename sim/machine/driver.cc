@@ -25,7 +25,7 @@ std::optional<kv::Summary> NewSummary(const StateWrite& write) {
     return std::nullopt;
   }
   std::string error;
-  const std::optional<kv::Image> image = storage::UnpackPart(received->part, &error);
+  const std::optional<kv::Image> image = storage::UnpackChunk(received->part, &error);
   return image.has_value() ? std::optional(image->summary) : std::nullopt;
 }
 
@@ -140,65 +140,65 @@ void SimDriver::Feed(ReplicaInput& input) {
   ReplicaLoop::Feed(input);
   const auto* const message = std::get_if<raft::Message>(&input);
   if (message != nullptr) {
-    listeners_.Tell(NodeListener::kMessageHandled, &NodeListener::MessageHandled, *message);
+    listeners_.Notify(NodeListener::kMessageHandled, &NodeListener::MessageHandled, *message);
   } else if (const auto* request = std::get_if<Request>(&input)) {
-    listeners_.Tell(NodeListener::kRequestHandled, &NodeListener::RequestHandled, request->id);
+    listeners_.Notify(NodeListener::kRequestHandled, &NodeListener::RequestHandled, request->id);
   } else if (const auto* refused = std::get_if<RefusedConnection>(&input)) {
-    listeners_.Tell(&NodeListener::ConnectionRefused, refused->peer);
+    listeners_.Notify(&NodeListener::ConnectionRefused, refused->peer);
   } else if (const auto* space = std::get_if<DiskSpace>(&input); space && !was_applying) {
-    listeners_.Tell(&NodeListener::DiskSpaceHandled, *space);
+    listeners_.Notify(&NodeListener::DiskSpaceHandled, *space);
   }
-  effects_wait_ = true;
+  has_pending_effects_ = true;
   const bool is_tick = std::holds_alternative<Tick>(input);
   if (is_tick || !is_batch_ || !MayBatchMore()) {
     Flush();
   }
   if (message != nullptr) {
-    listeners_.Tell(NodeListener::kMessageDone, &NodeListener::MessageDone, *message);
+    listeners_.Notify(NodeListener::kMessageDone, &NodeListener::MessageDone, *message);
   } else if (is_tick) {
-    listeners_.Tell(NodeListener::kDidWhatWasDue, &NodeListener::DidWhatWasDue);
+    listeners_.Notify(NodeListener::kTimerHandled, &NodeListener::TimerHandled);
   }
 }
 
 void SimDriver::BeforeFeeding(const ReplicaInput& input) {
   if (const auto* message = std::get_if<raft::Message>(&input)) {
-    listeners_.Tell(NodeListener::kMessageArrives, &NodeListener::MessageArrives, *message);
+    listeners_.Notify(NodeListener::kMessageArrives, &NodeListener::MessageArrives, *message);
   } else if (const auto* persisted = std::get_if<Persisted>(&input)) {
     --log_reports_in_flight_;
-    listeners_.Tell(&NodeListener::LogReported, persisted->id);
+    listeners_.Notify(&NodeListener::LogReported, persisted->id);
   } else if (const auto* request = std::get_if<Request>(&input)) {
-    listeners_.Tell(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
+    listeners_.Notify(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
   } else if (const auto* canceled = std::get_if<CanceledRequest>(&input)) {
-    listeners_.Tell(&NodeListener::RequestCanceled, canceled->id);
+    listeners_.Notify(&NodeListener::RequestCanceled, canceled->id);
   } else if (const auto* responses = std::get_if<TakenResponses>(&input)) {
     for (const RequestId id : responses->ids) {
-      listeners_.Tell(&NodeListener::ResponseTaken, id);
+      listeners_.Notify(&NodeListener::ResponseTaken, id);
     }
   } else if (const auto* watch = std::get_if<WatchInput>(&input)) {
-    listeners_.Tell(&NodeListener::WatchArrives, watch->stream, watch->request);
+    listeners_.Notify(&NodeListener::WatchArrives, watch->stream, watch->request);
   } else if (const auto* taken = std::get_if<ConsumedResponses>(&input)) {
-    listeners_.Tell(&NodeListener::WatchTaken, taken->stream, taken->bytes);
+    listeners_.Notify(&NodeListener::WatchTaken, taken->stream, taken->bytes);
   } else if (const auto* ended = std::get_if<EndedWatch>(&input)) {
-    listeners_.Tell(&NodeListener::WatchStreamCloses, ended->stream);
+    listeners_.Notify(&NodeListener::WatchStreamCloses, ended->stream);
   } else if (const auto* space = std::get_if<DiskSpace>(&input)) {
-    listeners_.Tell(&NodeListener::DiskSpaceArrives, *space);
+    listeners_.Notify(&NodeListener::DiskSpaceArrives, *space);
   } else if (std::holds_alternative<ValuesLoaded>(input)) {
     --loads_in_flight_;
   } else if (std::holds_alternative<storage::StateResult>(input)) {
     state_queue_.pop_front();
     BeginStateJob();
   }
-  if (!effects_wait_) {
+  if (!has_pending_effects_) {
     role_before_ = replica().node().role();
     commit_before_ = replica().node().commit_index();
   }
   // The replica cannot detect a step back if the clock has caught up before the next input.
   if (std::exchange(clock_stepped_back_, false) && LocalTime() >= last_input_at_) {
     machine_.clock.StepBackUnnoticed();
-    listeners_.Tell(&NodeListener::ClockChanged);
+    listeners_.Notify(&NodeListener::ClockChanged);
   }
   last_input_at_ = LocalTime();
-  listeners_.Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, last_input_at_);
+  listeners_.Notify(NodeListener::kBeforeInput, &NodeListener::BeforeInput, last_input_at_);
 }
 
 // Checkers compare effects with the node's state at the time when they are taken. So the effects of a leader or a
@@ -215,14 +215,14 @@ bool SimDriver::HoldsLease() const {
 }
 
 void SimDriver::CarryOut(Effects& effects) {
-  effects_wait_ = false;
+  has_pending_effects_ = false;
   if (machine_.must_stop()) {
     return;
   }
   if (effects.diverged.has_value()) {
     return machine_.owner.OnEffects(effects);
   }
-  listeners_.Tell(NodeListener::kEffectsTaken, &NodeListener::EffectsTaken, effects);
+  listeners_.Notify(NodeListener::kEffectsTaken, &NodeListener::EffectsTaken, effects);
   TraceState();
   if (const Duration work = machine_.latency.CpuTime(effects.work.units);
       work > Duration() && !std::exchange(is_working_, true)) {
@@ -233,7 +233,7 @@ void SimDriver::CarryOut(Effects& effects) {
   }
   ReplicaLoop::CarryOut(effects);
   machine_.owner.OnEffects(effects);
-  listeners_.Tell(NodeListener::kRested, &NodeListener::Rested);
+  listeners_.Notify(NodeListener::kStepDone, &NodeListener::StepDone);
 }
 
 void SimDriver::TraceState() {
@@ -264,7 +264,7 @@ void SimDriver::Send(std::vector<raft::Message> messages) {
 
 void SimDriver::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
   for (const Reply& reply : replies) {
-    listeners_.Tell(NodeListener::kAnswers, &NodeListener::Answers, reply);
+    listeners_.Notify(NodeListener::kResponds, &NodeListener::Responds, reply);
     machine_.world.trace.Add(reply.id.value << 8 | reply.result.index());
   }
   ReplicaLoop::RespondAll(std::move(replies), std::move(events));
@@ -280,7 +280,7 @@ void SimDriver::SaveLog(raft::Write write) {
 void SimDriver::BeginLogGroup() {
   if (log_group_.empty() && !log_queue_.empty()) {
     log_group_.swap(log_queue_);
-    listeners_.Tell(&NodeListener::LogWaits, log_group_);
+    listeners_.Notify(&NodeListener::LogWriteQueued, log_group_);
     log_syncs().Begin(LocalTime());
     machine_.process().Post(machine_.latency.DrawLogWrite(), [this] { WriteLogGroup(); });
   }
@@ -292,9 +292,9 @@ void SimDriver::WriteLogGroup() {
     return;
   }
   const WriteId last = log_group_.back().id;
-  listeners_.Tell(&NodeListener::StoresLog, log_group_);
+  listeners_.Notify(&NodeListener::StoresLog, log_group_);
   if (Succeeded(files_.Save(log_group_), "saving to log.db")) {
-    listeners_.Tell(&NodeListener::LogStored, last);
+    listeners_.Notify(&NodeListener::LogStored, last);
   }
   machine_.world.trace.Add(last.value);
   machine_.is_exiting |= machine_.crash_point == CrashPoint::kAfterStoring;
@@ -324,7 +324,7 @@ void SimDriver::BeginStateJob() {
   std::optional<kv::Summary> summary;
   if (const auto* write = std::get_if<StateWrite>(&state_queue_.front())) {
     summary = NewSummary(*write);
-    listeners_.Tell(&NodeListener::StateWriteQueued, NodeListener::StateWork{*write, summary});
+    listeners_.Notify(&NodeListener::StateWriteQueued, NodeListener::StateWork{*write, summary});
   }
   machine_.process().Post(machine_.latency.DrawStateWrite(),
                           [this, summary] { DoStateJob(summary); });
@@ -337,7 +337,7 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
   storage::StateJob& job = state_queue_.front();
   const auto* const write = std::get_if<StateWrite>(&job);
   if (write != nullptr) {
-    listeners_.Tell(&NodeListener::StoresState, NodeListener::StateWork{*write, summary});
+    listeners_.Notify(&NodeListener::StoresState, NodeListener::StateWork{*write, summary});
     if (machine_.cut_in_state_write > 0) {
       machine_.disk.CutPowerAt(std::exchange(machine_.cut_in_state_write, 0));
     }
@@ -345,19 +345,19 @@ void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
   absl::StatusOr<storage::StateResult> result = storage::Do(job, files_);
   if (!Succeeded(result.status(), write != nullptr ? "saving to state.db" : "reading state.db")) {
     if (write != nullptr) {
-      listeners_.Tell(&NodeListener::StateNotStored);
+      listeners_.Notify(&NodeListener::StateNotStored);
     }
     return;
   }
   const auto* const stored = std::get_if<storage::PartStored>(&*result);
   if (write != nullptr) {
     const PartOutcome none;
-    listeners_.Tell(&NodeListener::StateStored, NodeListener::StateWork{*write, summary},
-                    stored != nullptr ? stored->outcome : none);
+    listeners_.Notify(&NodeListener::StateStored, NodeListener::StateWork{*write, summary},
+                      stored != nullptr ? stored->outcome : none);
   } else if (const auto* read = std::get_if<storage::PartRead>(&*result)) {
-    listeners_.Tell(&NodeListener::PartRead, read->wanted);
+    listeners_.Notify(&NodeListener::ChunkRead, read->wanted);
   } else if (std::holds_alternative<storage::CloseView>(job)) {
-    listeners_.Tell(&NodeListener::ViewClosed);
+    listeners_.Notify(&NodeListener::ViewClosed);
     state_queue_.pop_front();
     return BeginStateJob();
   }

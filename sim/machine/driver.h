@@ -47,7 +47,7 @@ class SimDriver final : public server::ReplicaLoop {
   // Whether a job is queued that reads a snapshot chunk or closes a snapshot view.
   bool reads_chunks() const;
   // Whether handled inputs have effects that were not taken yet. The next two return the state before those inputs.
-  bool effects_wait() const { return effects_wait_; }
+  bool has_pending_effects() const { return has_pending_effects_; }
   Role role_before() const { return role_before_; }
   Index commit_before() const { return commit_before_; }
   // Whether the replica would serve a read from its lease now. False if it cannot know that its clock has stepped back.
@@ -102,7 +102,7 @@ class SimDriver final : public server::ReplicaLoop {
   bool is_working_ = false;  // the CPU time of the last step has not elapsed
   bool is_stopped_ = false;
   bool is_batch_ = false;  // several inputs may share their effects
-  bool effects_wait_ = false;
+  bool has_pending_effects_ = false;
   Role role_before_ = Role::kFollower;
   Index commit_before_;
   std::uint64_t steps_ = 0;

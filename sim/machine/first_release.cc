@@ -34,7 +34,7 @@ bool IsReadable(const raft::Entry& entry, std::uint32_t cluster_version) {
 
 bool IsReadable(const raft::SnapshotPart& chunk) {
   std::string error;
-  std::optional<kv::Image> image = storage::UnpackPart(chunk, &error);
+  std::optional<kv::Image> image = storage::UnpackChunk(chunk, &error);
   if (!image.has_value()) {
     return true;  // a corrupt chunk is rejected
   }
@@ -91,7 +91,7 @@ void CheckRelease02Reads(const raft::Message& message) {
         [](const raft::Entry& entry) { return IsReadable(entry, raft::kRulesOfRelease02); });
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     std::string error;
-    const std::optional<kv::Image> image = storage::UnpackPart(snapshot->part, &error);
+    const std::optional<kv::Image> image = storage::UnpackChunk(snapshot->part, &error);
     is_readable =
         !image.has_value() || (image->membership.membership.rules <= raft::kRulesOfRelease02 &&
                                !storage::IsCompressed(snapshot->part.data.view()));

@@ -69,7 +69,7 @@ std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> SimL
 void SimLauncher::Write(server::LogLevel level, std::string_view event,
                         const std::vector<server::Field>& fields) {
   if (level >= server::LogLevel::kWarning) {
-    machine_.listeners.Tell(&NodeListener::Warns, event, fields);
+    machine_.listeners.Notify(&NodeListener::Warns, event, fields);
   }
   if (event == "formed") {
     machine_.world.probes.Count(Probe::kBootstrapDecided);

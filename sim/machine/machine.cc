@@ -118,7 +118,7 @@ void Machine::Pause() {
   if (has_process()) {
     process_->Pause();
   }
-  listeners.Tell(&NodeListener::Paused);
+  listeners.Notify(&NodeListener::Paused);
 }
 
 void Machine::Resume() {
@@ -127,7 +127,7 @@ void Machine::Resume() {
     process_->Resume();
   }
   if (!paused()) {
-    listeners.Tell(&NodeListener::Resumed);
+    listeners.Notify(&NodeListener::Resumed);
   }
   if (serves()) {
     services_->driver().Run();
@@ -145,7 +145,7 @@ void Machine::ClockChanged() {
   if (has_process()) {
     process_->ClockChanged();
   }
-  listeners.Tell(&NodeListener::ClockChanged);
+  listeners.Notify(&NodeListener::ClockChanged);
 }
 
 void Machine::StepWallClock(Duration by) {

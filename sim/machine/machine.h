@@ -152,7 +152,7 @@ class Machine {
   // Whether the process must be killed after the current event. It handles no more input.
   bool must_stop() const { return is_exiting || (has_process() && disk.crashed()); }
   // Counts the processes that have exited, and so identifies the current one.
-  std::uint32_t life() const { return restart_count_; }
+  std::uint32_t restart_count() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
   SimLauncher& launcher() { return *launcher_; }

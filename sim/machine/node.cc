@@ -64,7 +64,7 @@ void SimNode::Stop(Duration timeout) {
   if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
     return;
   }
-  world_.fault_free.Begins();
+  world_.fault_free.BeginDisturbance();
   machine_.services().Stop(timeout, [this] {
     world_.probes.Count(Probe::kNodeShutDown);
     Exit("it was asked to stop");
@@ -79,12 +79,12 @@ void SimNode::Exit(std::string reason) {
 
 void SimNode::Crash() {
   if (std::exchange(is_stopping_, false)) {
-    world_.fault_free.Ends(now());
+    world_.fault_free.EndDisturbance(now());
   }
   world_.fault_free.Disturbed(now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
   const bool power_cut = disk().crashed() || (!exits_voluntarily_ && how != 0);
-  Tell(&NodeListener::Stops, power_cut);
+  Notify(&NodeListener::Stops, power_cut);
   if (power_cut) {
     disk().Crash(crash_random_, how <= 1 ? CrashMode::kDropAll : CrashMode::kRandom);
   } else {
@@ -109,10 +109,10 @@ void SimNode::Wipe() {
 
 void SimNode::EmptyDisk() {
   disk().Wipe();
-  Tell(&NodeListener::DiskEmptied);
+  Notify(&NodeListener::DiskEmptied);
 }
 
-void SimNode::WipeAndForget() {
+void SimNode::WipeAndStartFresh() {
   Wipe();
   if (awaits_id() || IsSpare(settings_, id_)) {
     return;  // it would join again, under another ID
@@ -123,14 +123,14 @@ void SimNode::WipeAndForget() {
   has_started_ = false;
   disk_is_gone_ = false;
   has_foreign_identity_ = true;
-  Tell(&NodeListener::IdentityChanged);
+  Notify(&NodeListener::IdentityChanged);
   world_.probes.Count(Probe::kStartedAnew);
 }
 
 void SimNode::RunStandalone(std::uint64_t writes) {
-  if (has_started_ || life() > 0 || running() || disk().room() < Disk::kPlenty ||
-      BeganWithFirstRelease() || settings_.upgrade == 3 || settings_.bootstrap != kMembersGiven ||
-      IsSpare(settings_, id_)) {
+  if (has_started_ || restart_count() > 0 || running() || disk().room() < Disk::kPlenty ||
+      BeganWithFirstRelease() || settings_.upgrade == 3 ||
+      settings_.bootstrap != kBootstrapStatic || IsSpare(settings_, id_)) {
     return;
   }
   const auto failure = [this](const std::string& why) {
@@ -147,21 +147,21 @@ void SimNode::RunStandalone(std::uint64_t writes) {
   }
   StandaloneNode standalone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_,
                             failure);
-  standalone.GoOn([&] { return standalone.replica().node().commit_index() > Index(); });
+  standalone.RunUntil([&] { return standalone.replica().node().commit_index() > Index(); });
   for (std::uint64_t i = 0; i < writes; ++i) {
     // These are the clients' keys, so that a response from this data is detected.
-    standalone.Ask(
+    standalone.Execute(
         kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
   }
   standalone_revision_ = standalone.replica().machine().summary().revision;
   has_started_ = true;
   has_foreign_identity_ = true;
-  Tell(&NodeListener::IdentityChanged);
+  Notify(&NodeListener::IdentityChanged);
   world_.probes.Count(Probe::kTriedAlone);
 }
 
-void SimNode::ForgetTrial() {
-  Tell(&NodeListener::StandaloneRunEnds);
+void SimNode::DiscardStandaloneRun() {
+  Notify(&NodeListener::StandaloneRunEnds);
   if (has_process()) {
     Crash();
   }
@@ -175,7 +175,7 @@ void SimNode::ForgetTrial() {
   removal_exits_ = 0;
   alter_in_start_ = false;
   SetAltered(false);
-  Tell(&NodeListener::IdentityChanged);
+  Notify(&NodeListener::IdentityChanged);
 }
 
 void SimNode::Receive(const raft::Message& message) {
@@ -186,7 +186,7 @@ void SimNode::Receive(const raft::Message& message) {
       replica().node().committed_membership().membership.origin == Origin()) {
     return;  // no node could detect that it comes from a twin cluster
   }
-  if (IsOfFirstRelease() && message.rules_known != 0) {
+  if (RunsFirstRelease() && message.rules_known != 0) {
     if (message.cluster == kCluster && message.to == id_) {
       CheckFirstReleaseReads(message);  // a misaddressed message is dropped unread
     }
@@ -194,7 +194,7 @@ void SimNode::Receive(const raft::Message& message) {
     AsFirstRelease(&downgraded);
     return Receive(downgraded);
   }
-  if (IsOfRelease02() && message.rules_known > raft::kRulesOfRelease02) {
+  if (RunsRelease02() && message.rules_known > raft::kRulesOfRelease02) {
     if (message.cluster == kCluster && message.to == id_) {
       CheckRelease02Reads(message);
     }
@@ -248,7 +248,7 @@ void SimNode::DowngradeFiles() {
                               BeganWithRelease02() ? storage::Release::k02 : storage::Release::k01)
           .ok()) {
     world_.probes.Count(Probe::kFilesLifted);
-    Tell(&NodeListener::FilesDowngraded);
+    Notify(&NodeListener::FilesDowngraded);
   }
 }
 
@@ -256,7 +256,7 @@ void SimNode::DowngradeFiles() {
 
 void SimNode::SetAltered(bool altered) {
   has_altered_data_ = altered;
-  Tell(&NodeListener::DataAltered);
+  Notify(&NodeListener::DataAltered);
 }
 
 // Adds a key that no client reads, so that responses stay correct until the divergence is detected. The digest is
@@ -267,7 +267,7 @@ void SimNode::AlterMemory(kv::Image* image) {
     return;
   }
   // Each alteration is unique, because a quorum of equal ones would win the comparison.
-  const std::string value = std::to_string(id_.value) + "." + std::to_string(life());
+  const std::string value = std::to_string(id_.value) + "." + std::to_string(restart_count());
   std::string error;
   std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
   CORE_ASSERT(contents.has_value());
@@ -284,7 +284,7 @@ void SimNode::AlterMemory(kv::Image* image) {
 
 // As in lockstepd, the files count as corrupt from now on.
 void SimNode::Diverged(const std::string& why) {
-  Tell(&NodeListener::Diverged, why);
+  Notify(&NodeListener::Diverged, why);
   Exit(why);
   if (machine_.flags.repair && !has_foreign_identity_) {
     has_diverged_ = true;
@@ -293,18 +293,18 @@ void SimNode::Diverged(const std::string& why) {
     return;
   }
   refusals_ = kRefusalsMax;
-  Tell(&NodeListener::GivenUp);
+  Notify(&NodeListener::GivenUp);
 }
 
 // ---- The replica
 
 void SimNode::Send(raft::Message message) {
-  if (IsOfFirstRelease()) {
+  if (RunsFirstRelease()) {
     AsFirstRelease(&message);
-  } else if (IsOfRelease02()) {
+  } else if (RunsRelease02()) {
     message.rules_known = raft::kRulesOfRelease02;
   }
-  Tell(NodeListener::kSends, &NodeListener::Sends, message, world_.network.sent() + 1);
+  Notify(NodeListener::kSends, &NodeListener::Sends, message, world_.network.sent() + 1);
   TraceSink sink(world_.trace);
   raft::Tell(message, sink);
   world_.network.Send(std::move(message));
@@ -321,7 +321,7 @@ void SimNode::OnEffects(const Effects& effects) {
   }
   if (effects.expelled.has_value() && !crash_is_due()) {
     Exit(*effects.expelled);
-    Tell(&NodeListener::Expelled);
+    Notify(&NodeListener::Removed);
     ++removal_exits_;
   }
 }
@@ -331,7 +331,7 @@ void SimNode::OnDiskFailure(const absl::Status& status, const char* what) {
   if (has_altered_data_ && status == storage::LostValueError()) {
     return StopBecause(status);
   }
-  Tell(&NodeListener::StorageFailed, status, what);
+  Notify(&NodeListener::StorageFailed, status, what);
   StopBecause(status);
   if (absl::IsDataLoss(status)) {
     server::MarkSuspect(machine_.files, machine_.flags.data_dir).IgnoreError();
@@ -340,17 +340,17 @@ void SimNode::OnDiskFailure(const absl::Status& status, const char* what) {
 
 void SimNode::StopBecause(const absl::Status& status) {
   Exit(status.ToString());
-  Tell(&NodeListener::StopsBecause, status);
+  Notify(&NodeListener::StopsBecause, status);
 }
 
 // The only member of a cluster raises the cluster version immediately, which ends the emulation.
-bool SimNode::IsOfFirstRelease() const {
-  return BeganWithFirstRelease() && life() == 0 && !IsSpare(settings_, id_) &&
+bool SimNode::RunsFirstRelease() const {
+  return BeganWithFirstRelease() && restart_count() == 0 && !IsSpare(settings_, id_) &&
          replica().node().membership().membership.IsPlain();
 }
 
-bool SimNode::IsOfRelease02() const {
-  return BeganWithRelease02() && life() == 0 && !IsSpare(settings_, id_) &&
+bool SimNode::RunsRelease02() const {
+  return BeganWithRelease02() && restart_count() == 0 && !IsSpare(settings_, id_) &&
          replica().node().membership().membership.rules <= raft::kRulesOfRelease02;
 }
 

@@ -49,14 +49,14 @@ class SimNode final : private Machine::Owner {
   bool paused() const { return machine_.paused(); }
   bool is_stopping() const { return is_stopping_; }
   // Counts the processes that have exited, and so identifies the current one.
-  std::uint32_t life() const { return machine_.life(); }
+  std::uint32_t restart_count() const { return machine_.restart_count(); }
   // Whether the caller must call Crash(), because the power failed or the process exited during the last event.
   bool crash_is_due() const { return machine_.must_stop(); }
   // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
-  bool stops_by_itself() const { return exits_voluntarily_; }
+  bool exits_voluntarily() const { return exits_voluntarily_; }
   // Whether the node still emulates that release. REQUIRES: running().
-  bool IsOfFirstRelease() const;
-  bool IsOfRelease02() const;
+  bool RunsFirstRelease() const;
+  bool RunsRelease02() const;
 
   // Whether the node will never run under its ID again: its files are corrupt or lost, or it was removed.
   bool given_up() const { return is_repairing_ || is_permanently_down(); }
@@ -83,19 +83,19 @@ class SimNode final : private Machine::Owner {
   bool has_moved() const { return addresses().peer.port != AddressesOf(id_).peer.port; }
 
   // Whether the node has moved its corrupt files aside. It requests a new ID after AllowRejoin().
-  bool repairs() const { return is_repairing_; }
+  bool is_repairing() const { return is_repairing_; }
   void AllowRejoin();
   // The new ID that the repair has obtained, after which the process exits; 0 until then.
   NodeId successor() const { return successor_; }
   // Moves the disk, flags and addresses of `repaired` to this spare, whose ID the repair has obtained. This is needed
   // because a SimNode's ID is fixed. REQUIRES: neither node has a process.
-  void Succeed(SimNode& repaired);
+  void InheritMachine(SimNode& repaired);
 
   // Runs a single-node cluster on the disk, applies `writes` puts, and stops it. A process that starts on these files
   // has a foreign identity. Does nothing if the node has ever started.
   void RunStandalone(std::uint64_t writes);
   // Stops the node and wipes its disk, so that it next starts as the real member. REQUIRES: ran_standalone().
-  void ForgetTrial();
+  void DiscardStandaloneRun();
   bool ran_standalone() const { return standalone_revision_ != Revision(); }
   // The revision that RunStandalone() reached.
   Revision standalone_revision() const { return standalone_revision_; }
@@ -122,7 +122,7 @@ class SimNode final : private Machine::Owner {
   // Crashes the node and replaces its disk with an empty one.
   void Wipe();
   // Calls Wipe(). The next start creates new files under the old ID, as if the node had never run.
-  void WipeAndForget();
+  void WipeAndStartFresh();
   // Calls Wipe(). The next start uses auto-join, and gets a new ID as a repair does.
   void LoseVolume();
   // Whether the node uses a member's ID without being that member, after WipeAndStartFresh() or RunStandalone().
@@ -172,8 +172,8 @@ class SimNode final : private Machine::Owner {
   // Makes the process exit after the current event.
   void Exit(std::string reason);
   template <typename... Arguments>
-  void Tell(const Arguments&... arguments) {
-    machine_.listeners.Tell(arguments...);
+  void Notify(const Arguments&... arguments) {
+    machine_.listeners.Notify(arguments...);
   }
   void StopBecause(const absl::Status& status);
   void CountFailedStart(const absl::Status& status, bool cut);

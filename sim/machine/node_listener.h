@@ -43,11 +43,11 @@ class NodeListener {
     kMessageDone,
     kRequestArrives,
     kRequestHandled,
-    kDidWhatWasDue,
+    kTimerHandled,
     kEffectsTaken,
     kSends,
-    kAnswers,
-    kRested,
+    kResponds,
+    kStepDone,
     kFrequentCallbacks
   };
   bool Ignores(FrequentCallback callback) const { return ignored_[callback]; }
@@ -104,7 +104,7 @@ class NodeListener {
   virtual void WatchTaken(const SimNode&, WatchStreamId, std::uint64_t /*bytes*/) {}
   virtual void WatchStreamCloses(const SimNode&, WatchStreamId) {}
   // The replica has handled the expiry of its deadline.
-  virtual void DidWhatWasDue(const SimNode&) { Ignore(kDidWhatWasDue); }
+  virtual void TimerHandled(const SimNode&) { Ignore(kTimerHandled); }
   // Called before and after the replica handles a measurement of disk space.
   virtual void DiskSpaceArrives(const SimNode&, const DiskSpace&) {}
   virtual void DiskSpaceHandled(const SimNode&, const DiskSpace&) {}
@@ -117,18 +117,18 @@ class NodeListener {
   virtual void Sends(const SimNode&, const raft::Message&, std::uint64_t /*number*/) {
     Ignore(kSends);
   }
-  virtual void Answers(const SimNode&, const Reply&) { Ignore(kAnswers); }
+  virtual void Responds(const SimNode&, const Reply&) { Ignore(kResponds); }
   // All effects of the step are complete or in flight.
-  virtual void Rested(const SimNode&) { Ignore(kRested); }
+  virtual void StepDone(const SimNode&) { Ignore(kStepDone); }
   // The replica reports that its data differs from that of its peers, or that it was removed from the cluster.
   virtual void Diverged(const SimNode&, const std::string& /*why*/) {}
-  virtual void Expelled(const SimNode&) {}
+  virtual void Removed(const SimNode&) {}
 
   // ---- The disk
 
   // The stages of a log transaction: it is queued, it begins, it has succeeded, and the replica is about to be
   // notified.
-  virtual void LogWaits(const SimNode&, std::span<const raft::Write>) {}
+  virtual void LogWriteQueued(const SimNode&, std::span<const raft::Write>) {}
   virtual void StoresLog(const SimNode&, std::span<const raft::Write>) {}
   virtual void LogStored(const SimNode&, WriteId /*last*/) {}
   virtual void LogReported(const SimNode&, WriteId /*last*/) {}
@@ -149,7 +149,7 @@ class NodeListener {
   virtual void FilesDowngraded(const SimNode&) {}
 
   // The node has read a snapshot chunk for a follower, or has closed the view of state.db that chunks are read from.
-  virtual void PartRead(const SimNode&, const PartWanted&) {}
+  virtual void ChunkRead(const SimNode&, const PartWanted&) {}
   virtual void ViewClosed(const SimNode&) {}
 
   // The storage operation `what` has failed. StopsBecause() follows when the process exits with `status`.
@@ -175,17 +175,17 @@ class NodeListeners {
   }
 
   template <typename... Parameters, typename... Arguments>
-  void Tell(void (NodeListener::*method)(const SimNode&, Parameters...),
-            const Arguments&... arguments) const {
+  void Notify(void (NodeListener::*method)(const SimNode&, Parameters...),
+              const Arguments&... arguments) const {
     for (NodeListener* listener : all_) {
       (listener->*method)(*node_, arguments...);
     }
   }
   // Skips the listeners that do not override `method`. REQUIRES: `callback` names `method`.
   template <typename... Parameters, typename... Arguments>
-  void Tell(NodeListener::FrequentCallback callback,
-            void (NodeListener::*method)(const SimNode&, Parameters...),
-            const Arguments&... arguments) {
+  void Notify(NodeListener::FrequentCallback callback,
+              void (NodeListener::*method)(const SimNode&, Parameters...),
+              const Arguments&... arguments) {
     std::vector<NodeListener*>& subscribers = subscribers_[callback];
     for (auto listener = subscribers.begin(); listener != subscribers.end();) {
       ((*listener)->*method)(*node_, arguments...);

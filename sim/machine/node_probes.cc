@@ -154,7 +154,7 @@ void NodeProbes::Sends(const SimNode&, const raft::Message& message, std::uint64
   }
 }
 
-void NodeProbes::Rested(const SimNode& node) {
+void NodeProbes::StepDone(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   CountIf(raft.role() == Role::kLeader && raft.commit_index() > raft.durable_index(),
           Probe::kLeaderCommittedAheadOfItsDisk);
@@ -164,9 +164,9 @@ void NodeProbes::Diverged(const SimNode& node, const std::string&) {
   CountIf(!node.crash_is_due(), Probe::kDivergenceFound);
 }
 
-void NodeProbes::Expelled(const SimNode&) { counts_.Count(Probe::kNodeExpelled); }
+void NodeProbes::Removed(const SimNode&) { counts_.Count(Probe::kNodeExpelled); }
 
-void NodeProbes::LogWaits(const SimNode&, std::span<const raft::Write> writes) {
+void NodeProbes::LogWriteQueued(const SimNode&, std::span<const raft::Write> writes) {
   CountIf(writes.size() > 1, Probe::kGroupCommitOfSeveralWrites);
 }
 
@@ -177,7 +177,7 @@ void NodeProbes::StoresState(const SimNode&, const StateWork& work) {
   }
 }
 
-void NodeProbes::PartRead(const SimNode&, const PartWanted& chunk) {
+void NodeProbes::ChunkRead(const SimNode&, const PartWanted& chunk) {
   CountIf(chunk.view == last_read_.view && chunk.peer != last_read_.peer,
           Probe::kSnapshotViewShared);
   last_read_ = chunk;

@@ -30,12 +30,12 @@ class NodeProbes : public NodeListener {
   void RequestArrives(const SimNode& node, const Request& request) override;
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
-  void Rested(const SimNode& node) override;
+  void StepDone(const SimNode& node) override;
   void Diverged(const SimNode& node, const std::string& why) override;
-  void Expelled(const SimNode& node) override;
-  void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
+  void Removed(const SimNode& node) override;
+  void LogWriteQueued(const SimNode& node, std::span<const raft::Write> writes) override;
   void StoresState(const SimNode& node, const StateWork& work) override;
-  void PartRead(const SimNode& node, const PartWanted& chunk) override;
+  void ChunkRead(const SimNode& node, const PartWanted& chunk) override;
   void StopsBecause(const SimNode& node, const absl::Status& status) override;
 
  private:

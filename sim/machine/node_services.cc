@@ -110,11 +110,11 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
       services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
         process_.Post(machine_.latency.ThreadSwitchDelay(delay), [this, task = std::move(task)] {
           task();
-          services_.AfterTurn();
+          services_.FlushRequests();
         });
       }) {
   directory_.SetMembership(driver_.replica().node().membership().membership);
-  directory_.Serve(this);
+  directory_.SetTransport(this);
 }
 
 void NodeServices::Listen() {
@@ -129,7 +129,7 @@ void NodeServices::Listen() {
                        RpcPort::Options{.machine = machine_.number,
                                         .address = addresses.client.ToString(),
                                         .methods = std::move(methods),
-                                        .after_turn = [this] { services_.AfterTurn(); },
+                                        .after_turn = [this] { services_.FlushRequests(); },
                                         .window_bytes = window_bytes_});
 }
 
@@ -144,7 +144,7 @@ void NodeServices::ClosePorts() {
 // Frees the calls that the callbacks own. No response reaches a client.
 NodeServices::~NodeServices() {
   ClosePorts();
-  services_.AfterTurn();
+  services_.FlushRequests();
   driver_.Abandon();
   services_.StopTasks();
   services_.ReplicaStopped();  // its queued calls return to the ports, which are destroyed first
@@ -153,7 +153,7 @@ NodeServices::~NodeServices() {
 void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
   process_.Start([this, timeout, exit = std::move(exit)] {
     services_.StopTasks();
-    server::HandOverLeadership(context_, log_, timeout / 2);
+    server::TransferLeadershipBeforeStop(context_, log_, timeout / 2);
     driver_.Stop(timeout, [this, exit, applied = driver_.replica().machine().applied_index()](
                               bool is_complete) {
       if (const Index stored = driver_.replica().GetStatus({}).checkpoint_index;
@@ -177,7 +177,7 @@ void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
   });
 }
 
-std::string NodeServices::Leftovers() const {
+std::string NodeServices::HeldResources() const {
   const server::AdmissionCounts counts = driver_.admission();
   const std::pair<const char*, std::uint64_t> sizes[] = {
       {"queued requests", counts.requests},

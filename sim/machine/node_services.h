@@ -59,7 +59,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   const server::Settings& settings() const { return settings_; }
   const server::ServiceContext& context() const { return context_; }
   // Describes a resource that is still held for clients. Returns "" if there is none.
-  std::string Leftovers() const;
+  std::string HeldResources() const;
 
  private:
   void ClosePorts();

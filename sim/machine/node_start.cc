@@ -24,7 +24,7 @@ namespace lockstep::sim {
 
 void SimNode::Start() {
   machine_.StartProcess();
-  if ((BeganWithFirstRelease() || BeganWithRelease02()) && life() == 1 && has_started_) {
+  if ((BeganWithFirstRelease() || BeganWithRelease02()) && restart_count() == 1 && has_started_) {
     DowngradeFiles();
   }
   const std::uint64_t cut = std::exchange(cut_in_start_, 0);
@@ -55,7 +55,7 @@ void SimNode::Launch(bool cut) {
   if (!disk().crashed()) {
     // A refused repair quotes the failure that led to it.
     if (!reported_failure_.has_value() || !failure->text.starts_with(*reported_failure_)) {
-      Tell(&NodeListener::StorageFailed, status, "starting");
+      Notify(&NodeListener::StorageFailed, status, "starting");
     }
     StopBecause(status);
   }
@@ -63,7 +63,7 @@ void SimNode::Launch(bool cut) {
 }
 
 absl::Status SimNode::StatusOf(const server::StartFailure& failure) const {
-  if (failure.damaged) {
+  if (failure.is_corrupt) {
     return absl::DataLossError(failure.text);
   }
   return disk().has_failed() && disk().last_error() == IoResult::kFull
@@ -73,14 +73,14 @@ absl::Status SimNode::StatusOf(const server::StartFailure& failure) const {
 
 void SimNode::StopNotJoined(const server::StartFailure& failure) {
   Exit(failure.text);
-  Tell(&NodeListener::NotJoined);
+  Notify(&NodeListener::NotJoined);
   world_.probes.Count(Probe::kJoinRefused);
   if (disk().has_failed()) {
     return;
   }
   if (is_repairing_ || machine_.flags.bootstraps()) {
     refusals_ = kRefusalsMax;
-    Tell(&NodeListener::GivenUp);
+    Notify(&NodeListener::GivenUp);
   }
   // Otherwise the operator restarts the machine without a member to replace.
   machine_.flags.join_replaces = {};
@@ -98,8 +98,8 @@ void SimNode::BeforeFirstCall() {
   }
   if (!std::exchange(is_repairing_, true)) {
     refusals_ = 0;
-    stop_reason_ = record->damage;
-    Tell(&NodeListener::GivenUp);
+    stop_reason_ = record->corruption;
+    Notify(&NodeListener::GivenUp);
   }
   repair_turn_ = machine_.process().NewMonitor();
   const net::MonitorLock lock(*repair_turn_);
@@ -113,7 +113,7 @@ void SimNode::LoseVolume() {
   is_repairing_ = true;
   refusals_ = 0;
   stop_reason_ = "its volume is lost";
-  Tell(&NodeListener::GivenUp);
+  Notify(&NodeListener::GivenUp);
 }
 
 void SimNode::AllowRejoin() {
@@ -133,7 +133,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
     return server::StartFailure{.text = stop_reason_};
   }
   if (!disk_is_gone_ || is_repairing_) {
-    Tell(&NodeListener::Identified, server);
+    Notify(&NodeListener::Identified, server);
   }
   if (is_repairing_) {
     successor_ = server.node_id;
@@ -148,12 +148,12 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
                                                                  : storage::Data::kMachine);
   if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
     if (!disk().crashed() && !has_diverged_) {
-      Tell(&NodeListener::StorageFailed, StatusOf(*failure), "opening the node's files");
+      Notify(&NodeListener::StorageFailed, StatusOf(*failure), "opening the node's files");
     }
     return Failed(*failure);
   }
   has_started_ = true;
-  if (BeganWithFirstRelease() && life() == 1) {
+  if (BeganWithFirstRelease() && restart_count() == 1) {
     world_.probes.Count(Probe::kUpgraded);
   }
   auto& [wal_lock, store, stored] = std::get<server::OpenedFiles>(opened);
@@ -161,16 +161,16 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   config_.raft.cluster = server.cluster_id();
   config_.raft.incarnation = store.incarnation();
   if (settings_.own_limits != 0) {
-    DrawLimits(settings_, limits_random_.Child(life()), &config_);
+    DrawLimits(settings_, limits_random_.Child(restart_count()), &config_);
   }
   SetAltered(has_altered_data_ && !kv::Machine::FromImage(stored.image).has_value());
-  Tell(&NodeListener::Loaded, stored);
+  Notify(&NodeListener::Loaded, stored);
   if (std::exchange(alter_in_start_, false)) {
     AlterMemory(&stored.image);
   }
   std::string error;
   std::optional<Replica> replica = Replica::Start(
-      config_, std::move(stored), election_random_.Child(life()), LocalTime(), &error);
+      config_, std::move(stored), election_random_.Child(restart_count()), LocalTime(), &error);
   if (!replica.has_value() &&
       (disk().may_have_forgotten() || disk().may_have_lost_transactions() || has_altered_data_)) {
     // Each file or row may be valid although one of them is outdated. Or a checkpoint has stored the digest of altered
@@ -188,7 +188,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   server::Settings running = server;
   running.core = config_;
   machine_.Serve(running, *std::move(replica), std::move(store),
-                 DrawServiceLimits(settings_, limits_random_.Child(life()).Child(100)),
+                 DrawServiceLimits(settings_, limits_random_.Child(restart_count()).Child(100)),
                  settings_.node_tasks != 0 || settings_.repair != 0);
   driver_ = &machine_.services().driver();
   // Clients know only the addresses of the real cluster, so a standalone node does not listen.
@@ -198,8 +198,8 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   if (settings_.node_tasks != 0) {
     machine_.services().StartTasks();
   }
-  Tell(&NodeListener::Started);
-  Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, LocalTime());
+  Notify(&NodeListener::Started);
+  Notify(NodeListener::kBeforeInput, &NodeListener::BeforeInput, LocalTime());
   driver_->Run();
   driver_->PollDiskSpaceIfLow();
   return std::nullopt;
@@ -207,8 +207,8 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
 
 server::StartFailure SimNode::Failed(const server::StartFailure& failure) {
   reported_failure_ = failure.text;
-  if (failure.damaged) {
-    Tell(&NodeListener::FoundCorruption);
+  if (failure.is_corrupt) {
+    Notify(&NodeListener::FoundCorruption);
   }
   return failure;
 }
@@ -220,7 +220,7 @@ void SimNode::Join(server::Settings flags) {
   Start();
 }
 
-void SimNode::Succeed(SimNode& repaired) {
+void SimNode::InheritMachine(SimNode& repaired) {
   world_.probes.Count(Probe::kNodeRepaired);
   disk().CopyFilesOf(repaired.machine_.disk);
   repaired.EmptyDisk();
@@ -238,9 +238,9 @@ void SimNode::MovePeerPort() {
 
 // A start counts towards giving up only if no transient disk fault explains its failure.
 void SimNode::CountFailedStart(const absl::Status& status, bool cut) {
-  Tell(&NodeListener::StartFailed, status, cut);
+  Notify(&NodeListener::StartFailed, status, cut);
   if (!disk().crashed() && !disk().has_failed() && ++refusals_ >= kRefusalsMax) {
-    Tell(&NodeListener::GivenUp);
+    Notify(&NodeListener::GivenUp);
   }
 }
 

@@ -39,7 +39,7 @@ server::Settings EtcdSettings(const Settings& settings, NodeId id,
   const MachineAddresses own = AddressesOf(id);
   server.advertise_peer = own.peer;
   server.advertise_client = own.client;
-  server::StartedAsEtcd& etcd = server.etcd.emplace();
+  server::EtcdModeSettings& etcd = server.etcd.emplace();
   etcd.name = EtcdNameOf(own.peer);
   etcd.client_urls = {"http://" + own.client.ToString()};
   for (const server::Address& peer : peers) {
@@ -59,7 +59,7 @@ server::Settings InitialMemberSettings(const Settings& settings, NodeId id) {
   server::Settings server = CommonSettings(settings, id);
   // Each machine lists the peers in a different order.
   std::vector<server::Address> peers;
-  const std::uint64_t initial_members = Founders(settings);
+  const std::uint64_t initial_members = InitialMemberCount(settings);
   for (std::uint64_t i = 0; i < initial_members; ++i) {
     peers.push_back(AddressesOf({1 + (id.value + i) % initial_members}).peer);
   }

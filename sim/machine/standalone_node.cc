@@ -54,7 +54,7 @@ StandaloneNode::StandaloneNode(ReplicaConfig config, storage::NodeStore store, R
   }
 }
 
-void StandaloneNode::GoOn(absl::FunctionRef<bool()> done) {
+void StandaloneNode::RunUntil(absl::FunctionRef<bool()> done) {
   constexpr int kStepsMax = 20;
   for (int step = 0; !done(); ++step) {
     Effects effects = replica_->TakeEffects();
@@ -76,7 +76,7 @@ void StandaloneNode::GoOn(absl::FunctionRef<bool()> done) {
   }
 }
 
-std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command>& commands) {
+std::vector<kv::CommandResult> StandaloneNode::Execute(const std::vector<kv::Command>& commands) {
   std::vector<kv::CommandResult> results(commands.size());
   std::map<RequestId, std::size_t> in_flight;
   const auto submit = [&](std::size_t position) {
@@ -93,7 +93,7 @@ std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command
     submit(i);
   }
   while (!in_flight.empty()) {
-    GoOn([&] { return !replies_.empty(); });
+    RunUntil([&] { return !replies_.empty(); });
     for (const Reply& reply : std::exchange(replies_, {})) {
       const auto pending = in_flight.find(reply.id);
       const auto* result = std::get_if<kv::CommandResult>(&reply.result);
@@ -117,8 +117,8 @@ std::vector<kv::CommandResult> StandaloneNode::Ask(const std::vector<kv::Command
   return results;
 }
 
-kv::CommandResult StandaloneNode::Ask(const kv::Command& command) {
-  return Ask(std::vector{command}).front();
+kv::CommandResult StandaloneNode::Execute(const kv::Command& command) {
+  return Execute(std::vector{command}).front();
 }
 
 std::vector<WatchResponse> StandaloneNode::Watch(CreateWatch request) {
@@ -126,7 +126,7 @@ std::vector<WatchResponse> StandaloneNode::Watch(CreateWatch request) {
   const WatchStreamId stream{++requests_};
   replica_->Watch(stream, request, now_);
   replica_->Advance(now_);
-  GoOn([&] { return !watch_responses_.empty(); });
+  RunUntil([&] { return !watch_responses_.empty(); });
   replica_->EndWatch(stream);
   return std::exchange(watch_responses_, {});
 }

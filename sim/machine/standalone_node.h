@@ -36,11 +36,11 @@ class StandaloneNode {
 
   const Replica& replica() const { return *replica_; }
 
-  void GoOn(absl::FunctionRef<bool()> done);
+  void RunUntil(absl::FunctionRef<bool()> done);
 
   // Submits all commands concurrently, and returns their results in order. Retries those refused as overloaded.
-  std::vector<kv::CommandResult> Ask(const std::vector<kv::Command>& commands);
-  kv::CommandResult Ask(const kv::Command& command);
+  std::vector<kv::CommandResult> Execute(const std::vector<kv::Command>& commands);
+  kv::CommandResult Execute(const kv::Command& command);
 
   // Creates a watch, and returns the responses that it gets without further writes.
   std::vector<WatchResponse> Watch(CreateWatch request);

@@ -34,7 +34,7 @@ const StateMachineType* StateMachineOf(const Settings& settings) {
              : nullptr;
 }
 
-bool HasOwnBounds(const Settings& settings) {
+bool HasCustomBounds(const Settings& settings) {
   return ReplicaConfigOf(settings, NodeId{1}).bounds != kv::Bounds();
 }
 
@@ -138,7 +138,7 @@ std::size_t Minority(const Settings& settings) {
 
 raft::Membership InitialMembership(const Settings& settings) {
   std::vector<NodeId> voters;
-  for (std::uint64_t id = 1; id <= Founders(settings); ++id) {
+  for (std::uint64_t id = 1; id <= InitialMemberCount(settings); ++id) {
     voters.push_back({id});
   }
   return raft::MembershipOf(voters);

@@ -27,7 +27,7 @@ struct Application;
 inline constexpr ClusterId kCluster{0x314d3b508dc24d60};
 
 // The values of Settings::bootstrap, which selects how the initial members start.
-inline constexpr std::int64_t kMembersGiven = 0;     // --node-id and --peer
+inline constexpr std::int64_t kBootstrapStatic = 0;  // --node-id and --peer
 inline constexpr std::int64_t kBootstrapByList = 1;  // --bootstrap-expect and --discover
 inline constexpr std::int64_t kBootstrapByDns = 2;   // --bootstrap-expect and --discovery-srv
 inline constexpr std::int64_t kBootstrapAsEtcd = 3;  // etcd's --initial-cluster
@@ -40,7 +40,7 @@ struct Settings {
   // The cluster and its clients.
   std::int64_t nodes = 3;
   std::int64_t spares = 0;  // the last nodes, which are not initial members
-  std::int64_t bootstrap = kMembersGiven;
+  std::int64_t bootstrap = kBootstrapStatic;
   std::int64_t member_api_etcd_permille = 0;  // share of operator requests sent to etcd's API
   std::int64_t clients = 3;
   std::int64_t keys = 5;
@@ -208,7 +208,7 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 const StateMachineType* StateMachineOf(const Settings& settings);
 
 // Whether the cluster's kv::Bounds differ from a real server's.
-bool HasOwnBounds(const Settings& settings);
+bool HasCustomBounds(const Settings& settings);
 
 // Randomizes one node's limits according to Settings::own_limits. Never lengthens a timeout, and never changes a value
 // on which all nodes must agree.
@@ -230,7 +230,7 @@ inline SimTime LivenessLoadBegins(const Settings& settings) {
 }
 
 // Returns the number of initial members.
-inline std::uint64_t Founders(const Settings& settings) {
+inline std::uint64_t InitialMemberCount(const Settings& settings) {
   return static_cast<std::uint64_t>(settings.nodes - settings.spares);
 }
 

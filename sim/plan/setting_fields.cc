@@ -32,7 +32,7 @@ const std::vector<SettingField>& SettingFields() {
       {"bootstrap",
        "How the initial members start. 0: `--node-id` and `--peer`; 1: `--discover`; 2: "
        "`--discovery-srv`; 3: etcd's flags.",
-       &Settings::bootstrap, kMembersGiven, kBootstrapAsEtcd},
+       &Settings::bootstrap, kBootstrapStatic, kBootstrapAsEtcd},
       {"member_api_etcd_permille", "Operators' requests that go to etcd's API.",
        &Settings::member_api_etcd_permille, 0, 1000},
       {"clients", "Client processes.", &Settings::clients, 1, 100},

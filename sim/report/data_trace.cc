@@ -21,12 +21,12 @@ std::string RevisionText(std::span<const ModelStore::Change> changes) {
   constexpr std::size_t kListedMax = 4;
   std::string text = absl::StrCat("revision ", changes.front().id.revision.value);
   for (std::size_t i = 0; i < changes.size() && i < kListedMax; ++i) {
-    const std::optional<kv::KeyValue>& made = changes[i].made;
-    absl::StrAppend(&text, i == 0 ? ": " : ", ", made.has_value() ? "put " : "delete ",
+    const std::optional<kv::KeyValue>& key_value = changes[i].key_value;
+    absl::StrAppend(&text, i == 0 ? ": " : ", ", key_value.has_value() ? "put " : "delete ",
                     Printable(changes[i].key));
-    if (made.has_value()) {
-      absl::StrAppend(&text, " ", history::Quote(std::string(made->value.view())),
-                      made->lease == LeaseId() ? "" : " with " + LeaseName(made->lease));
+    if (key_value.has_value()) {
+      absl::StrAppend(&text, " ", history::Quote(std::string(key_value->value.view())),
+                      key_value->lease == LeaseId() ? "" : " with " + LeaseName(key_value->lease));
     }
   }
   if (changes.size() > kListedMax) {

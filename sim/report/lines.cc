@@ -35,7 +35,7 @@ const char* EvidenceName(Evidence::Kind kind) {
       return "started";
     case Evidence::Kind::kSent:
       return "sent";
-    case Evidence::Kind::kAnswered:
+    case Evidence::Kind::kResponded:
       return "answered";
     case Evidence::Kind::kOperation:
       return "operation";

@@ -231,7 +231,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
       Append(found, FindLast(events, {.kinds = {kSend}, .node = evidence.node}));
       return found;
     }
-    case Evidence::Kind::kAnswered:
+    case Evidence::Kind::kResponded:
       return LastResponse(events, evidence.node);
     case Evidence::Kind::kOperation:
       return FindLast(events, {.kinds = {kInvoke, kReturn}, .number = evidence.operation});

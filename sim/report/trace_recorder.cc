@@ -88,7 +88,7 @@ std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId ta
 
 }  // namespace
 
-void TraceRecorder::Tell(Event event) {
+void TraceRecorder::Record(Event event) {
   if (!on()) {
     return;
   }
@@ -124,41 +124,41 @@ void TraceRecorder::Loaded(const SimNode& machine, const StoredState& stored) {
   At(node).recorded.reset();
   At(node).serving.clear();
   const raft::DurableState& log = stored.log;
-  Tell({.kind = Kind::kStart,
-        .node = node,
-        .peer = log.hard_state.voted_for,
-        .term = log.hard_state.current_term,
-        .index = log.base.index,
-        .base_term = log.base.term,
-        .entries = DescribeEntries(log.entries),
-        .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
-                Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
-                ", term " + Number(log.hard_state.current_term.value)});
+  Record({.kind = Kind::kStart,
+          .node = node,
+          .peer = log.hard_state.voted_for,
+          .term = log.hard_state.current_term,
+          .index = log.base.index,
+          .base_term = log.base.term,
+          .entries = DescribeEntries(log.entries),
+          .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
+                  Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
+                  ", term " + Number(log.hard_state.current_term.value)});
 }
 
 void TraceRecorder::Stops(const SimNode& node, bool power_cut) {
   At(node.id()).runs = false;
-  if (node.stops_by_itself()) {
-    Tell(CrashEvent(node, "stop", "stops: " + node.stop_reason()));
+  if (node.exits_voluntarily()) {
+    Record(CrashEvent(node, "stop", "stops: " + node.stop_reason()));
   } else if (power_cut) {
-    Tell(CrashEvent(node, "power", "loses power"));
+    Record(CrashEvent(node, "power", "loses power"));
   } else {
-    Tell(CrashEvent(node, "process", "is killed"));
+    Record(CrashEvent(node, "process", "is killed"));
   }
 }
 
 void TraceRecorder::GivenUp(const SimNode& node) {
-  Tell(CrashEvent(node, "given-up", "is given up: " + node.stop_reason()));
+  Record(CrashEvent(node, "given-up", "is given up: " + node.stop_reason()));
 }
 
 void TraceRecorder::Paused(const SimNode& node) {
   At(node.id()).paused = true;
-  Tell({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
+  Record({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
 }
 
 void TraceRecorder::Resumed(const SimNode& node) {
   At(node.id()).paused = false;
-  Tell({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
+  Record({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
 }
 
 void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects) {
@@ -172,16 +172,16 @@ void TraceRecorder::EffectsTaken(const SimNode& machine, const Effects& effects)
   RecordState(node, StateOf(machine.replica()));
   // Notices come last, so that the report shows the node's new state at each of them.
   for (const raft::Event& event : effects.events) {
-    Tell({.kind = Kind::kNotice,
-          .what = sim::Name(event.kind),
-          .node = node,
-          .peer = event.peer,
-          .term = event.term,
-          .index = event.index,
-          .text = Describe(event)});
+    Record({.kind = Kind::kNotice,
+            .what = sim::Name(event.kind),
+            .node = node,
+            .peer = event.peer,
+            .term = event.term,
+            .index = event.index,
+            .text = Describe(event)});
   }
   for (const WatchResponse& response : effects.watch_answers) {
-    Tell(WatchResponded(node, response));
+    Record(WatchResponded(node, response));
   }
 }
 
@@ -192,29 +192,29 @@ void TraceRecorder::RequestArrives(const SimNode& node, const Request& request) 
 }
 
 // Runs before the checkers see the reply, so that the trace of a violation includes it.
-void TraceRecorder::Answers(const SimNode& node, const Reply& reply) {
+void TraceRecorder::Responds(const SimNode& node, const Reply& reply) {
   if (!on()) {
     return;
   }
   const auto request = At(node.id()).serving.extract(reply.id);
-  Tell({.kind = Kind::kServe,
-        .node = node.id(),
-        .text = "serves " + (request.empty() ? "a request" : request.mapped()) + ": " +
-                Describe(reply)});
+  Record({.kind = Kind::kServe,
+          .node = node.id(),
+          .text = "serves " + (request.empty() ? "a request" : request.mapped()) + ": " +
+                  Describe(reply)});
 }
 
 void TraceRecorder::WatchArrives(const SimNode& node, WatchStreamId stream,
                                  const WatchRequest& request) {
   if (on()) {
-    Tell(WatchRequested(node.id(), stream, request));
+    Record(WatchRequested(node.id(), stream, request));
   }
 }
 
 void TraceRecorder::WatchStreamCloses(const SimNode& node, WatchStreamId stream) {
-  Tell(WatchClosed(node.id(), stream));
+  Record(WatchClosed(node.id(), stream));
 }
 
-void TraceRecorder::Rested(const SimNode&) {
+void TraceRecorder::StepDone(const SimNode&) {
   if (on()) {
     RecordExecutions();
   }
@@ -225,7 +225,7 @@ void TraceRecorder::RecordWrite(NodeId node, const raft::Write& write) {
     event.node = node;
     event.number = write.id.value;
     event.text = "write " + Number(write.id.value) + ": " + text;
-    Tell(std::move(event));
+    Record(std::move(event));
   };
   if (const auto& state = write.hard_state) {
     record({.kind = Kind::kVote, .peer = state->voted_for, .term = state->current_term},
@@ -255,29 +255,29 @@ void TraceRecorder::RecordState(NodeId node, const State& state) {
   if (recorded == state) {
     return;
   }
-  Tell({.kind = Kind::kState,
-        .node = node,
-        .term = state.term,
-        .state = state,
-        .text = "now " + DescribeStateChange(recorded.value_or(kNothing), state)});
+  Record({.kind = Kind::kState,
+          .node = node,
+          .term = state.term,
+          .state = state,
+          .text = "now " + DescribeStateChange(recorded.value_or(kNothing), state)});
   recorded = state;
 }
 
-void TraceRecorder::LogWaits(const SimNode& node, std::span<const raft::Write> writes) {
+void TraceRecorder::LogWriteQueued(const SimNode& node, std::span<const raft::Write> writes) {
   if (on()) {
-    Tell({.kind = Kind::kLogBegin,
-          .node = node.id(),
-          .number = writes.back().id.value,
-          .text = "begins to store writes up to " + Number(writes.back().id.value)});
+    Record({.kind = Kind::kLogBegin,
+            .node = node.id(),
+            .number = writes.back().id.value,
+            .text = "begins to store writes up to " + Number(writes.back().id.value)});
   }
 }
 
 void TraceRecorder::LogStored(const SimNode& node, WriteId last) {
   if (on()) {
-    Tell({.kind = Kind::kLogEnd,
-          .node = node.id(),
-          .number = last.value,
-          .text = "has stored writes up to " + Number(last.value)});
+    Record({.kind = Kind::kLogEnd,
+            .node = node.id(),
+            .number = last.value,
+            .text = "has stored writes up to " + Number(last.value)});
   }
 }
 
@@ -303,12 +303,12 @@ void TraceRecorder::RecordStateWork(Kind kind, NodeId node, const StateWork& wor
       checkpoint != nullptr ? checkpoint->id : std::get<ReceivedPart>(work.write).id;
   const std::string what = checkpoint != nullptr ? "checkpoint" : "installation";
   const Index applied = work.summary->applied_index;
-  Tell({.kind = kind,
-        .what = what,
-        .node = node,
-        .number = id.value,
-        .index = applied,
-        .text = std::string(verb) + " the " + what + " of index " + Number(applied.value)});
+  Record({.kind = kind,
+          .what = what,
+          .node = node,
+          .number = id.value,
+          .index = applied,
+          .text = std::string(verb) + " the " + what + " of index " + Number(applied.value)});
 }
 
 // ---- Messages
@@ -316,13 +316,13 @@ void TraceRecorder::RecordStateWork(Kind kind, NodeId node, const StateWork& wor
 void TraceRecorder::RecordMessage(Kind kind, const raft::Message& message, std::uint64_t number,
                                   std::string text) {
   const bool at_receiver = kind == Kind::kReceive;
-  Tell({.kind = kind,
-        .what = NameOf(message),
-        .node = at_receiver ? message.to : message.from,
-        .peer = at_receiver ? message.from : message.to,
-        .number = number,
-        .term = message.term,
-        .text = std::move(text)});
+  Record({.kind = kind,
+          .what = NameOf(message),
+          .node = at_receiver ? message.to : message.from,
+          .peer = at_receiver ? message.from : message.to,
+          .number = number,
+          .term = message.term,
+          .text = std::move(text)});
 }
 
 void TraceRecorder::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
@@ -376,35 +376,35 @@ void TraceRecorder::Delivered(const raft::Message& message, std::uint64_t number
 void TraceRecorder::Invoked(std::size_t client, std::uint64_t operation,
                             const history::Operation& record) {
   if (on()) {
-    Tell({.kind = Kind::kInvoke,
-          .what = history::Name(record.action),
-          .client = client,
-          .number = operation,
-          .text = "begins " + DescribeOperation(record)});
+    Record({.kind = Kind::kInvoke,
+            .what = history::Name(record.action),
+            .client = client,
+            .number = operation,
+            .text = "begins " + DescribeOperation(record)});
   }
 }
 
 void TraceRecorder::Returned(std::size_t client, std::uint64_t operation,
                              const history::Operation& record) {
   if (on()) {
-    Tell({.kind = Kind::kReturn,
-          .what = history::Name(record.outcome),
-          .client = client,
-          .number = operation,
-          .text = "ends " + DescribeOperation(record) + ": " + history::Name(record.outcome)});
+    Record({.kind = Kind::kReturn,
+            .what = history::Name(record.outcome),
+            .client = client,
+            .number = operation,
+            .text = "ends " + DescribeOperation(record) + ": " + history::Name(record.outcome)});
   }
 }
 
 void TraceRecorder::Requested(const Attempt& attempt, const std::string& request,
                               std::optional<std::uint64_t> operation, std::uint64_t call) {
-  Tell({.kind = Kind::kRequest,
-        .node = attempt.node,
-        .client = attempt.client,
-        .number = attempt.number,
-        .operation = operation,
-        .call = call,
-        .text = "-> " + NodeName(attempt.node) + " request " + Number(attempt.number) + ": " +
-                Abridged(request)});
+  Record({.kind = Kind::kRequest,
+          .node = attempt.node,
+          .client = attempt.client,
+          .number = attempt.number,
+          .operation = operation,
+          .call = call,
+          .text = "-> " + NodeName(attempt.node) + " request " + Number(attempt.number) + ": " +
+                  Abridged(request)});
 }
 
 void TraceRecorder::Reached(const Attempt& attempt, CallStage stage) {
@@ -433,33 +433,33 @@ void TraceRecorder::Replied(const Attempt& attempt, const std::string& response)
 }
 
 void TraceRecorder::RecordAttempt(Kind kind, const Attempt& attempt, std::string text) {
-  Tell({.kind = kind,
-        .node = attempt.node,
-        .client = attempt.client,
-        .number = attempt.number,
-        .text = std::move(text)});
+  Record({.kind = kind,
+          .node = attempt.node,
+          .client = attempt.client,
+          .number = attempt.number,
+          .text = std::move(text)});
 }
 
 // ---- Calls
 
 void TraceRecorder::Called(const Call& call, const std::string& action, const std::string& text) {
-  Tell({.kind = Kind::kCall,
-        .what = action,
-        .node = call.node,
-        .client = call.client,
-        .number = call.number,
-        .text = "begins " + text});
+  Record({.kind = Kind::kCall,
+          .what = action,
+          .node = call.node,
+          .client = call.client,
+          .number = call.number,
+          .text = "begins " + text});
 }
 
 void TraceRecorder::CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
                               const std::string& result) {
-  Tell({.kind = Kind::kCallEnd,
-        .what = history::Name(outcome),
-        .node = call.node,
-        .client = call.client,
-        .number = call.number,
-        .text = "ends " + action + ": " + history::Name(outcome) +
-                (result.empty() ? "" : ", " + result)});
+  Record({.kind = Kind::kCallEnd,
+          .what = history::Name(outcome),
+          .node = call.node,
+          .client = call.client,
+          .number = call.number,
+          .text = "ends " + action + ": " + history::Name(outcome) +
+                  (result.empty() ? "" : ", " + result)});
 }
 
 // ---- The end
@@ -468,7 +468,7 @@ void TraceRecorder::RecordVerdict(Event verdict) {
   if (operations_ != nullptr) {
     verdict.totals = {.events = scheduler_.popped(), .operations = *operations_};
   }
-  Tell(std::move(verdict));
+  Record(std::move(verdict));
   has_verdict_ = true;
 }
 

@@ -49,14 +49,14 @@ class TraceRecorder : public NodeListener, public NetworkListener {
       : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
 
   // Sets the sources of the committed data and of the verdict's counts. REQUIRES: both outlive all events.
-  void Follow(const Judge& judge, const OperationCounts& operations) {
+  void SetSources(const Judge& judge, const OperationCounts& operations) {
     judge_ = &judge;
     operations_ = &operations;
   }
 
   // Whether Record() has an effect. Check it before formatting an event. Nothing is recorded after the verdict.
   bool on() const { return trace_.on() && !has_verdict_; }
-  void Tell(Event event);
+  void Record(Event event);
   std::size_t node_count() const { return nodes_.size(); }
 
   // ---- Nodes
@@ -68,12 +68,12 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   void Resumed(const SimNode& node) override;
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
   void RequestArrives(const SimNode& node, const Request& request) override;
-  void Answers(const SimNode& node, const Reply& reply) override;
+  void Responds(const SimNode& node, const Reply& reply) override;
   void WatchArrives(const SimNode& node, WatchStreamId stream,
                     const WatchRequest& request) override;
   void WatchStreamCloses(const SimNode& node, WatchStreamId stream) override;
-  void Rested(const SimNode& node) override;
-  void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
+  void StepDone(const SimNode& node) override;
+  void LogWriteQueued(const SimNode& node, std::span<const raft::Write> writes) override;
   void LogStored(const SimNode& node, WriteId last) override;
   void StateWriteQueued(const SimNode& node, const StateWork& work) override;
   void StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) override;
@@ -107,7 +107,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
 
   // ---- The end of the faults, and of the run
 
-  void Healed() { Tell({.kind = Kind::kHeal, .text = "faults end, except lasting ones"}); }
+  void Healed() { Record({.kind = Kind::kHeal, .text = "faults end, except lasting ones"}); }
   void Clean();
   void Violated(const std::string& property, const std::string& text,
                 const std::vector<Evidence>& evidence);

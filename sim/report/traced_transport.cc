@@ -213,13 +213,13 @@ class TracedTransport::Stream final : public net::CallStream {
  private:
   void Note(std::uint64_t number, const char* what, const char* direction,
             const std::string& text) {
-    recorder_.Tell({.kind = story::Kind::kNote,
-                    .what = what,
-                    .node = call_.node,
-                    .client = call_.client,
-                    .number = number,
-                    .call = call_.number,
-                    .text = absl::StrCat(direction, method_.name(), " ", text)});
+    recorder_.Record({.kind = story::Kind::kNote,
+                      .what = what,
+                      .node = call_.node,
+                      .client = call_.client,
+                      .number = number,
+                      .call = call_.number,
+                      .text = absl::StrCat(direction, method_.name(), " ", text)});
   }
 
   story::TraceRecorder& recorder_;

@@ -25,7 +25,7 @@ std::string Quoted(std::string_view bytes) {
                       bytes.size() > kBytesMax ? "\"..." : "\"");
 }
 
-std::string ShellWord(std::string_view text) {
+std::string ShellQuoted(std::string_view text) {
   const auto is_plain = [](char c) {
     return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
            std::string_view("_-+./:,@").find(c) != std::string_view::npos;

@@ -13,7 +13,7 @@ std::string Printable(std::string_view text);
 // Returns `bytes` as a C string literal. A long value is truncated.
 std::string Quoted(std::string_view bytes);
 // Quotes `text` as one word of a POSIX shell.
-std::string ShellWord(std::string_view text);
+std::string ShellQuoted(std::string_view text);
 
 }  // namespace lockstep::sim
 

@@ -52,7 +52,7 @@ void RememberReadValues(const ResponseContext& context) {
   const std::vector<kv::OperationResult>& results = context.result.results;
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (const auto* get = std::get_if<kv::GetResult>(&results[i])) {
-      context.believed[context.operation.keys[i]] = ValueOf(get->found);
+      context.last_seen[context.operation.keys[i]] = ValueOf(get->found);
     }
   }
 }

@@ -24,7 +24,7 @@
 namespace lockstep::sim {
 
 // The values that a client last saw, by key number.
-using Beliefs = std::map<std::uint64_t, history::Value>;
+using LastSeenValues = std::map<std::uint64_t, history::Value>;
 
 // Generates values that no other operation writes, so that a read identifies the write that it saw.
 struct UniqueValues {
@@ -38,7 +38,7 @@ struct UniqueValues {
 struct RequestContext {
   const PlannedOperation& operation;
   UniqueValues values;
-  Beliefs& believed;
+  LastSeenValues& last_seen;
   Random& random;
   history::Operation& record;
 };
@@ -47,7 +47,7 @@ struct RequestContext {
 struct ResponseContext {
   const PlannedOperation& operation;
   const kv::TransactionResult& result;
-  Beliefs& believed;
+  LastSeenValues& last_seen;
   history::Operation& record;
 };
 
@@ -73,17 +73,17 @@ struct ActionRow {
 
   // Builds the request, and records its arguments in the history. A transaction is sent in the client's session, if
   // there is one.
-  std::variant<Read, kv::Transaction> (*ask)(const RequestContext& context) = nullptr;
+  std::variant<Read, kv::Transaction> (*make_request)(const RequestContext& context) = nullptr;
   // Records the result in the history, and updates the client's last seen values.
-  void (*learn)(const ResponseContext& context) = nullptr;
+  void (*record_result)(const ResponseContext& context) = nullptr;
 
   // Alternatively, builds a request that is not recorded in the history.
-  StoreRequest (*ask_store)(User& user) = nullptr;
+  StoreRequest (*make_unrecorded)(User& user) = nullptr;
   // Alternatively, a script sends its own requests and checks the responses.
   void (*script)(User& user) = nullptr;
   bool lasts = false;  // the script runs until the liveness phase has ended
 
-  bool is_single_request() const { return ask != nullptr || ask_store != nullptr; }
+  bool is_single_request() const { return make_request != nullptr || make_unrecorded != nullptr; }
   bool is_script() const { return !is_single_request() && !lasts; }
 };
 

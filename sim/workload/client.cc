@@ -101,8 +101,9 @@ void Clients::StartNext(Client& client) {
       // Seeded by the operation's time, so that removing one operation from a plan does not change another.
       User user(world_, *client.process, operation,
                 random_.Child(2).Child(static_cast<std::uint64_t>(operation.at.ns)));
-      return RowOf(operation.action).ask != nullptr ? PerformRecorded(client, task, user)
-                                                    : PerformUnrecorded(client, task, user);
+      return RowOf(operation.action).make_request != nullptr
+                 ? PerformRecorded(client, task, user)
+                 : PerformUnrecorded(client, task, user);
     });
   }
 }
@@ -136,7 +137,7 @@ void Clients::End(Client& client, const Task& task, bool has_succeeded) {
     if (has_succeeded && client.session.IsOvertaking(*task.command)) {
       world_.probes.Count(Probe::kCommandOvertaken);
     }
-    client.session.Ends(*task.command);
+    client.session.Finish(*task.command);
     writes_.push_back({task.record, task.operation, *task.command, outcome});
   }
   if (task.record.has_value()) {
@@ -148,10 +149,10 @@ void Clients::End(Client& client, const Task& task, bool has_succeeded) {
       record.returned_at = now().ns;
       client.free_history_ids.push_back(record.client);
     }
-    world_.story.Returned(client.index, *task.record, record);
-  } else if (was_sent && world_.story.on()) {
-    world_.story.CallEnded({.number = task.call, .client = client.index}, outcome,
-                           RowOf(task.operation->action).name, "");
+    world_.recorder.Returned(client.index, *task.record, record);
+  } else if (was_sent && world_.recorder.on()) {
+    world_.recorder.CallEnded({.number = task.call, .client = client.index}, outcome,
+                              RowOf(task.operation->action).name, "");
   }
 }
 
@@ -206,13 +207,13 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
   record.called_at = now().ns;
   std::variant<Read, kv::Transaction> generated =
       RowOf(operation.action)
-          .ask({.operation = operation,
-                .values = {.operation = ++last_operation_,
-                           .bytes = static_cast<std::uint64_t>(settings().value_bytes)},
-                .believed = client.believed,
-                .random = user.random,
-                .record = record});
-  world_.story.Invoked(client.index, *task.record, record);
+          .make_request({.operation = operation,
+                         .values = {.operation = ++last_operation_,
+                                    .bytes = static_cast<std::uint64_t>(settings().value_bytes)},
+                         .last_seen = client.last_seen,
+                         .random = user.random,
+                         .record = record});
+  world_.recorder.Invoked(client.index, *task.record, record);
 
   const auto check_header = [&](const v1::ResponseHeader& header) {
     if (world_.liveness.Covers(task.begun) &&
@@ -252,17 +253,17 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
     }
   }
   RowOf(operation.action)
-      .learn({operation, result, client.believed, history_.operations[*task.record]});
+      .record_result({operation, result, client.last_seen, history_.operations[*task.record]});
   return true;
 }
 
 // The per-node checkers verify these responses.
 bool Clients::PerformUnrecorded(Client& client, Task& task, User& user) {
   const ActionRow& row = RowOf(task.operation->action);
-  StoreRequest generated = row.ask_store(user);
-  task.call = world_.story.NextCall();
-  if (world_.story.on()) {
-    world_.story.Called({.number = task.call, .client = client.index}, row.name, row.name);
+  StoreRequest generated = row.make_unrecorded(user);
+  task.call = world_.recorder.NextCall();
+  if (world_.recorder.on()) {
+    world_.recorder.Called({.number = task.call, .client = client.index}, row.name, row.name);
   }
   if (auto* transaction = std::get_if<kv::Transaction>(&generated)) {
     return Transact(client, task, std::move(*transaction)).has_value();
@@ -316,7 +317,7 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
   const SimTime deadline = task.begun + Microseconds(settings().patience_us);
   for (task.attempts = 1, task.unresolved = 0;; ++task.attempts) {
     if (rpc.session != nullptr) {
-      rpc.session->set_acknowledged(client.session.FirstBeside(*task.command) - 1);
+      rpc.session->set_acknowledged(client.session.OldestInFlight(*task.command) - 1);
     }
     const NodeId target = to_any_member && (!retries_forever_ || task.attempts == 1)
                               ? world_.liveness.DrawTarget(client.random)
@@ -367,8 +368,8 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
   const net::CallParameters parameters{.deadline = has_deadline ? end : end + Seconds(3600)};
   const std::string request = rpc.request.SerializeAsString();
 
-  story::TraceRecorder& story = world_.story;
-  const story::Attempt traced{story.NextCall(), client.index, target};
+  story::TraceRecorder& recorder = world_.recorder;
+  const story::Attempt traced{recorder.NextCall(), client.index, target};
   Caller caller{.client = client.index};
   std::unique_ptr<net::CallStream> duplicate;
   if (client.duplicating > 0 && rpc.is_repeatable) {
@@ -379,15 +380,15 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
             .Open(address(world_.liveness.DrawTarget(client.random)), rpc.method, parameters);
     duplicate->Write(request);
   }
-  if (story.on()) {
-    story.Requested(traced, ToText(rpc.request), task.record, task.call);
-    caller.on_stage = [&story, traced](CallStage stage) { story.Reached(traced, stage); };
+  if (recorder.on()) {
+    recorder.Requested(traced, ToText(rpc.request), task.record, task.call);
+    caller.on_stage = [&recorder, traced](CallStage stage) { recorder.Reached(traced, stage); };
   }
   net::CallResult result = SimTransport(world_.calls, *client.process, caller)
                                .CallUntil(end, address(target), rpc.method, request, parameters);
-  if (story.on()) {
-    story.Replied(traced, result.status.ok() ? ResponseText(rpc.method, result.response)
-                                             : result.status.text);
+  if (recorder.on()) {
+    recorder.Replied(traced, result.status.ok() ? ResponseText(rpc.method, result.response)
+                                                : result.status.text);
   }
   return result;
 }
@@ -432,7 +433,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
     case net::ErrorKind::kUnknownSession:
       if (task.command.has_value()) {
         world_.probes.Count(Probe::kSessionExpired);
-        client.session.Unknown(task.command->session);
+        client.session.OnUnknownSession(task.command->session);
       }
       return false;
     case net::ErrorKind::kTooManySessions:
@@ -514,7 +515,7 @@ void Clients::Abandon(std::size_t index) {
 void Clients::Restart(std::size_t index) {
   Client& client = clients_[index];
   client.session.Reset();
-  client.believed.clear();
+  client.last_seen.clear();
   client.target = world_.liveness.DrawTarget(client.random);
   Abandon(index);
 }
@@ -583,8 +584,8 @@ history::History Clients::ResolvedHistory(Writes writes) const {
     if (write.outcome == history::Outcome::kUnknown) {
       record.outcome = result != nullptr ? history::Outcome::kOk : history::Outcome::kFail;
       record.returned_at = now().ns;
-      if (Beliefs ignored; result != nullptr) {
-        RowOf(write.operation->action).learn({*write.operation, *result, ignored, record});
+      if (LastSeenValues ignored; result != nullptr) {
+        RowOf(write.operation->action).record_result({*write.operation, *result, ignored, record});
       }
     }
     if (result != nullptr) {

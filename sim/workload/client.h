@@ -90,7 +90,7 @@ class Clients {
     ClientSession session{false, Random(0)};
     bool opens_session = false;
     NodeId target;
-    Beliefs believed;
+    LastSeenValues last_seen;
     // Free client IDs for the history. An operation of unknown outcome keeps its ID forever.
     std::vector<std::int64_t> free_history_ids;
     std::deque<const PlannedOperation*> queue;

@@ -32,7 +32,7 @@ std::variant<Read, kv::Transaction> MakeGet(const RequestContext& context) {
 void RecordGetResult(const ResponseContext& context) {
   for (std::size_t i = 0; i < context.result.results.size(); ++i) {
     const history::Value value = ValueOf(std::get<kv::GetResult>(context.result.results[i]).found);
-    context.believed[context.operation.keys[i]] = value;
+    context.last_seen[context.operation.keys[i]] = value;
     if (context.record.action == Action::kGet) {
       context.record.seen = value;
     } else {
@@ -56,12 +56,12 @@ std::string RecordKeyAndValue(const RequestContext& context, Action action) {
 
 std::variant<Read, kv::Transaction> MakeCompareAndSet(const RequestContext& context) {
   const std::string key = RecordKeyAndValue(context, Action::kCas);
-  context.record.expected = context.believed[context.operation.keys.front()];
+  context.record.expected = context.last_seen[context.operation.keys.front()];
   return kv::CompareAndSetTransaction(key, context.record.expected, *context.record.value);
 }
 
 void RememberWrittenValue(const ResponseContext& context) {
-  context.believed[context.operation.keys.front()] = context.record.value;
+  context.last_seen[context.operation.keys.front()] = context.record.value;
 }
 
 void RecordCasResult(const ResponseContext& context) {
@@ -82,23 +82,23 @@ std::vector<ActionRow> KeyActions() {
        .help = "Reads its keys at one revision.",
        .keys_max = kKeysMax,
        .writes = false,
-       .ask = MakeGet,
-       .learn = RecordGetResult},
+       .make_request = MakeGet,
+       .record_result = RecordGetResult},
       {.action = ClientAction::kPut,
        .name = "put",
        .help = "Puts a unique value.",
-       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+       .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
          const std::string key = RecordKeyAndValue(context, Action::kPut);
          return kv::PutTransaction(key, *context.record.value);
        },
-       .learn = RememberWrittenValue},
+       .record_result = RememberWrittenValue},
       {.action = ClientAction::kDelete,
        .name = "delete",
        .help = "Deletes the key.",
-       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+       .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
          return kv::DeleteTransaction(RecordKey(context, Action::kDelete));
        },
-       .learn =
+       .record_result =
            [](const ResponseContext& context) {
              const auto& result = std::get<kv::DeleteResult>(context.result.results.front());
              context.record.succeeded = result.previous.has_value();
@@ -106,16 +106,16 @@ std::vector<ActionRow> KeyActions() {
       {.action = ClientAction::kPutIfAbsent,
        .name = "put-if-absent",
        .help = "Puts if the key is absent.",
-       .ask = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
+       .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
          const std::string key = RecordKeyAndValue(context, Action::kCas);
          return kv::PutIfAbsentTransaction(key, *context.record.value);
        },
-       .learn = RecordCasResult},
+       .record_result = RecordCasResult},
       {.action = ClientAction::kCompareAndSet,
        .name = "cas",
        .help = "Compare-and-set, from the value that the client last saw.",
-       .ask = MakeCompareAndSet,
-       .learn = RecordCasResult},
+       .make_request = MakeCompareAndSet,
+       .record_result = RecordCasResult},
   };
 }
 

@@ -48,14 +48,14 @@ bool IsVoter(const Membership& members, NodeId id) {
 MemberClient::MemberClient(const Settings& settings,
                            const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
                            const LivenessPhase& liveness, Process& process, RpcNetwork& calls,
-                           ProbeCounts& probes, story::TraceRecorder& story, const Random& random,
-                           std::function<bool()> should_retry)
+                           ProbeCounts& probes, story::TraceRecorder& recorder,
+                           const Random& random, std::function<bool()> should_retry)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
       liveness_(liveness),
       process_(process),
-      transport_(calls, process, {}, story),
+      transport_(calls, process, {}, recorder),
       probes_(probes),
       random_(random),
       should_retry_(std::move(should_retry)) {}

@@ -30,7 +30,7 @@ class MemberClient {
   // REQUIRES: all referenced objects outlive this.
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
                const Judge& judge, const LivenessPhase& liveness, Process& process,
-               RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& story,
+               RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& recorder,
                const Random& random, std::function<bool()> should_retry);
 
   // Decides randomly whether the next request uses etcd's API.

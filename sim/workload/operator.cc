@@ -17,7 +17,7 @@ constexpr NodeId kUnusedNodeId{1000};
 
 Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
                    const LivenessPhase& liveness, Identities& identities, const Random& random,
-                   MachineContext world, story::TraceRecorder& story)
+                   MachineContext world, story::TraceRecorder& recorder)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
@@ -26,10 +26,10 @@ Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
       dns_random_(random.Child(kDns)),
       world_(world),
       process_(world.scheduler, nullptr, random.Child(kProcess)),
-      client_(settings, nodes, judge, liveness, process_, world.calls, world.probes, story,
+      client_(settings, nodes, judge, liveness, process_, world.calls, world.probes, recorder,
               random.Child(kRequests),
               [this] { return (is_essential_ || !healed_) && process_.Now() < deadline_; }),
-      next_spare_{Founders(settings) + 1} {
+      next_spare_{InitialMemberCount(settings) + 1} {
   world.calls.SetLookUp(
       [this](const std::string& service, const std::string&) { return LookUp(service); });
 }
@@ -40,7 +40,7 @@ void Operator::Submit(FaultKind kind, NodeId node, std::uint64_t group) {
 
 void Operator::GivenUp(const SimNode& node) {
   if (settings_.repair != 0 && !node.has_foreign_identity() &&
-      node.repairs() != node.has_lost_files()) {
+      node.is_repairing() != node.has_lost_files()) {
     Queue({.kind = FaultKind::kReplace, .node = node.id(), .is_essential = true});
   }
 }
@@ -62,7 +62,7 @@ void Operator::Queue(const Task& task) {
   queue_.push_back(task);
   if (!is_busy_) {
     is_busy_ = true;
-    world_.fault_free.Begins();
+    world_.fault_free.BeginDisturbance();
     // Start in a separate event, because a node may be in the middle of its start.
     process_.Post({}, [this] { process_.Start([this] { Run(); }); });
   }
@@ -77,7 +77,7 @@ void Operator::Run() {
     Do(task);
   }
   is_busy_ = false;
-  world_.fault_free.Ends(world_.scheduler.now());
+  world_.fault_free.EndDisturbance(world_.scheduler.now());
 }
 
 void Operator::Do(const Task& task) {
@@ -88,8 +88,8 @@ void Operator::Do(const Task& task) {
     case FaultKind::kJoin:
       return Add(NodeId());
     case FaultKind::kReplace:
-      return task.is_essential && node(task.node).repairs() ? Rejoin(node(task.node))
-                                                            : Add(Removable(task.node));
+      return task.is_essential && node(task.node).is_repairing() ? Rejoin(node(task.node))
+                                                                 : Add(Removable(task.node));
     case FaultKind::kLeave:
       return client_.Remove(Removable(task.node));
     case FaultKind::kPromote:
@@ -180,7 +180,7 @@ void Operator::Rejoin(SimNode& machine) {
 // At most one machine moves, so that the others can always find each other.
 void Operator::Move(SimNode& machine) {
   const bool all_have_started = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
-    return each->has_started() || each->id().value > Founders(settings_);
+    return each->has_started() || each->id().value > InitialMemberCount(settings_);
   });
   if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_have_started ||
       !machine.running() || machine.has_foreign_identity() || MayBeAddedAgain(machine.id())) {
@@ -208,20 +208,21 @@ void Operator::PublishAddress(const SimNode& machine) {
 
 bool Operator::MayBeAddedAgain(NodeId id) const {
   return added_in_doubt_.contains(id) ||
-         (id.value > Founders(settings_) && node(id).joins_in_doubt());
+         (id.value > InitialMemberCount(settings_) && node(id).joins_in_doubt());
 }
 
 // A machine that joins later must not be removed by a late request before it has its ID.
 NodeId Operator::Removable(NodeId id) const {
-  const bool has_id = id.value <= Founders(settings_) || node(id).has_started();
+  const bool has_id = id.value <= InitialMemberCount(settings_) || node(id).has_started();
   return has_id && !MayBeAddedAgain(id) ? id : kUnusedNodeId;
 }
 
 // An initial member is certain to know only the addresses of the other initial members.
 bool Operator::HasOtherInitialMember(NodeId id) const {
   return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
-    return each->id() != id && each->id().value <= Founders(settings_) && IsMember(each->id()) &&
-           !each->given_up() && !each->has_foreign_identity() && !each->has_moved();
+    return each->id() != id && each->id().value <= InitialMemberCount(settings_) &&
+           IsMember(each->id()) && !each->given_up() && !each->has_foreign_identity() &&
+           !each->has_moved();
   });
 }
 
@@ -232,7 +233,7 @@ absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& ser
   for (const std::unique_ptr<SimNode>& each : nodes_) {
     if (!for_peers) {
       addresses.push_back(each->addresses().client.ToString());
-    } else if (each->id().value <= Founders(settings_)) {
+    } else if (each->id().value <= InitialMemberCount(settings_)) {
       addresses.push_back(each->addresses().peer.ToString());
     }
   }

@@ -33,7 +33,7 @@ class Operator final : public NodeListener {
   // REQUIRES: all referenced objects outlive this.
   Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
            const LivenessPhase& liveness, Identities& identities, const Random& random,
-           MachineContext world, story::TraceRecorder& story);
+           MachineContext world, story::TraceRecorder& recorder);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;

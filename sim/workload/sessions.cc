@@ -10,7 +10,7 @@ constexpr std::uint64_t kSequenceWindow = 512;
 
 }  // namespace
 
-void ClientSession::Unknown(SessionId session) {
+void ClientSession::OnUnknownSession(SessionId session) {
   if (session_ == session) {
     session_.reset();
   }
@@ -41,11 +41,11 @@ bool ClientSession::IsFull() const {
          last_sequence_ + 1 - first->second >= kSequenceWindow;
 }
 
-void ClientSession::Ends(const kv::Transact& command) {
+void ClientSession::Finish(const kv::Transact& command) {
   in_flight_.erase({command.session, command.sequence});
 }
 
-std::uint64_t ClientSession::FirstBeside(const kv::Transact& command) const {
+std::uint64_t ClientSession::OldestInFlight(const kv::Transact& command) const {
   return in_flight_.lower_bound({command.session, 0})->second;
 }
 

@@ -30,7 +30,7 @@ class ClientSession {
   // Drops the session without closing it. The next command needs a new one.
   void Reset() { session_.reset(); }
   // Called when the cluster reports `session` as unknown.
-  void Unknown(SessionId session);
+  void OnUnknownSession(SessionId session);
   // Occasionally drops the current session, even with commands in flight, and returns it for the caller to close.
   std::optional<SessionId> MaybeRelease();
 
@@ -40,11 +40,11 @@ class ClientSession {
   bool IsFull() const;
 
   // Marks `command` as finished. It may belong to any session, or to none.
-  void Ends(const kv::Transact& command);
+  void Finish(const kv::Transact& command);
   // Returns the lowest sequence number in flight in the session of `command`. REQUIRES: `command` is in flight.
-  std::uint64_t FirstBeside(const kv::Transact& command) const;
+  std::uint64_t OldestInFlight(const kv::Transact& command) const;
   bool IsOvertaking(const kv::Transact& command) const {
-    return is_used_ && FirstBeside(command) < command.sequence;
+    return is_used_ && OldestInFlight(command) < command.sequence;
   }
 
  private:

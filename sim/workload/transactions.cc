@@ -47,7 +47,7 @@ std::variant<Read, kv::Transaction> MakeTransfer(const RequestContext& context) 
   kv::Transaction transaction;
   // The condition is that the first key still has its last seen value, or is still absent.
   const std::string first = KeyName(context.operation.keys.front());
-  const history::Value expected = context.believed[context.operation.keys.front()];
+  const history::Value expected = context.last_seen[context.operation.keys.front()];
   kv::Condition condition;
   condition.key = first;
   if (expected.has_value()) {
@@ -92,16 +92,16 @@ std::vector<ActionRow> TransactionActions() {
        .help = "Reads the first key and writes the others, atomically.",
        .keys_min = 2,
        .keys_max = kKeysMax,
-       .ask = MakeTransaction,
-       .learn = RecordTxnResults},
+       .make_request = MakeTransaction,
+       .record_result = RecordTxnResults},
       {.action = ClientAction::kTransfer,
        .name = "transfer",
        .help = "Writes all keys if the first has the value that the client last saw; otherwise "
                "reads all.",
        .keys_min = 2,
        .keys_max = kKeysMax,
-       .ask = MakeTransfer,
-       .learn = RecordTransferResult},
+       .make_request = MakeTransfer,
+       .record_result = RecordTransferResult},
   };
 }
 

@@ -17,7 +17,7 @@ User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
     : world(shared),
       process(client),
       transport(shared.calls, client, {.client = planned.client, .connection = shared.users + 1},
-                shared.story),
+                shared.recorder),
       operation(planned),
       random(stream),
       number(++shared.users),
@@ -79,7 +79,7 @@ std::int64_t User::UniqueLease() {
 CallStart User::Begin(NodeId member) const {
   return {.time = world.scheduler.now(),
           .member = member,
-          .life = node(member).life(),
+          .restart_count = node(member).restart_count(),
           .revision = store().revision(),
           .has_latest_version = world.judge.committed_membership().rules >= raft::kRulesKnown};
 }

@@ -40,7 +40,7 @@ struct UserWorld {
   const LivenessPhase& liveness;
   const Judge& judge;
   ProbeCounts& probes;
-  story::TraceRecorder& story;
+  story::TraceRecorder& recorder;
   std::uint64_t users = 0;  // number created so far
   // Callbacks for Users::DescribeLateWatch(), by User::number.
   std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
@@ -58,7 +58,7 @@ struct UserWorld {
 struct CallStart {
   SimTime time;
   NodeId member;
-  std::uint32_t life = 0;
+  std::uint32_t restart_count = 0;
   Revision revision;
   bool has_latest_version = false;  // the latest cluster version was committed
 };

@@ -138,13 +138,13 @@ void Users::CheckEnd() {
   }
   std::map<std::string, Revision> executed;
   for (const ModelStore::Change& change : world_.judge.reference().store().changes()) {
-    if (change.made.has_value() &&
-        world_.refused_values.contains(std::string(change.made->value.view()))) {
+    if (change.key_value.has_value() &&
+        world_.refused_values.contains(std::string(change.key_value->value.view()))) {
       throw Violation("certain-refusal", "a put of " + change.key +
                                              " was refused, and was executed at revision " +
                                              std::to_string(change.id.revision.value));
     }
-    const std::string value(change.made.has_value() ? change.made->value.view() : "");
+    const std::string value(change.key_value.has_value() ? change.key_value->value.view() : "");
     if (world_.values_put_once.contains(value) &&
         !executed.emplace(value, change.id.revision).second) {
       throw Violation("exactly-once",

@@ -33,7 +33,7 @@ bool IsRejectedAsForeign(const SimNode& node) {
 std::uint64_t CrashesOf(const Nodes& nodes) {
   std::uint64_t crashes = 0;
   for (const auto& node : nodes) {
-    crashes += node->life();
+    crashes += node->restart_count();
   }
   return crashes;
 }
@@ -41,7 +41,7 @@ std::uint64_t CrashesOf(const Nodes& nodes) {
 // Whether a bootstrap, a join or a move may be in progress when the faults end. Each may need any machine.
 bool MayNeedAllMachines(const Plan& plan) {
   using enum FaultKind;
-  return plan.settings.bootstrap != kMembersGiven || HasFault(plan, kTriedAlone) ||
+  return plan.settings.bootstrap != kBootstrapStatic || HasFault(plan, kTriedAlone) ||
          HasFault(plan, kMove) ||
          (plan.settings.spares != 0 && (HasFault(plan, kJoin) || HasFault(plan, kReplace)));
 }
@@ -279,7 +279,7 @@ bool World::IsStranded(const SimNode& node) const {
   if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
     return false;
   }
-  const auto initial_members = std::span(nodes_).first(Founders(plan_.settings));
+  const auto initial_members = std::span(nodes_).first(InitialMemberCount(plan_.settings));
   const auto is_lost = [](const auto& each) {
     return each->given_up() || each->has_foreign_identity();
   };
@@ -299,8 +299,8 @@ bool World::HasLatestVersionIfPossible() const {
              return true;
            }
            const SimNode& each = node(member.first);
-           return !each.running() || each.has_foreign_identity() || each.IsOfFirstRelease() ||
-                  each.IsOfRelease02();
+           return !each.running() || each.has_foreign_identity() || each.RunsFirstRelease() ||
+                  each.RunsRelease02();
          });
 }
 
@@ -340,7 +340,7 @@ Duration World::SettlingBound() const {
   const std::int64_t elections = 40 + 20 * settings.spares;
   // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
   const std::int64_t joins_us =
-      5'000'000 * (settings.spares + (settings.bootstrap == kMembersGiven ? 0 : 1));
+      5'000'000 * (settings.spares + (settings.bootstrap == kBootstrapStatic ? 0 : 1));
   return Microseconds(joins_us + snapshots_us + elections * settings.election_timeout_us +
                       8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us) +
          round_trip * (entries + 2 * rows) + nemesis_.lasting().slowest_disk * 40;

@@ -34,11 +34,11 @@ void World::CheckAtRest() {
 void World::CheckServicesAtRest() {
   const SimTime limit = now() + SettlingBound();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    while (node->running() && !node->services().Leftovers().empty()) {
+    while (node->running() && !node->services().HeldResources().empty()) {
       if (now() > limit) {
         throw Violation("resource-bounds", "the services of node " +
                                                std::to_string(node->id().value) + " still hold " +
-                                               node->services().Leftovers());
+                                               node->services().HeldResources());
       }
       RunUntil(now() + Microseconds(plan_.settings.election_timeout_us));
     }
@@ -115,7 +115,7 @@ void World::CheckQuietAtRest() {
 // Without this check, nodes that wrongly consider their files corrupt could excuse the loss of the quorum.
 void World::CheckFilesAreKept() const {
   const auto has_given_up = [](const auto& node) {
-    return node->repairs() || node->has_lost_files();
+    return node->is_repairing() || node->has_lost_files();
   };
   if (!MayLoseFiles(plan_) && std::ranges::any_of(nodes_, has_given_up)) {
     throw Violation("storage-errors",

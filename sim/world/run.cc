@@ -54,8 +54,8 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   Trace trace(std::move(listeners));
   RunResult result;
   World world(plan, trace);
-  if (world.story().on()) {
-    world.story().Tell({.kind = story::Kind::kNote, .text = FirstNote(options.provenance)});
+  if (world.recorder().on()) {
+    world.recorder().Record({.kind = story::Kind::kNote, .text = FirstNote(options.provenance)});
   }
   std::vector<Evidence> evidence;
   try {
@@ -74,9 +74,9 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   }
   if (const auto& broken = result.failure.has_value() ? result.failure : result.excused;
       broken.has_value()) {
-    world.story().Violated(broken->property, broken->text, evidence);
+    world.recorder().Violated(broken->property, broken->text, evidence);
   } else if (!result.cut_off) {
-    world.story().Clean();
+    world.recorder().Clean();
   }
   result.fingerprint = trace.fingerprint();
   result.simulated = world.now() - SimTime{};

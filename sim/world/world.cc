@@ -34,8 +34,8 @@ enum Stream : std::uint64_t {
 World::World(const Plan& plan, Trace& trace)
     : plan_(plan),
       trace_(trace),
-      story_(trace, scheduler_, ClusterOf(plan.settings),
-             static_cast<std::size_t>(plan.settings.nodes)),
+      recorder_(trace, scheduler_, ClusterOf(plan.settings),
+                static_cast<std::size_t>(plan.settings.nodes)),
       judge_(static_cast<std::size_t>(plan.settings.nodes), probes_),
       liveness_(static_cast<std::size_t>(plan.settings.nodes)),
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
@@ -43,17 +43,17 @@ World::World(const Plan& plan, Trace& trace)
                scheduler_, probes_, fault_free_),
       calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
              Microseconds(2 * plan.settings.election_timeout_us)),
-      user_world_{plan, nodes_, scheduler_, calls_, liveness_, judge_, probes_, story_},
+      user_world_{plan, nodes_, scheduler_, calls_, liveness_, judge_, probes_, recorder_},
       clients_(user_world_, Random(plan.seed).Child(kClients)),
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, liveness_, identities_,
                  Random(plan.seed).Child(kOperators),
                  MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
-                 story_),
+                 recorder_),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
-               trace, story_, fault_free_),
+               trace, recorder_, fault_free_),
       refused_(plan.settings, nodes_, network_, scheduler_,
                Random(plan.seed).Child(kRefusedConnections)),
       buggifier_(plan.settings.buggify, Random(plan.seed).Child(kBuggify),
@@ -65,15 +65,15 @@ World::World(const Plan& plan, Trace& trace)
   if (plan.settings.trust_clocks != 0) {
     judge_.clocks().Trust();
   }
-  network_.TellTo(story_);
-  story_.Follow(judge_, clients_.counts());
+  network_.TellTo(recorder_);
+  recorder_.SetSources(judge_, clients_.counts());
   SeedSqlite(Random(plan.seed).Child(kSqlite).Next());
   const Random nodes = Random(plan.seed).Child(kNodes);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {
     nodes_.push_back(std::make_unique<SimNode>(
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
         MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
-        std::vector<NodeListener*>{&story_, &identities_}));
+        std::vector<NodeListener*>{&recorder_, &identities_}));
   }
   checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), judge_, fault_free_,
                                  liveness_, probes_, nodes_},

@@ -101,7 +101,7 @@ class World {
   std::vector<FaultKind> faults_begun() const { return nemesis_.BegunKinds(); }
   // The nodes without a lasting fault.
   std::vector<NodeId> HealthyNodes(bool only_members) const;
-  story::TraceRecorder& story() { return story_; }
+  story::TraceRecorder& recorder() { return recorder_; }
 
   // The running node that leads, of several that think so the one of the latest term; 0 if none.
   NodeId Leader() const;
@@ -138,7 +138,7 @@ class World {
   Trace& trace_;
   ProbeCounts probes_;
   Scheduler scheduler_;
-  story::TraceRecorder story_;
+  story::TraceRecorder recorder_;
   Judge judge_;
   FaultFreePeriod fault_free_;
   LivenessPhase liveness_;

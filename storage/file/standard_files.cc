@@ -4,7 +4,7 @@
 
 namespace lockstep::storage {
 
-void TakeStandardDescriptors() {
+void ReserveStandardDescriptors() {
   for (int descriptor = 0; descriptor <= 2; ++descriptor) {
     if (fcntl(descriptor, F_GETFD) < 0) {
       // open() returns the lowest free descriptor, which is this one.

@@ -7,7 +7,7 @@ namespace lockstep::storage {
 
 // Occupies any closed descriptor from 0 to 2. Otherwise the next opened file would get it, and receive the program's
 // output. Reads and writes on the descriptor still fail. Call this before opening any file.
-void TakeStandardDescriptors();
+void ReserveStandardDescriptors();
 
 }  // namespace lockstep::storage
 

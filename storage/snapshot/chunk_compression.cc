@@ -8,7 +8,7 @@
 
 namespace lockstep::storage {
 
-raft::SnapshotPart PackPart(const kv::Image& image, std::uint64_t offset, bool last) {
+raft::SnapshotPart PackChunk(const kv::Image& image, std::uint64_t offset, bool last) {
   raft::SnapshotPart part = kv::EncodePart(image, offset, last);
   if (image.membership.membership.rules >= raft::kRulesWithCompressedSnapshots) {
     std::string frame;
@@ -20,7 +20,7 @@ raft::SnapshotPart PackPart(const kv::Image& image, std::uint64_t offset, bool l
   return part;
 }
 
-std::optional<kv::Image> UnpackPart(const raft::SnapshotPart& part, std::string* error) {
+std::optional<kv::Image> UnpackChunk(const raft::SnapshotPart& part, std::string* error) {
   if (!IsCompressed(part.data.view())) {
     return kv::DecodePart(part, error);
   }

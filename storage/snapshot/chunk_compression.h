@@ -14,8 +14,8 @@
 namespace lockstep::storage {
 
 // Like kv::EncodePart() and kv::DecodePart(), but with compression.
-raft::SnapshotPart PackPart(const kv::Image& image, std::uint64_t offset, bool last);
-std::optional<kv::Image> UnpackPart(const raft::SnapshotPart& part, std::string* error);
+raft::SnapshotPart PackChunk(const kv::Image& image, std::uint64_t offset, bool last);
+std::optional<kv::Image> UnpackChunk(const raft::SnapshotPart& part, std::string* error);
 
 }  // namespace lockstep::storage
 

@@ -60,7 +60,7 @@ absl::StatusOr<raft::SnapshotPart> StateView::ReadPart(const raft::PartWanted& w
     image.rows.push_back({row.id, std::string(row.content)});
   }
   rows_.Stop();  // or it would hold on to the view
-  return PackPart(image, wanted.offset, !more);
+  return PackChunk(image, wanted.offset, !more);
 }
 
 }  // namespace lockstep::storage

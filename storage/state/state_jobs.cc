@@ -27,7 +27,7 @@ absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
   return PartStored{received.id, *std::move(outcome)};
 }
 
-absl::StatusOr<StateResult> Do(const ForgetParts&, Disk& disk) {
+absl::StatusOr<StateResult> Do(const DiscardParts&, Disk& disk) {
   return ErrorOr(disk.ForgetParts(), {});
 }
 

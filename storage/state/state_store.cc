@@ -534,7 +534,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta) {
 
 absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part) {
   PartOutcome outcome;
-  const std::optional<kv::Image> sent = UnpackPart(part, &outcome.rejected);
+  const std::optional<kv::Image> sent = UnpackChunk(part, &outcome.rejected);
   if (!sent.has_value()) {
     return outcome;
   }

@@ -642,7 +642,7 @@ TEST_F(DamagedNodeTest, ARecoveryThatWasCutOffIsFinished) {
   fs::create_directory(DataOf(1) / "recovered.new");
   fs::rename(DataOf(1) / "state.db", DataOf(1) / "recovered.new" / "state.db");
   fs::copy_file(before / "state.db", DataOf(1) / "state.db");
-  std::ofstream(DataOf(1) / server::kRecoveryName) << done->string();
+  std::ofstream(DataOf(1) / server::kRecoveryMarkerName) << done->string();
   const auto finished = server::Recover(server::SystemHost(), recover);
   ASSERT_TRUE(finished.ok()) << finished.status();
   EXPECT_EQ(*finished, *done);

@@ -79,7 +79,7 @@ void ReadGatewayRequest(std::string_view bytes) {
   request.body = bytes.substr(0, server::HttpResponse::kSmallBodyBytes - 1);  // read on this thread
   std::unique_ptr<server::HttpResponse> response = gateway.Api(0).serve(std::move(request), [] {});
   run_tasks();
-  const std::optional<server::HttpResponse::Part> part = response->Next();
+  const std::optional<server::HttpResponse::Chunk> part = response->Next();
   CORE_ASSERT(part.has_value() && part->is_last && nlohmann::json::accept(part->text));
   response.reset();
   run_tasks();

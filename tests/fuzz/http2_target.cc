@@ -77,7 +77,7 @@ class Service final : public CallReturn {
                         .detail_name = "detail-bin",
                         .detail = call->request};
       }
-      connection->Answer(std::move(call));
+      connection->Respond(std::move(call));
     }
   }
 

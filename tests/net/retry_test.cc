@@ -5,41 +5,44 @@
 namespace lockstep::net {
 namespace {
 
-constexpr Repeated kAll[] = {Repeated::kHasNoEffect, Repeated::kIsNoticed,
-                             Repeated::kChangesNothing, Repeated::kActsAgain};
+constexpr Idempotency kAll[] = {Idempotency::kReadOnly, Idempotency::kDeduplicated,
+                                Idempotency::kIdempotent, Idempotency::kNotIdempotent};
 
-Next After(Repeated repeated, ErrorKind kind, bool maybe_done) {
-  return AfterError(repeated, {.kind = kind}, maybe_done);
+RetryAction After(Idempotency repeated, ErrorKind kind, bool maybe_done) {
+  return ChooseRetryAction(repeated, {.kind = kind}, maybe_done);
 }
 
 TEST(RetryTest, AnInvalidRequestIsNeverSentAgain) {
-  for (const Repeated repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kInvalid, false), Next::kEnd);
+  for (const Idempotency repeated : kAll) {
+    EXPECT_EQ(After(repeated, ErrorKind::kInvalid, false), RetryAction::kFail);
   }
 }
 
 TEST(RetryTest, WhatWasCertainlyNotDoneIsTriedElsewhere) {
-  for (const Repeated repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kNotLeader, false), Next::kElsewhere);
-    EXPECT_EQ(After(repeated, ErrorKind::kUnreachable, false), Next::kElsewhere);
+  for (const Idempotency repeated : kAll) {
+    EXPECT_EQ(After(repeated, ErrorKind::kNotLeader, false), RetryAction::kRetryElsewhere);
+    EXPECT_EQ(After(repeated, ErrorKind::kUnreachable, false), RetryAction::kRetryElsewhere);
   }
 }
 
 TEST(RetryTest, OnlyWhatWouldActAgainEndsOnceItMayHaveBeenDone) {
-  for (const Repeated repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kUnknown, true),
-              repeated == Repeated::kActsAgain ? Next::kEnd : Next::kElsewhere);
+  for (const Idempotency repeated : kAll) {
+    EXPECT_EQ(After(repeated, ErrorKind::kUnknown, true), repeated == Idempotency::kNotIdempotent
+                                                              ? RetryAction::kFail
+                                                              : RetryAction::kRetryElsewhere);
   }
 }
 
 TEST(RetryTest, AWriteWithoutItsSessionIsSentAgainOnlyIfItCannotHaveBeenDone) {
-  EXPECT_EQ(After(Repeated::kIsNoticed, ErrorKind::kUnknownSession, false), Next::kAgain);
-  EXPECT_EQ(After(Repeated::kIsNoticed, ErrorKind::kUnknownSession, true), Next::kEnd);
+  EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kUnknownSession, false),
+            RetryAction::kRetry);
+  EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kUnknownSession, true),
+            RetryAction::kFail);
 }
 
 TEST(RetryTest, AWriteThatNoNodeCanTakeEnds) {
-  EXPECT_EQ(After(Repeated::kIsNoticed, ErrorKind::kNoSpace, false), Next::kEnd);
-  EXPECT_EQ(After(Repeated::kIsNoticed, ErrorKind::kAcknowledged, true), Next::kEnd);
+  EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kNoSpace, false), RetryAction::kFail);
+  EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kAcknowledged, true), RetryAction::kFail);
 }
 
 }  // namespace

@@ -7,13 +7,13 @@ namespace {
 
 TEST(StateJobsTest, ComeInTheOrderInWhichTheReplicaWantsThem) {
   Effects effects;
-  effects.state_writes.emplace_back(ForgetParts{});
+  effects.state_writes.emplace_back(DiscardParts{});
   effects.state_writes.emplace_back(ReceivedPart{});
   effects.view_unused = true;
   effects.parts_wanted.push_back({.peer = NodeId{3}, .view = 2});
   const std::vector<StateJob> jobs = TakeStateJobs(effects);
   ASSERT_EQ(jobs.size(), 4u);
-  EXPECT_TRUE(std::holds_alternative<ForgetParts>(std::get<StateWrite>(jobs[0])));
+  EXPECT_TRUE(std::holds_alternative<DiscardParts>(std::get<StateWrite>(jobs[0])));
   EXPECT_TRUE(std::holds_alternative<ReceivedPart>(std::get<StateWrite>(jobs[1])));
   // The old view ends before parts are read of the new one.
   EXPECT_TRUE(std::holds_alternative<CloseView>(jobs[2]));

@@ -183,7 +183,7 @@ TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
         state().ReadPart({.peer = {1}, .view = ++view, .offset = 0, .bytes_max = 1 << 20}).value();
     EXPECT_EQ(part.data.size() < 1000, rules == raft::kRulesKnown);
     std::string error;
-    EXPECT_EQ(UnpackPart(part, &error), logged_.machine.ToImage()) << error;
+    EXPECT_EQ(UnpackChunk(part, &error), logged_.machine.ToImage()) << error;
   }
 }
 

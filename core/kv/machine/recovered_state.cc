@@ -20,7 +20,7 @@ void RevokeJwts(AuthRows& auth) {
   for (UserRow& user : auth.users) user.password_revision = auth.state->revision;
 }
 
-Image SuccessorOf(const Image& old, RecoveryTarget target) {
+Image MakeRecoveredImage(const Image& old, RecoveryTarget target) {
   CORE_ASSERT(target.revision >= old.summary.revision);
   std::string error;
   std::optional<Contents> contents = ReadRows(old.rows, &error);

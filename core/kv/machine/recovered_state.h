@@ -25,7 +25,7 @@ void RevokeJwts(AuthRows& auth);
 // Revisions after `target.certain` may have had other contents on other members, so they are shifted by as much as the
 // store's revision. Rows up to `target.certain` that `old` omits (Machine::ToImage()) stay in the digest.
 // REQUIRES: `old` is well-formed; target.revision >= old.summary.revision.
-Image SuccessorOf(const Image& old, RecoveryTarget target);
+Image MakeRecoveredImage(const Image& old, RecoveryTarget target);
 
 }  // namespace lockstep::kv
 

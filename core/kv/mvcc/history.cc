@@ -145,7 +145,7 @@ const Version* History::Put(const HashedKey& at, const RowId& id, std::string_vi
   }
   Version* const before = key->newest;
   if (before->is_delete()) {
-    tree_.SetLiving(at.key, true);
+    tree_.SetLive(at.key, true);
     return Append(key, row, source);
   }
   row.create_revision = before->create_revision();
@@ -163,7 +163,7 @@ void History::Delete(const HashedKey& at, const RowId& id) {
     EraseKey(key);
     return;
   }
-  tree_.SetLiving(at.key, false);
+  tree_.SetLive(at.key, false);
   Append(key, {.id = id, .key = at.key, .create_revision = {}, .lease = {}, .value = {}}, nullptr);
 }
 
@@ -321,7 +321,7 @@ Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work
   if (keys.end.empty()) return FindAt(keys.key, revision) == nullptr ? 0U : 1U;
   const bool is_unbounded = keys.end == kNoEnd;
   if (!is_unbounded && keys.end <= keys.key) return 0U;
-  const std::uint64_t now = tree_.CountLiving(
+  const std::uint64_t now = tree_.CountLive(
       keys.key, is_unbounded ? std::nullopt : std::optional<std::string_view>(keys.end));
   if (revision == Revision() || revision >= last_change_) return now;
   return CountPast(keys, revision, now, work);

@@ -134,7 +134,7 @@ class History {
   std::uint64_t untaken_rows() const { return appended_ + removed_.size(); }
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
-  std::size_t size() const { return tree_.living(); }  // keys that are not deleted
+  std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
   // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
   // bytes(), plus the memory needed to delete all keys in one entry: a tombstone and a checkpoint row for each.
@@ -257,7 +257,7 @@ Task<> History::Walk(std::string_view key, std::string_view end, Revision revisi
     const Version* const version = VersionAt(*found, revision, work);
     if (version != nullptr && !visit(*version)) break;
     if (revision == Revision() || revision >= last_change_) {
-      at.NextLiving();
+      at.NextLive();
     } else {
       at.Next();
     }

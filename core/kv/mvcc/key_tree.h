@@ -39,13 +39,13 @@ class KeyTree {
 
     // REQUIRES, for all functions below: !AtEnd().
     Entry* entry() const { return leaf_->entries[at_]; }
-    bool lives() const { return leaf_->IsLive(at_); }
+    bool is_live() const { return leaf_->IsLive(at_); }
     void Next() {
       at_ += 1;
       if (at_ == leaf_->size) *this = Cursor(leaf_->next, 0);
     }
     // Advances to the next live entry, skipping up to 64 others per step.
-    void NextLiving() {
+    void NextLive() {
       std::uint64_t rest = leaf_->live >> at_ >> 1;
       at_ += 1;
       while (rest == 0) {
@@ -77,7 +77,7 @@ class KeyTree {
   }
 
   std::size_t size() const { return total_.entries; }
-  std::size_t living() const { return total_.live; }
+  std::size_t live_count() const { return total_.live; }
 
   // The memory of the tree, without its entries.
   std::size_t bytes() const { return leaves_ * sizeof(Leaf) + inners_ * sizeof(Inner); }
@@ -138,7 +138,7 @@ class KeyTree {
   }
 
   // REQUIRES: the key is in the tree.
-  void SetLiving(std::string_view key, bool is_live) {
+  void SetLive(std::string_view key, bool is_live) {
     Path path;
     const auto [leaf, at] = Locate(key, path);
     if (leaf->IsLive(at) == is_live) return;
@@ -154,7 +154,7 @@ class KeyTree {
   std::size_t Count(std::string_view begin, std::optional<std::string_view> end) const {
     return CountBetween(begin, end).entries;
   }
-  std::size_t CountLiving(std::string_view begin, std::optional<std::string_view> end) const {
+  std::size_t CountLive(std::string_view begin, std::optional<std::string_view> end) const {
     return CountBetween(begin, end).live;
   }
 

@@ -76,7 +76,7 @@ std::function<void(std::string_view, std::unique_ptr<rpc::Call>)> Services::Cred
   };
 }
 
-void Services::AfterTurn() {
+void Services::FlushRequests() {
   kv_.Flush();
   batcher_.Flush();
 }

@@ -43,7 +43,7 @@ class Services {
   rpc::Methods EtcdMethods();
   rpc::Methods NativeMethods();
   // Submits the buffered requests. The client port calls this after each batch of calls.
-  void AfterTurn();
+  void FlushRequests();
 
   // Whether authentication is enabled, as far as this member knows. Thread-safe.
   bool requires_credentials() const { return context_.dispatcher->auth_is_enabled(); }

@@ -46,7 +46,7 @@ void BackupScheduler::Start(EventLog* log) {
   if (!node_.settings->backup_dir.empty()) {
     log_ = log;
     task_.emplace(*node_.environment, "backup", std::min(kTickMax, Duration{interval_.ns / 8}),
-                  PeriodicTask::First::kAtOnce, [this] { Tick(); });
+                  PeriodicTask::First::kImmediately, [this] { Tick(); });
   }
 }
 

@@ -18,7 +18,7 @@ constexpr Duration kCheckpointPollInterval = Milliseconds(50);
 absl::Status Checkpoint(const ServiceContext& node,
                         const std::function<absl::Status()>& check_canceled) {
   const Promise<bool> stored(*node.environment);
-  node.dispatcher->StoreApplied([stored](bool done) { stored.Set(done); });
+  node.dispatcher->CheckpointApplied([stored](bool done) { stored.Set(done); });
   for (const Instant end = node.Now() + kCheckpointTimeout; node.Now() <= end;) {
     if (const std::optional<bool> done = stored.Take(node.Now() + kCheckpointPollInterval)) {
       return *done ? absl::OkStatus() : absl::UnavailableError("server stopped");

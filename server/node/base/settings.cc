@@ -46,7 +46,7 @@ ReplicaConfig Settings::replica() const {
   return config;
 }
 
-raft::Membership Settings::beginning() const {
+raft::Membership Settings::initial_membership() const {
   raft::Membership membership;
   for (const auto& [id, member] : members) {
     membership.members[id] = {

@@ -34,7 +34,7 @@ struct Member {
 
 // Additional settings of a node that was started with etcd's flags (server/shell/config/etcd/). Its node ID comes from
 // its data directory, or else from server/node/membership/initial_cluster.h.
-struct StartedAsEtcd {
+struct EtcdModeSettings {
   struct Peer {
     std::string name;
     Address address;
@@ -148,7 +148,7 @@ struct Settings {
   LogFormat log_format = LogFormat::kLogfmt;
 
   // The remaining fields are set only by etcd's flags.
-  std::optional<StartedAsEtcd> etcd;
+  std::optional<EtcdModeSettings> etcd;
   // All listen URLs of each port, including the address above. If empty, the port listens only on that address.
   std::vector<Url> peer_urls;
   std::vector<Url> client_urls;
@@ -179,7 +179,7 @@ struct Settings {
   Address advertised_peer_address() const;
   Address advertised_client_address() const;
   ReplicaConfig replica() const;  // without the incarnation, which is stored in the node's files
-  raft::Membership beginning() const;
+  raft::Membership initial_membership() const;
 };
 
 // Whether the address has a port and a host other than the wildcard.

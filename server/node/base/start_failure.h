@@ -13,7 +13,7 @@ namespace lockstep::server {
 struct StartFailure {
   ExitCode code = ExitCode::kFailure;
   std::string text;
-  bool damaged = false;  // the node's files are corrupt, so a plain restart cannot succeed
+  bool is_corrupt = false;  // the node's files are corrupt, so a plain restart cannot succeed
 };
 
 // Returns a failure that concerns the data directory.

@@ -16,7 +16,7 @@ constexpr char kFilesMade[] = "files made\n";
 
 }  // namespace
 
-Incarnation DrawIncarnation(net::Environment& environment) {
+Incarnation GenerateIncarnation(net::Environment& environment) {
   return {environment.RandomNumber() >> 1 | 1};
 }
 
@@ -29,7 +29,8 @@ absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
   return ParseJoinRecord(text.value_or(""));
 }
 
-absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory) {
+absl::StatusOr<bool> JoinRecordOverridesId(FileSystem& files,
+                                           const std::filesystem::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, directory / kJoinRecordName));
   if (!exists) {
     return false;
@@ -44,7 +45,7 @@ std::string ToText(const JoinRecord& record) {
                                   "\nincarnation ", record.incarnation.value, "\n");
   if (record.repairs != NodeId()) {
     absl::StrAppend(&text, "repairs ", record.repairs.value, "\naside ", record.aside, "\ndamage ",
-                    record.damage, "\n");
+                    record.corruption, "\n");
   }
   if (record.node != NodeId()) {
     absl::StrAppend(&text, "node ", record.node.value, "\n", record.files_made ? kFilesMade : "");
@@ -68,13 +69,13 @@ std::optional<JoinRecord> ParseJoinRecord(std::string_view sealed) {
   record.incarnation = {*incarnation};
   if (const std::optional<std::uint64_t> repairs = TakeNumber(&text, "repairs")) {
     const std::optional<std::string_view> aside = TakeText(&text, "aside");
-    const std::optional<std::string_view> damage = TakeText(&text, "damage");
-    if (!aside || !damage) {
+    const std::optional<std::string_view> corruption = TakeText(&text, "damage");
+    if (!aside || !corruption) {
       return std::nullopt;
     }
     record.repairs = {*repairs};
     record.aside = std::string(*aside);
-    record.damage = std::string(*damage);
+    record.corruption = std::string(*corruption);
   }
   if (const std::optional<std::uint64_t> node = TakeNumber(&text, "node")) {
     record.node = {*node};

@@ -23,7 +23,7 @@ struct JoinRecord {
   // description of the corruption.
   NodeId repairs;
   std::string aside;
-  std::string damage;
+  std::string corruption;
   NodeId node;              // 0: not known yet
   bool files_made = false;  // implies that `node` is set
 
@@ -39,7 +39,7 @@ absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
                                                          const std::filesystem::path& directory);
 
 // Generates an incarnation: the random ID that distinguishes a node's new files from any earlier ones.
-Incarnation DrawIncarnation(net::Environment& environment);
+Incarnation GenerateIncarnation(net::Environment& environment);
 
 inline constexpr char kJoinRecordName[] = "join";
 // The files that hold the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
@@ -50,7 +50,8 @@ inline constexpr char kCorruptDirectoryPrefix[] = "damaged-";
 
 // Whether the node ID must come from the join record instead of the settings. That is so during and after a repair, and
 // if the record is corrupt.
-absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory);
+absl::StatusOr<bool> JoinRecordOverridesId(FileSystem& files,
+                                           const std::filesystem::path& directory);
 
 }  // namespace lockstep::server
 

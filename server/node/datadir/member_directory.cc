@@ -206,7 +206,7 @@ class MemberDirectory {
         return true;
       }
     }
-    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files_, root_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(files_, root_));
     LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files_, root_ / "log.db"));
     LOCKSTEP_ASSIGN_OR_RETURN(const bool has_state, Exists(files_, root_ / "state.db"));
     return !is_interrupted && (has_log || has_state);
@@ -262,7 +262,7 @@ class MemberDirectory {
 
   absl::Status RetireMember(bool is_imported) {
     const fs::path stale =
-        root_ / absl::StrCat("stale-member-", DrawIncarnation(host_.environment).value);
+        root_ / absl::StrCat("stale-member-", GenerateIncarnation(host_.environment).value);
     LOCKSTEP_RETURN_IF_ERROR(files_.Rename(member_, stale));
     LOCKSTEP_RETURN_IF_ERROR(files_.SyncDirectory(root_));
     if (is_imported) {
@@ -375,7 +375,7 @@ absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
   if (contents.has_etcd_files) {
     return absl::OkStatus();  // on another volume, where it is left alone
   }
-  const MemberLink link{.id = DrawIncarnation(host.environment).value};
+  const MemberLink link{.id = GenerateIncarnation(host.environment).value};
   const fs::path file = member / kPlaceholderFile;
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, file.parent_path()));
   // Installers check for wal/ to learn whether a member has data.

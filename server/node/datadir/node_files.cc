@@ -24,8 +24,8 @@ absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& s
                                              storage::Data data,
                                              std::unique_ptr<DirectoryLock>* wal_lock) {
   const std::string& directory = settings.data_dir;
-  const storage::FirstStart first{.incarnation = DrawIncarnation(host.environment),
-                                  .membership = settings.beginning()};
+  const storage::FirstStart first{.incarnation = GenerateIncarnation(host.environment),
+                                  .membership = settings.initial_membership()};
   if (!settings.wal_dir.empty()) {
     LOCKSTEP_ASSIGN_OR_RETURN(*wal_lock, OpenWalDirectory(host, directory, settings.wal_dir));
   }
@@ -41,7 +41,7 @@ absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& s
     return locked;
   };
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
-                            LockAndRecallLog(host.files, directory, settings.wal_dir, lock));
+                            LockAndMoveLogBack(host.files, directory, settings.wal_dir, lock));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeStore store,
                             storage::NodeStore::Open(std::move(files), first));
   if (!settings.wal_dir.empty() && !store.log().link_target()) {

@@ -219,7 +219,8 @@ absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* loc
     }
   }
   // Remove the marker last, and durably.
-  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, directory / kRecoveryName, staging / kRecoveryName));
+  LOCKSTEP_RETURN_IF_ERROR(
+      MoveFile(files, directory / kRecoveryMarkerName, staging / kRecoveryMarkerName));
   RemoveAll(files, staging)
       .IgnoreError();  // the recovery is complete; the next one removes leftovers
   return absl::OkStatus();
@@ -290,7 +291,8 @@ bool HadJoined(FileSystem& files, const fs::path& directory) {
 
 absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options) {
   RecoverPlan plan;
-  LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished, ReadText(files, options.data_dir / kRecoveryName));
+  LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished,
+                            ReadText(files, options.data_dir / kRecoveryMarkerName));
   if (!plan.unfinished.empty()) {
     LOCKSTEP_ASSIGN_OR_RETURN(const bool is_unfinished,
                               Exists(files, options.data_dir / kUnfinishedCopy));
@@ -327,7 +329,8 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   }
   // Closed last, because closing a connection to the old files may delete a write-ahead log by name.
   Locks locks;
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string marker, ReadText(files, directory / kRecoveryName));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string marker,
+                            ReadText(files, directory / kRecoveryMarkerName));
   if (!marker.empty()) {
     Locks old;
     LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, directory, &old));
@@ -340,7 +343,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   // The copy of the old files must not depend on a wal-dir.
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
-      LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
+      LockAndMoveLogBack(files, directory, {}, [&] { return LockOld(files, options, identity); }));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             ReadOld(files, &databases, identity.node, options));
   // Remove the leftovers of an interrupted run first: their space may be needed.
@@ -354,7 +357,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
 
   ReportProgress(options, "writing the new files");
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, staging));
-  const Incarnation incarnation = DrawIncarnation(host.environment);
+  const Incarnation incarnation = GenerateIncarnation(host.environment);
   LOCKSTEP_RETURN_IF_ERROR(
       storage::MakeFilesOf(old, {ClusterIdFromName(options.new_cluster_name), identity.node},
                            NewMember(options, incarnation), staging.string(), files.vfs()));
@@ -370,7 +373,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_RETURN_IF_ERROR(MakeJoinRecord(files, options, identity.node, incarnation));
 
   ReportProgress(options, "moving them into place");
-  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryName, copy.string()));
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryMarkerName, copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, copy));
   LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
   ReportProgress(options, "done");

@@ -27,7 +27,7 @@
 namespace lockstep::server {
 
 // The name of the marker file.
-inline constexpr char kRecoveryName[] = "recovery-under-way";
+inline constexpr char kRecoveryMarkerName[] = "recovery-under-way";
 // Written to the copy of the old files if keys were lost. Each line is "lost KEY" or "uncertain KEY", with C escapes.
 inline constexpr char kLossesName[] = "lost-keys";
 

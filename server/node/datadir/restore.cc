@@ -359,7 +359,7 @@ absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const Databa
       storage::NodeStore store,
       storage::NodeStore::Open(
           directory.string(), host.files.vfs(), options.identity,
-          {.incarnation = DrawIncarnation(host.environment), .membership = {}}));
+          {.incarnation = GenerateIncarnation(host.environment), .membership = {}}));
   LOCKSTEP_ASSIGN_OR_RETURN(const raft::Membership membership,
                             FirstMembership(file, info, summary, options));
   RowWriter rows(&store.state(), summary, {{}, membership}, options.batch_bytes);
@@ -454,7 +454,7 @@ absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
   return absl::OkStatus();
 }
 
-// Keeps kRestoreStaging itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(directory).
+// Keeps kRestoreStaging itself, so that no node starts without the data. REQUIRES: IsRestoreInterrupted(directory).
 absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names = RestoredFileNames();
   names.push_back(absl::StrCat(kState, storage::kBlocksSuffix));  // of release 0.2
@@ -470,9 +470,9 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
 }
 
 absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
-  std::vector<const char*> names = {kLog, kBootstrapFileName, kJoinRecordName, kRecoveryName,
+  std::vector<const char*> names = {kLog, kBootstrapFileName, kJoinRecordName, kRecoveryMarkerName,
                                     kDivergedName};
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files, directory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(files, directory));
   if (!is_interrupted) {
     names.insert(names.end(), {kState, kMemberFileName});
   }
@@ -489,19 +489,19 @@ absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
 
 }  // namespace
 
-absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const fs::path& directory) {
+absl::StatusOr<bool> IsRestoreInterrupted(FileSystem& files, const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_begun, Exists(files, directory / kRestoreStaging));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, directory / kLog));
   if (!has_begun || has_log) {
     return false;
   }
   // A node that is repairing itself has no log.db either.
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool repairs, RecordDecides(files, directory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool repairs, JoinRecordOverridesId(files, directory));
   return !repairs;
 }
 
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const fs::path& directory) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(files, directory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(files, directory));
   if (is_interrupted) {
     LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   }

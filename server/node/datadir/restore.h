@@ -70,7 +70,8 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem
                                          const RestoreOptions& options);
 
 // Whether a restore into `directory` was interrupted. If so, no node may start there.
-absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const std::filesystem::path& directory);
+absl::StatusOr<bool> IsRestoreInterrupted(FileSystem& files,
+                                          const std::filesystem::path& directory);
 
 // Removes the files of an interrupted restore. REQUIRES: the caller holds the directory's lock.
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const std::filesystem::path& directory);

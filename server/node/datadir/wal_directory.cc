@@ -90,7 +90,7 @@ absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(const Host& host
   return lock;
 }
 
-absl::StatusOr<storage::NodeFiles> LockAndRecallLog(
+absl::StatusOr<storage::NodeFiles> LockAndMoveLogBack(
     FileSystem& files, const fs::path& data_dir, const fs::path& wal_dir,
     absl::FunctionRef<absl::StatusOr<storage::NodeFiles>()> lock) {
   {

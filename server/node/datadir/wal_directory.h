@@ -31,7 +31,7 @@ absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(
 
 // Moves the log back into `data_dir` unless it is there or in `wal_dir`, which may be empty, and returns the result of
 // `lock`. The old file is not removed.
-absl::StatusOr<storage::NodeFiles> LockAndRecallLog(
+absl::StatusOr<storage::NodeFiles> LockAndMoveLogBack(
     FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir,
     absl::FunctionRef<absl::StatusOr<storage::NodeFiles>()> lock);
 

@@ -105,7 +105,7 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
 template <class Response>
 class ReplicaCall final : public EtcdCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
+  bool is_slow() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {

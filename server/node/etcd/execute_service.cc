@@ -28,7 +28,7 @@ bool IsOfEtcdApi(const kv::TransactionResult& result) {
 
 class ExecuteCall final : public NodeCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
+  bool is_slow() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {

@@ -173,7 +173,7 @@ std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
 template <class Request, class Response>
 class MaintenanceCall final : public EtcdCall {
  public:
-  bool takes_long() const override { return true; }  // may access the file system
+  bool is_slow() const override { return true; }  // may access the file system
 
   void Complete() override {
     if (status.code != absl::StatusCode::kOk) {

@@ -62,7 +62,7 @@ void EncodeMembers(const ServiceContext& node, const Membership& membership,
 // A call whose response lists the members.
 class MembersCall : public EtcdCall {
  public:
-  bool takes_long() const override { return true; }  // rare, and must not delay key-value calls
+  bool is_slow() const override { return true; }  // rare, and must not delay key-value calls
 
   absl::StatusOr<Membership> members = absl::UnknownError("");
   std::optional<LeaderReply> leader_reply;  // if set, replaces `members`

@@ -40,7 +40,7 @@ struct PageHeader {
   std::uint64_t number = 0;
   std::uint16_t kind = 0;
   std::uint16_t elements = 0;
-  std::uint32_t more_pages = 0;
+  std::uint32_t overflow_pages = 0;
 };
 
 // Writes `header` at `to`, and returns the position after it.
@@ -48,14 +48,14 @@ inline char* Put(const PageHeader& header, char* to) {
   to = storage::PutNumber<8>(header.number, to);
   to = storage::PutNumber<2>(header.kind, to);
   to = storage::PutNumber<2>(header.elements, to);
-  return storage::PutNumber<4>(header.more_pages, to);
+  return storage::PutNumber<4>(header.overflow_pages, to);
 }
 inline PageHeader TakeHeader(const char* from) {
   PageHeader header;
   header.number = storage::TakeNumber<8>(&from);
   header.kind = static_cast<std::uint16_t>(storage::TakeNumber<2>(&from));
   header.elements = static_cast<std::uint16_t>(storage::TakeNumber<2>(&from));
-  header.more_pages = static_cast<std::uint32_t>(storage::TakeNumber<4>(&from));
+  header.overflow_pages = static_cast<std::uint32_t>(storage::TakeNumber<4>(&from));
   return header;
 }
 

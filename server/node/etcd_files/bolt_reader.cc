@@ -82,12 +82,12 @@ struct Reader::Walker {
     if (header.kind != kLeaf && header.kind != kBranch) {
       return Corruption(page, "is neither a branch nor a leaf page");
     }
-    const std::uint64_t size = (std::uint64_t{header.more_pages} + 1) * reader.page_bytes_;
-    if (header.more_pages >= reader.pages_ - page ||
+    const std::uint64_t size = (std::uint64_t{header.overflow_pages} + 1) * reader.page_bytes_;
+    if (header.overflow_pages >= reader.pages_ - page ||
         size > (header.kind == kLeaf ? kLeafBytesMax : kBranchBytesMax)) {
       return Corruption(page, "has an invalid size");
     }
-    if (header.more_pages > 0) {
+    if (header.overflow_pages > 0) {
       bytes.resize(size);
       LOCKSTEP_RETURN_IF_ERROR(reader.Read(
           at + reader.page_bytes_, bytes.data() + reader.page_bytes_, size - reader.page_bytes_));
@@ -160,10 +160,10 @@ struct Reader::Walker {
 
 absl::StatusOr<Reader> Reader::Open(FileSystem& files, const std::filesystem::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<File> file, files.OpenForReading(path));
-  return Take(std::move(file), path.string());
+  return FromFile(std::move(file), path.string());
 }
 
-absl::StatusOr<Reader> Reader::Take(std::unique_ptr<File> file, std::string name) {
+absl::StatusOr<Reader> Reader::FromFile(std::unique_ptr<File> file, std::string name) {
   Reader reader(std::move(file), std::move(name));
   LOCKSTEP_RETURN_IF_ERROR(reader.Initialize());
   return reader;

@@ -34,7 +34,7 @@ class Reader {
  public:
   static absl::StatusOr<Reader> Open(FileSystem& files, const std::filesystem::path& path);
   // Takes ownership of an open file. `name` is used in errors.
-  static absl::StatusOr<Reader> Take(std::unique_ptr<File> file, std::string name);
+  static absl::StatusOr<Reader> FromFile(std::unique_ptr<File> file, std::string name);
 
   // Returns the size of the database, without a trailing hash.
   std::uint64_t bytes() const { return bytes_; }

@@ -109,7 +109,7 @@ absl::Status Writer::WriteNode(Node* node, bool is_leaf, std::uint64_t* page) {
   Put({.number = *page,
        .kind = is_leaf ? kLeaf : kBranch,
        .elements = static_cast<std::uint16_t>(count),
-       .more_pages = static_cast<std::uint32_t>(pages - 1)},
+       .overflow_pages = static_cast<std::uint32_t>(pages - 1)},
       bytes.data());
   for (std::size_t i = 0; i < count; ++i) {
     // Make the key offset relative to its element instead of to `content`.

@@ -97,7 +97,7 @@ bool AddressKeeper::DiscoverMembers() {
   };
   const auto learn = [&](std::uint64_t node, const std::string& address) {
     if (!address.empty() && missing().count({node}) != 0) {
-      node_.directory->SetFound({node}, address);
+      node_.directory->SetDiscovered({node}, address);
     }
   };
   if (missing().empty()) {
@@ -148,7 +148,7 @@ std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
     }
   }
   if (settings_.etcd) {
-    for (const StartedAsEtcd::Peer& peer : settings_.etcd->initial_cluster) {
+    for (const EtcdModeSettings::Peer& peer : settings_.etcd->initial_cluster) {
       endpoints.push_back({peer.address.ToString(), true});
     }
   }

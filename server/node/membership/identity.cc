@@ -98,7 +98,7 @@ std::vector<std::string> InitialPeers(const Settings& settings) {
     peers.push_back(member.peer.ToString());
   }
   if (settings.etcd) {
-    for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
+    for (const EtcdModeSettings::Peer& peer : settings.etcd->initial_cluster) {
       peers.push_back(peer.address.ToString());
     }
   }
@@ -254,7 +254,8 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
   }
   const bool has_initial_list = settings.etcd ? !settings.etcd->joins : !settings.members.empty();
   if (!has_initial_list || settings.expects_data || settings.allow_empty_cluster ||
-      MayExist(files, directory / "log.db") || RecordDecides(files, directory).value_or(true)) {
+      MayExist(files, directory / "log.db") ||
+      JoinRecordOverridesId(files, directory).value_or(true)) {
     return std::nullopt;
   }
   ClusterId cluster = settings.cluster_id();

@@ -28,7 +28,7 @@ std::string OwnPeerAddress(const Settings& settings) { return settings.advertise
 // Returns an error message unless --initial-cluster lists this node with its name and peer address.
 std::string ValidateInitialCluster(const Settings& settings) {
   const std::string own = OwnPeerAddress(settings);
-  for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
+  for (const EtcdModeSettings::Peer& peer : settings.etcd->initial_cluster) {
     if (peer.name == settings.etcd->name) {
       return peer.address.ToString() == own
                  ? ""
@@ -56,7 +56,7 @@ class MemberLookup {
     std::optional<Instant> unknown_since;
     while (!launcher_.StopRequested()) {
       bool is_unknown = false;
-      for (const StartedAsEtcd::Peer& peer : settings_.etcd->initial_cluster) {
+      for (const EtcdModeSettings::Peer& peer : settings_.etcd->initial_cluster) {
         const std::string address = peer.address.ToString();
         if (address == own_) {
           continue;
@@ -125,9 +125,9 @@ class MemberLookup {
 
   InitialIdentity IdentityOf(const v1::StatusResponse& status, const v1::Member& self) {
     InitialIdentity identity{
-        .cluster = {status.cluster_id()}, .node = {self.node_id()}, .beginning = {}};
+        .cluster = {status.cluster_id()}, .node = {self.node_id()}, .initial_membership = {}};
     // The node learns the members from the log. The origin keeps it from following another cluster's leader.
-    identity.beginning.origin = {status.origin()};
+    identity.initial_membership.origin = {status.origin()};
     log_.Write(LogLevel::kInfo, "joined", {Field("as", identity.node)});
     return identity;
   }
@@ -147,28 +147,28 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
   if (const std::string problem = ValidateInitialCluster(settings); !problem.empty()) {
     return WrongFlags(problem);
   }
-  std::vector<StartedAsEtcd::Peer> peers = settings.etcd->initial_cluster;
+  std::vector<EtcdModeSettings::Peer> peers = settings.etcd->initial_cluster;
   std::sort(peers.begin(), peers.end(), [](const auto& one, const auto& other) {
     return one.address.ToString() < other.address.ToString();
   });
   InitialIdentity identity;
   // Clusters with different initial members get different IDs, even with equal tokens.
   std::string hashed = settings.cluster_name;
-  for (const StartedAsEtcd::Peer& peer : peers) {
+  for (const EtcdModeSettings::Peer& peer : peers) {
     const std::string address = peer.address.ToString();
     if (peer.name.empty()) {
       return WrongFlags(absl::StrCat("--initial-cluster has no name for the member at ", address));
     }
     absl::StrAppend(&hashed, "\n", address);
     if (peer.name == settings.etcd->name) {
-      identity.node = identity.beginning.next_id;
+      identity.node = identity.initial_membership.next_id;
     }
     // Each member publishes its client URLs once it runs.
-    identity.beginning.members[identity.beginning.next_id] = {
+    identity.initial_membership.members[identity.initial_membership.next_id] = {
         .voter = true,
         .peer_address = address,
         .client_address = ToText(Contact{.name = peer.name, .urls = {}})};
-    identity.beginning.next_id = identity.beginning.next_id.Next();
+    identity.initial_membership.next_id = identity.initial_membership.next_id.Next();
   }
   identity.cluster = ClusterIdFromName(hashed);
   const auto duplicate = std::adjacent_find(

@@ -17,7 +17,7 @@ namespace lockstep::server {
 struct InitialIdentity {
   ClusterId cluster;
   NodeId node;
-  raft::Membership beginning;
+  raft::Membership initial_membership;
 };
 
 // Returns the node's identity in a new cluster, or what is wrong with the flags. Members with equal lists and tokens

@@ -51,7 +51,7 @@ class Joiner {
       return record_.node;
     }
     if (record_.repairs != NodeId() && record_.node == NodeId() && !settings_.repair) {
-      return DataFailure(absl::StrCat(record_.damage, "; repair is off"));
+      return DataFailure(absl::StrCat(record_.corruption, "; repair is off"));
     }
     if (settings_.etcd && record_.repairs == NodeId()) {
       if (std::optional<StartFailure> failure = UseInitialCluster()) {
@@ -104,7 +104,7 @@ class Joiner {
         }
       }
       record_.cluster = settings_.cluster_id();
-      record_.incarnation = DrawIncarnation(launcher_.host().environment);
+      record_.incarnation = GenerateIncarnation(launcher_.host().environment);
       return Store();
     }
     const absl::StatusOr<std::string> text = ReadFile(files_, path_);
@@ -153,7 +153,7 @@ class Joiner {
                .incarnation = store->incarnation(),
                .repairs = settings_.node_id,
                .aside = {},
-               .damage = "only the join record is corrupt",
+               .corruption = "only the join record is corrupt",
                .node = members->node,
                .files_made = true};
     return Store();
@@ -171,7 +171,7 @@ class Joiner {
           LogLevel::kInfo, "number-of-record",
           {Field("as", record_.node), Field("configured", settings_.node_id),
            Field("reason", absl::StrCat("the member was rebuilt from its peers to replace node ",
-                                        record_.repairs.value, ": ", record_.damage))});
+                                        record_.repairs.value, ": ", record_.corruption))});
     }
   }
 
@@ -187,7 +187,7 @@ class Joiner {
     const absl::Status failure = ReplaceFile(
         files_, aside / "damage",
         absl::StrCat("Files of node ", record_.repairs.value, " of cluster ", record_.cluster.value,
-                     ", moved here because of\n", record_.damage, "\n"));
+                     ", moved here because of\n", record_.corruption, "\n"));
     if (!failure.ok()) {
       return DataFailure(failure);
     }
@@ -273,7 +273,7 @@ class Joiner {
     if (const auto* identity = std::get_if<InitialIdentity>(&found)) {
       record_.cluster = identity->cluster;
       record_.node = identity->node;
-      initial_membership_ = identity->beginning;
+      initial_membership_ = identity->initial_membership;
       return Store();
     }
     return std::nullopt;

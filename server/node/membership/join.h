@@ -20,7 +20,7 @@ namespace lockstep::server {
 
 // Blocks until `settings.data_dir` holds the files of a member, and returns that member's ID. Returns monostate a
 // few seconds after a stop was requested.
-// REQUIRES: Check(settings) is OK; settings.joins(), settings.bootstraps(), settings.etcd, or RecordDecides().
+// REQUIRES: Check(settings) is OK; settings.joins(), settings.bootstraps(), settings.etcd, or JoinRecordOverridesId().
 std::variant<std::monostate, NodeId, StartFailure> Join(Launcher& launcher,
                                                         const Settings& settings);
 

@@ -44,7 +44,7 @@ class JoinAttempt {
       AddMember(address.ToString(), "");
     }
     if (settings.etcd) {
-      for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
+      for (const EtcdModeSettings::Peer& peer : settings.etcd->initial_cluster) {
         AddMember(peer.address.ToString(), "");
       }
     }

@@ -117,11 +117,11 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   }
   JoinRecord record;
   record.cluster = settings.cluster_id();
-  record.incarnation = DrawIncarnation(host.environment);
+  record.incarnation = GenerateIncarnation(host.environment);
   record.repairs = settings.node_id;
   record.aside =
       absl::StrCat(kCorruptDirectoryPrefix, FormatTimestamp(host.environment.UnixTime()));
-  record.damage = OneLine(corruption);
+  record.corruption = OneLine(corruption);
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", corruption), Field("moved_to", (directory / record.aside).string()),
               Field("repair",

@@ -73,7 +73,7 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   }
   if (const absl::StatusOr<Address> listed = ParseAddress(self->peer_address); listed.ok()) {
     settings->advertise_peer = *listed;
-    for (StartedAsEtcd::Peer& peer : settings->etcd->initial_cluster) {
+    for (EtcdModeSettings::Peer& peer : settings->etcd->initial_cluster) {
       if (peer.address == unset) {
         peer.address = *listed;
       }
@@ -85,7 +85,7 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
 // left in place does not cost a copy and a revision bump at each start.
 absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLog* log) {
   const std::filesystem::path directory = settings.data_dir;
-  const bool is_unfinished = MayExist(host.files, directory / kRecoveryName);
+  const bool is_unfinished = MayExist(host.files, directory / kRecoveryMarkerName);
   if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
     return absl::OkStatus();  // without data, or recovered and not started since
   }
@@ -95,7 +95,7 @@ absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLo
   RecoverOptions options;
   options.data_dir = directory;
   options.state_machine = settings.core.state_machine;
-  options.new_cluster_name = absl::StrCat("forced-", DrawIncarnation(host.environment).value);
+  options.new_cluster_name = absl::StrCat("forced-", GenerateIncarnation(host.environment).value);
   options.peer_address = settings.advertised_peer_address().ToString();
   options.client_address = ToText(Contact{settings.etcd->name, settings.etcd->client_urls});
   LOCKSTEP_ASSIGN_OR_RETURN(const RecoverPlan plan, PlanRecovery(host.files, options));
@@ -118,7 +118,7 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
       !found.ok() && !absl::IsNotFound(found)) {
     return absl::FailedPreconditionError(absl::StrCat("data-dir: ", found.message()));
   }
-  if (MayExist(host.files, directory / kRecoveryName)) {
+  if (MayExist(host.files, directory / kRecoveryMarkerName)) {
     if (!ForcesNewCluster(settings)) {
       return absl::FailedPreconditionError(absl::StrCat(
           settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
@@ -127,7 +127,7 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, directory));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreCutOff(host.files, directory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_interrupted, IsRestoreInterrupted(host.files, directory));
   if (is_interrupted) {
     return absl::FailedPreconditionError(absl::StrCat(
         settings.data_dir,
@@ -181,7 +181,8 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     return *refused;
   }
   for (int starts = 1;; ++starts) {
-    const absl::StatusOr<bool> record_decides = RecordDecides(host.files, settings->data_dir);
+    const absl::StatusOr<bool> record_decides =
+        JoinRecordOverridesId(host.files, settings->data_dir);
     if (!record_decides.ok()) {
       return DataFailure(record_decides.status());
     }
@@ -211,7 +212,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     if (!failure) {
       return settings->node_id;
     }
-    if (!failure->damaged || !settings->repair || starts > kStartsMax) {
+    if (!failure->is_corrupt || !settings->repair || starts > kStartsMax) {
       return WithNameHint(host, *failure, *settings, log);
     }
     if (std::optional<StartFailure> refused = BeginRepair(host, *settings, failure->text, log)) {

@@ -50,7 +50,7 @@ void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& statu
 // Operator calls are rare and may access the file system, so they must not delay key-value calls.
 class OperatorCall : public NodeCall {
  public:
-  bool takes_long() const override { return true; }
+  bool is_slow() const override { return true; }
 };
 
 // A call for which the replica returns a `Result` on success.

@@ -84,7 +84,7 @@ bool WantsForwarding(const Request& request) {
 template <class Result, class Response>
 class KvCall final : public NodeCall {
  public:
-  bool takes_long() const override { return hold.bytes() >= ResponseBudget::kLarge; }
+  bool is_slow() const override { return hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {

@@ -79,7 +79,7 @@ class CountedCall {
 // The request metadata that services use.
 struct CallMetadata {
   // Records a header, or ignores it if it is unknown. `name` is in lower case.
-  void Take(std::string_view name, std::string_view value) {
+  void AddHeader(std::string_view name, std::string_view value) {
     requires_leader = requires_leader || (name == "hasleader" && value == "true");
     retries_elsewhere = retries_elsewhere || (name == net::kNoWaitHeader && value == "true");
     if (name == "token" || (name == "authorization" && token.empty())) {
@@ -172,7 +172,7 @@ class Call {
   // returned the call.
   virtual void Complete() {}
   // Whether Complete() is so slow that other responses must not wait for it.
-  virtual bool takes_long() const { return false; }
+  virtual bool is_slow() const { return false; }
   // Whether other clients are waiting for the memory that this response holds.
   virtual bool blocks_others() const { return false; }
 
@@ -201,7 +201,7 @@ class Client {
     CallMetadata metadata{.common_name = common_name()};
     for (const char* const name : {"hasleader", net::kNoWaitHeader, "authorization", "token"}) {
       if (const std::string_view value = Header(name); value.data() != nullptr) {
-        metadata.Take(name, value);
+        metadata.AddHeader(name, value);
       }
     }
     return metadata;

@@ -198,7 +198,7 @@ bool Dispatcher::CanRead(Duration timeout) {
   return result.Take(deadline).value_or(false);
 }
 
-void Dispatcher::StoreApplied(std::function<void(bool stored)> done) {
+void Dispatcher::CheckpointApplied(std::function<void(bool stored)> done) {
   Enqueue(CheckpointQuery{std::move(done)});
 }
 

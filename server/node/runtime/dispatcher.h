@@ -138,7 +138,7 @@ class Dispatcher {
 
   // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db
   // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
-  void StoreApplied(std::function<void(bool stored)> done);
+  void CheckpointApplied(std::function<void(bool stored)> done);
 
   // Stops the node, as when the core thread itself finds corruption in state.db.
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }

@@ -37,7 +37,7 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
       log_(*log),
       callbacks_(std::move(callbacks)),
       task_(*node->environment, "health", node->thresholds.health_interval,
-            PeriodicTask::First::kAtOnce, [this] {
+            PeriodicTask::First::kImmediately, [this] {
               node_.dispatcher->PollDiskSpace();
               CheckLinks();
               CheckStatus();

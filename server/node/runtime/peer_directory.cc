@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-void PeerDirectory::Serve(PeerLinks* transport) {
+void PeerDirectory::SetTransport(PeerLinks* transport) {
   const net::MonitorLock lock(*monitor_);
   transport_ = transport;
   UpdateTransport();
@@ -20,14 +20,14 @@ void PeerDirectory::SetMembership(const raft::Membership& membership) {
   UpdateTransport();
 }
 
-void PeerDirectory::SetFound(NodeId node, const std::string& address) {
+void PeerDirectory::SetDiscovered(NodeId node, const std::string& address) {
   const net::MonitorLock lock(*monitor_);
   if (membership_.Find(node) != nullptr && std::exchange(discovered_[node], address) != address) {
     UpdateTransport();
   }
 }
 
-void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool is_open) {
+void PeerDirectory::SetInbound(const net::PeerAddress& peer, bool is_open) {
   const net::MonitorLock lock(*monitor_);
   if (is_open && inbound_.size() < kInboundMax) {
     inbound_.push_back(peer);

@@ -34,15 +34,15 @@ class PeerDirectory {
       : self_(self), configured_(configured), monitor_(environment.NewMonitor()) {}
 
   // Calls `transport->SetPeers()` now and after each change. Null detaches the transport.
-  void Serve(PeerLinks* transport);
+  void SetTransport(PeerLinks* transport);
 
   void SetMembership(const raft::Membership& membership);
 
   // Records that member `node` has responded at `address`, or has reported that address.
-  void SetFound(NodeId node, const std::string& address);
+  void SetDiscovered(NodeId node, const std::string& address);
 
   // Records that an inbound stream from `peer` has opened or closed.
-  void SetPresent(const net::PeerAddress& peer, bool is_open);
+  void SetInbound(const net::PeerAddress& peer, bool is_open);
 
   // Returns the announced addresses of the nodes that are connected to this one, or were since the last call.
   std::set<std::string> TakeCallers();

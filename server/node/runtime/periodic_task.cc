@@ -10,7 +10,7 @@ PeriodicTask::PeriodicTask(net::Environment& environment, const char* name, Dura
       pause_(pause),
       monitor_(environment.NewMonitor()),
       task_(environment.Spawn(name, [this, first, act = std::move(act)] {
-        if (first == First::kAtOnce) {
+        if (first == First::kImmediately) {
           act();
         }
         while (Pause()) {

@@ -13,7 +13,7 @@ namespace lockstep::server {
 
 class PeriodicTask {
  public:
-  enum class First { kAtOnce, kAfterPause };
+  enum class First { kImmediately, kAfterPause };
 
   // Starts a task called `name`, which waits for `pause` between the end of one call of `act` and the next.
   PeriodicTask(net::Environment& environment, const char* name, Duration pause, First first,

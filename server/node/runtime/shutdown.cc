@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration timeout) {
+void TransferLeadershipBeforeStop(const ServiceContext& node, EventLog& log, Duration timeout) {
   // Not Execute(): a leader whose data has diverged never replies.
   const Promise<ReplyResult> result(*node.environment);
   const Instant deadline = node.Now() + timeout;

@@ -11,7 +11,7 @@ namespace lockstep::server {
 
 // Transfers leadership if this node leads, so that the others need not detect its absence first. Blocks for up to
 // `timeout`.
-void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration timeout);
+void TransferLeadershipBeforeStop(const ServiceContext& node, EventLog& log, Duration timeout);
 
 }  // namespace lockstep::server
 

@@ -143,7 +143,7 @@ absl::Status CheckMembers(const Settings& settings) {
       return Invalid(absl::StrCat(name, " does not apply to a node with a static peer list"));
     }
   }
-  if (const std::string error = raft::Validate(settings.beginning()); !error.empty()) {
+  if (const std::string error = raft::Validate(settings.initial_membership()); !error.empty()) {
     return Invalid(absl::StrCat("peer: ", error));
   }
   return absl::OkStatus();

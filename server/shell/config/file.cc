@@ -80,7 +80,7 @@ absl::Status Apply(const std::string& path, const std::string& key, const toml::
   if (!ValuesOf(*setting, node, &values)) {
     return At(path, node.source(), absl::StrCat(key, ": expected ", FormOf(*setting)));
   }
-  if (const absl::Status status = Give(*setting, values, settings); !status.ok()) {
+  if (const absl::Status status = ApplySetting(*setting, values, settings); !status.ok()) {
     return At(path, node.source(), absl::StrCat(key, ": ", std::string(status.message())));
   }
   return absl::OkStatus();

@@ -71,7 +71,8 @@ absl::Status Apply(const Given& given, Settings* settings) {
     return absl::InvalidArgumentError(
         absl::StrCat(flag, ": given ", given.values.size(), " times"));
   }
-  if (const absl::Status status = Give(*given.setting, given.values, settings); !status.ok()) {
+  if (const absl::Status status = ApplySetting(*given.setting, given.values, settings);
+      !status.ok()) {
     return absl::InvalidArgumentError(absl::StrCat(flag, ": ", std::string(status.message())));
   }
   return absl::OkStatus();

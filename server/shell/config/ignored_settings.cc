@@ -111,13 +111,13 @@ std::vector<IgnoredSetting> FindIgnoredSettings(const Settings& settings,
   std::vector<IgnoredSetting> ignored;
   for (const Setting& setting : AllSettings()) {
     const auto given = settings.given.find(setting.name);
-    if (given == settings.given.end() || setting.lapse == nullptr) {
+    if (given == settings.given.end() || setting.override_rule == nullptr) {
       continue;
     }
-    const std::optional<Override> found =
-        setting.lapse({settings, membership, membership.Find(settings.node_id), given->second});
+    const std::optional<Override> found = setting.override_rule(
+        {settings, membership, membership.Find(settings.node_id), given->second});
     if (found) {
-      ignored.push_back({setting.name, found->counts, found->change});
+      ignored.push_back({setting.name, found->in_effect, found->change});
     }
   }
   return ignored;

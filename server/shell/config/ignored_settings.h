@@ -15,8 +15,8 @@ namespace lockstep::server {
 
 struct IgnoredSetting {
   std::string setting;
-  std::string counts;  // the state that applies instead
-  std::string change;  // how to change that state
+  std::string in_effect;  // the state that applies instead
+  std::string change;     // how to change that state
 
   friend bool operator==(const IgnoredSetting&, const IgnoredSetting&) = default;
 };
@@ -36,7 +36,7 @@ struct MemberState {
 
 // The state that applies instead of a setting, and how to change it.
 struct Override {
-  std::string counts;
+  std::string in_effect;
   std::string change;
 };
 

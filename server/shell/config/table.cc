@@ -385,8 +385,8 @@ const Setting* FindSetting(std::string_view name) {
   return nullptr;
 }
 
-absl::Status Give(const Setting& setting, const std::vector<std::string>& values,
-                  Settings* settings) {
+absl::Status ApplySetting(const Setting& setting, const std::vector<std::string>& values,
+                          Settings* settings) {
   std::vector<std::string> normalized;
   for (const std::string& value : values) {
     normalized.push_back(NormalizeValue(setting, value));

@@ -31,11 +31,11 @@ struct Setting {
   std::function<absl::Status(const std::vector<std::string>& values, Settings* settings)> set;
   // Formats the value, which --help shows as the default; empty for none.
   std::function<std::string(const Settings& settings)> show;
-  OverrideRule lapse = nullptr;  // null: the setting applies at every start
+  OverrideRule override_rule = nullptr;  // null: the setting applies at every start
 
   // Returns this row with the rule that decides whether a member ignores the setting.
   Setting OnceMember(OverrideRule rule) && {
-    lapse = rule;
+    override_rule = rule;
     return std::move(*this);
   }
 };
@@ -45,8 +45,8 @@ const std::vector<Setting>& AllSettings();
 const Setting* FindSetting(std::string_view name);
 
 // Normalizes `values` (units, case, blanks), calls setting.set(), and records them in Settings::given.
-absl::Status Give(const Setting& setting, const std::vector<std::string>& values,
-                  Settings* settings);
+absl::Status ApplySetting(const Setting& setting, const std::vector<std::string>& values,
+                          Settings* settings);
 
 }  // namespace lockstep::server
 

@@ -48,8 +48,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.name = "clients";
   options.anonymous.requires_credentials = [services] { return services->requires_credentials(); };
   options.anonymous.check = services->CredentialCheck();
-  options.silence = settings.client_keepalive_interval;
-  options.answer_time = settings.client_keepalive_timeout;
+  options.keepalive_interval = settings.client_keepalive_interval;
+  options.keepalive_timeout = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
   // Compute how many HTTP clients one host can have.
   const std::uint64_t files =
@@ -91,7 +91,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.connection_window = kClientConnectionWindow;
   options.after_turn = [this, services] {
     gateway_->ExpireStreams();
-    services->AfterTurn();
+    services->FlushRequests();
   };
   options.admits_greedy = [this](int connection) {
     const bool admits =

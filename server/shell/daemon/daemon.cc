@@ -188,7 +188,7 @@ int FailToStart(const StartFailure& failure, NodeLog* log) {
   return Code(failure.code);
 }
 
-void LogFlags(const StartedAsEtcd& etcd, NodeLog* log) {
+void LogFlags(const EtcdModeSettings& etcd, NodeLog* log) {
   std::vector<Field> fields;
   for (const auto& [name, value] : etcd.flags) {
     std::uint64_t number = 0;

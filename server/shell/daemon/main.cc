@@ -12,6 +12,6 @@ const char* malloc_conf = "background_thread:true,dirty_decay_ms:3000,muzzy_deca
 
 // Runs first, because the gRPC library opens files before main().
 [[gnu::used, gnu::section(".preinit_array")]] void (*const first)() =
-    &lockstep::storage::TakeStandardDescriptors;
+    &lockstep::storage::ReserveStandardDescriptors;
 
 int main(int argc, char** argv) { return lockstep::server::RunDaemon(argc, argv, nullptr); }

@@ -81,8 +81,8 @@ class Node::Impl {
           log_.Write(LogLevel::kError, "port-silent",
                      {Field("setting", port.setting), Field("address", port.address.ToString())});
           if (has_responded) {
-            HandOverLeadership(runtime_->context(), log_,
-                               kPortProbeInterval);  // clients may reach another node
+            TransferLeadershipBeforeStop(runtime_->context(), log_,
+                                         kPortProbeInterval);  // clients may reach another node
           }
         });
     return std::nullopt;
@@ -111,7 +111,7 @@ class Node::Impl {
     peer_port_warning_.reset();
     services_->StopTasks();
     if (timeout.ns > 0) {
-      HandOverLeadership(runtime_->context(), log_, timeout / 2);
+      TransferLeadershipBeforeStop(runtime_->context(), log_, timeout / 2);
     }
     clients_->Drain(std::min(timeout, kServerGrace));
     // The ports keep running meanwhile: Raft traffic must continue, and remaining clients get a shutdown error.

@@ -24,7 +24,7 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
             runtime->driver().Receive(std::move(messages), Driver::Execution::kMayRunInline);
           },
           [runtime](const net::PeerAddress& peer, bool is_connected) {
-            runtime->context().directory->SetPresent(peer, is_connected);
+            runtime->context().directory->SetInbound(peer, is_connected);
             if (is_connected) {
               runtime->transport().PeerAppeared(peer.id);
             }

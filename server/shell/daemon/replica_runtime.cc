@@ -48,7 +48,7 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
     for (const IgnoredSetting& ignored :
          FindIgnoredSettings(settings, replica->GetStatus(Driver::Now()).membership.membership)) {
       log.Write(LogLevel::kWarning, "setting-without-effect",
-                {Field("setting", ignored.setting), Field("counts", ignored.counts),
+                {Field("setting", ignored.setting), Field("counts", ignored.in_effect),
                  Field("change", ignored.change)});
     }
   }
@@ -74,7 +74,7 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       client_calls_(dependencies.certificates.outgoing().clients, settings_.dns_server) {
   // The driver reports only changes.
   SetMembership(replica.GetStatus(Driver::Now()).membership.membership);
-  directory_.Serve(&transport_);
+  directory_.SetTransport(&transport_);
   const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
                                .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
                                .response_bytes_max = settings_.response_bytes_max,
@@ -117,7 +117,7 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
 
 // The transport's threads call the driver, so they end before it is destroyed.
 ReplicaRuntime::~ReplicaRuntime() {
-  directory_.Serve(nullptr);
+  directory_.SetTransport(nullptr);
   transport_.Shutdown();
 }
 

@@ -268,7 +268,7 @@ void Driver::RunLog() {
 
 void Driver::RunState() {
   // Bulk writes must not stall the log's syncs on the same disk.
-  const WriteBackOfThread write_back;
+  const ScopedWriteBack write_back;
   std::vector<storage::StateJob> jobs;
   while (state_queue_.TakeAll(std::nullopt, &jobs)) {
     for (storage::StateJob& job : jobs) {
@@ -295,13 +295,13 @@ void Driver::ObserveState(const storage::StateJob& job, const storage::StateResu
   if (std::holds_alternative<CheckpointId>(result)) {
     observer_->OnCheckpoint(took);
   } else if (const auto* read = std::get_if<storage::PartRead>(&result)) {
-    observer_->OnPartRead(took, read->part.data.size());
+    observer_->OnChunkRead(took, read->part.data.size());
   } else if (const auto* stored = std::get_if<storage::PartStored>(&result)) {
     if (stored->outcome.installed != nullptr) {
       observer_->OnInstallation(took);
     } else {
       const auto& received = std::get<ReceivedPart>(std::get<StateWrite>(job));
-      observer_->OnPartStored(took, received.part.data.size());
+      observer_->OnChunkStored(took, received.part.data.size());
     }
   }
 }

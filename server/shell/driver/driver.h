@@ -62,9 +62,9 @@ class DriverObserver {
   virtual void OnLogSync(Duration took, std::size_t writes, std::size_t entries) = 0;
   // Called on the state thread.
   virtual void OnCheckpoint(Duration took) = 0;
-  virtual void OnInstallation(Duration took) = 0;                   // a snapshot's last chunk
-  virtual void OnPartStored(Duration took, std::size_t bytes) = 0;  // any other chunk
-  virtual void OnPartRead(Duration took, std::size_t bytes) = 0;
+  virtual void OnInstallation(Duration took) = 0;                    // a snapshot's last chunk
+  virtual void OnChunkStored(Duration took, std::size_t bytes) = 0;  // any other chunk
+  virtual void OnChunkRead(Duration took, std::size_t bytes) = 0;
   // Called on the thread that saw the error. The driver accepts no more input; its owner must stop it.
   virtual void OnDiskFailure(const absl::Status& status) = 0;
   // Called on the core thread when this node was removed from the cluster. It continues as an ignored follower; its

@@ -150,7 +150,7 @@ HttpStatus HttpStatusOf(StatusCode code) {
 }
 
 // Older clients look for the text under "error".
-HttpResponse::Part ErrorChunk(const rpc::Status& error) {
+HttpResponse::Chunk ErrorChunk(const rpc::Status& error) {
   const std::string text = JsonString(error.text);
   return {.text = absl::StrCat("{\"error\":", text, ",\"code\":", static_cast<int>(error.code),
                                ",\"message\":", text, "}"),
@@ -158,7 +158,7 @@ HttpResponse::Part ErrorChunk(const rpc::Status& error) {
 }
 
 // Returns the last line of a failed stream. Each etcd version uses some of these fields.
-HttpResponse::Part ErrorLine(const rpc::Status& error) {
+HttpResponse::Chunk ErrorLine(const rpc::Status& error) {
   const auto [http_code, http_name] = HttpStatusOf(error.code);
   const int code = static_cast<int>(error.code);
   return {.text = absl::StrCat("{\"error\":{\"grpc_code\":", code, ",\"http_code\":", http_code,
@@ -168,14 +168,14 @@ HttpResponse::Part ErrorLine(const rpc::Status& error) {
           .is_streamed = true};
 }
 
-HttpResponse::Part TooManyRequests() {
+HttpResponse::Chunk TooManyRequests() {
   return ErrorChunk(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
 }
 
 class ErrorResponse final : public HttpResponse {
  public:
   explicit ErrorResponse(const absl::Status& error) : error_(ToStatus(error)) {}
-  std::optional<Part> Next() override { return ErrorChunk(error_); }
+  std::optional<Chunk> Next() override { return ErrorChunk(error_); }
 
  private:
   const rpc::Status error_;
@@ -340,14 +340,14 @@ class Gateway::Outbox {
   }
 
   // Queues output that is already JSON.
-  void PutChunk(HttpResponse::Part chunk) {
+  void PutChunk(HttpResponse::Chunk chunk) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
       chunk_ = std::move(chunk);
       wake_();
     }
   }
-  std::optional<HttpResponse::Part> TakeChunk() {
+  std::optional<HttpResponse::Chunk> TakeChunk() {
     const std::lock_guard<std::mutex> lock(mutex_);
     return std::exchange(chunk_, std::nullopt);
   }
@@ -416,7 +416,7 @@ class Gateway::Outbox {
   mutable std::mutex mutex_;
   std::function<void()> wake_;  // guarded by mutex_, as all below
   std::size_t charged_ = 0;
-  std::optional<HttpResponse::Part> chunk_;
+  std::optional<HttpResponse::Chunk> chunk_;
   std::unique_ptr<rpc::Call> call_;
   std::deque<std::string> messages_;
   std::size_t bytes_ = 0;  // the size of messages_
@@ -443,10 +443,10 @@ class Gateway::UnaryResponse final : public HttpResponse {
   }
   ~UnaryResponse() override { outbox_->Close(); }
 
-  std::optional<Part> Next() override {
+  std::optional<Chunk> Next() override {
     if (std::unique_ptr<rpc::Call> call = outbox_->TakeCall()) {
       served_ = std::move(call);
-      const bool is_large = served_->takes_long();
+      const bool is_large = served_->is_slow();
       const auto translate = [types = gateway_.types_.get(), &route = route_, call = served_] {
         return Translate(types, route, *call);
       };
@@ -482,14 +482,14 @@ class Gateway::UnaryResponse final : public HttpResponse {
     call->began = Driver::Now();
     call->deadline = head.timeout ? call->began + *head.timeout : Instant::Never();
     for (const auto& [name, value] : head.metadata) {
-      call->metadata.Take(name, value);
+      call->metadata.AddHeader(name, value);
     }
     call->origin.to = new OneShotReturn(outbox);
     call->counted.emplace(method.counts);
     method.serve(std::move(call));
   }
 
-  static Part Translate(TypeResolver* types, const Route& route, rpc::Call& call) {
+  static Chunk Translate(TypeResolver* types, const Route& route, rpc::Call& call) {
     call.Complete();
     if (!call.status.ok()) {
       return ErrorChunk(call.status);
@@ -498,7 +498,7 @@ class Gateway::UnaryResponse final : public HttpResponse {
     const std::unique_ptr<rpc::MessageTail> tail = std::move(call.tail);
     absl::StatusOr<std::string> json = WriteJson(
         types, route.response, std::string_view(message).substr(rpc::Prefix::kBytes), tail.get());
-    return json.ok() ? Part{.text = *std::move(json)} : ErrorChunk(ToStatus(json.status()));
+    return json.ok() ? Chunk{.text = *std::move(json)} : ErrorChunk(ToStatus(json.status()));
   }
 
   Gateway& gateway_;
@@ -630,8 +630,8 @@ class Gateway::StreamResponse final : public HttpResponse {
                        });
   }
 
-  std::optional<Part> Next() override {
-    if (std::optional<Part> chunk = outbox_->TakeChunk()) {
+  std::optional<Chunk> Next() override {
+    if (std::optional<Chunk> chunk = outbox_->TakeChunk()) {
       is_translating_ = false;
       return chunk;
     }
@@ -660,7 +660,7 @@ class Gateway::StreamResponse final : public HttpResponse {
       return std::nullopt;
     }
     if (taken.end->ok()) {
-      return Part{.text = "", .is_streamed = route_.server_streaming};
+      return Chunk{.text = "", .is_streamed = route_.server_streaming};
     }
     return route_.server_streaming ? ErrorLine(*taken.end) : ErrorChunk(*taken.end);
   }
@@ -670,14 +670,14 @@ class Gateway::StreamResponse final : public HttpResponse {
   }
 
  private:
-  static Part Translate(TypeResolver* types, const Route& route, const std::string& message) {
+  static Chunk Translate(TypeResolver* types, const Route& route, const std::string& message) {
     const absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
     if (!route.server_streaming) {
-      return json.ok() ? Part{.text = *json} : ErrorChunk(ToStatus(json.status()));
+      return json.ok() ? Chunk{.text = *json} : ErrorChunk(ToStatus(json.status()));
     }
-    return json.ok() ? Part{.text = absl::StrCat("{\"result\":", *json, "}\n"),
-                            .is_last = false,
-                            .is_streamed = true}
+    return json.ok() ? Chunk{.text = absl::StrCat("{\"result\":", *json, "}\n"),
+                             .is_last = false,
+                             .is_streamed = true}
                      : ErrorLine(ToStatus(json.status()));
   }
 
@@ -791,11 +791,11 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
     outbox->PutChunk(TooManyRequests());
     return;
   }
-  const bool takes_long = is_large || outbox->queued_bodies > 0 ||
-                          (route.client_streaming && outbox->charged() > kInlineStreamBytesMax) ||
-                          std::count_if(body.begin(), body.end(), [](char c) {
-                            return c == ',' || c == '{';
-                          }) > kInlineValuesMax;
+  const bool is_slow = is_large || outbox->queued_bodies > 0 ||
+                       (route.client_streaming && outbox->charged() > kInlineStreamBytesMax) ||
+                       std::count_if(body.begin(), body.end(), [](char c) {
+                         return c == ',' || c == '{';
+                       }) > kInlineValuesMax;
   auto read = [types = types_.get(), &route, charged, body = std::move(body), outbox,
                done = std::move(done)] {
     std::vector<std::string_view> values =
@@ -829,7 +829,7 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
     }
     done(std::move(messages));
   };
-  if (takes_long) {
+  if (is_slow) {
     ++outbox->queued_bodies;
     slow_work_.Put([read = std::move(read), outbox = std::move(outbox)] {
       read();

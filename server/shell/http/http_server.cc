@@ -365,7 +365,7 @@ struct HttpServer::Callbacks {
 
   // Moves the next chunk to `request.out` and returns its status, or nullopt if none is ready.
   static std::optional<int> TakeChunk(Request& request) {
-    std::optional<HttpResponse::Part> chunk = request.response->Next();
+    std::optional<HttpResponse::Chunk> chunk = request.response->Next();
     chunk ? request.out.swap(chunk->text) : std::string().swap(request.out);
     request.sent = 0;
     request.is_framed = false;

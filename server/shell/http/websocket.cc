@@ -147,7 +147,7 @@ void WebSocket::OnMessage(wslay_event_context_ptr, const wslay_event_on_msg_recv
 }
 
 bool WebSocket::QueueResponse() {
-  const std::optional<HttpResponse::Part> chunk =
+  const std::optional<HttpResponse::Chunk> chunk =
       response_ == nullptr ? std::nullopt : response_->Next();
   if (!chunk) {
     return false;

@@ -259,12 +259,12 @@ void Metrics::CountInstallation(Duration took) {
   impl_->installation_time.Observe(ToSeconds(took));
 }
 
-void Metrics::CountPartRead(Duration took, std::size_t bytes) {
+void Metrics::CountChunkRead(Duration took, std::size_t bytes) {
   impl_->part_read_time.Observe(ToSeconds(took));
   impl_->part_read_bytes.Increment(ToDouble(bytes));
 }
 
-void Metrics::CountPartStored(Duration took, std::size_t bytes) {
+void Metrics::CountChunkStored(Duration took, std::size_t bytes) {
   impl_->part_stored_time.Observe(ToSeconds(took));
   impl_->part_stored_bytes.Increment(ToDouble(bytes));
 }
@@ -462,7 +462,7 @@ void AddLinks(const NodeSample& sample, Scrape& scrape) {
   constexpr char kRejectedHelp[] = "Messages from peers that were rejected.";
   scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.foreign),
                {{"reason", "foreign"}});
-  scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.mangled),
+  scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.malformed),
                {{"reason", "mangled"}});
   scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.queues.peer_dropped),
                {{"reason", "queue-full"}});

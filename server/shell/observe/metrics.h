@@ -64,8 +64,8 @@ class Metrics final : public RequestMetrics {
   void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
   void CountCheckpoint(Duration took);
   void CountInstallation(Duration took);
-  void CountPartStored(Duration took, std::size_t bytes);
-  void CountPartRead(Duration took, std::size_t bytes);
+  void CountChunkStored(Duration took, std::size_t bytes);
+  void CountChunkRead(Duration took, std::size_t bytes);
   void Count(const Event& event);
   // Records a leader's current commit and replication latencies.
   void Sample(const Status& status);

@@ -17,8 +17,8 @@ Monitor::Monitor(PeerService* peer_service, NodeLog* log, Certificates* certific
     : peer_service_(peer_service),
       log_(log),
       refused_connections_(std::move(refused_connections)),
-      task_(net::SystemEnvironment(), "monitor", kMonitorInterval, PeriodicTask::First::kAtOnce,
-            [this, certificates] {
+      task_(net::SystemEnvironment(), "monitor", kMonitorInterval,
+            PeriodicTask::First::kImmediately, [this, certificates] {
               LogRejectedMessages();
               LogRefusedConnections();
               certificates->Poll();
@@ -26,7 +26,7 @@ Monitor::Monitor(PeerService* peer_service, NodeLog* log, Certificates* certific
 
 void Monitor::LogRejectedMessages() {
   const PeerServiceStats stats = peer_service_->stats();
-  const std::uint64_t rejected = stats.mangled + stats.foreign;
+  const std::uint64_t rejected = stats.malformed + stats.foreign;
   if (rejected > rejected_) {
     log_->WriteLimited(
         LogLevel::kWarning, "rejected", kMonitorWarningInterval, "peer-messages-rejected",

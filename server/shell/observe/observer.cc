@@ -133,12 +133,12 @@ void NodeObserver::OnCheckpoint(Duration took) { metrics_->CountCheckpoint(took)
 
 void NodeObserver::OnInstallation(Duration took) { metrics_->CountInstallation(took); }
 
-void NodeObserver::OnPartStored(Duration took, std::size_t bytes) {
-  metrics_->CountPartStored(took, bytes);
+void NodeObserver::OnChunkStored(Duration took, std::size_t bytes) {
+  metrics_->CountChunkStored(took, bytes);
 }
 
-void NodeObserver::OnPartRead(Duration took, std::size_t bytes) {
-  metrics_->CountPartRead(took, bytes);
+void NodeObserver::OnChunkRead(Duration took, std::size_t bytes) {
+  metrics_->CountChunkRead(took, bytes);
 }
 
 void NodeObserver::OnDiskFailure(const absl::Status& status) {

@@ -34,8 +34,8 @@ class NodeObserver final : public DriverObserver {
   void OnLogSync(Duration took, std::size_t writes, std::size_t entries) override;
   void OnCheckpoint(Duration took) override;
   void OnInstallation(Duration took) override;
-  void OnPartStored(Duration took, std::size_t bytes) override;
-  void OnPartRead(Duration took, std::size_t bytes) override;
+  void OnChunkStored(Duration took, std::size_t bytes) override;
+  void OnChunkRead(Duration took, std::size_t bytes) override;
   void OnDiskFailure(const absl::Status& status) override;
   void OnExpelled(const std::string& why) override;
   void OnDiverged(const std::string& why) override;

@@ -15,8 +15,8 @@ constexpr int kChecksUntilWarning = 2;
 
 PeerPortWarning::PeerPortWarning(const ServiceContext* node)
     : node_(*node),
-      task_(*node->environment, "peer-port-risk", kRiskCheckInterval, PeriodicTask::First::kAtOnce,
-            [this] { Check(); }) {}
+      task_(*node->environment, "peer-port-risk", kRiskCheckInterval,
+            PeriodicTask::First::kImmediately, [this] { Check(); }) {}
 
 void PeerPortWarning::Check() {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));

@@ -26,7 +26,7 @@ bool WaitFor(int descriptor, short events, std::chrono::steady_clock::time_point
   return poll(&watched, 1, static_cast<int>(std::max<std::int64_t>(left.count(), 0))) == 1;
 }
 
-bool Answers(const addrinfo& address, std::chrono::steady_clock::time_point end) {
+bool ProbePort(const addrinfo& address, std::chrono::steady_clock::time_point end) {
   const int connection = socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (connection < 0) {
     return false;
@@ -45,7 +45,7 @@ bool Answers(const addrinfo& address, std::chrono::steady_clock::time_point end)
 
 }  // namespace
 
-bool Answers(const Address& address, Duration timeout) {
+bool ProbePort(const Address& address, Duration timeout) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout.ns);
   const bool is_wildcard = address.host == "0.0.0.0" || address.host == "::";
   addrinfo hints{};
@@ -59,7 +59,7 @@ bool Answers(const Address& address, Duration timeout) {
   }
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(found, &freeaddrinfo);
   for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
-    if (Answers(*one, end)) {
+    if (ProbePort(*one, end)) {
       return true;
     }
   }
@@ -76,7 +76,7 @@ PortWatch::PortWatch(const std::vector<Port>& ports, Duration interval,
 
 void PortWatch::ProbeAll() {
   for (Watched& each : watched_) {
-    const bool responds = Answers(each.port.address, interval_);
+    const bool responds = ProbePort(each.port.address, interval_);
     each.has_responded = each.has_responded || responds;
     each.failures = responds ? 0 : each.failures + 1;
     if (each.failures > 0 && each.failures % kProbeFailuresMax == 0) {

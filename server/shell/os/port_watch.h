@@ -16,7 +16,7 @@ namespace lockstep::server {
 
 // Connects to `address`, half-closes, and returns whether the server reacts within `timeout`. Probes a wildcard address
 // through the loopback interface.
-bool Answers(const Address& address, Duration timeout);
+bool ProbePort(const Address& address, Duration timeout);
 
 class PortWatch {
  public:

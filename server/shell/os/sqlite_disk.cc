@@ -35,7 +35,7 @@ SqliteDisk::SqliteDisk(storage::NodeStore* store, std::string data_dir)
     : StoreDisk(store),
       data_dir_(std::move(data_dir)),
       log_link_target_(store->log().link_target()) {
-  WriteBackOfThread::Enable();
+  ScopedWriteBack::Enable();
   MeasureStateFile();
 }
 

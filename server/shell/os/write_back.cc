@@ -68,7 +68,7 @@ std::error_code WriteBack::Written(int file, std::uint64_t offset, std::uint64_t
   return error_;
 }
 
-void WriteBackOfThread::Enable() {
+void ScopedWriteBack::Enable() {
   // SQLite's build decides which of the two calls it uses. If it uses neither, the hook has no effect.
   static const bool enabled = [] {
     sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
@@ -83,11 +83,11 @@ void WriteBackOfThread::Enable() {
   static_cast<void>(enabled);
 }
 
-WriteBackOfThread::WriteBackOfThread() {
+ScopedWriteBack::ScopedWriteBack() {
   CORE_ASSERT(thread_write_back == nullptr);
   thread_write_back = &write_back_;
 }
 
-WriteBackOfThread::~WriteBackOfThread() { thread_write_back = nullptr; }
+ScopedWriteBack::~ScopedWriteBack() { thread_write_back = nullptr; }
 
 }  // namespace lockstep::server

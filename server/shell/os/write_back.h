@@ -33,15 +33,15 @@ class WriteBack {
 
 // While an instance exists, SQLite's writes on its thread go through a WriteBack, whose errors fail the write. At most
 // one per thread. Has no effect on databases in a custom VFS.
-class WriteBackOfThread {
+class ScopedWriteBack {
  public:
   // Installs the hook that instances depend on. Call it before any other thread uses SQLite.
   static void Enable();
 
-  WriteBackOfThread();
-  ~WriteBackOfThread();
-  WriteBackOfThread(const WriteBackOfThread&) = delete;
-  WriteBackOfThread& operator=(const WriteBackOfThread&) = delete;
+  ScopedWriteBack();
+  ~ScopedWriteBack();
+  ScopedWriteBack(const ScopedWriteBack&) = delete;
+  ScopedWriteBack& operator=(const ScopedWriteBack&) = delete;
 
   std::uint64_t done() const { return write_back_.done(); }
 

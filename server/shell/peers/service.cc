@@ -130,8 +130,8 @@ rpc::PortOptions PeerPortOptions(Duration election_timeout) {
   options.receiving_bytes_max = 4 * options.message_bytes_max;
   options.stream_window = 16 << 20;
   // A ping's response may queue behind the peer's bulk data.
-  options.silence = timeout * 5;
-  options.answer_time = timeout * 10;
+  options.keepalive_interval = timeout * 5;
+  options.keepalive_timeout = timeout * 10;
   return options;
 }
 

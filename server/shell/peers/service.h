@@ -28,7 +28,7 @@ struct PeerServiceStats {
   std::uint64_t streams = 0;  // open now
   // Totals since the start.
   std::uint64_t delivered = 0;
-  std::uint64_t mangled = 0;
+  std::uint64_t malformed = 0;
   std::uint64_t foreign = 0;                            // of another cluster, or for another node
   std::map<NodeId, std::uint64_t> received_bytes = {};  // by the ID that the sender claims
 };

@@ -81,7 +81,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.cert_file = settings.cert_file;
     tls.key_file = settings.key_file;
     tls.client_ca_file = settings.trusted_ca_file;
-    tls.demands_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
+    tls.requires_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
     tls.is_self_signed = settings.auto_tls;
     auto loaded = LoadFor(certificates->clients_.setting, tls);
     if (!loaded.ok()) {
@@ -94,7 +94,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.cert_file = settings.peer_cert_file;
     tls.key_file = settings.peer_key_file;
     tls.client_ca_file = settings.peer_trusted_ca_file;
-    tls.demands_client_cert = !settings.peer_auto_tls;
+    tls.requires_client_cert = !settings.peer_auto_tls;
     tls.is_self_signed = settings.peer_auto_tls;
     auto loaded = LoadFor(certificates->peers_.setting, tls);
     if (!loaded.ok()) {

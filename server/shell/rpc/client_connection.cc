@@ -508,9 +508,9 @@ CallOutcome RunCall(const Address& address, std::string_view path, const InvokeO
   return {absl::OkStatus(), true};
 }
 
-absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
-                                const google::protobuf::MessageLite& request, Duration timeout,
-                                const TlsClient* tls) {
+absl::StatusOr<std::string> CallUnary(const Address& address, std::string_view path,
+                                      const google::protobuf::MessageLite& request,
+                                      Duration timeout, const TlsClient* tls) {
   ClientCall call;
   call.SetRequest(request);
   if (const absl::Status status =

@@ -152,9 +152,9 @@ class ClientConnection {
 };
 
 // Makes a unary call over a new connection. Returns the response, or Unavailable for any failure.
-absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
-                                const google::protobuf::MessageLite& request, Duration timeout,
-                                const TlsClient* tls);
+absl::StatusOr<std::string> CallUnary(const Address& address, std::string_view path,
+                                      const google::protobuf::MessageLite& request,
+                                      Duration timeout, const TlsClient* tls);
 
 struct InvokeOptions {
   Duration timeout;

@@ -105,7 +105,7 @@ void Http2Connection::CheckCredentials(Stream& stream) {
   check->metadata = stream.is_exchange() ? stream.Metadata() : stream.metadata;
   if (stream.api_request) {
     for (const auto& [name, value] : stream.api_request->metadata) {
-      check->metadata.Take(name, value);
+      check->metadata.AddHeader(name, value);
     }
   }
   if (check->metadata.token.size() > kAnonymousMessageBytesMax) {

@@ -72,7 +72,7 @@ void Http2Connection::Wake(std::int32_t id) {
 }
 
 bool Http2Connection::NextApiChunk(Stream& stream, int* status) {
-  std::optional<HttpResponse::Part> chunk = stream.api_response->Next();
+  std::optional<HttpResponse::Chunk> chunk = stream.api_response->Next();
   if (!chunk) {
     return false;
   }

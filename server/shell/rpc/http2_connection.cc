@@ -259,7 +259,7 @@ void Http2Connection::HandleHeader(Stream& stream, std::string_view name, std::s
   } else if (name == "origin") {
     stream.origin = value;
   } else {
-    stream.metadata.Take(name, value);
+    stream.metadata.AddHeader(name, value);
   }
 }
 

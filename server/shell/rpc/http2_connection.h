@@ -106,7 +106,7 @@ class Http2Connection {
   std::size_t CountBytes() const;
 
   // Queues the response of a completed call. Drops it if the client has cancelled the call.
-  void Answer(std::unique_ptr<Call> call);
+  void Respond(std::unique_ptr<Call> call);
 
   // Resumes the stream `id`, for which the HTTP API has more output.
   void Wake(std::int32_t id);
@@ -129,7 +129,7 @@ class Http2Connection {
   // Idle after at least one call, and not anonymous.
   bool is_between_calls() const;
   // Returns the response bytes that wait for the client.
-  std::size_t untaken_bytes() const { return unsent_unary_bytes_ + unsent_stream_bytes_; }
+  std::size_t unsent_bytes() const { return unsent_unary_bytes_ + unsent_stream_bytes_; }
   // Whether the client has acknowledged Drain() and the connection is idle.
   bool drained() const { return drain_acked_ && idle(); }
 

@@ -64,7 +64,7 @@ class StatusHeaders {
 
 }  // namespace
 
-void Http2Connection::Answer(std::unique_ptr<Call> call) {
+void Http2Connection::Respond(std::unique_ptr<Call> call) {
   if (call->origin.stream == kCheckOrigin) {
     EndCheck(std::move(call->status));
     return;

@@ -37,7 +37,7 @@ class Http2Connection::PageCall final : public Call {
  public:
   PageCall(const Pages* pages, std::string path) : pages_(*pages), path_(std::move(path)) {}
   void Complete() override { page = pages_(path_); }
-  bool takes_long() const override { return true; }
+  bool is_slow() const override { return true; }
 
   std::optional<Page> page;
   std::shared_ptr<void> ticket;  // set on an anonymous connection

@@ -43,7 +43,7 @@ struct HttpRequest {
 class HttpResponse {
  public:
   // A piece of the JSON body.
-  struct Part {
+  struct Chunk {
     std::string text;
     bool is_last = true;
     int code = 200;  // the HTTP status; only the first chunk's counts
@@ -53,7 +53,7 @@ class HttpResponse {
 
   virtual ~HttpResponse() = default;
   // Returns the next chunk, or nullopt if none is ready. The server calls again after a wake.
-  virtual std::optional<Part> Next() = 0;
+  virtual std::optional<Chunk> Next() = 0;
   // Whether to abandon the response when the client half-closes. Other responses are still sent.
   virtual bool ends_with_client() const { return false; }
   // Whether other clients wait for the memory of this response.

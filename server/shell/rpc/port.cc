@@ -125,9 +125,9 @@ struct Port::Connection {
 Port::Port(PortOptions options)
     : options_(std::move(options)),
       input_(kReadBytes),
-      tick_(options_.silence == Duration()
+      tick_(options_.keepalive_interval == Duration()
                 ? Seconds(1)
-                : std::clamp(options_.silence / 4, Milliseconds(50), Seconds(1))) {
+                : std::clamp(options_.keepalive_interval / 4, Milliseconds(50), Seconds(1))) {
   dependencies_.methods = std::move(options_.methods);
   dependencies_.returns = this;
   dependencies_.message_bytes_max = options_.message_bytes_max;
@@ -180,7 +180,7 @@ void Port::Serve(int connection, bool is_plaintext) {
 }
 
 void Port::Return(std::unique_ptr<Call> call) {
-  if (call->takes_long()) {
+  if (call->is_slow()) {
     slow_calls_.Put(std::move(call));
     return;
   }
@@ -328,7 +328,7 @@ void Port::ProcessInbox() {
   for (std::unique_ptr<Call>& call : completed) {
     const auto found = connections_.find(call->origin.connection);
     if (found != connections_.end() && found->second->http2 != nullptr) {
-      found->second->http2->Answer(std::move(call));
+      found->second->http2->Respond(std::move(call));
       ScheduleWrite(*found->second);
     }
   }
@@ -716,7 +716,8 @@ void Port::ServeAnonymous() {
 void Port::Tick() {
   // A longer keepalive interval also extends the time for which a client may not read.
   const Duration stall_timeout = std::max(
-      kWriteStallTimeout, options_.silence == Duration() ? kTimeoutWithoutPings : options_.silence);
+      kWriteStallTimeout, options_.keepalive_interval == Duration() ? kTimeoutWithoutPings
+                                                                    : options_.keepalive_interval);
   std::vector<std::uint64_t> expired;
   for (auto& [id, connection] : connections_) {
     if (connection->lingering_since != Instant::Never()) {
@@ -753,12 +754,12 @@ void Port::Tick() {
       // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
       const Duration grace =
           connection->http2->is_between_calls() ? kTimeoutWithoutPings : Duration();
-      if (now_ - connection->ping_sent > std::max(options_.answer_time, grace)) {
+      if (now_ - connection->ping_sent > std::max(options_.keepalive_timeout, grace)) {
         expired.push_back(id);
         continue;
       }
-    } else if (options_.silence != Duration() &&
-               now_ - connection->last_received > options_.silence) {
+    } else if (options_.keepalive_interval != Duration() &&
+               now_ - connection->last_received > options_.keepalive_interval) {
       connection->ping_sent = now_;
       connection->http2->Ping();
     }

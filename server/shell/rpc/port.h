@@ -45,8 +45,8 @@ struct PortOptions {
   ServedLimits served = {};
   AnonymousPolicy anonymous = {};
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
-  Duration silence = Seconds(10);
-  Duration answer_time = Seconds(5);
+  Duration keepalive_interval = Seconds(10);
+  Duration keepalive_timeout = Seconds(5);
   // Called on the port's thread after each turn in which methods were called, so that they can batch their work.
   std::function<void()> after_turn = [] {};
   // Decides whether to admit a connection from a host that has over half of all connections. Called on the port's

@@ -147,7 +147,7 @@ absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
     return context;
   }
   LOCKSTEP_RETURN_IF_ERROR(UseCertificate(tls, contents, settings.cert_file, settings.key_file));
-  if (settings.demands_client_cert) {
+  if (settings.requires_client_cert) {
     Trust(tls, contents, settings.policy);
   }
   return context;
@@ -182,7 +182,7 @@ absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings set
   const bool is_self_signed = settings.is_self_signed;
   if (!is_self_signed) {
     paths = {settings.cert_file, settings.key_file};
-    if (settings.demands_client_cert) {
+    if (settings.requires_client_cert) {
       paths.ca_file = settings.client_ca_file;
       paths.crl_file = settings.policy.crl_file;
     }

@@ -38,7 +38,7 @@ struct TlsServerSettings {
   std::string key_file;
   // Generates a self-signed certificate instead, which clients cannot verify.
   bool is_self_signed = false;
-  bool demands_client_cert = false;
+  bool requires_client_cert = false;
   // The CAs of client certificates. If empty, the system's.
   std::string client_ca_file;
   TlsPolicy policy;

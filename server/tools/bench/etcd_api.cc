@@ -106,8 +106,8 @@ class EtcdApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    const absl::StatusOr<std::string> answer =
-        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
+    const absl::StatusOr<std::string> answer = rpc::CallUnary(
+        address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }

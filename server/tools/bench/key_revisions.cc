@@ -23,7 +23,7 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
   while (revisions.size() < space.keys) {
     request.set_key(KeyOf(revisions.size(), space.key_size));
     const absl::StatusOr<std::string> answer =
-        rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
+        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls);
     absl::Status status = answer.status();
     status.Update(CheckInterrupted());
     if (!status.ok()) {

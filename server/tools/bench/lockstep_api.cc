@@ -71,7 +71,7 @@ class LockstepApi : public Api {
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
     const absl::StatusOr<std::string> answer =
-        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
+        rpc::CallUnary(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }
@@ -89,7 +89,7 @@ class LockstepApi : public Api {
     request.set_time_to_live_ms(60'000);
     request.set_owner("lockstep-bench");
     const absl::StatusOr<std::string> answer =
-        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
+        rpc::CallUnary(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }
@@ -104,7 +104,7 @@ class LockstepApi : public Api {
   void CloseSession(const Address& address, SessionId session, Duration timeout) override {
     v1::CloseSessionRequest request;
     request.set_session_id(session.value);
-    (void)rpc::Ask(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
+    (void)rpc::CallUnary(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
   }
 
  private:

@@ -54,8 +54,8 @@ absl::StatusOr<storage::NodeFiles> LockIfOldEnough(const DowngradeCommand& comma
 absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
   // Older releases know no wal-dir.
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
-                            LockAndRecallLog(SystemFileSystem(), command.data_dir, {},
-                                             [&] { return LockIfOldEnough(command); }));
+                            LockAndMoveLogBack(SystemFileSystem(), command.data_dir, {},
+                                               [&] { return LockIfOldEnough(command); }));
   if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
     LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
     return "0.2";

@@ -274,7 +274,7 @@ int Main(const std::vector<std::string>& arguments) {
 
 // Before all else: gRPC's library opens files before main() begins.
 [[gnu::used, gnu::section(".preinit_array")]] void (*const first)() =
-    &lockstep::storage::TakeStandardDescriptors;
+    &lockstep::storage::ReserveStandardDescriptors;
 
 int main(int argc, char** argv) {
   // As the system resolves names, and not by rules of gRPC's own.

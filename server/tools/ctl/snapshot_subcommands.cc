@@ -32,7 +32,8 @@ absl::Status ReadSettings(const RestoreArguments& a, Settings* settings, std::st
     if (values.empty() || values.front().empty()) {
       return absl::OkStatus();
     }
-    if (const absl::Status given = Give(*FindSetting(name), values, settings); !given.ok()) {
+    if (const absl::Status given = ApplySetting(*FindSetting(name), values, settings);
+        !given.ok()) {
       return Invalid(
           absl::StrCat("snapshot restore: --", name, ": ", std::string(given.message())));
     }
@@ -64,7 +65,7 @@ absl::StatusOr<Command> MakeRestore(const RestoreArguments& a) {
   absl::StrAppend(&restore.start_flags, " --initial-cluster-state existing");
   restore.options = {.data_dir = a.data_dir,
                      .identity = {settings.cluster_id(), settings.node_id},
-                     .members = settings.beginning(),
+                     .members = settings.initial_membership(),
                      .checks_hash = !a.skip_hash_check,
                      .mark_compacted = a.mark_compacted};
   if (a.revision) {

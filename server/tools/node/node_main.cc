@@ -18,7 +18,7 @@ namespace {
 
 // Before all else: gRPC's library opens files before main() begins.
 [[gnu::used,
-  gnu::section(".preinit_array")]] void (*const first)() = &storage::TakeStandardDescriptors;
+  gnu::section(".preinit_array")]] void (*const first)() = &storage::ReserveStandardDescriptors;
 
 ctl::Printed RecoverWith(const StateMachineType& state_machine,
                          const std::vector<std::string>& arguments) {

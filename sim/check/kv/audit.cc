@@ -77,9 +77,9 @@ class AuditChecker : public Checker {
     const Reference::Sender& sender = reference().SenderAt(index);
     std::vector<std::string> expected;
     for (const ModelStore::Change& change : reference().ChangesBy(index)) {
-      const std::string action = change.id.revision <= sender.found_revision
+      const std::string action = change.id.revision <= sender.revision_after_expiries
                                      ? " expire"
-                                     : sender.user + (change.made ? " put" : " delete");
+                                     : sender.user + (change.key_value ? " put" : " delete");
       expected.push_back(absl::StrCat(change.id.revision.value, " ", action, " ", change.key, " "));
     }
     const std::optional<kv::CommandResult>& result = reference().ResultAt(index);

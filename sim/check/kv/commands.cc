@@ -29,7 +29,7 @@ class CommandChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto command = commands_.extract(reply.id);
     if (command.empty() || std::holds_alternative<Refusal>(reply.result)) {
       return;
@@ -49,7 +49,7 @@ class CommandChecker : public Checker {
       return;
     }
     const auto* const done = std::get_if<kv::TransactionResult>(result);
-    judge_.exactly_once().Answered(
+    judge_.exactly_once().Responded(
         node.id(), command.mapped(),
         done != nullptr && !done->succeeded ? WithoutReason(*done) : *result);
   }

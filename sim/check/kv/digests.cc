@@ -42,7 +42,7 @@ class MismatchChecker : public Checker {
     const Replica& replica = node.replica();
     if (judge_.HasSeenAlteredData() && message.term == RaftOf(node).current_term() &&
         IsAddressedTo(node, message) && !IsForeign(node, message) &&
-        !node.driver().effects_wait() && !node.crash_is_due() &&
+        !node.driver().has_pending_effects() && !node.crash_is_due() &&
         ((ReportsMismatch(message) && RaftOf(node).leader() == message.from) ||
          RevealsMismatch(replica, node.config(), message)) &&
         replica.GetStatus({}).inconsistency.empty()) {
@@ -130,12 +130,12 @@ class DigestChecker : public Checker {
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     if (std::holds_alternative<raft::AppendEntriesReply>(message.body) && idle_.has_lasted &&
         idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at &&
-        !node.IsOfFirstRelease()) {
+        !node.RunsFirstRelease()) {
       Fail("replica-digest", node, "reported the digest of index ", message.state.index,
            ", but has been idle at index ", idle_.at, " for an election timeout");
     }
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
-    if (append == nullptr || node.IsOfFirstRelease() || judge_.WasAnother()) {
+    if (append == nullptr || node.RunsFirstRelease() || judge_.WasAnother()) {
       return;
     }
     if (!judge_.HasSeenAlteredData() && !judge_.promises_are_void()) {

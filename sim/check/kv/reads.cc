@@ -87,10 +87,10 @@ class ReadChecker : public Checker {
   }
 
   void BeforeInput(const SimNode& node, Instant) override {
-    is_batch_ = node.driver().effects_wait();
+    is_batch_ = node.driver().has_pending_effects();
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto found = reads_.extract(reply.id);
     if (found.empty()) {
       return;
@@ -116,7 +116,7 @@ class ReadChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (std::exchange(last_, RaftOf(node).log().last()) != RaftOf(node).log().last()) {
       appended_ = RaftOf(node).now();
     }
@@ -371,7 +371,7 @@ class ReadQuorumChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto read = state_.reads.extract(reply.id);
     const auto* const result = std::get_if<ReadResult>(&reply.result);
     const raft::Node& raft = RaftOf(node);
@@ -444,7 +444,7 @@ class LocalReadChecker : public Checker {
     reads_[request.id] = {node.now(), is_fresh || is_leased};
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto read = reads_.extract(reply.id);
     const auto* const result = std::get_if<ReadResult>(&reply.result);
     if (read.empty() || result == nullptr || result->path == ReadPath::kLease ||

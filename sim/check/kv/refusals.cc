@@ -236,7 +236,7 @@ class RefusalChecker : public Checker {
     Observe(RaftOf(node));
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto found = state_.pending.extract(reply.id);
     if (found.empty()) {
       Fail("response-format", node, "responded to request ", reply.id.value,

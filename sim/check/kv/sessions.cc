@@ -61,7 +61,7 @@ class ClusterTimeChecker : public Checker {
   void Started(const SimNode&) override { leads_ = false; }
   void Paused(const SimNode&) override { leads_ = false; }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (node.LocalTime() < raft.now()) {
       stepped_back_in_ = raft.current_term();  // its time measurements are wrong

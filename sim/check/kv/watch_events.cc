@@ -11,7 +11,7 @@ std::string WatchName(WatchStreamId stream, WatchId watch) {
 }
 
 KeyChange KeyChangeOf(const ModelStore::Change& change) {
-  return {!change.made.has_value(), change.key, change.id.revision};
+  return {!change.key_value.has_value(), change.key, change.id.revision};
 }
 
 KeyChange KeyChangeOf(const WatchEvent& event) {

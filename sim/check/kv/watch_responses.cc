@@ -20,7 +20,7 @@ std::string RevisionName(Revision revision) { return "revision " + std::to_strin
 
 bool MatchesWatch(const ModelStore::Change& change, const CreateWatch& request) {
   return ModelStore::IsIn(change.key, request.keys) &&
-         !(change.made.has_value() ? request.without_puts : request.without_deletes);
+         !(change.key_value.has_value() ? request.without_puts : request.without_deletes);
 }
 
 std::vector<const ModelStore::Change*> ChangesFor(const CreateWatch& request, Revision after,
@@ -58,12 +58,12 @@ Violation WatchViolation(Property property, NodeId node, WatchStreamId stream, W
 WatchEvent ExpectedWatchEvent(const ModelStore::Change& change, bool with_previous,
                               const ModelStore& store) {
   WatchEvent event;
-  event.is_delete = !change.made.has_value();
+  event.is_delete = !change.key_value.has_value();
   if (event.is_delete) {
     event.key_value.key = change.key;
     event.key_value.mod_revision = change.id.revision;
   } else {
-    event.key_value = *change.made;
+    event.key_value = *change.key_value;
   }
   if (with_previous && event.key_value.create_revision != change.id.revision) {
     event.previous = store.Find(change.key, change.id.revision.Previous());
@@ -108,7 +108,7 @@ struct WatchResponseChecker::Context {
   }
 };
 
-void WatchResponseChecker::Asked(WatchStreamId id, const WatchRequest& request) {
+void WatchResponseChecker::Requested(WatchStreamId id, const WatchRequest& request) {
   Stream& stream = streams_[id];
   if (const auto* create = std::get_if<CreateWatch>(&request)) {
     stream.creating.push_back(*create);
@@ -117,8 +117,8 @@ void WatchResponseChecker::Asked(WatchStreamId id, const WatchRequest& request) 
   }
 }
 
-void WatchResponseChecker::Answered(NodeId node, const WatchResponse& response, Revision compacted,
-                                    const ModelStore& store) {
+void WatchResponseChecker::Responded(NodeId node, const WatchResponse& response, Revision compacted,
+                                     const ModelStore& store) {
   const auto stream = streams_.find(response.stream);
   if (stream == streams_.end()) {
     return;  // the stream has closed

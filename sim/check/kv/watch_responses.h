@@ -17,13 +17,13 @@ namespace lockstep::sim {
 // Checks one node.
 class WatchResponseChecker {
  public:
-  void Asked(WatchStreamId stream, const WatchRequest& request);
-  void Ended(WatchStreamId stream) { streams_.erase(stream); }
+  void Requested(WatchStreamId stream, const WatchRequest& request);
+  void Closed(WatchStreamId stream) { streams_.erase(stream); }
 
   // Throws Violation if the response is wrong. The node has the history from `compacted` on, and `store` has all
   // committed changes.
-  void Answered(NodeId node, const WatchResponse& response, Revision compacted,
-                const ModelStore& store);
+  void Responded(NodeId node, const WatchResponse& response, Revision compacted,
+                 const ModelStore& store);
 
   // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
   // is called, as it is when the node skips revisions.

@@ -17,7 +17,7 @@ class WatchChecker : public Checker {
 
   void Stops(const SimNode&, bool) override { state_ = {}; }
   void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest& request) override {
-    state_.responses.Asked(stream, request);
+    state_.responses.Requested(stream, request);
   }
   void WatchTaken(const SimNode&, WatchStreamId stream, std::uint64_t bytes) override {
     if (const auto found = state_.unread.find(stream); found != state_.unread.end()) {
@@ -25,7 +25,7 @@ class WatchChecker : public Checker {
     }
   }
   void WatchStreamCloses(const SimNode&, WatchStreamId stream) override {
-    state_.responses.Ended(stream);
+    state_.responses.Closed(stream);
     state_.unread.erase(stream);
   }
 
@@ -46,7 +46,7 @@ class WatchChecker : public Checker {
         state_.responses.MayFallBehind();
       }
       if (IsChecked(node)) {
-        state_.responses.Answered(node.id(), response, history.compacted(), reference().store());
+        state_.responses.Responded(node.id(), response, history.compacted(), reference().store());
       }
     }
     if (may_fall_behind) {
@@ -54,7 +54,7 @@ class WatchChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (constexpr Duration kWithin = Milliseconds(2500); node.now() < compacted_at_ + kWithin) {
       return;
     }

@@ -49,7 +49,9 @@ class OutageChecker : public Checker {
   void Started(const SimNode& node) override { state_ = {.last_step = RaftOf(node).now()}; }
   void ClockChanged(const SimNode&) override { state_.leaderless = state_.stalled = {}; }
   void Resumed(const SimNode& node) override { ClockChanged(node); }
-  void LogWaits(const SimNode&, std::span<const raft::Write>) override { state_.is_writing = true; }
+  void LogWriteQueued(const SimNode&, std::span<const raft::Write>) override {
+    state_.is_writing = true;
+  }
   void LogStored(const SimNode&, WriteId) override {
     state_.is_writing = false;
     state_.stalled = {};
@@ -58,7 +60,7 @@ class OutageChecker : public Checker {
     state_.events.emplace(event);
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (node.LocalTime() < node.machine().process().latest_reading()) {
       ClockChanged(node);  // perhaps before the replica started
     }

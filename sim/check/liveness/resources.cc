@@ -141,7 +141,7 @@ class SizeChecker : public Checker {
 
   void DiskSpaceHandled(const SimNode& node, const DiskSpace& space) override {
     const std::uint64_t reserve = node.config().disk_reserve_bytes;
-    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.driver().effects_wait() ||
+    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.driver().has_pending_effects() ||
         !IsInCluster(node)) {
       return;
     }
@@ -163,7 +163,7 @@ class SizeChecker : public Checker {
     state_.match_before_input = LowestMatchIndex(RaftOf(node));
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     if (IsInCluster(node) && !node.crash_is_due() && node.driver().storing_state() == nullptr) {
       // The same step may have added or removed a follower.
       CheckCovered(node, judge_.Checkpointed(node.id()),
@@ -171,7 +171,7 @@ class SizeChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     const Index applied = node.replica().machine().applied_index();
     state_.highest = std::max(state_.highest, raft.log().last_index());
@@ -294,7 +294,7 @@ class UnreadListChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto found = lists_.find(reply.id);
     const auto* const result = std::get_if<ReadResult>(&reply.result);
     if (found == lists_.end() || result == nullptr ||
@@ -353,7 +353,7 @@ class BoundedWorkChecker : public Checker {
   void Started(const SimNode&) override { overdue_at_.reset(); }
 
   // A checkpoint cannot begin in the middle of an entry, but must after it.
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const kv::Machine& machine = node.replica().machine();
     if (!machine.is_applying() || node.driver().storing_state() != nullptr ||
         !machine.CanBeStored()) {
@@ -370,7 +370,7 @@ class BoundedWorkChecker : public Checker {
     }
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     if (node.driver().replica_deadline() <= node.LocalTime() && !node.crash_is_due()) {
       Fail("bounded-work", node, "handled its timers, but its next deadline is not in the future");
     }

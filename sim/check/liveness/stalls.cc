@@ -60,9 +60,9 @@ class BacklogChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode&, const Reply& reply) override { state_.must_refuse.erase(reply.id); }
+  void Responds(const SimNode&, const Reply& reply) override { state_.must_refuse.erase(reply.id); }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (!state_.must_refuse.empty()) {
       Fail("disk-stall", node, "holds request ", state_.must_refuse.begin()->value,
            ", but must refuse it because its checkpoint is stalled");
@@ -169,7 +169,7 @@ class StalledLogChecker : public Checker {
     }
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     if (RaftOf(node).role() == Role::kLeader && IsStalled(node) && HasLiveSuccessor(RaftOf(node))) {
       Fail<kAtWrite>("disk-stall", node, "still leads after its disk stalled for ",
                      (RaftOf(node).now() - storing_.front().second).ns / 1000,
@@ -184,7 +184,7 @@ class StalledLogChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
     if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled &&
         !MayReachBacklog()) {
@@ -193,7 +193,7 @@ class StalledLogChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     for (const auto& [id, must_be_refused] : met_stall_) {
       if (must_be_refused) {
         Fail<kAtWrite>("disk-stall", node, "accepted the linearizable read ", id.value,

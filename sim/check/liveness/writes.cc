@@ -26,7 +26,7 @@ class WriteTimeoutChecker : public Checker {
       state_.writes[request.id] = node.LocalTime();
     }
   }
-  void Answers(const SimNode&, const Reply& reply) override { state_.writes.erase(reply.id); }
+  void Responds(const SimNode&, const Reply& reply) override { state_.writes.erase(reply.id); }
 
   void EffectsTaken(const SimNode& node, const Effects&) override {
     const Index applied = node.replica().machine().applied_index();
@@ -81,7 +81,7 @@ class LostWriteChecker : public Checker {
       arrivals_[request.id] = std::max(RaftOf(node).now(), node.LocalTime());
     }
   }
-  void Answers(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
+  void Responds(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
 
   // A write that the leader has refused may be forwarded again.
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
@@ -95,7 +95,7 @@ class LostWriteChecker : public Checker {
   void ClockChanged(const SimNode&) override { leadership_ = {}; }
   void Resumed(const SimNode&) override { leadership_ = {}; }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     const std::pair leadership(raft.leader(), raft.current_term());
     // Followers forward from cluster version 4 on.
@@ -148,9 +148,9 @@ class DeposedWriteChecker : public Checker {
       terms_[id] = log.last().term;
     }
   }
-  void Answers(const SimNode&, const Reply& reply) override { terms_.erase(reply.id); }
+  void Responds(const SimNode&, const Reply& reply) override { terms_.erase(reply.id); }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const Index applied = node.replica().machine().applied_index();
     if (!terms_.empty() && RaftOf(node).log().TermAt(applied) > terms_.begin()->second) {
       Fail("progress", node, "still holds write ", terms_.begin()->first.value, " of term ",

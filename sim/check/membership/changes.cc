@@ -148,12 +148,12 @@ class MemberChangeChecker : public Checker {
     }
     const bool is_alone = std::none_of(pending_.begin(), pending_.end(),
                                        [](const auto& each) { return each.second.is_deferred; });
-    pending_.insert_or_assign(request.id,
-                              Pending{.request = request,
-                                      .before = raft.membership(),
-                                      .is_checked = raft.role() == Role::kLeader && is_alone,
-                                      // The event of a transfer appears only with the effects.
-                                      .is_busy = transfers_ || node.driver().effects_wait()});
+    pending_.insert_or_assign(
+        request.id, Pending{.request = request,
+                            .before = raft.membership(),
+                            .is_checked = raft.role() == Role::kLeader && is_alone,
+                            // The event of a transfer appears only with the effects.
+                            .is_busy = transfers_ || node.driver().has_pending_effects()});
   }
 
   void RequestHandled(const SimNode& node, RequestId id) override {
@@ -179,7 +179,7 @@ class MemberChangeChecker : public Checker {
     }
   }
 
-  void Answers(const SimNode& node, const Reply& reply) override {
+  void Responds(const SimNode& node, const Reply& reply) override {
     if (const auto* changed = std::get_if<MembershipChanged>(&reply.result);
         changed != nullptr && changed->membership.membership.IsJoint()) {
       Fail<kAtResponse>("membership-change", node,
@@ -192,7 +192,7 @@ class MemberChangeChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode&) override {
+  void StepDone(const SimNode&) override {
     for (auto& [id, pending] : pending_) {
       // A request that is neither refused nor appended waits for a transfer, which may fail.
       pending.is_deferred = !pending.requested.has_value();

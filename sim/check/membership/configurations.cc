@@ -105,7 +105,7 @@ class IdentityChecker : public Checker {
     }
   }
 
-  void Expelled(const SimNode& node) override {
+  void Removed(const SimNode& node) override {
     const raft::Member* const member = judge_.committed_membership().Find(node.id());
     if (!node.has_foreign_identity() && member != nullptr &&
         (member->incarnation == Incarnation() ||
@@ -153,7 +153,8 @@ class BootstrapDecisionChecker : public Checker {
       return;
     }
     const std::optional<server::BootstrapState> own = StoredBootstrap(node);
-    for (const auto& other : std::span(context_.nodes).first(Founders(context_.settings))) {
+    for (const auto& other :
+         std::span(context_.nodes).first(InitialMemberCount(context_.settings))) {
       const std::optional<server::BootstrapState> theirs = StoredBootstrap(*other);
       if (own.has_value() && theirs.has_value() && own->proposal != theirs->proposal &&
           !other->disk().may_have_forgotten()) {

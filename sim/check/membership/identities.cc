@@ -49,7 +49,7 @@ Identities::Identities(const Settings& settings, const Judge& judge)
     : settings_(settings),
       judge_(judge),
       cluster_(ClusterOf(settings)),
-      last_id_{Founders(settings)} {}
+      last_id_{InitialMemberCount(settings)} {}
 
 void Identities::Expect(NodeId machine, NodeId id) {
   machines_[machine].expected = id;
@@ -61,12 +61,12 @@ void Identities::Identified(const SimNode& node, const server::Settings& server)
     FailMachine("bootstrap", node, "started with cluster ID ", server.cluster_id(),
                 ", but the cluster's ID is ", cluster_);
   }
-  const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
+  const NodeId expected = node.is_repairing() ? machines_[node.id()].expected : node.id();
   if (server.node_id != expected) {
     FailMachine("join", node, "started as node ", server.node_id, ", but was assigned node ID ",
                 expected);
   }
-  if (node.repairs()) {
+  if (node.is_repairing()) {
     CheckFilesKept(node);
   }
 }
@@ -94,7 +94,7 @@ void Identities::Loaded(const SimNode& node, const StoredState& stored) {
   if (node.has_foreign_identity() || node.disk().may_have_forgotten()) {
     return;
   }
-  if (node.id().value > Founders(settings_)) {
+  if (node.id().value > InitialMemberCount(settings_)) {
     CheckAdded(node);
   } else if (stored.image.membership.index == Index()) {
     CheckInitialMembership(node, stored.image.membership.membership);
@@ -104,10 +104,10 @@ void Identities::Loaded(const SimNode& node, const StoredState& stored) {
 // Machines that have lost their disks no longer count: the others may have bootstrapped again without them.
 void Identities::CheckInitialMembership(const SimNode& node, const raft::Membership& initial) {
   const raft::Member* const self = initial.Find(node.id());
-  if (self == nullptr || initial.members.size() != Founders(settings_) ||
+  if (self == nullptr || initial.members.size() != InitialMemberCount(settings_) ||
       (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
     FailMachine("bootstrap", node, "bootstrapped with the configuration (", raft::ToText(initial),
-                "), but that must have ", Founders(settings_),
+                "), but that must have ", InitialMemberCount(settings_),
                 " members and include this machine's incarnation");
   }
   for (const auto& [id, other] : machines_) {
@@ -169,10 +169,10 @@ void Identities::NotJoined(const SimNode& node) {
 
 bool Identities::MayBeRefused(const SimNode& node) const {
   const server::Settings& flags = node.flags();
-  if (node.repairs()) {
+  if (node.is_repairing()) {
     // A leader that was deposed may not know a member that was added.
     return judge_.committed_membership().Find(node.id()) == nullptr ||
-           node.id().value > Founders(settings_);
+           node.id().value > InitialMemberCount(settings_);
   }
   if (flags.bootstraps()) {
     // After a wipe the cluster has bootstrapped without its new incarnation.
@@ -184,13 +184,13 @@ bool Identities::MayBeRefused(const SimNode& node) const {
   }
   return flags.join_replaces != NodeId() &&
          (judge_.committed_membership().Find(flags.join_replaces) == nullptr ||
-          flags.join_replaces.value > Founders(settings_));
+          flags.join_replaces.value > InitialMemberCount(settings_));
 }
 
 // A corrupt join record or bootstrap state is no reason to give up: each can be rebuilt or ignored.
 void Identities::GivenUp(const SimNode& node) {
   const Disk& disk = node.disk();
-  if (node.has_started() && !node.repairs() && !node.has_foreign_identity() &&
+  if (node.has_started() && !node.is_repairing() && !node.has_foreign_identity() &&
       !node.disk_is_gone() && !disk.may_have_forgotten() &&
       machines_[node.id()].corrupt_files.empty() && !node.running() &&
       !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&

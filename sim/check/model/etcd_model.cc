@@ -52,7 +52,7 @@ constexpr ErrorText kErrorTexts[] = {
     {EtcdError::kLeaseTtlTooLarge, StatusCode::kOutOfRange, "too large lease TTL"},
     {EtcdError::kSessionExpired, StatusCode::kUnknown, "mutex: session is expired"},
     {EtcdError::kNotElected, StatusCode::kUnknown, "election: not leader"},
-    {EtcdError::kNobodyElected, StatusCode::kUnknown, "election: no leader"},
+    {EtcdError::kNoElectionLeader, StatusCode::kUnknown, "election: no leader"},
 };
 
 using Operations = google::protobuf::RepeatedPtrField<pb::RequestOp>;
@@ -224,10 +224,10 @@ class Executor {
       keys[key.key] = key;
     }
     for (const ModelStore::Change& change : execution_.changes) {
-      if (!change.made.has_value()) {
+      if (!change.key_value.has_value()) {
         keys.erase(change.key);
       } else if (ModelStore::IsIn(change.key, range)) {
-        keys[change.key] = *change.made;
+        keys[change.key] = *change.key_value;
       }
     }
     std::vector<kv::KeyValue> ordered;
@@ -278,24 +278,25 @@ class Executor {
   void Execute(const pb::PutRequest& request, pb::PutResponse* response) {
     const std::vector<kv::KeyValue> previous = Current({request.key()});
     execution_.lacks_key |= previous.empty() && (request.ignore_value() || request.ignore_lease());
-    kv::KeyValue made =
+    kv::KeyValue key_value =
         previous.empty() ? kv::KeyValue{.key = request.key(), .create_revision = revision_.Next()}
                          : previous.front();
-    made.mod_revision = revision_.Next();
-    ++made.version;
+    key_value.mod_revision = revision_.Next();
+    ++key_value.version;
     if (!request.ignore_value()) {
-      made.value = request.value();
+      key_value.value = request.value();
     }
     if (!request.ignore_lease()) {
-      made.lease = {static_cast<std::uint64_t>(request.lease())};
+      key_value.lease = {static_cast<std::uint64_t>(request.lease())};
     }
     if (request.lease() != 0) {
-      execution_.leases_used.push_back(made.lease);
+      execution_.leases_used.push_back(key_value.lease);
     }
     if (request.prev_kv() && !previous.empty()) {
       *response->mutable_prev_kv() = ToProto(previous.front());
     }
-    execution_.changes.push_back({.id = {}, .key = request.key(), .made = std::move(made)});
+    execution_.changes.push_back(
+        {.id = {}, .key = request.key(), .key_value = std::move(key_value)});
     Stamp(response->mutable_header());
   }
 
@@ -305,7 +306,7 @@ class Executor {
       if (request.prev_kv()) {
         *response->add_prev_kvs() = ToProto(key);
       }
-      execution_.changes.push_back({.id = {}, .key = key.key, .made = std::nullopt});
+      execution_.changes.push_back({.id = {}, .key = key.key, .key_value = std::nullopt});
     }
     Stamp(response->mutable_header());
   }

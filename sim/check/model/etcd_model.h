@@ -48,7 +48,7 @@ enum class EtcdError : std::uint8_t {
   kLeaseTtlTooLarge,
   kSessionExpired,
   kNotElected,
-  kNobodyElected,
+  kNoElectionLeader,
   kOther,
 };
 

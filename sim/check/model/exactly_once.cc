@@ -126,7 +126,7 @@ void ExactlyOnce::CheckNonKeyState(NodeId node, const kv::Machine& machine) cons
 
 // Returns the response, and the entries that hold the command.
 std::vector<Evidence> ExactlyOnce::ResponseEvidence(NodeId node, const kv::Command& command) const {
-  std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kAnswered, .node = node}};
+  std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kResponded, .node = node}};
   const std::vector<Index>* entries = reference_.EntriesWith(command);
   for (std::size_t i = 0; entries != nullptr && i < entries->size(); ++i) {
     evidence.push_back(when::Appended(NodeId(), (*entries)[i]));
@@ -134,8 +134,8 @@ std::vector<Evidence> ExactlyOnce::ResponseEvidence(NodeId node, const kv::Comma
   return evidence;
 }
 
-void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
-                           const kv::CommandResult& result) const {
+void ExactlyOnce::Responded(NodeId node, const kv::Command& command,
+                            const kv::CommandResult& result) const {
   const auto* transact = std::get_if<kv::Transact>(&command);
   const auto* done = std::get_if<kv::TransactionResult>(&result);
   // A read-only command may be executed again, so its response may come from any execution.

@@ -34,7 +34,7 @@ class ExactlyOnce {
   void Applied(NodeId node, Index before, const kv::Machine& machine) const;
 
   // Checks a response of `node`. Throws Violation unless an entry that is already committed gave that result.
-  void Answered(NodeId node, const kv::Command& command, const kv::CommandResult& result) const;
+  void Responded(NodeId node, const kv::Command& command, const kv::CommandResult& result) const;
 
   // Throws Violation if `command`, which was reported as certainly not done, was executed. `operation` is its position
   // in the history, if any. A command outside a session must be unique.

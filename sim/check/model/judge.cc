@@ -299,7 +299,7 @@ void Judge::Heard(NodeId id, NodeId from, const Replica& replica) {
 
 void Judge::Sent(const raft::Message& message) const {
   const Node& node = At(message.from);
-  CheckPromise(message, node.durable, node.state.applied_index);
+  CheckDurableBeforeSend(message, node.durable, node.state.applied_index);
 }
 
 void Judge::StoringLog(NodeId id, std::span<const raft::Write> writes) {

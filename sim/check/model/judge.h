@@ -18,7 +18,7 @@
 #include "core/types.h"
 #include "sim/base/probes.h"
 #include "sim/base/sim_time.h"
-#include "sim/check/kv/lease_ends.h"
+#include "sim/check/kv/lease_expiry.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/clock_bounds.h"
 #include "sim/check/model/exactly_once.h"
@@ -165,7 +165,7 @@ class Judge {
   LogMatching log_matching_;
   Digests digests_;
   ExactlyOnce exactly_once_;
-  LeaseEnds lease_ends_;
+  LeaseExpiryChecker lease_ends_;
   ProbeCounts& probes_;
   raft::Membership committed_membership_;
   std::vector<raft::MembershipAt> configurations_;

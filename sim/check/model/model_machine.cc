@@ -128,7 +128,7 @@ ModelMachine::Effect ModelMachine::CallBoth(const Call& call, const std::string&
     return effect;
   }
   const std::vector<Evidence> evidence = {
-      index == Index() ? Evidence{.kind = Evidence::Kind::kAnswered}
+      index == Index() ? Evidence{.kind = Evidence::Kind::kResponded}
                        : Evidence{.kind = Evidence::Kind::kAppended, .index = index},
       RevisionEvidence(store.revision())};
   if (const Effect again = Try(call, *Load(store, store.revision())); again != loaded) {

@@ -45,19 +45,19 @@ bool IsLess(const KeyValue& a, const KeyValue& b, SortTarget target) {
 
 // Returns the key after `put`. `old` is nullopt also if the same transaction has deleted the key (types.h).
 KeyValue AfterPut(const kv::Put& put, const std::optional<KeyValue>& old, Revision revision) {
-  KeyValue made{.key = put.key,
-                .value = Bytes(put.value),
-                .create_revision = revision,
-                .mod_revision = revision,
-                .version = 1,
-                .lease = put.lease};
+  KeyValue key_value{.key = put.key,
+                     .value = Bytes(put.value),
+                     .create_revision = revision,
+                     .mod_revision = revision,
+                     .version = 1,
+                     .lease = put.lease};
   if (old.has_value()) {
-    made.create_revision = old->create_revision;
-    made.version = old->version + 1;
-    made.value = put.keeps_value ? old->value : made.value;
-    made.lease = put.keeps_lease ? old->lease : made.lease;
+    key_value.create_revision = old->create_revision;
+    key_value.version = old->version + 1;
+    key_value.value = put.keeps_value ? old->value : key_value.value;
+    key_value.lease = put.keeps_lease ? old->lease : key_value.lease;
   }
-  return made;
+  return key_value;
 }
 
 }  // namespace
@@ -92,7 +92,7 @@ std::optional<KeyValue> ModelStore::Find(const std::string& key, Revision revisi
                                       [this](Revision wanted, std::size_t position) {
                                         return wanted < changes_[position].id.revision;
                                       });
-  return later == found->second.begin() ? std::nullopt : changes_[*std::prev(later)].made;
+  return later == found->second.begin() ? std::nullopt : changes_[*std::prev(later)].key_value;
 }
 
 ModelStore::Keys ModelStore::At(Revision revision) const {
@@ -348,19 +348,19 @@ kv::RowId ModelStore::NextChange() const {
   return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
 }
 
-void ModelStore::Add(const std::string& key, std::optional<KeyValue> made) {
+void ModelStore::Add(const std::string& key, std::optional<KeyValue> key_value) {
   next_ = NextChange();
   if (const auto before = keys_.find(key); before != keys_.end()) {
     keys_of_[before->second.lease].erase(key);
   }
-  if (made.has_value()) {
-    keys_[key] = *made;
-    keys_of_[made->lease].insert(key);
+  if (key_value.has_value()) {
+    keys_[key] = *key_value;
+    keys_of_[key_value->lease].insert(key);
   } else {
     keys_.erase(key);
   }
   changes_of_[key].push_back(changes_.size());
-  changes_.push_back({next_, key, std::move(made)});
+  changes_.push_back({next_, key, std::move(key_value)});
   ++next_.sub;
 }
 

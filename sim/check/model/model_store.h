@@ -26,7 +26,7 @@ class ModelStore {
   struct Change {
     kv::RowId id;
     std::string key;
-    std::optional<kv::KeyValue> made;  // nullopt for a delete
+    std::optional<kv::KeyValue> key_value;  // nullopt for a delete
   };
   struct Lease {
     Duration time_to_live;
@@ -37,7 +37,7 @@ class ModelStore {
 
   // Enables reads of earlier revisions from now on, until they are compacted.
   void KeepHistory();
-  void SetRules(std::uint32_t cluster_version) { cluster_version_ = cluster_version; }
+  void SetClusterVersion(std::uint32_t cluster_version) { cluster_version_ = cluster_version; }
   // Replies are unlimited by default.
   void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
   std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
@@ -72,7 +72,7 @@ class ModelStore {
   // enabled, it has only the keys that existed then.
   bool IsKnown(const Change& change) const {
     return change.id.revision != history_start_ ||
-           (change.made && change.made == Find(change.key, history_start_));
+           (change.key_value && change.key_value == Find(change.key, history_start_));
   }
   const Keys& keys() const { return keys_; }
   Keys At(Revision revision) const;
@@ -114,7 +114,7 @@ class ModelStore {
 
   void Begin() { next_ = {revision_.Next(), 0}; }
   kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size
-  void Add(const std::string& key, std::optional<kv::KeyValue> made);
+  void Add(const std::string& key, std::optional<kv::KeyValue> key_value);
   void End();
   void DeleteLease(LeaseId lease);
 

@@ -37,7 +37,7 @@ void Reference::Apply(const raft::Entry& entry) {
   CORE_ASSERT(entry.index.value == results_.size());
   now_ = entry.time;
   // Expiries precede the entry, whatever its kind.
-  kept_replies_.Advance(now_);
+  sessions_.Advance(now_);
   for (const auto& [id, lease] : store_.ExpireLeases(now_)) {
     expiries_.push_back({entry.index, id, lease});
   }
@@ -49,10 +49,10 @@ void Reference::Apply(const raft::Entry& entry) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     CORE_ASSERT(membership.has_value());
     if (membership->rules != cluster_version_) {
-      kept_replies_.SetRules(membership->rules);
+      sessions_.SetClusterVersion(membership->rules);
     }
     cluster_version_ = membership->rules;
-    store_.SetRules(cluster_version_);
+    store_.SetClusterVersion(cluster_version_);
     if (cluster_version_ >= raft::kRulesWithHistory) {
       store_.KeepHistory();
     }
@@ -107,7 +107,7 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
     }
     for (const auto& [session, user] : session_users_) {
       if (change->action == kv::AuthChange::Action::kDeleteUser && user == change->user) {
-        kept_replies_.Close(session);
+        sessions_.Close(session);
       }
     }
     return kv::AuthChanged{revision()};
@@ -129,10 +129,10 @@ kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
   }
   if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
     session_users_[{index.value}] = auth_.NameOf(sender_);
-    return kept_replies_.Open(SessionId{index.value}, *open);
+    return sessions_.Open(SessionId{index.value}, *open);
   }
   if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
-    return kept_replies_.Close(close->session);
+    return sessions_.Close(close->session);
   }
   if (const auto* compact = std::get_if<kv::Compact>(&command)) {
     return store_.Execute(*compact);
@@ -180,14 +180,14 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
 kv::CommandResult Reference::ExecuteOnce(const kv::Transact& command, Index index) {
   const bool is_in_session = command.session != SessionId();
   if (is_in_session) {
-    if (std::optional<kv::CommandResult> reply = kept_replies_.Admit(command)) {
+    if (std::optional<kv::CommandResult> reply = sessions_.Admit(command)) {
       return *std::move(reply);
     }
   }
   kv::CommandResult result = command.invocation.has_value() ? Invoke(*command.invocation, index)
                                                             : Transact(command.transaction, index);
   if (const auto* done = std::get_if<kv::TransactionResult>(&result); done && is_in_session) {
-    kept_replies_.Keep(command, *done);
+    sessions_.Keep(command, *done);
     // A command that only reads may be executed again.
     executed_.insert_or_assign({command.session, command.sequence}, Execution{index, *done});
   }

@@ -16,9 +16,9 @@
 #include "core/kv/types.h"
 #include "core/raft/message.h"
 #include "core/types.h"
-#include "sim/check/model/kept_replies.h"
 #include "sim/check/model/model_auth.h"
 #include "sim/check/model/model_machine.h"
+#include "sim/check/model/model_sessions.h"
 #include "sim/check/model/model_store.h"
 
 namespace lockstep::sim {
@@ -27,7 +27,7 @@ class Reference {
  public:
   // To be called before the first entry.
   void SetBounds(const kv::Bounds& bounds) {
-    kept_replies_.SetBounds(bounds);
+    sessions_.SetBounds(bounds);
     store_.SetReplyBytesMax(bounds.reply_bytes_max);
   }
 
@@ -45,7 +45,7 @@ class Reference {
 
   // The data after all entries.
   const ModelStore& store() const { return store_; }
-  std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
+  std::vector<kv::SessionInfo> sessions() const { return sessions_.List(); }
   const ModelAuth& auth() const { return auth_history_.rbegin()->second; }
   // Every auth state so far, by the index of the entry that produced it.
   const std::map<Index, ModelAuth>& auth_history() const { return auth_history_; }
@@ -69,7 +69,7 @@ class Reference {
   // The user who sent the entry at `index`, and the revision after the leases that it let expire.
   struct Sender {
     std::string user;
-    Revision found_revision;
+    Revision revision_after_expiries;
   };
   const Sender& SenderAt(Index index) const { return senders_[index.value - 1]; }
 
@@ -92,7 +92,7 @@ class Reference {
   const std::vector<Expiry>& expiries() const { return expiries_; }
 
   // Counts the entries that got a kept reply.
-  std::uint64_t replays() const { return kept_replies_.replays(); }
+  std::uint64_t replays() const { return sessions_.replays(); }
 
  private:
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
@@ -105,7 +105,7 @@ class Reference {
   ClusterTime now_;  // the time of the last entry
   ModelStore store_;
   std::optional<ModelMachine> machine_;
-  KeptReplies kept_replies_;
+  ModelSessions sessions_;
   ModelAuth auth_;
   std::map<Index, ModelAuth> auth_history_{{Index(), ModelAuth()}};
   kv::Credentials sender_;  // the sender of the entry being applied

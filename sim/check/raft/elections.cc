@@ -352,7 +352,7 @@ class SilentLeaderChecker : public Checker {
     }
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.role() == Role::kFollower && raft.leader() != NodeId() && !raft.expelled() &&
         !MayReachBacklog() && raft.now() > since_ + raft.config().election_timeout * 3) {

@@ -27,7 +27,7 @@ class QuorumChecker : public Checker {
     }
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.role() != Role::kLeader) {
       return;
@@ -48,7 +48,7 @@ class QuorumChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.role() == Role::kLeader && !raft.membership().membership.IsVoter(node.id()) &&
         raft.membership().index <= raft.commit_index() &&
@@ -115,7 +115,7 @@ class TransferChecker : public Checker {
     }
   }
 
-  void DidWhatWasDue(const SimNode& node) override {
+  void TimerHandled(const SimNode& node) override {
     const Duration timeout = node.config().raft.election_timeout;
     if (began_.has_value() && RaftOf(node).now() >= *began_ + timeout && !node.crash_is_due()) {
       Fail("leadership-transfer", node, "has been transferring leadership for ",
@@ -144,7 +144,7 @@ class LeaderLeaseChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.role() != Role::kLeader || node.has_foreign_identity() ||
         !judge_.clocks().LeasesHold()) {

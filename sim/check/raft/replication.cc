@@ -146,7 +146,7 @@ bool IsOverLimit(const raft::SnapshotPart& chunk, std::uint64_t bytes_max) {
     return false;
   }
   std::string error;
-  std::optional<kv::Image> image = storage::UnpackPart(chunk, &error);
+  std::optional<kv::Image> image = storage::UnpackChunk(chunk, &error);
   if (!image.has_value() || image->rows.size() < 2) {
     return false;
   }

@@ -174,7 +174,8 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
   }
 }
 
-void CheckPromise(const raft::Message& message, const LogShadow& durable, Index checkpoint) {
+void CheckDurableBeforeSend(const raft::Message& message, const LogShadow& durable,
+                            Index checkpoint) {
   if (const auto* vote = std::get_if<raft::RequestVoteReply>(&message.body)) {
     const raft::HardState promised{message.term, message.to};
     // A later term on disk keeps the promise too: no vote can be given in the earlier one.

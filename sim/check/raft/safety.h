@@ -85,7 +85,8 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
 // Throws Violation
 //   - if a vote is granted that is not on disk in its term;
 //   - if an append or a snapshot is acknowledged in a term that is not on disk, or beyond what is.
-void CheckPromise(const raft::Message& message, const LogShadow& durable, Index checkpoint);
+void CheckDurableBeforeSend(const raft::Message& message, const LogShadow& durable,
+                            Index checkpoint);
 
 // ---- A leader's match indexes are true. CheckDurableBeforeSend() checks the follower's side of this.
 

@@ -23,7 +23,7 @@ class SnapshotSenderChecker : public Checker {
     state_ = {};
     has_view_ = false;
   }
-  void PartRead(const SimNode&, const PartWanted&) override { has_view_ = true; }
+  void ChunkRead(const SimNode&, const PartWanted&) override { has_view_ = true; }
   void ViewClosed(const SimNode&) override { has_view_ = false; }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
@@ -60,7 +60,7 @@ class SnapshotSenderChecker : public Checker {
     }
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (has_view_ && !node.driver().reads_chunks() && RaftOf(node).role() != Role::kLeader) {
       Fail<kAtWrite>("snapshot-transfer", node,
                      "keeps its snapshot view open, but is not the leader");
@@ -111,7 +111,7 @@ class SnapshotReceiverChecker : public Checker {
                    const PartOutcome& outcome) override {
     const auto* const received = std::get_if<ReceivedPart>(&work.write);
     if (received == nullptr) {
-      end_ = std::holds_alternative<ForgetParts>(work.write) ? 0 : end_;
+      end_ = std::holds_alternative<DiscardParts>(work.write) ? 0 : end_;
       return;
     }
     const raft::SnapshotPart& chunk = received->part;
@@ -129,7 +129,7 @@ class SnapshotReceiverChecker : public Checker {
     end_ = outcome.rejected.empty() ? chunk.next : 0;
   }
 
-  void Rested(const SimNode& node) override {
+  void StepDone(const SimNode& node) override {
     if (end_ > 0 && node.driver().storing_state() == nullptr &&
         snapshot_.index <= RaftOf(node).commit_index()) {
       Fail<kAtWrite>("snapshot-transfer", node, "keeps chunks of the snapshot at index ",

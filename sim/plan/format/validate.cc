@@ -41,7 +41,7 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
     return "there is no client " + std::to_string(fault.client);
   }
-  if (row.is_drill && HasOwnBounds(plan.settings)) {
+  if (row.is_drill && HasCustomBounds(plan.settings)) {
     return "it needs the default bounds of sessions and replies";
   }
   if (row.amount.name != nullptr &&
@@ -117,8 +117,8 @@ std::string Validate(const Plan& plan) {
   if (!config.empty()) {
     return config;
   }
-  if (plan.settings.upgrade != 0 &&
-      (plan.settings.bootstrap != kMembersGiven || plan.settings.member_api_etcd_permille != 0)) {
+  if (plan.settings.upgrade != 0 && (plan.settings.bootstrap != kBootstrapStatic ||
+                                     plan.settings.member_api_etcd_permille != 0)) {
     return "earlier releases are simulated only with given members and the native API";
   }
   if (plan.settings.upgrade != 0 && StateMachineOf(plan.settings) != nullptr) {

@@ -73,7 +73,7 @@ void AdaptToApplication(const Application& application, Random random, Draft& pl
 void AddCounters(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
   if (random.Chance(1, 6) && settings.upgrade == 0 && settings.auth == 0 &&
-      settings.own_limits < 3 && !HasOwnBounds(settings) &&
+      settings.own_limits < 3 && !HasCustomBounds(settings) &&
       !HasFault(plan, FaultKind::kAlterMemory)) {
     AddActions(CountersApplication(), random.Child(0), plan);
   }

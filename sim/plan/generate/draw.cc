@@ -308,7 +308,7 @@ void AddRequests(const Settings& settings, std::int64_t density, Random random,
 bool IsPossible(FaultKind kind, const Settings& settings, const std::vector<std::uint64_t>& victims,
                 Budget budget) {
   const FaultRow& row = RowOf(kind);
-  if (row.in_company || (row.corrupts_files && victims.empty()) ||
+  if (row.only_in_scenarios || (row.corrupts_files && victims.empty()) ||
       (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
       (kind == FaultKind::kStateStall &&
        settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches the default

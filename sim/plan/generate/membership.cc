@@ -29,7 +29,7 @@ void CrashInStart(std::uint64_t node, std::int64_t at_us, Random& random, Draft&
 
 void DisturbBootstrap(Random random, Draft& plan) {
   using enum FaultKind;
-  const std::uint64_t initial_members = Founders(plan.settings);
+  const std::uint64_t initial_members = InitialMemberCount(plan.settings);
   for (std::int64_t count = Pick(random, {0, 2, 4, 8}); count > 0; --count) {
     const std::uint64_t node = 1 + random.Below(initial_members);
     const std::int64_t at_us = random.Between(0, Pick(random, {0, 400'000, 2'000'000}));
@@ -48,7 +48,8 @@ void DisturbBootstrap(Random random, Draft& plan) {
 }
 
 void DisturbJoins(Random random, Draft& plan) {
-  for (std::uint64_t spare = Founders(plan.settings) + 1; spare <= plan.nodes(); ++spare) {
+  for (std::uint64_t spare = InitialMemberCount(plan.settings) + 1; spare <= plan.nodes();
+       ++spare) {
     if (random.Chance(1, 2)) {
       CrashInStart(spare, 0, random, plan);
     }
@@ -91,7 +92,7 @@ void LoseVolumes(Random random, Draft& plan) {
     const std::int64_t again_us =
         at_us + lasts_us + random.Between(0, 3 * settings.election_timeout_us);
     plan.Add(FaultKind::kLoseVolume, std::min(again_us, settings.fault_phase_us - 1),
-             Founders(settings) + 1, lasts_us);
+             InitialMemberCount(settings) + 1, lasts_us);
   }
 }
 

@@ -132,7 +132,7 @@ void CrashInFirstStarts(Random random, Draft& plan) {
 // wiped, so it must not be lost permanently before that.
 void AddStandaloneRuns(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
-  const std::uint64_t members = Founders(settings);
+  const std::uint64_t members = InitialMemberCount(settings);
   if (members == 1 || !random.Chance(1, settings.upgrade == 2 ? 2 : members < 5 ? 10 : 5)) {
     return;
   }
@@ -169,7 +169,7 @@ void AddLongIsolation(Random random, Draft& plan) {
 // In some runs a member is isolated until it needs a snapshot, and is removed while it receives one.
 void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
   Settings& settings = plan.settings;
-  if (Founders(settings) < 3 || !random.Chance(1, 15)) {
+  if (InitialMemberCount(settings) < 3 || !random.Chance(1, 15)) {
     return;
   }
   settings.entries_retained = 0;
@@ -180,7 +180,7 @@ void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
   if (random.Chance(1, 2)) {
     plan.faults.clear();  // keeps the leader stable
   }
-  const std::uint64_t node = 1 + random.Below(Founders(settings));
+  const std::uint64_t node = 1 + random.Below(InitialMemberCount(settings));
   const std::int64_t leaves_us = random.Between(0, settings.fault_phase_us / 3);
   const std::int64_t away_us = settings.fault_phase_us / 4;
   plan.Add(kIsolate, leaves_us, node, away_us);
@@ -193,7 +193,7 @@ void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
 // Isolates a node of an earlier release during the bootstrap, so that it cannot report which commands it supports.
 void IsolateOldReleaseAtBootstrap(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
-  const std::uint64_t members = Founders(settings);
+  const std::uint64_t members = InitialMemberCount(settings);
   if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
     return;
   }
@@ -215,7 +215,7 @@ void StressLeaderLeases(Random random, Draft& plan) {
     clock.drift_ppm = random.Chance(1, 2) ? 100'000 : -100'000;
   }
   std::erase_if(plan.faults, [](const Fault& fault) { return SetsClocks(fault.kind); });
-  const std::uint64_t members = Founders(settings);
+  const std::uint64_t members = InitialMemberCount(settings);
   if (members < 3) {
     return;
   }
@@ -288,7 +288,7 @@ void AddLongPartialPartitions(Random random, Draft& plan) {
   std::erase_if(plan.faults, [](const Fault& fault) {
     return fault.kind != kPrefer && fault.kind != kTransfer && fault.kind != kCheckpoint;
   });
-  const std::uint64_t members = Founders(settings);
+  const std::uint64_t members = InitialMemberCount(settings);
   if (members < 3) {
     return;
   }
@@ -454,7 +454,7 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
   if (Minority(settings) == 0 || has_lasting || !random.Chance(3, 4)) {
     return;
   }
-  const std::uint64_t members = Founders(settings);
+  const std::uint64_t members = InitialMemberCount(settings);
   const std::uint64_t count =
       random.Chance(1, 2) ? Minority(settings) : 1 + random.Below(Minority(settings));
   const std::uint64_t first = random.Below(members);

@@ -26,7 +26,7 @@ class ApplicationTransport final : public net::StreamingTransport {
       : world_(world),
         process_(process),
         trace_(trace),
-        transport_(calls, process, {.client = client}, world.story) {}
+        transport_(calls, process, {.client = client}, world.recorder) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
@@ -165,10 +165,10 @@ ApplicationRun::ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace
       workload_(application_.workload()) {}
 
 void ApplicationRun::Perform(const PlannedOperation& operation, Process& process) {
-  story::TraceRecorder& story = world_.story;
-  const story::Call call{.number = story.NextCall(), .client = operation.client};
-  if (story.on()) {
-    story.Called(call, operation.name, "action " + operation.name);
+  story::TraceRecorder& recorder = world_.recorder;
+  const story::Call call{.number = recorder.NextCall(), .client = operation.client};
+  if (recorder.on()) {
+    recorder.Called(call, operation.name, "action " + operation.name);
   }
   const SimTime faults_end = SimTime{} + Microseconds(world_.plan.settings.fault_phase_us);
   running_[call.number] = {
@@ -178,8 +178,8 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
   Call(absl::StrCat("the action ", operation.name, " of client ", operation.client),
        {{.kind = Evidence::Kind::kCall, .operation = call.number}},
        [&] { workload_->Perform(operation.name, task); });
-  if (story.on() && process.alive()) {
-    story.CallEnded(call, history::Outcome::kOk, "action " + operation.name, "");
+  if (recorder.on() && process.alive()) {
+    recorder.CallEnded(call, history::Outcome::kOk, "action " + operation.name, "");
   }
 }
 
@@ -212,12 +212,12 @@ net::Client& ApplicationRun::ClientOf(std::size_t client, Process& process) {
 
 void ApplicationRun::Note(std::uint64_t client, const std::string& text) {
   trace_.Add(FingerprintOf(text));
-  notes_.push_back(world_.story.NextCall());
-  if (world_.story.on()) {
-    world_.story.Tell({.kind = story::Kind::kNote,
-                       .client = client,
-                       .number = notes_.back(),
-                       .text = Printable(text)});
+  notes_.push_back(world_.recorder.NextCall());
+  if (world_.recorder.on()) {
+    world_.recorder.Record({.kind = story::Kind::kNote,
+                            .client = client,
+                            .number = notes_.back(),
+                            .text = Printable(text)});
   }
   if (notes_.size() > kNotesInEvidence) {
     notes_.pop_front();

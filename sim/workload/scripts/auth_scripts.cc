@@ -210,7 +210,7 @@ void WatchGuardedKeys(User& user, AuthChecker& checker) {
         made = made.Previous();
       }
       // Leases that expire at an entry are revoked before its command is executed.
-      if (made > first && reference.SenderAt(made).found_revision.value >=
+      if (made > first && reference.SenderAt(made).revision_after_expiries.value >=
                               static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }

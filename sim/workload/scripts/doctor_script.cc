@@ -59,7 +59,7 @@ class DoctorCheck {
         committed_(judge_.canonical().last_index()) {
     for (const std::unique_ptr<SimNode>& node : user.world.nodes) {
       if (!node->has_process()) {
-        down_at_start_.emplace(node->id(), node->life());
+        down_at_start_.emplace(node->id(), node->restart_count());
       }
       if (node->running()) {
         had_leader_ = had_leader_ || node->replica().node().role() == Role::kLeader;
@@ -121,7 +121,7 @@ class DoctorCheck {
 
   bool WasDownThroughout(NodeId id) const {
     return id.value <= user_.world.nodes.size() && !user_.node(id).has_process() &&
-           down_at_start_.contains({id, user_.node(id).life()});
+           down_at_start_.contains({id, user_.node(id).restart_count()});
   }
 
   // A member may have a stale list, or one that is not committed.

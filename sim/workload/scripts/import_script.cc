@@ -259,7 +259,7 @@ class ScriptedConsole final : public ctl::ImportConsole {
 Revision EndOfImport(const ModelStore& store, Revision start) {
   Revision end;
   for (const ModelStore::Change& change : store.ChangesBetween(start, store.revision())) {
-    if (!change.made.has_value() && change.key == InTarget(ctl::kCopyMarkKey)) {
+    if (!change.key_value.has_value() && change.key == InTarget(ctl::kCopyMarkKey)) {
       end = change.id.revision;
     }
   }

@@ -99,7 +99,7 @@ bool HasSameChanges(const std::vector<ModelStore::Change>& expected,
                     std::span<const ModelStore::Change> committed) {
   return std::equal(expected.begin(), expected.end(), committed.begin(), committed.end(),
                     [](const ModelStore::Change& a, const ModelStore::Change& b) {
-                      return a.key == b.key && a.made == b.made;
+                      return a.key == b.key && a.key_value == b.key_value;
                     });
 }
 

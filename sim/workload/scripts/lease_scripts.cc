@@ -168,7 +168,7 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   const SimNode& member = user.node(called.start.member);
   const std::int64_t minimum =
       (member.config().raft.election_timeout.ns * 3 / 2 - 1) / Seconds(1).ns + 1;
-  const bool has_restarted = member.life() != called.start.life;
+  const bool has_restarted = member.restart_count() != called.start.restart_count;
   const std::int64_t granted = std::max(ttl, has_restarted ? response.ttl() : minimum);
   const std::int64_t committed = TtlOf(user, response.id());
   if (ttl > kLeaseTtlMax || response.ttl() != granted || response.id() == 0 ||

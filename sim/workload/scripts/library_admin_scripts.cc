@@ -80,7 +80,7 @@ class Administrator {
   void CheckHealthyStatus(const SimNode& member, const v1::StatusResponse& reported) const {
     const raft::Membership& members = user_.world.judge.committed_membership();
     // etcd's MemberAdd gives no client address: the member's address keeper adds it later.
-    const bool may_lack_address = reported.leader_id() > Founders(user_.settings());
+    const bool may_lack_address = reported.leader_id() > InitialMemberCount(user_.settings());
     const bool leads = reported.leader_id() == member.id().value;
     Expect(members.IsVoter({reported.leader_id()}) &&
                (may_lack_address || !reported.leader_address().empty()) &&

@@ -109,14 +109,14 @@ class LibraryClient::Connections final : public net::StreamingTransport {
 
  private:
   void RecordFault(const char* what, std::string_view method) {
-    story::TraceRecorder& story = user_.world.story;
-    user_.library_fault = story.NextCall();
-    if (story.on()) {
-      story.Tell({.kind = story::Kind::kNote,
-                  .what = "fault",
-                  .client = user_.operation.client,
-                  .number = user_.library_fault,
-                  .text = absl::StrCat("injected fault: ", what, " ", std::string(method))});
+    story::TraceRecorder& recorder = user_.world.recorder;
+    user_.library_fault = recorder.NextCall();
+    if (recorder.on()) {
+      recorder.Record({.kind = story::Kind::kNote,
+                       .what = "fault",
+                       .client = user_.operation.client,
+                       .number = user_.library_fault,
+                       .text = absl::StrCat("injected fault: ", what, " ", std::string(method))});
     }
   }
 
@@ -168,11 +168,11 @@ LibraryClient::LibraryClient(User& user, const Wrap& wrap)
 }
 
 story::Call LibraryClient::RecordBegin(const char* action, std::string_view subject) {
-  story::TraceRecorder& story = user_.world.story;
-  const story::Call call{.number = story.NextCall(), .client = user_.operation.client};
-  if (story.on()) {
-    story.Called(call, action,
-                 absl::StrCat("library call ", action, "(", std::string(subject), ")"));
+  story::TraceRecorder& recorder = user_.world.recorder;
+  const story::Call call{.number = recorder.NextCall(), .client = user_.operation.client};
+  if (recorder.on()) {
+    recorder.Called(call, action,
+                    absl::StrCat("library call ", action, "(", std::string(subject), ")"));
   }
   return call;
 }
@@ -180,17 +180,17 @@ story::Call LibraryClient::RecordBegin(const char* action, std::string_view subj
 void LibraryClient::RecordEnd(const story::Call& call, const char* action,
                               const std::optional<net::Error>& error, Revision revision) {
   user_.library_call = call.number;
-  story::TraceRecorder& story = user_.world.story;
-  if (!story.on()) {
+  story::TraceRecorder& recorder = user_.world.recorder;
+  if (!recorder.on()) {
     return;
   }
   const std::string name = absl::StrCat("library call ", action);
   if (error.has_value()) {
-    story.CallEnded(call, error->certain ? history::Outcome::kFail : history::Outcome::kUnknown,
-                    name, error->text);
+    recorder.CallEnded(call, error->certain ? history::Outcome::kFail : history::Outcome::kUnknown,
+                       name, error->text);
   } else {
-    story.CallEnded(call, history::Outcome::kOk, name,
-                    revision == Revision() ? "" : absl::StrCat("at revision ", revision.value));
+    recorder.CallEnded(call, history::Outcome::kOk, name,
+                       revision == Revision() ? "" : absl::StrCat("at revision ", revision.value));
   }
 }
 

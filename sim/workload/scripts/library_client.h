@@ -44,7 +44,7 @@ class LibraryClient {
               Excuses excuses = {}) {
     const std::vector<CallStart> starts = Begin();
     const story::Call traced = RecordBegin(action, subject);
-    absl::Cleanup if_killed = [&] { RecordIfKilled(user_.world.story, user_.process, traced); };
+    absl::Cleanup if_killed = [&] { RecordIfKilled(user_.world.recorder, user_.process, traced); };
     auto outcome = call();
     std::move(if_killed).Cancel();
     Revision revision;

@@ -318,9 +318,9 @@ class PendingEvents {
       Fail(Mismatch(std::nullopt, KeyChangeOf(event), next_));
     }
     const ModelStore::Change& change = pending_.front();
-    const mvccpb::KeyValue expected = ToProto(
-        change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
-    if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
+    const mvccpb::KeyValue expected = ToProto(change.key_value.value_or(
+        kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
+    if ((event.type() == mvccpb::Event::PUT) != change.key_value.has_value() ||
         event.kv().SerializeAsString() != expected.SerializeAsString()) {
       Fail(Mismatch(KeyChangeOf(change), KeyChangeOf(event), next_));
     }

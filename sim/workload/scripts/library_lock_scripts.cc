@@ -177,8 +177,9 @@ class Contender {
     Require(user_,
             std::any_of(changes.begin(), changes.end(),
                         [&](const ModelStore::Change& change) {
-                          return change.made.has_value() && change.made->value.view() == value &&
-                                 FirstInQueue(user_, name_, change.id.revision) == change.made;
+                          return change.key_value.has_value() &&
+                                 change.key_value->value.view() == value &&
+                                 FirstInQueue(user_, name_, change.id.revision) == change.key_value;
                         }),
             kElections, "a proclamation was reported as done, and no leader has it");
   }

@@ -301,7 +301,7 @@ void QueryLeader(User& user, const v3electionpb::LeaderRequest& request) {
     was_empty = was_empty || (change.key.starts_with(request.name()) &&
                               !FirstInQueue(user, request.name(), change.id.revision).has_value());
   }
-  if (called.error != EtcdError::kNobodyElected || !was_empty) {
+  if (called.error != EtcdError::kNoElectionLeader || !was_empty) {
     user.CheckUnavailable(called, request);
   }
 }

@@ -17,7 +17,7 @@ constexpr Property kStatusProperty = "health-report";
 // Whether a maintenance call needs the replica to check a permission. A member that has joined cannot know that
 // authentication is disabled until it has applied the entry that added it.
 bool MayCheckPermission(const User& user, NodeId member) {
-  return user.settings().auth != 0 || member.value > Founders(user.settings());
+  return user.settings().auth != 0 || member.value > InitialMemberCount(user.settings());
 }
 
 // Checks the status of a call that a member serves locally, whatever the cluster's state. Returns called.ok().
@@ -177,7 +177,7 @@ void CheckReadiness(User& user) {
   const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", read);
   user.Require((called.error != EtcdError::kStateUnconfirmed &&
                 (called.error != EtcdError::kNoLeader || user.required_leader())) ||
-                   user.node(start.member).life() != start.life,
+                   user.node(start.member).restart_count() != start.restart_count,
                "health-report", start,
                "it is ready, and responds \"" + called.status.text + "\" to", read);
 }

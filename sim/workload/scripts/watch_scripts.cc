@@ -45,8 +45,8 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
     return events;
   }
   for (const ModelStore::Change& change : store.ChangesBetween(next.Previous(), last)) {
-    const auto filter =
-        change.made.has_value() ? pb::WatchCreateRequest::NOPUT : pb::WatchCreateRequest::NODELETE;
+    const auto filter = change.key_value.has_value() ? pb::WatchCreateRequest::NOPUT
+                                                     : pb::WatchCreateRequest::NODELETE;
     if (!ModelStore::IsIn(change.key, {request.key(), request.range_end()}) ||
         !store.IsKnown(change) ||
         std::find(request.filters().begin(), request.filters().end(), filter) !=
@@ -54,9 +54,9 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
       continue;
     }
     mvccpb::Event& event = events.emplace_back();
-    event.set_type(change.made.has_value() ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
-    *event.mutable_kv() = ToProto(
-        change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
+    event.set_type(change.key_value.has_value() ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
+    *event.mutable_kv() = ToProto(change.key_value.value_or(
+        kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
     const std::optional<kv::KeyValue> previous =
         store.Find(change.key, change.id.revision.Previous());
     // etcd omits prev_kv from the event that creates a key.

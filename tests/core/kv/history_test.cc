@@ -171,10 +171,11 @@ void CheckChanges(const Store& store, const ModelStore& plain) {
     if (change.id.revision < plain.compacted()) continue;
     RC_ASSERT(found != nullptr);
     RC_ASSERT(found->id() == change.id);
-    RC_ASSERT(found->is_delete() == !change.made.has_value());
-    if (change.made.has_value()) RC_ASSERT(found->ToKeyValue() == *change.made);
+    RC_ASSERT(found->is_delete() == !change.key_value.has_value());
+    if (change.key_value.has_value()) RC_ASSERT(found->ToKeyValue() == *change.key_value);
     const Version* const before = store.history().Before(*found);
-    const bool creates = change.made && change.made->create_revision == change.id.revision;
+    const bool creates =
+        change.key_value && change.key_value->create_revision == change.id.revision;
     if (change.id.revision > plain.compacted() && !creates) {
       const auto keys = plain.At(change.id.revision.Previous());
       const auto expected = keys.find(change.key);
@@ -219,7 +220,7 @@ RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
   for (const ModelStore::Change& change : plain.changes()) {
     if (change.id.revision >= plain.compacted()) {
       ++rows;
-    } else if (change.made.has_value()) {
+    } else if (change.key_value.has_value()) {
       kept[change.key] = change.id;
     } else {
       kept.erase(change.key);

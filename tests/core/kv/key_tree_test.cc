@@ -1,3 +1,5 @@
+#include "core/kv/mvcc/key_tree.h"
+
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -15,7 +17,6 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/mvcc/key_tree.h"
 #include "core/random.h"
 
 namespace lockstep::kv {
@@ -62,7 +63,7 @@ class Pair {
     const auto found = expected_.find(key);
     const bool lives = random_.Chance(1, 2);
     if (found != expected_.end() && random_.Chance(1, 3)) {
-      tree_.SetLiving(key, lives);
+      tree_.SetLive(key, lives);
       found->second.second = lives;
     } else if (found == expected_.end() && random_.Chance(inserts_in_ten, 10)) {
       entries_.push_back({key});
@@ -92,7 +93,7 @@ class Pair {
     auto last = end.has_value() ? expected_.lower_bound(*end) : expected_.end();
     if (end.has_value() && *end < begin) last = first;
     RC_ASSERT(tree_.Count(begin, end) == static_cast<std::size_t>(std::distance(first, last)));
-    RC_ASSERT(tree_.CountLiving(begin, end) ==
+    RC_ASSERT(tree_.CountLive(begin, end) ==
               static_cast<std::size_t>(std::count_if(first, last, Lives)));
     const Tree::Cursor cursor = tree_.From(begin);
     RC_ASSERT(cursor.AtEnd() == (first == expected_.end()));
@@ -101,18 +102,18 @@ class Pair {
 
   void CheckAll() const {
     RC_ASSERT(tree_.size() == expected_.size());
-    RC_ASSERT(tree_.living() ==
+    RC_ASSERT(tree_.live_count() ==
               static_cast<std::size_t>(std::count_if(expected_.begin(), expected_.end(), Lives)));
     Tree::Cursor cursor = tree_.From("");
     Tree::Cursor living = cursor;
-    if (!living.AtEnd() && !living.lives()) living.NextLiving();
+    if (!living.AtEnd() && !living.is_live()) living.NextLive();
     for (const auto& [key, entry] : expected_) {
       RC_ASSERT(!cursor.AtEnd());
       RC_ASSERT(cursor.entry() == entry.first);
-      RC_ASSERT(cursor.lives() == entry.second);
+      RC_ASSERT(cursor.is_live() == entry.second);
       RC_ASSERT((cursor == living) == entry.second);
       RC_ASSERT(cursor == tree_.From(key));
-      if (entry.second) living.NextLiving();
+      if (entry.second) living.NextLive();
       cursor.Next();
     }
     RC_ASSERT(cursor.AtEnd());
@@ -205,7 +206,7 @@ TEST_F(KeyTreeTest, CountsAmongMany) {
     const std::string_view key = entries_[i].key();
     EXPECT_EQ(tree_.Count("", key), i);
     EXPECT_EQ(tree_.Count(key, std::nullopt), kEntries - i);
-    EXPECT_EQ(tree_.CountLiving("", key), (i + 3) / 4);
+    EXPECT_EQ(tree_.CountLive("", key), (i + 3) / 4);
     EXPECT_EQ(tree_.From(key).entry(), &entries_[i]);
   }
   for (Entry* const entry : shuffled) {
@@ -214,7 +215,7 @@ TEST_F(KeyTreeTest, CountsAmongMany) {
   for (std::size_t i = 0; i < kEntries; i += 997) {
     const std::string_view key = entries_[i].key();
     EXPECT_EQ(tree_.Count("", key), (i + 3) / 4);
-    EXPECT_EQ(tree_.CountLiving("", key), (i + 3) / 4);
+    EXPECT_EQ(tree_.CountLive("", key), (i + 3) / 4);
   }
 }
 

@@ -80,7 +80,7 @@ class TreeCheck {
     const PageHeader header = TakeHeader(bytes_.data() + page * kPage);
     const bool is_branch = header.kind == kBranch;
     EXPECT_GE(header.elements, is_branch ? 2 : is_root ? 0 : 1) << "page " << page;
-    for (std::uint64_t more = 0; more <= header.more_pages; ++more) {
+    for (std::uint64_t more = 0; more <= header.overflow_pages; ++more) {
       ++uses_.at(page + more);
     }
     Subtree tree;

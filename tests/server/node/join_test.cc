@@ -39,7 +39,7 @@ TEST(JoinRecordTest, IsReadAsItWasWritten) {
        .incarnation = {42},
        .repairs = {2},
        .aside = "damaged-20250131T120000Z",
-       .damage = "log.db: table entry, log_index 7: wrong checksum",
+       .corruption = "log.db: table entry, log_index 7: wrong checksum",
        .node = {},
        .files_made = false}};
   for (const JoinRecord& record : records) {
@@ -81,7 +81,7 @@ TEST(JoinRecordTest, NothingElseIsRead) {
                                     .incarnation = {42},
                                     .repairs = {2},
                                     .aside = "damaged-1",
-                                    .damage = "gone",
+                                    .corruption = "gone",
                                     .node = {3},
                                     .files_made = true});
   for (std::size_t end = 0; end < whole.size(); ++end) {
@@ -246,7 +246,7 @@ TEST_F(JoinTest, AnErrorWhileLookingForTheDivergenceNoteStopsTheStart) {
   const auto* failure = std::get_if<StartFailure>(&opened);
   ASSERT_NE(failure, nullptr);
   EXPECT_NE(failure->text.find("/diverged: "), std::string::npos) << failure->text;
-  EXPECT_FALSE(failure->damaged);
+  EXPECT_FALSE(failure->is_corrupt);
 }
 
 TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {
@@ -320,21 +320,21 @@ TEST_F(JoinTest, ARepairKeepsTheOldFilesInPlaceUntilItIsAccepted) {
   }
   settings.node_id = {2};
   EXPECT_EQ(BeginRepair(SystemHost(), settings, "read wrongly", &log_), std::nullopt);
-  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir).value())
+  EXPECT_FALSE(JoinRecordOverridesId(SystemFileSystem(), settings.data_dir).value())
       << "the files are whole when they are read again";
   const std::string log = settings.data_dir + "/log.db";
   std::filesystem::rename(log, log + ".away");
   ASSERT_EQ(ReplaceFile(SystemFileSystem(), log, std::string(10'000, 'x')), absl::OkStatus());
   EXPECT_TRUE(BeginRepair(SystemHost(), settings, "damage", &log_).has_value());
-  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir).value())
+  EXPECT_FALSE(JoinRecordOverridesId(SystemFileSystem(), settings.data_dir).value())
       << "not damage, but another program's file";
   std::filesystem::remove(log);
   EXPECT_EQ(BeginRepair(SystemHost(), settings, "two\nlines", &log_), std::nullopt);
-  ASSERT_TRUE(RecordDecides(SystemFileSystem(), settings.data_dir).value());
+  ASSERT_TRUE(JoinRecordOverridesId(SystemFileSystem(), settings.data_dir).value());
   EXPECT_TRUE(std::holds_alternative<std::monostate>(JoinOnce(settings)));
   const JoinRecord record = ParseJoinRecord(Record(settings)).value();
   EXPECT_EQ(record.repairs, NodeId{2});
-  EXPECT_EQ(record.damage, "two lines");
+  EXPECT_EQ(record.corruption, "two lines");
   EXPECT_FALSE(std::filesystem::exists(settings.data_dir + "/" + record.aside));
   EXPECT_TRUE(std::filesystem::exists(settings.data_dir + "/state.db"));
   settings.repair = false;

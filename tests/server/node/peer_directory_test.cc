@@ -1,11 +1,12 @@
 // Where peers are reached: by the membership, by the configuration, by what they say themselves.
 
+#include "server/node/runtime/peer_directory.h"
+
 #include <gtest/gtest.h>
 
 #include <vector>
 
 #include "net/system_environment.h"
-#include "server/node/runtime/peer_directory.h"
 
 namespace lockstep::server {
 namespace {
@@ -47,11 +48,11 @@ TEST(PeerDirectoryTest, ClientsAreNotSentWhereAMemberHasBeen) {
       net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "old:2"}, {{3}, "old:3"}, {{4}, "old:4"}}));
   EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-old:2") << "nobody says otherwise";
-  directory.SetPresent({{2}, "new:2"}, true);
+  directory.SetInbound({{2}, "new:2"}, true);
   EXPECT_EQ(directory.ClientAddressOf({2}), "new:22");
-  directory.SetPresent({{3}, "elsewhere:3"}, true);
+  directory.SetInbound({{3}, "elsewhere:3"}, true);
   EXPECT_EQ(directory.ClientAddressOf({3}), "");
-  directory.SetPresent({{4}, "old:4"}, true);
+  directory.SetInbound({{4}, "old:4"}, true);
   EXPECT_EQ(directory.ClientAddressOf({4}), "client-of-old:4");
   directory.SetMembership(Voters({{{2}, "new:2"}, {{3}, "elsewhere:3"}, {{4}, "old:4"}}));
   EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-new:2");
@@ -64,14 +65,14 @@ TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
   raft::Membership membership = Voters({{{2}, "old:2"}, {{3}, "three:3"}});
   membership.members.at({2}).incarnation = {22};
   directory.SetMembership(membership);
-  directory.SetFound({2}, "found:2");
-  directory.SetFound({3}, "three:3");
-  directory.SetFound({4}, "four:4");
-  directory.SetPresent({{2}, "said:2"}, true);
+  directory.SetDiscovered({2}, "found:2");
+  directory.SetDiscovered({3}, "three:3");
+  directory.SetDiscovered({4}, "four:4");
+  directory.SetInbound({{2}, "said:2"}, true);
   const Targets expected = {{{2}, {"old:2", "two:2", "found:2", "said:2"}, {22}},
                             {{3}, {"three:3"}}};
   EXPECT_EQ(directory.Peers(), expected);
-  directory.SetPresent({{2}, "said:2"}, false);
+  directory.SetInbound({{2}, "said:2"}, false);
   EXPECT_EQ(directory.Peers(), expected) << "this node may be connected to it there";
   EXPECT_EQ(directory.PeerAddressOf({2}), "old:2") << "as the list says";
   membership.members.at({2}).peer_address = "said:2";
@@ -83,29 +84,29 @@ TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
 TEST(PeerDirectoryTest, AStrangerIsAnsweredWhileItIsConnected) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}}));
-  directory.SetPresent({{5}, "five:5"}, true);
-  directory.SetPresent({{5}, "five:5"}, true);  // its second stream
+  directory.SetInbound({{5}, "five:5"}, true);
+  directory.SetInbound({{5}, "five:5"}, true);  // its second stream
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2"}}, {{5}, {"five:5"}}}));
-  directory.SetPresent({{5}, "five:5"}, false);
+  directory.SetInbound({{5}, "five:5"}, false);
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2"}}, {{5}, {"five:5"}}}));
-  directory.SetPresent({{5}, "five:5"}, false);
+  directory.SetInbound({{5}, "five:5"}, false);
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2"}}}));
-  directory.SetPresent({{5}, "five:5"}, false);  // never opened: nothing happens
+  directory.SetInbound({{5}, "five:5"}, false);  // never opened: nothing happens
 }
 
 TEST(PeerDirectoryTest, OfAMemberTheMembershipIsAskedBeforeItself) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}, {{3}, ""}}));
-  directory.SetPresent({{2}, "liar:2"}, true);
-  directory.SetPresent({{3}, "three:3"}, true);
-  directory.SetPresent({kSelf, "mirror:1"}, true);
+  directory.SetInbound({{2}, "liar:2"}, true);
+  directory.SetInbound({{3}, "three:3"}, true);
+  directory.SetInbound({kSelf, "mirror:1"}, true);
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2", "liar:2"}}, {{3}, {"three:3"}}}));
 }
 
 TEST(PeerDirectoryTest, NobodyMakesItDialWithoutEnd) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   for (std::uint64_t id = 2; id < 1000; ++id) {
-    directory.SetPresent({{id}, "x:1"}, true);
+    directory.SetInbound({{id}, "x:1"}, true);
   }
   EXPECT_EQ(directory.Peers().size(), 2 * raft::kMembersMax);
 }

@@ -169,7 +169,7 @@ TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
                                              .incarnation = {5},
                                              .repairs = {},
                                              .aside = {},
-                                             .damage = {},
+                                             .corruption = {},
                                              .node = kNode,
                                              .files_made = true});
   std::ofstream(data_ / kJoinRecordName) << join;
@@ -225,7 +225,7 @@ TEST_F(RecoverTest, AnUnfinishedRepairDoesNotHideTheOldFiles) {
                              .incarnation = {6},
                              .repairs = kNode,
                              .aside = "damaged-1",
-                             .damage = "a flipped bit",
+                             .corruption = "a flipped bit",
                              .node = {4},
                              .files_made = true};
   const auto shell = [this](const std::string& script) {

@@ -296,12 +296,12 @@ TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
                                                {{ToBytes({.revision = 2}), PutRecord("a", 2)},
                                                 {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
   EXPECT_TRUE(absl::IsDataLoss(failure)) << failure;
-  EXPECT_TRUE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
+  EXPECT_TRUE(IsRestoreInterrupted(SystemFileSystem(), options_.data_dir).value());
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(),
                               Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}),
                               options_)
                   .ok());
-  EXPECT_FALSE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
+  EXPECT_FALSE(IsRestoreInterrupted(SystemFileSystem(), options_.data_dir).value());
 }
 
 TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {

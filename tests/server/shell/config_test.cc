@@ -44,7 +44,7 @@ TEST(FlagsTest, AValidCommandLineIsUnderstood) {
   EXPECT_FALSE(settings.listen_metrics.has_value());
   EXPECT_EQ(settings.log_format, LogFormat::kJson);
   EXPECT_EQ(settings.replica().raft.election_timeout, Milliseconds(600));
-  EXPECT_EQ(raft::ToText(settings.beginning()), "voters 1 2");
+  EXPECT_EQ(raft::ToText(settings.initial_membership()), "voters 1 2");
   EXPECT_EQ(settings.replica().raft.cluster, ClusterIdFromName("blue"));
 }
 
@@ -99,7 +99,7 @@ TEST(FlagsTest, ANodeThatJoinsNeedsNoNumberAndNoMembers) {
   EXPECT_EQ(settings.join_priority, 5u);
   EXPECT_EQ(settings.peer_address().ToString(), "0.0.0.0:7101");
   EXPECT_EQ(settings.advertised_peer_address().ToString(), "c:7101");
-  EXPECT_EQ(settings.beginning(), raft::Membership()) << "it is told";
+  EXPECT_EQ(settings.initial_membership(), raft::Membership()) << "it is told";
 }
 
 // A table of command lines and what the one line says about each.

@@ -60,8 +60,8 @@ class CountingObserver final : public DriverObserver {
   void OnLogSync(Duration, std::size_t writes, std::size_t entries) override;
   void OnCheckpoint(Duration) override { ++checkpoints; }
   void OnInstallation(Duration) override { ++installations; }
-  void OnPartStored(Duration, std::size_t) override { ++parts_stored; }
-  void OnPartRead(Duration, std::size_t) override { ++parts_read; }
+  void OnChunkStored(Duration, std::size_t) override { ++parts_stored; }
+  void OnChunkRead(Duration, std::size_t) override { ++parts_read; }
   void OnDiskFailure(const absl::Status&) override { ++disk_failures; }
   void OnExpelled(const std::string&) override { ++expelled; }
   void OnDiverged(const std::string&) override { ++diverged; }

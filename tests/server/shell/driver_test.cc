@@ -272,7 +272,7 @@ TEST(DriverTest, WhatIsAppliedIsStoredWhenSomebodyAsks) {
   std::atomic<int> stored = 0;
   std::atomic<int> not_stored = 0;
   const auto ask = [&] {
-    node.driver->StoreApplied([&](bool done) { ++(done ? stored : not_stored); });
+    node.driver->CheckpointApplied([&](bool done) { ++(done ? stored : not_stored); });
   };
   ask();
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));

@@ -47,7 +47,7 @@ TEST(EtcdFlagsTest, WithoutAnyItIsASingleMember) {
   EXPECT_EQ(settings.etcd->name, "default");
   EXPECT_EQ(settings.etcd->client_urls, Texts{"http://localhost:2379"});
   EXPECT_EQ(settings.etcd->initial_cluster,
-            (std::vector<StartedAsEtcd::Peer>{{"default", {"localhost", 2380}}}));
+            (std::vector<EtcdModeSettings::Peer>{{"default", {"localhost", 2380}}}));
   EXPECT_EQ(settings.log_format, LogFormat::kEtcd);
   EXPECT_EQ(settings.etcd->log_outputs, Texts{"stderr"});
 }
@@ -308,12 +308,12 @@ TEST(InitialClusterTest, MembersAgreeWhoTheyAre) {
   const InitialIdentity two = std::get<InitialIdentity>(
       IdentityOf("b", "http://h:1", "c=http://h:3,a=http://h:2,b=http://h:1"));
   EXPECT_EQ(one.cluster, two.cluster);
-  EXPECT_EQ(one.beginning, two.beginning);
+  EXPECT_EQ(one.initial_membership, two.initial_membership);
   EXPECT_EQ(one.node, NodeId{2});
   EXPECT_EQ(two.node, NodeId{1});
-  EXPECT_EQ(raft::ToText(one.beginning), "voters 1 2 3");
-  EXPECT_EQ(one.beginning.Find({3})->client_address, "c=") << "its URLs it says itself";
-  EXPECT_EQ(raft::Validate(one.beginning), "");
+  EXPECT_EQ(raft::ToText(one.initial_membership), "voters 1 2 3");
+  EXPECT_EQ(one.initial_membership.Find({3})->client_address, "c=") << "its URLs it says itself";
+  EXPECT_EQ(raft::Validate(one.initial_membership), "");
 }
 
 TEST(InitialClusterTest, OtherMembersOrAnotherTokenAreAnotherCluster) {

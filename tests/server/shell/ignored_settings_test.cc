@@ -29,15 +29,15 @@ raft::Membership OfTwo() {
 // What a node with the folder of node 2 says when it is given this setting.
 std::vector<IgnoredSetting> Said(const std::string& name, const Values& values) {
   Settings settings;
-  const absl::Status status = Give(*FindSetting(name), values, &settings);
+  const absl::Status status = ApplySetting(*FindSetting(name), values, &settings);
   EXPECT_TRUE(status.ok()) << status.message();
   settings.node_id = {2};
   return FindIgnoredSettings(settings, OfTwo());
 }
 
 struct Case {
-  Values lapsed;  // values that have no effect
-  Values counts;  // and values that do, or agree with what counts; empty: there are none
+  Values lapsed;     // values that have no effect
+  Values in_effect;  // and values that do, or agree with what counts; empty: there are none
   std::string named;
 };
 
@@ -64,10 +64,10 @@ TEST(LapsedSettingsTest, EachSettingOfTheKindIsToldWhenItHasNoEffect) {
     const std::vector<IgnoredSetting> said = Said(name, one.lapsed);
     ASSERT_EQ(said.size(), 1u) << name;
     EXPECT_EQ(said.front().setting, name);
-    EXPECT_NE(said.front().counts.find(one.named), std::string::npos) << said.front().counts;
+    EXPECT_NE(said.front().in_effect.find(one.named), std::string::npos) << said.front().in_effect;
     EXPECT_FALSE(said.front().change.empty()) << name;
-    if (!one.counts.empty()) {
-      EXPECT_TRUE(Said(name, one.counts).empty()) << name;
+    if (!one.in_effect.empty()) {
+      EXPECT_TRUE(Said(name, one.in_effect).empty()) << name;
     }
   }
 }
@@ -81,10 +81,10 @@ TEST(LapsedSettingsTest, NoSettingIsForgotten) {
   for (const Setting& setting : AllSettings()) {
     const std::string group = setting.group;
     if (group != "Node" && group != "Joining") {
-      EXPECT_EQ(setting.lapse, nullptr) << setting.name;
+      EXPECT_EQ(setting.override_rule, nullptr) << setting.name;
       continue;
     }
-    EXPECT_NE(setting.lapse, nullptr) << setting.name;
+    EXPECT_NE(setting.override_rule, nullptr) << setting.name;
     EXPECT_EQ(Cases().count(setting.name) + always.count(setting.name), 1u) << setting.name;
   }
 }
@@ -92,12 +92,12 @@ TEST(LapsedSettingsTest, NoSettingIsForgotten) {
 TEST(LapsedSettingsTest, AListIsComparedMemberByMember) {
   const std::vector<IgnoredSetting> said = Said("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
   ASSERT_EQ(said.size(), 1u);
-  EXPECT_EQ(said.front().counts,
+  EXPECT_EQ(said.front().in_effect,
             "the cluster's membership: node 1 is at n1:1, and x:1 is only tried if it does not "
             "respond there; clients reach node 1 at n1:2, not at x:2; node 3 is not a member");
   const std::vector<IgnoredSetting> alone = Said("peer", {"2=n2:1,n2:2"});
   ASSERT_EQ(alone.size(), 1u);
-  EXPECT_EQ(alone.front().counts, "the cluster's membership: node 1 is also a member");
+  EXPECT_EQ(alone.front().in_effect, "the cluster's membership: node 1 is also a member");
 }
 
 }  // namespace

@@ -298,13 +298,13 @@ TEST(PortWatchTest, TellsOfAPortThatDoesNotAnswer) {
   const absl::StatusOr<std::unique_ptr<Listener>> listener = Listener::Bind(address);
   ASSERT_TRUE(listener.ok()) << listener.status();
   ASSERT_TRUE((*listener)->Start(0, [](int) {}).ok());
-  EXPECT_FALSE(Answers(address, Milliseconds(50)));
+  EXPECT_FALSE(ProbePort(address, Milliseconds(50)));
 }
 
 TEST_F(NodeTest, ItsPortsAnswer) {
   Start();
-  EXPECT_TRUE(Answers(node_->addresses().client, Seconds(30)));
-  EXPECT_TRUE(Answers(node_->addresses().peer, Seconds(30)));
+  EXPECT_TRUE(ProbePort(node_->addresses().client, Seconds(30)));
+  EXPECT_TRUE(ProbePort(node_->addresses().peer, Seconds(30)));
 }
 
 TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {

@@ -728,7 +728,7 @@ class PeerTlsTest : public ::testing::Test {
     rpc::TlsServerSettings settings;
     settings.cert_file = folder_ / "receiver.pem";
     settings.key_file = folder_ / "receiver.key";
-    settings.demands_client_cert = true;
+    settings.requires_client_cert = true;
     settings.client_ca_file = authority_.file();
     tls_ = rpc::TlsServer::Load(settings).value();
     receiver_.emplace(&inbox_, "127.0.0.1:0", kReceiver, Incarnation(), tls_.get());
@@ -833,7 +833,7 @@ TEST(PeerServiceTest, OneMangledMessageCostsOnlyItself) {
              net::EncodeMessage(astray), net::EncodeMessage(Numbered(2)),
              net::EncodeMessage(termless)});
   ASSERT_TRUE(inbox.WaitForCount(2));
-  ASSERT_TRUE(Eventually([&] { return receiver.service().stats().mangled == 3; }));
+  ASSERT_TRUE(Eventually([&] { return receiver.service().stats().malformed == 3; }));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
   const PeerServiceStats stats = receiver.service().stats();
   EXPECT_EQ(stats.streams, 1u) << "the stream lives on";

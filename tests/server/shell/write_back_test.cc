@@ -27,11 +27,11 @@ void Fill(const std::string& path) {
 // Fails where SQLite does not let its writes be seen: checkpoints would delay the log there.
 TEST(WriteBackTest, WhatSqliteWritesOnAThreadIsBroughtToTheDiskMeanwhile) {
   const storage::TemporaryFolder folder;
-  WriteBackOfThread::Enable();
-  const WriteBackOfThread mine;
+  ScopedWriteBack::Enable();
+  const ScopedWriteBack mine;
   std::uint64_t of_other = 0;
   std::thread other([&] {
-    const WriteBackOfThread its;
+    const ScopedWriteBack its;
     Fill(folder / "other.db");
     of_other = its.done();
   });

@@ -42,7 +42,7 @@ class CheckersTest : public testing::Test {
   template <class... Arguments>
   std::string Show(NodeId id, const Arguments&... arguments) {
     try {
-      world_.node(id).machine().listeners.Tell(arguments...);
+      world_.node(id).machine().listeners.Notify(arguments...);
     } catch (const Violation& violation) {
       return violation.property() + ": " + violation.what();
     }
@@ -53,7 +53,7 @@ class CheckersTest : public testing::Test {
     request_ = request_.Next();
     Show(id, &Listener::RequestArrives,
          Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
-    return Show(id, &Listener::Answers, Reply{.id = request_, .result = std::move(result)});
+    return Show(id, &Listener::Responds, Reply{.id = request_, .result = std::move(result)});
   }
 
   // The cluster time is that of the last entry only when it is appended.
@@ -158,7 +158,7 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
         RefusalKind::kDropped, RefusalKind::kUnknown}) {
     Show(follower_, &Listener::RequestArrives, put);
     Show(follower_, &Listener::BeforeInput, world_.node(follower_).LocalTime());
-    EXPECT_VERDICT(Show(follower_, &Listener::Answers,
+    EXPECT_VERDICT(Show(follower_, &Listener::Responds,
                         Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
                    "refusal-reason: ");
   }
@@ -194,7 +194,7 @@ TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
     ReadResult result = Current();
     result.range = {.found = {*std::exchange(result.keys, {}).front()}, .count = 1};
     result.path = ReadPath::kLocal;
-    return Show(leader_, &Listener::Answers,
+    return Show(leader_, &Listener::Responds,
                 Reply{.id = request_, .result = result, .is_counted = true});
   };
   EXPECT_EQ(list(), "");
@@ -264,8 +264,8 @@ TEST_F(CheckersTest, FindsAnAppendOverItsLimit) {
 }
 
 TEST_F(CheckersTest, FindsASnapshotViewThatAFollowerKeeps) {
-  Show(follower_, &Listener::PartRead, PartWanted());
-  EXPECT_VERDICT(Show(follower_, &Listener::Rested), "snapshot-transfer: ");
+  Show(follower_, &Listener::ChunkRead, PartWanted());
+  EXPECT_VERDICT(Show(follower_, &Listener::StepDone), "snapshot-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsAStorageErrorWithoutAFault) {
@@ -274,7 +274,7 @@ TEST_F(CheckersTest, FindsAStorageErrorWithoutAFault) {
 }
 
 TEST_F(CheckersTest, FindsAMemberThatExitsWithoutBeingRemoved) {
-  EXPECT_VERDICT(Show(follower_, &Listener::Expelled), "cluster-identity: ");
+  EXPECT_VERDICT(Show(follower_, &Listener::Removed), "cluster-identity: ");
 }
 
 TEST(PropertiesTest, EachLimitOfTheCoreNamesThePropertyThatChecksIt) {

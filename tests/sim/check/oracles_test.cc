@@ -14,7 +14,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
-#include "sim/check/kv/lease_ends.h"
+#include "sim/check/kv/lease_expiry.h"
 #include "sim/check/kv/watch_responses.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/exactly_once.h"
@@ -299,17 +299,17 @@ raft::Message From(NodeId from, std::uint64_t term, raft::Body body) {
 TEST(PromisesTest, AVoteMustBeOnDiskBeforeItIsGiven) {
   const raft::Message vote = From(kA, 2, raft::RequestVoteReply{.granted = true});
   LogShadow disk;
-  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "durable-before-send");
+  EXPECT_EQ(Broken([&] { CheckDurableBeforeSend(vote, disk, Index{}); }), "durable-before-send");
   disk.Apply(WriteOf(raft::HardState{Term{2}, kC}));
-  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "durable-before-send");
+  EXPECT_EQ(Broken([&] { CheckDurableBeforeSend(vote, disk, Index{}); }), "durable-before-send");
   LogShadow right;
   right.Apply(WriteOf(raft::HardState{Term{2}, kB}));
-  CheckPromise(vote, right, Index{});
+  CheckDurableBeforeSend(vote, right, Index{});
   right.Apply(WriteOf(raft::HardState{Term{3}, kA}));
-  CheckPromise(vote, right, Index{});
+  CheckDurableBeforeSend(vote, right, Index{});
   const raft::Message pre_vote =
       From(kA, 9, raft::RequestVoteReply{.pre_vote = true, .granted = true});
-  CheckPromise(pre_vote, disk, Index{});  // promises nothing
+  CheckDurableBeforeSend(pre_vote, disk, Index{});  // promises nothing
 }
 
 TEST(PromisesTest, WhatIsAcknowledgedMustBeOnDiskAndSoMustTheTerm) {
@@ -318,13 +318,16 @@ TEST(PromisesTest, WhatIsAcknowledgedMustBeOnDiskAndSoMustTheTerm) {
   const auto ack = [&](std::uint64_t match, std::uint64_t term) {
     return From(kA, term, raft::AppendEntriesReply{.success = true, .match = {match}});
   };
-  CheckPromise(ack(2, 1), disk, Index{});
-  CheckPromise(ack(5, 1), disk, Index{5});  // a checkpoint covers it
-  EXPECT_EQ(Broken([&] { CheckPromise(ack(3, 1), disk, Index{}); }), "durable-before-send");
-  EXPECT_EQ(Broken([&] { CheckPromise(ack(2, 2), disk, Index{}); }), "durable-before-send");
+  CheckDurableBeforeSend(ack(2, 1), disk, Index{});
+  CheckDurableBeforeSend(ack(5, 1), disk, Index{5});  // a checkpoint covers it
+  EXPECT_EQ(Broken([&] { CheckDurableBeforeSend(ack(3, 1), disk, Index{}); }),
+            "durable-before-send");
+  EXPECT_EQ(Broken([&] { CheckDurableBeforeSend(ack(2, 2), disk, Index{}); }),
+            "durable-before-send");
   const raft::Message snapshot = From(kA, 1, raft::InstallSnapshotReply{.match = {7}});
-  CheckPromise(snapshot, disk, Index{7});
-  EXPECT_EQ(Broken([&] { CheckPromise(snapshot, disk, Index{6}); }), "durable-before-send");
+  CheckDurableBeforeSend(snapshot, disk, Index{7});
+  EXPECT_EQ(Broken([&] { CheckDurableBeforeSend(snapshot, disk, Index{6}); }),
+            "durable-before-send");
 }
 
 TEST(AcknowledgementsTest, WhatALeaderCountsMustBeOnTheFollowersDisk) {
@@ -367,12 +370,13 @@ class WatchAnswersTest : public testing::Test {
     store_.Execute(kv::PutTransaction("a", "1"));
     store_.Execute(kv::PutTransaction("b", "2"));
     store_.Execute(kv::DeleteTransaction("a"));
-    oracle_.Asked(kStream, CreateWatch{.keys = {"a", "z"}, .start = {2}, .with_previous = true});
+    oracle_.Requested(kStream,
+                      CreateWatch{.keys = {"a", "z"}, .start = {2}, .with_previous = true});
     Say(WatchCreated{0, Revision{4}});
   }
 
   void Say(decltype(WatchResponse::said) said) {
-    oracle_.Answered(kA, {.stream = kStream, .said = std::move(said)}, store_.compacted(), store_);
+    oracle_.Responded(kA, {.stream = kStream, .said = std::move(said)}, store_.compacted(), store_);
   }
   static std::shared_ptr<const WatchEvent> PutOf(const std::string& key, std::uint64_t revision) {
     return std::make_shared<WatchEvent>(
@@ -400,7 +404,7 @@ TEST_F(WatchAnswersTest, AllThatHappenedMayBeToldInParts) {
   Say(WatchEvents{0, Revision{2}, {PutOf("a", 2)}});
   Say(WatchEvents{0, Revision{4}, {PutOf("b", 3), DeleteOfA()}});
   Say(WatchProgress{std::nullopt, Revision{4}});
-  oracle_.Asked(kStream, CancelWatch{0});
+  oracle_.Requested(kStream, CancelWatch{0});
   Say(WatchCanceled{0, Revision{4}, {}});
 }
 
@@ -444,7 +448,7 @@ TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarlyOrTooLate) {
     CanonicalLog log;
     log.Committed(kA, LogOf(entries), Index{0}, Index{4});
     Reference reference;
-    LeaseEnds oracle;
+    LeaseExpiryChecker oracle;
     const Duration times[] = {{}, {}, before, at_end};
     for (std::size_t i = 0; i < entries.size(); ++i) {
       reference.Apply(entries[i]);
@@ -521,16 +525,16 @@ TEST_F(ExactlyOnceTest, FindsAReplicaThatExecutedARetryAgain) {
 }
 
 TEST_F(ExactlyOnceTest, FindsAnAnswerThatDiffersFromTheOneExecution) {
-  oracle_.Answered(kA, InSession("once"), Done(2));
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("once"), Done(3)); }), "exactly-once");
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("more", 2), Done(3)); }), "exactly-once");
+  oracle_.Responded(kA, InSession("once"), Done(2));
+  EXPECT_EQ(Broken([&] { oracle_.Responded(kA, InSession("once"), Done(3)); }), "exactly-once");
+  EXPECT_EQ(Broken([&] { oracle_.Responded(kA, InSession("more", 2), Done(3)); }), "exactly-once");
 }
 
 TEST_F(ExactlyOnceTest, FindsAnAnswerBeforeTheCommandIsCommitted) {
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, PutX("never"), Done(4)); }), "exactly-once");
+  EXPECT_EQ(Broken([&] { oracle_.Responded(kA, PutX("never"), Done(4)); }), "exactly-once");
   EXPECT_EQ(Broken([&] {
-              oracle_.Answered(kA, kv::OpenSession{.time_to_live = Seconds(60)},
-                               kv::SessionOpened{{9}});
+              oracle_.Responded(kA, kv::OpenSession{.time_to_live = Seconds(60)},
+                                kv::SessionOpened{{9}});
             }),
             "exactly-once");
 }

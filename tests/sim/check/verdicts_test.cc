@@ -107,7 +107,7 @@ TEST(VerdictsTest, APromiseNamesWhatIsOnDisk) {
                            .term = {4},
                            .body = raft::RequestVoteReply{.granted = true}};
   EXPECT_EQ(VerdictOf([&] {
-              CheckPromise(vote, LogWith({}, {Term{3}, NodeId()}), Index());
+              CheckDurableBeforeSend(vote, LogWith({}, {Term{3}, NodeId()}), Index());
             }),
             "node 1 granted its vote to node 2 in term 4, but its disk has term 3 and no vote");
 }
@@ -193,7 +193,7 @@ TEST_F(CommittedVerdictsTest, AWrongStateNamesBothValues) {
 
 TEST_F(CommittedVerdictsTest, ASecondExecutionNamesTheFirst) {
   const kv::TransactionResult again{.succeeded = true, .revision = {3}, .results = {}};
-  EXPECT_EQ(VerdictOf([&] { exactly_once_.Answered(kNode2, put_, again); }),
+  EXPECT_EQ(VerdictOf([&] { exactly_once_.Responded(kNode2, put_, again); }),
             "node 2 returned a result at revision 3 for sequence 1 of session 1, but its only "
             "execution, at index 2, gave a different result at revision 2");
 }

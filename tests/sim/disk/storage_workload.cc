@@ -60,7 +60,7 @@ Script DrawScript(std::uint64_t seed, std::size_t length) {
       parts.clear();
       stored = 0;
       received = {};
-      script.steps.emplace_back(ForgetParts());
+      script.steps.emplace_back(DiscardParts());
     } else if (kind < 19) {
       script.steps.emplace_back(ReadState());
     } else {
@@ -111,7 +111,7 @@ absl::Status Process::Do(const Step& step, const Script& script) {
     return !outcome.ok() || outcome->rejected.empty() ? outcome.status()
                                                       : absl::InternalError(outcome->rejected);
   }
-  if (std::holds_alternative<ForgetParts>(step)) {
+  if (std::holds_alternative<DiscardParts>(step)) {
     return store_->state().ForgetParts();
   }
   const Contents& expected = script.after[steps_done_];

@@ -19,7 +19,7 @@ namespace lockstep::sim {
 // What a node does to its files.
 struct ReadState {};  // the view stays open
 struct Reopen {};     // a clean end of the process, and the next one
-using Step = std::variant<std::vector<raft::Write>, kv::Delta, raft::SnapshotPart, ForgetParts,
+using Step = std::variant<std::vector<raft::Write>, kv::Delta, raft::SnapshotPart, DiscardParts,
                           ReadState, Reopen>;
 
 // What both files hold.

@@ -17,7 +17,7 @@ TEST(FaultRowsTest, EachRowIsWhole) {
     EXPECT_NE(row.begin, nullptr) << row.name;
     EXPECT_LE(row.amount.min, row.amount.max) << row.name;
     // What has a number gets one, from the row or from whoever draws it in company.
-    EXPECT_EQ(row.amount.name != nullptr && !row.in_company, row.amount.draw != nullptr)
+    EXPECT_EQ(row.amount.name != nullptr && !row.only_in_scenarios, row.amount.draw != nullptr)
         << row.name;
     EXPECT_TRUE(row.node || !row.harms_node) << row.name;
     EXPECT_TRUE(row.lasts || row.end == nullptr) << row.name;

@@ -36,9 +36,11 @@ class Recorder : public NodeListener {
   void RequestArrives(const SimNode&, const Request&) override { facts.push_back("request"); }
   void RequestHandled(const SimNode&, RequestId) override { facts.push_back("handled"); }
   void EffectsTaken(const SimNode&, const Effects&) override { facts.push_back("effects"); }
-  void Answers(const SimNode&, const Reply&) override { facts.push_back("answer"); }
-  void Rested(const SimNode&) override { facts.push_back("rest"); }
-  void LogWaits(const SimNode&, std::span<const raft::Write>) override { facts.push_back("waits"); }
+  void Responds(const SimNode&, const Reply&) override { facts.push_back("answer"); }
+  void StepDone(const SimNode&) override { facts.push_back("rest"); }
+  void LogWriteQueued(const SimNode&, std::span<const raft::Write>) override {
+    facts.push_back("waits");
+  }
   void StoresLog(const SimNode&, std::span<const raft::Write>) override {
     facts.push_back("stores");
   }
@@ -134,8 +136,8 @@ class CallbackCounter : public NodeListener {
   void RequestHandled(const SimNode& node, RequestId id) override {
     if (Count(kRequestHandled)) NodeListener::RequestHandled(node, id);
   }
-  void DidWhatWasDue(const SimNode& node) override {
-    if (Count(kDidWhatWasDue)) NodeListener::DidWhatWasDue(node);
+  void TimerHandled(const SimNode& node) override {
+    if (Count(kTimerHandled)) NodeListener::TimerHandled(node);
   }
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     if (Count(kEffectsTaken)) NodeListener::EffectsTaken(node, effects);
@@ -143,11 +145,11 @@ class CallbackCounter : public NodeListener {
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override {
     if (Count(kSends)) NodeListener::Sends(node, message, number);
   }
-  void Answers(const SimNode& node, const Reply& reply) override {
-    if (Count(kAnswers)) NodeListener::Answers(node, reply);
+  void Responds(const SimNode& node, const Reply& reply) override {
+    if (Count(kResponds)) NodeListener::Responds(node, reply);
   }
-  void Rested(const SimNode& node) override {
-    if (Count(kRested)) NodeListener::Rested(node);
+  void StepDone(const SimNode& node) override {
+    if (Count(kStepDone)) NodeListener::StepDone(node);
   }
 
   std::array<std::uint64_t, kFrequentCallbacks> calls{};

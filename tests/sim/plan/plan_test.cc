@@ -119,14 +119,14 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.nodes = 5;
     expected.spares = 0;
     expected.repair = 0;
-    expected.bootstrap = kMembersGiven;
+    expected.bootstrap = kBootstrapStatic;
     expected.member_api_etcd_permille = 0;
     expected.node_tasks = 0;
     expected.tiny_thresholds = 0;
     expected.history_revisions_max = 0;
     expected.link_queue_bytes = plan.settings.link_queue_bytes;            // ShortenQueues
     expected.own_limits = std::min<std::int64_t>(expected.own_limits, 2);  // ShrinkBounds
-    if (HasOwnBounds(expected)) {
+    if (HasCustomBounds(expected)) {
       for (const auto field :
            {&Settings::session_permille, &Settings::sessions_max,
             &Settings::unacknowledged_replies_max, &Settings::unacknowledged_reply_bytes_max,
@@ -151,7 +151,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.auth = plan.settings.auth;                        // AddUsers
     expected.jwt = plan.settings.jwt;
     expected.application = nullptr;        // AddCounters
-    if (expected.entries_retained == 0) {  // perhaps RemoveOneDuringItsSnapshot
+    if (expected.entries_retained == 0) {  // perhaps RemoveMemberDuringSnapshot
       for (const auto field : {&Settings::entries_retained, &Settings::checkpoint_entries,
                                &Settings::snapshot_part_bytes, &Settings::snapshot_kept_us,
                                &Settings::snapshot_log_bytes_max}) {

@@ -29,7 +29,7 @@ std::vector<story::Event> Told(const Plan& plan) {
   lockstep::sim::World world(plan, trace);
   world.Start();
   world.Run();
-  world.story().Clean();
+  world.recorder().Clean();
   return recorder.events();
 }
 

@@ -273,7 +273,7 @@ TEST(ProofTest, AResponseOfAStaleLeaderComesWithBothElections) {
        {.kind = Kind::kState, .node = {1}, .state = State{.role = Role::kLeader, .term = {1}}},
        {.kind = Kind::kNotice, .what = "became-leader", .node = {2}, .term = {2}},
        {.kind = Kind::kServe, .node = {1}}},
-      {{.kind = Evidence::Kind::kAnswered, .node = {1}}});
+      {{.kind = Evidence::Kind::kResponded, .node = {1}}});
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{0, 2, 3}));
   events[1].state->role = Role::kFollower;
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{3}));
@@ -285,7 +285,7 @@ TEST(ProofTest, AResponseComesWithThePauseThatDelayedItsRequest) {
                    {.at = {2}, .kind = Kind::kArrive, .node = {1}, .number = 5},
                    {.at = {3}, .kind = Kind::kResume, .node = {1}},
                    {.at = {3}, .kind = Kind::kServe, .node = {1}}},
-                  {{.kind = Evidence::Kind::kAnswered, .node = {1}}});
+                  {{.kind = Evidence::Kind::kResponded, .node = {1}}});
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{1, 2, 3}));
 }
 

@@ -58,7 +58,7 @@ class ClientEventsTest : public testing::Test {
   ClientEventsTest() : trace_({&recorder_}), world_(plan_, trace_) {
     world_.Start();
     world_.Run();
-    world_.story().Clean();
+    world_.recorder().Clean();
   }
 
   const std::vector<Event>& events() const { return recorder_.events(); }
@@ -145,7 +145,7 @@ TEST(ListenerTest, ChangesNeitherTheTraceHashNorTheNumbersOfCalls) {
     World world(plan, trace);
     world.Start();
     world.Run();
-    return std::pair(trace.fingerprint().ToString(), world.story().NextCall());
+    return std::pair(trace.fingerprint().ToString(), world.recorder().NextCall());
   };
   Recorder recorder;
   EXPECT_EQ(run({&recorder}), run({}));
@@ -190,12 +190,12 @@ TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
   const auto respond = [&](decltype(WatchResponse::said) said) {
     const WatchResponse response{.stream = kStream, .said = std::move(said)};
     events.push_back(WatchResponded(kNode, response));
-    oracle.Answered(kNode, response, {}, store);
+    oracle.Responded(kNode, response, {}, store);
   };
   for (const char* key : {"other", "k0"}) {
     const CreateWatch request{.keys = {key}, .start = {2}};
     events.push_back(WatchRequested(kNode, kStream, request));
-    oracle.Asked(kStream, request);
+    oracle.Requested(kStream, request);
   }
   respond(WatchCreated{0, {4}});
   respond(WatchCreated{1, {4}});

@@ -10,7 +10,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/sessions.h"
 #include "core/random.h"
-#include "sim/check/model/kept_replies.h"
+#include "sim/check/model/model_sessions.h"
 
 namespace lockstep::sim {
 namespace {
@@ -19,7 +19,7 @@ class KeptRepliesTest : public testing::Test {
  protected:
   void SetRules(std::uint32_t rules) {
     sessions_.SetRules(rules);
-    oracle_.SetRules(rules);
+    oracle_.SetClusterVersion(rules);
   }
 
   void Pass(Duration time) {
@@ -61,7 +61,7 @@ class KeptRepliesTest : public testing::Test {
   }
 
   kv::Sessions sessions_;
-  KeptReplies oracle_;
+  ModelSessions oracle_;
   ClusterTime now_{1};
   std::uint64_t last_id_ = 0;
   std::uint64_t last_revision_ = 1;

@@ -19,38 +19,41 @@ TEST(WorkloadsTest, EachActionIsWhole) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
     EXPECT_EQ(row.keys_min == 0, row.action == ClientAction::kApplication) << row.name;
     EXPECT_LE(row.keys_min, row.keys_max) << row.name;
-    EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + (row.script != nullptr),
-              row.action == ClientAction::kApplication ? 0 : 1)
+    EXPECT_EQ(
+        (row.make_request != nullptr) + (row.make_unrecorded != nullptr) + (row.script != nullptr),
+        row.action == ClientAction::kApplication ? 0 : 1)
         << row.name;
-    EXPECT_EQ(row.ask == nullptr, row.learn == nullptr) << row.name;
+    EXPECT_EQ(row.make_request == nullptr, row.record_result == nullptr) << row.name;
   }
 }
 
 TEST(WorkloadsTest, ACompareAndSetThatFailsTeachesTheClientWhatIsThere) {
   const PlannedOperation operation{.at = {}, .action = ClientAction::kCompareAndSet, .keys = {4}};
-  Beliefs believed = {{4, "old"}};
+  LastSeenValues last_seen = {{4, "old"}};
   Random random(1);
   history::Operation record;
   const ActionRow& row = RowOf(operation.action);
-  const auto asked = row.ask({.operation = operation,
-                              .values = {.operation = 17, .bytes = 0},
-                              .believed = believed,
-                              .random = random,
-                              .record = record});
+  const auto asked = row.make_request({.operation = operation,
+                                       .values = {.operation = 17, .bytes = 0},
+                                       .last_seen = last_seen,
+                                       .random = random,
+                                       .record = record});
   EXPECT_EQ(std::get<kv::Transaction>(asked),
             kv::CompareAndSetTransaction("k4", std::string("old"), "17.0"));
   EXPECT_EQ(record.expected, history::Value("old"));
 
   kv::TransactionResult failed{.succeeded = false, .revision = {}, .results = {}};
   failed.results.emplace_back(kv::GetResult{kv::KeyValue{.key = "k4", .value = "new"}});
-  row.learn({.operation = operation, .result = failed, .believed = believed, .record = record});
+  row.record_result(
+      {.operation = operation, .result = failed, .last_seen = last_seen, .record = record});
   EXPECT_FALSE(record.succeeded);
-  EXPECT_EQ(believed, (Beliefs{{4, "new"}}));
+  EXPECT_EQ(last_seen, (LastSeenValues{{4, "new"}}));
 
   const kv::TransactionResult done{.succeeded = true, .revision = {}, .results = {}};
-  row.learn({.operation = operation, .result = done, .believed = believed, .record = record});
+  row.record_result(
+      {.operation = operation, .result = done, .last_seen = last_seen, .record = record});
   EXPECT_TRUE(record.succeeded);
-  EXPECT_EQ(believed, (Beliefs{{4, "17.0"}}));
+  EXPECT_EQ(last_seen, (LastSeenValues{{4, "17.0"}}));
 }
 
 TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
@@ -58,9 +61,9 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
   session.Opened(SessionId{5});
   const kv::Transact first = session.Begin(kv::PutTransaction("a", "1"));
   const kv::Transact second = session.Begin(kv::PutTransaction("a", "2"));
-  EXPECT_EQ(session.FirstBeside(second), first.sequence);
-  session.Ends(first);
-  EXPECT_EQ(session.FirstBeside(second), second.sequence);
+  EXPECT_EQ(session.OldestInFlight(second), first.sequence);
+  session.Finish(first);
+  EXPECT_EQ(session.OldestInFlight(second), second.sequence);
 
   // Nobody runs further ahead than replies are kept.
   kv::Transact last = second;
@@ -69,12 +72,12 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
     ASSERT_LT(last.sequence, 1000U);
   }
   EXPECT_EQ(last.sequence, second.sequence + 511);
-  session.Ends(second);
+  session.Finish(second);
   EXPECT_FALSE(session.IsFull());
 
-  session.Unknown(SessionId{6});
+  session.OnUnknownSession(SessionId{6});
   EXPECT_TRUE(session.is_open());
-  session.Unknown(SessionId{5});
+  session.OnUnknownSession(SessionId{5});
   EXPECT_FALSE(session.is_open());
 }
 

@@ -108,7 +108,7 @@ TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Bootstraps, MembershipTest,
-                         testing::Values(kMembersGiven, kBootstrapByList, kBootstrapByDns,
+                         testing::Values(kBootstrapStatic, kBootstrapByList, kBootstrapByDns,
                                          kBootstrapAsEtcd));
 
 }  // namespace

@@ -127,7 +127,7 @@ class Translation {
   }
 
  private:
-  StartedAsEtcd& etcd() { return *settings_.etcd; }
+  EtcdModeSettings& etcd() { return *settings_.etcd; }
 
   absl::Status RejectUnsupported() {
     for (const Flag& flag : AllFlags()) {
@@ -140,7 +140,7 @@ class Translation {
 
   // Sets `setting`. An error names `flag`, which the user gave.
   absl::Status Set(std::string_view flag, std::string_view setting, const std::string& value) {
-    const absl::Status status = Give(*FindSetting(setting), {value}, &settings_);
+    const absl::Status status = ApplySetting(*FindSetting(setting), {value}, &settings_);
     return status.ok() ? status : FlagError(flag, status);
   }
 
@@ -439,7 +439,7 @@ class Translation {
         etcd().initial_cluster.push_back({name, url->address});
       }
     }
-    for (StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
+    for (EtcdModeSettings::Peer& peer : etcd().initial_cluster) {
       if (!peer.name.empty()) {
         peer.address = ChoosePeerUrl(urls_by_name[peer.name]).address;
       }
@@ -460,7 +460,7 @@ class Translation {
     // k3s and RKE2 give a joining member's peer URL only in --initial-cluster. If the two flags spell one address
     // differently, use the list's spelling, which all members share.
     const bool is_only_listed = etcd().joins && !IsActive(values_, "initial-advertise-peer-urls");
-    for (const StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
+    for (const EtcdModeSettings::Peer& peer : etcd().initial_cluster) {
       if (peer.name == etcd().name &&
           (is_only_listed || IsSameAddress(peer.address, *settings_.advertise_peer))) {
         settings_.advertise_peer = peer.address;
@@ -630,7 +630,7 @@ class Translation {
         return FlagError(kFlag,
                          absl::StrCat(name, " is derived from etcd's flags: set those instead"));
       }
-      if (const absl::Status status = Give(*setting, {part.substr(equals + 1)}, &settings_);
+      if (const absl::Status status = ApplySetting(*setting, {part.substr(equals + 1)}, &settings_);
           !status.ok()) {
         return FlagError(kFlag, absl::StrCat(name, ": ", std::string(status.message())));
       }

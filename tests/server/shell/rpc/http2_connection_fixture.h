@@ -68,7 +68,7 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
 
   void Return(std::unique_ptr<Call> call) override {
     call->Complete();
-    connection_->Answer(std::move(call));
+    connection_->Respond(std::move(call));
   }
 
   // Carries everything to and fro until both are silent. False once the server wants to close.

@@ -387,12 +387,12 @@ TEST_F(Http2ConnectionTest, ATailIsEncodedAsTheClientTakesIt) {
   Return(std::move(served_.front()));
   ASSERT_TRUE(Talk());
   EXPECT_EQ(pieces, 93u) << "the client's window has 65,535 bytes";
-  EXPECT_LT(connection_->untaken_bytes(), 10'000u) << "the tail holds back no other call";
+  EXPECT_LT(connection_->unsent_bytes(), 10'000u) << "the tail holds back no other call";
   client_.ReadOn(stream, 1'000'000);
   ASSERT_TRUE(Talk());
   EXPECT_TRUE(client_.response(stream).body == Framed(std::string(1'000'000, 'x')));
   EXPECT_EQ(StatusOf(stream), "0");
-  EXPECT_EQ(connection_->untaken_bytes(), 0u);
+  EXPECT_EQ(connection_->unsent_bytes(), 0u);
 }
 
 TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
@@ -423,7 +423,7 @@ TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
   ASSERT_TRUE(Talk());
   EXPECT_TRUE(client_.response(stream).body == all);
   EXPECT_EQ(StatusOf(stream), "0");
-  EXPECT_EQ(connection_->untaken_bytes(), 0u);
+  EXPECT_EQ(connection_->unsent_bytes(), 0u);
   EXPECT_EQ(echoes_, 0);
 }
 

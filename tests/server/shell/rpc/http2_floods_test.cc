@@ -136,8 +136,8 @@ TEST_F(Http2FloodTest, AnswersThatNobodyTakesHoldUpFurtherCalls) {
       AnswerNext(std::string(100'000, 'x'));
     }
   }
-  EXPECT_GT(connection_->untaken_bytes(), 10'000'000u);
-  EXPECT_LT(connection_->untaken_bytes(), 20'000'000u);
+  EXPECT_GT(connection_->unsent_bytes(), 10'000'000u);
+  EXPECT_LT(connection_->unsent_bytes(), 20'000'000u);
 }
 
 TEST_F(Http2FloodTest, AllExchangesTogetherWaitForTheirClient) {
@@ -146,8 +146,8 @@ TEST_F(Http2FloodTest, AllExchangesTogetherWaitForTheirClient) {
     client_.Write(client_.Open(kEcho), message + message + message, false);
     ASSERT_TRUE(Talk());
   }
-  EXPECT_GT(connection_->untaken_bytes(), 10'000'000u);
-  EXPECT_LT(connection_->untaken_bytes(), 20'000'000u);
+  EXPECT_GT(connection_->unsent_bytes(), 10'000'000u);
+  EXPECT_LT(connection_->unsent_bytes(), 20'000'000u);
   EXPECT_LE(dependencies_.receiving_bytes, dependencies_.receiving_bytes_max);
 }
 
@@ -156,14 +156,14 @@ TEST_F(Http2FloodTest, AnAnswerThatNobodyTakesIsGivenUp) {
   Talk();
   AnswerNext(std::string(500'000, 'x'));
   Talk();
-  EXPECT_GT(connection_->untaken_bytes(), 0u);
+  EXPECT_GT(connection_->unsent_bytes(), 0u);
   connection_->Tick(now_ + Seconds(30));
   ASSERT_TRUE(Talk());
   EXPECT_FALSE(client_.response(stream).closed);
   connection_->Tick(now_ + Seconds(61));
   ASSERT_TRUE(Talk());
   EXPECT_TRUE(client_.response(stream).closed);
-  EXPECT_EQ(connection_->untaken_bytes(), 0u);
+  EXPECT_EQ(connection_->unsent_bytes(), 0u);
 }
 
 TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
@@ -227,7 +227,7 @@ TEST_F(Http2FloodTest, WhatASlowClientHasTakenIsNotKept) {
     client_.ReadOn(stream, static_cast<std::int32_t>(message.size()));
     ASSERT_TRUE(Talk());
     ASSERT_EQ(client_.response(stream).body.size(), message.size());
-    ASSERT_GT(connection_->untaken_bytes(), 0u) << "the client is always a little behind";
+    ASSERT_GT(connection_->unsent_bytes(), 0u) << "the client is always a little behind";
   }
   EXPECT_LT(AllocatedBytes(), before + 5'000'000);
 }

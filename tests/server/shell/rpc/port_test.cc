@@ -104,7 +104,7 @@ class SocketClient {
 
 class SlowCall final : public Call {
  public:
-  bool takes_long() const override { return true; }
+  bool is_slow() const override { return true; }
   void Complete() override {
     gate.wait();
     message = std::string(5, '\0');
@@ -219,8 +219,8 @@ TEST(PortTest, AClientThatIsSentAwayHearsWhy) {
 
 TEST(PortTest, AnUnansweredPingClosesAConnectionExceptBetweenCalls) {
   PortOptions options;
-  options.silence = Milliseconds(50);
-  options.answer_time = Milliseconds(50);
+  options.keepalive_interval = Milliseconds(50);
+  options.keepalive_timeout = Milliseconds(50);
   options.methods["/quick"] = Unary<Call>(&AnswerEmpty);
   Port port(std::move(options));
   SocketClient responsive(&port);

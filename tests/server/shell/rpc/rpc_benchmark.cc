@@ -42,7 +42,7 @@ class Service final : public CallReturn {
       v1::PutResponse response;
       net::EncodeResponse(result, &response);
       call->SetMessage(response);
-      connection.Answer(std::move(call));
+      connection.Respond(std::move(call));
     }
   }
 

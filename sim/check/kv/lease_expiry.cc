@@ -1,4 +1,4 @@
-#include "sim/check/kv/lease_ends.h"
+#include "sim/check/kv/lease_expiry.h"
 
 #include <algorithm>
 #include <string>
@@ -18,12 +18,12 @@ std::string MillisecondsText(Duration span) { return std::to_string(span.ns / kM
 
 }  // namespace
 
-std::optional<SimTime> LeaseEnds::WrittenAt(Index index, const CanonicalLog& log) const {
+std::optional<SimTime> LeaseExpiryChecker::WrittenAt(Index index, const CanonicalLog& log) const {
   const auto found = written_.find({index, log.TermAt(index)});
   return found == written_.end() ? std::nullopt : std::optional(found->second);
 }
 
-Duration LeaseEnds::TimeLed(Index first, Index last, const CanonicalLog& log) const {
+Duration LeaseExpiryChecker::TimeLed(Index first, Index last, const CanonicalLog& log) const {
   Duration led;
   for (Index index = first; index < last; index = index.Next()) {
     const std::optional<SimTime> from = WrittenAt(index, log);
@@ -35,8 +35,9 @@ Duration LeaseEnds::TimeLed(Index first, Index last, const CanonicalLog& log) co
   return led;
 }
 
-std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const CanonicalLog& log,
-                                           const ClockBounds& clocks) {
+std::vector<Duration> LeaseExpiryChecker::Committed(const Reference& reference,
+                                                    const CanonicalLog& log,
+                                                    const ClockBounds& clocks) {
   std::vector<Duration> delays;
   const std::int64_t drift_ppm = clocks.drift_ppm();
   for (; checked_ < reference.expiries().size(); ++checked_) {

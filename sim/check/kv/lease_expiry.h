@@ -4,8 +4,8 @@
 // bound; the check for lateness also needs that no clock has stepped back. sessions.cc checks that leaders append an
 // entry every second.
 
-#ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_
-#define LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_
+#ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
+#define LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -23,7 +23,7 @@
 
 namespace lockstep::sim {
 
-class LeaseEnds {
+class LeaseExpiryChecker {
  public:
   // Records when the entry was first written, which is by the leader that created it.
   void Wrote(const raft::Entry& entry, SimTime now) {
@@ -50,4 +50,4 @@ class LeaseEnds {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_
+#endif  // LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_

@@ -1,4 +1,4 @@
-#include "sim/check/model/kept_replies.h"
+#include "sim/check/model/model_sessions.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -51,7 +51,7 @@ std::uint64_t BytesOf(const kv::TransactionResult& reply) {
 
 }  // namespace
 
-void KeptReplies::SetRules(std::uint32_t cluster_version) {
+void ModelSessions::SetClusterVersion(std::uint32_t cluster_version) {
   cluster_version_ = cluster_version;
   if (cluster_version_ < 2) {
     return;
@@ -70,14 +70,14 @@ void KeptReplies::SetRules(std::uint32_t cluster_version) {
   EvictIdleReplies();
 }
 
-void KeptReplies::Advance(ClusterTime now) {
+void ModelSessions::Advance(ClusterTime now) {
   now_ = now.value;
   std::erase_if(sessions_, [this](const auto& each) {
     return each.second.last_used + each.second.time_to_live <= now_;
   });
 }
 
-kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command) {
+kv::CommandResult ModelSessions::Open(SessionId id, const kv::OpenSession& command) {
   if (cluster_version_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
     EvictSessions();
   }
@@ -92,11 +92,11 @@ kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command
   return kv::SessionOpened{id};
 }
 
-kv::CommandResult KeptReplies::Close(SessionId id) {
+kv::CommandResult ModelSessions::Close(SessionId id) {
   return kv::SessionClosed{sessions_.erase(id) == 1};
 }
 
-std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command) {
+std::optional<kv::CommandResult> ModelSessions::Admit(const kv::Transact& command) {
   const auto found = sessions_.find(command.session);
   if (found == sessions_.end()) {
     return kv::CommandError::kUnknownSession;
@@ -124,7 +124,7 @@ std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command)
   return std::nullopt;
 }
 
-void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult& result) {
+void ModelSessions::Keep(const kv::Transact& command, const kv::TransactionResult& result) {
   if (!IsKept(command)) {
     return;
   }
@@ -141,7 +141,7 @@ void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult&
   EvictIdleReplies();
 }
 
-std::vector<kv::SessionInfo> KeptReplies::List() const {
+std::vector<kv::SessionInfo> ModelSessions::List() const {
   std::vector<kv::SessionInfo> list;
   for (const auto& [id, session] : sessions_) {
     list.push_back({id, session.owner, Duration{static_cast<std::int64_t>(session.time_to_live)},
@@ -152,11 +152,11 @@ std::vector<kv::SessionInfo> KeptReplies::List() const {
 }
 
 // A read-only command may be executed again.
-bool KeptReplies::IsKept(const kv::Transact& command) const {
+bool ModelSessions::IsKept(const kv::Transact& command) const {
   return cluster_version_ < 2 || kv::CanWrite(command);
 }
 
-void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {
+void ModelSessions::Acknowledge(Session& session, std::uint64_t acknowledged) {
   session.acknowledged = std::max(session.acknowledged, acknowledged);
   while (!session.replies.empty() && session.replies.begin()->first <= session.acknowledged) {
     EvictReply(session, session.replies.begin()->first);
@@ -164,12 +164,12 @@ void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {
   session.evicted.erase(session.evicted.begin(), session.evicted.upper_bound(session.acknowledged));
 }
 
-void KeptReplies::EvictReply(Session& session, std::uint64_t sequence) {
+void ModelSessions::EvictReply(Session& session, std::uint64_t sequence) {
   session.bytes -= BytesOf(session.replies.extract(sequence).mapped());
   session.evicted.insert(sequence);
 }
 
-void KeptReplies::EvictIdleReplies() {
+void ModelSessions::EvictIdleReplies() {
   std::uint64_t bytes = 0;
   for (const auto& [id, session] : sessions_) {
     bytes += session.bytes;
@@ -195,7 +195,7 @@ void KeptReplies::EvictIdleReplies() {
 }
 
 // Evicts sessions that have never written first, then those that were idle for longest.
-void KeptReplies::EvictSessions() {
+void ModelSessions::EvictSessions() {
   std::vector<std::tuple<bool, std::uint64_t, SessionId>> unused;
   for (const auto& [id, session] : sessions_) {
     const bool has_written =

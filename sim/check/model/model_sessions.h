@@ -1,8 +1,8 @@
 // The model of client sessions: which exist, which replies each keeps for retries, and so which commands are refused.
 // It follows the specification in core/kv/machine/sessions.h, and shares no code with it.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_SESSIONS_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_MODEL_SESSIONS_H_
 
 #include <cstdint>
 #include <map>
@@ -17,11 +17,11 @@
 
 namespace lockstep::sim {
 
-class KeptReplies {
+class ModelSessions {
  public:
   void SetBounds(const kv::Bounds& bounds) { bounds_ = bounds; }
 
-  void SetRules(std::uint32_t cluster_version);
+  void SetClusterVersion(std::uint32_t cluster_version);
 
   // Advances to the time of the next entry, and expires sessions.
   void Advance(ClusterTime now);
@@ -66,4 +66,4 @@ class KeptReplies {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_KEPT_REPLIES_H_
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_MODEL_SESSIONS_H_
