@@ -31,7 +31,7 @@ namespace {
 
 constexpr int kRounds = 8;
 constexpr char kEntries[] = "log.db-entries";
-constexpr std::size_t kBlockBytes = 512;  // block size of kEntries
+constexpr std::size_t kCorruptedBlockBytes = 512;  // block size of kEntries
 // Excludes the write-ahead logs, whose tails may be lost undetected (docs/fault-model.md).
 constexpr const char* kFiles[] = {"log.db", "state.db", kEntries, "state.db-blocks"};
 
@@ -92,8 +92,9 @@ class CorruptionDrill : public DrillMachine {
   std::string CorruptLogTail(Disk& disk) {
     std::string bytes = disk.Content(kEntries);
     const std::size_t size = bytes.size();
-    const std::size_t blocks = (size - 1) / kBlockBytes >> random().Below(8);
-    const std::size_t kept = (1 + random().Below(std::max<std::size_t>(blocks, 1))) * kBlockBytes;
+    const std::size_t blocks = (size - 1) / kCorruptedBlockBytes >> random().Below(8);
+    const std::size_t kept =
+        (1 + random().Below(std::max<std::size_t>(blocks, 1))) * kCorruptedBlockBytes;
     const std::uint64_t kind = random().Below(3);
     bytes.resize(kept);
     bytes.resize(kind == 0 ? kept : size, kind == 1 ? '\0' : 'x');
@@ -104,7 +105,7 @@ class CorruptionDrill : public DrillMachine {
 
   // Returns a description of the corruption.
   std::string Corrupt(Disk& disk) {
-    if (disk.Exists(kEntries) && disk.Content(kEntries).size() > kBlockBytes &&
+    if (disk.Exists(kEntries) && disk.Content(kEntries).size() > kCorruptedBlockBytes &&
         random().Chance(1, 3)) {
       return CorruptLogTail(disk);
     }

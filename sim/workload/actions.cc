@@ -9,7 +9,7 @@
 namespace lockstep::sim {
 namespace {
 
-std::vector<ActionRow> AllRows() {
+std::vector<ActionRow> CollectActionRows() {
   std::vector<ActionRow> rows;
   for (const auto workload : {KeyActions, TransactionActions, StoreActions, ApiActions}) {
     const std::vector<ActionRow> more = workload();
@@ -26,7 +26,7 @@ std::vector<ActionRow> AllRows() {
 }  // namespace
 
 const std::vector<ActionRow>& ActionRows() {
-  static const std::vector<ActionRow> rows = AllRows();
+  static const std::vector<ActionRow> rows = CollectActionRows();
   return rows;
 }
 

@@ -9,7 +9,7 @@
 namespace lockstep::sim {
 namespace {
 
-enum Stream : std::uint64_t { kTasks = 1, kDns, kProcess, kRequests };
+enum OperatorRandomStream : std::uint64_t { kTasks = 1, kDns, kProcess, kRequests };
 
 constexpr NodeId kUnusedNodeId{1000};
 

@@ -13,8 +13,6 @@
 namespace lockstep::sim {
 namespace {
 
-std::string Number(std::uint64_t number) { return std::to_string(number); }
-
 std::string NodeLine(const World& world, const SimNode& node) {
   std::string text = NodeName(node.id()) + ": ";
   if (!node.running()) {
@@ -23,17 +21,19 @@ std::string NodeLine(const World& world, const SimNode& node) {
   }
   const raft::Node& raft = node.replica().node();
   text += std::string(Name(raft.role())) + (node.paused() ? ", paused" : "") + ", term " +
-          Number(raft.current_term().value) + ", leader " + Number(raft.leader().value) +
-          ", log (" + Number(raft.log().base().index.value) + ", " +
-          Number(raft.log().last_index().value) + "], durable " +
-          Number(raft.durable_index().value) + ", commit " + Number(raft.commit_index().value) +
-          ", applied " + Number(node.replica().machine().applied_index().value) +
+          std::to_string(raft.current_term().value) + ", leader " +
+          std::to_string(raft.leader().value) + ", log (" +
+          std::to_string(raft.log().base().index.value) + ", " +
+          std::to_string(raft.log().last_index().value) + "], durable " +
+          std::to_string(raft.durable_index().value) + ", commit " +
+          std::to_string(raft.commit_index().value) + ", applied " +
+          std::to_string(node.replica().machine().applied_index().value) +
           (raft.installing() ? ", installing" : "");
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
     if (const raft::Progress* progress = raft.progress(NodeId{i}); progress != nullptr) {
-      text += "; " + NodeName(NodeId{i}) + " has " + Number(progress->match_index().value) +
-              ", next " + Number(progress->next_index().value) + ", " +
-              Number(progress->in_flight()) + " in flight";
+      text += "; " + NodeName(NodeId{i}) + " has " + std::to_string(progress->match_index().value) +
+              ", next " + std::to_string(progress->next_index().value) + ", " +
+              std::to_string(progress->in_flight()) + " in flight";
     }
   }
   return text + "\n";
@@ -62,7 +62,8 @@ std::string Conclusion(const World& world) {
       left += world.node(NodeId{i}).given_up() ? 0 : 1;
     }
   }
-  const std::string counts = Number(left) + " of " + Number(all) + " nodes can work, ";
+  const std::string counts =
+      std::to_string(left) + " of " + std::to_string(all) + " nodes can work, ";
   if (!world.MajorityIsLeft()) {
     return counts + "no majority: the cluster cannot make progress\n";
   }
@@ -89,8 +90,9 @@ std::string FirstSymptom(const World& world) {
     }
   }
   const std::size_t waiting = world.clients().Waiting().size();
-  return absl::StrCat(waiting == 0 ? "work is still pending"
-                                   : Number(waiting) + " client operations are still pending",
+  return absl::StrCat(waiting == 0
+                          ? "work is still pending"
+                          : std::to_string(waiting) + " client operations are still pending",
                       " under leader ", world.Leader().value);
 }
 

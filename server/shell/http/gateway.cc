@@ -168,7 +168,7 @@ HttpResponse::Chunk ErrorLine(const rpc::Status& error) {
           .is_streamed = true};
 }
 
-HttpResponse::Chunk TooManyRequests() {
+HttpResponse::Chunk GatewayOverloaded() {
   return ErrorChunk(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
 }
 
@@ -788,7 +788,7 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
       route.client_streaming && !is_large ? SplitValues(body, kMessagesMax).size() : 1;
   const std::size_t charged = count * kMessageBytes + body.size();
   if (!outbox->Charge(charged)) {
-    outbox->PutChunk(TooManyRequests());
+    outbox->PutChunk(GatewayOverloaded());
     return;
   }
   const bool is_slow = is_large || outbox->queued_bodies > 0 ||
@@ -806,7 +806,7 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
     }
     if (values.size() > kMessagesMax) {
       outbox->Refund(charged);
-      outbox->PutChunk(TooManyRequests());
+      outbox->PutChunk(GatewayOverloaded());
       return;
     }
     Messages messages;
@@ -824,7 +824,7 @@ void Gateway::ParseBody(const Route& route, std::string body, std::shared_ptr<Ou
     if (bytes <= charged) {
       outbox->Refund(charged - bytes);
     } else if (!outbox->Charge(bytes - charged)) {
-      outbox->PutChunk(TooManyRequests());
+      outbox->PutChunk(GatewayOverloaded());
       return;
     }
     done(std::move(messages));
