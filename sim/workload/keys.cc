@@ -18,10 +18,10 @@ std::variant<Read, kv::Transaction> MakeGet(const RequestContext& context) {
     read.keys.push_back(KeyName(key));
   }
   if (read.keys.size() == 1) {
-    record.action = KeyAction::kGet;
+    record.action = Action::kGet;
     record.key = read.keys.front();
   } else {
-    record.action = KeyAction::kTxn;
+    record.action = Action::kTxn;
     for (const std::string& key : read.keys) {
       record.steps.push_back({.kind = history::Step::Kind::kRead, .key = key, .value = {}});
     }
@@ -33,7 +33,7 @@ void RecordGetResult(const ResponseContext& context) {
   for (std::size_t i = 0; i < context.result.results.size(); ++i) {
     const history::Value value = ValueOf(std::get<kv::GetResult>(context.result.results[i]).found);
     context.last_seen[context.operation.keys[i]] = value;
-    if (context.record.action == KeyAction::kGet) {
+    if (context.record.action == Action::kGet) {
       context.record.seen = value;
     } else {
       context.record.results.emplace_back().value = value;
@@ -42,20 +42,20 @@ void RecordGetResult(const ResponseContext& context) {
 }
 
 // Records the action and the key in the history. Returns the key.
-std::string RecordKey(const RequestContext& context, KeyAction action) {
+std::string RecordKey(const RequestContext& context, Action action) {
   context.record.action = action;
   context.record.key = KeyName(context.operation.keys.front());
   return context.record.key;
 }
 
 // Like RecordKey(), and also records a unique value.
-std::string RecordKeyAndValue(const RequestContext& context, KeyAction action) {
+std::string RecordKeyAndValue(const RequestContext& context, Action action) {
   context.record.value = context.values.At(0);
   return RecordKey(context, action);
 }
 
 std::variant<Read, kv::Transaction> MakeCompareAndSet(const RequestContext& context) {
-  const std::string key = RecordKeyAndValue(context, KeyAction::kCas);
+  const std::string key = RecordKeyAndValue(context, Action::kCas);
   context.record.expected = context.last_seen[context.operation.keys.front()];
   return kv::CompareAndSetTransaction(key, context.record.expected, *context.record.value);
 }
@@ -75,7 +75,7 @@ void RecordCasResult(const ResponseContext& context) {
 
 }  // namespace
 
-std::vector<ActionRow> KeyActions() {
+std::vector<ActionRow> Actions() {
   return {
       {.action = ClientAction::kGet,
        .name = "get",
@@ -88,7 +88,7 @@ std::vector<ActionRow> KeyActions() {
        .name = "put",
        .help = "Puts a unique value.",
        .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
-         const std::string key = RecordKeyAndValue(context, KeyAction::kPut);
+         const std::string key = RecordKeyAndValue(context, Action::kPut);
          return kv::PutTransaction(key, *context.record.value);
        },
        .record_result = RememberWrittenValue},
@@ -96,7 +96,7 @@ std::vector<ActionRow> KeyActions() {
        .name = "delete",
        .help = "Deletes the key.",
        .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
-         return kv::DeleteTransaction(RecordKey(context, KeyAction::kDelete));
+         return kv::DeleteTransaction(RecordKey(context, Action::kDelete));
        },
        .record_result =
            [](const ResponseContext& context) {
@@ -107,7 +107,7 @@ std::vector<ActionRow> KeyActions() {
        .name = "put-if-absent",
        .help = "Puts if the key is absent.",
        .make_request = [](const RequestContext& context) -> std::variant<Read, kv::Transaction> {
-         const std::string key = RecordKeyAndValue(context, KeyAction::kCas);
+         const std::string key = RecordKeyAndValue(context, Action::kCas);
          return kv::PutIfAbsentTransaction(key, *context.record.value);
        },
        .record_result = RecordCasResult},

@@ -168,9 +168,7 @@ HttpResponse::Chunk ErrorLine(const rpc::Status& error) {
           .is_streamed = true};
 }
 
-HttpResponse::Chunk GatewayOverloaded() {
-  return ErrorChunk(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
-}
+HttpResponse::Chunk GatewayOverloaded() { return ErrorChunk(ToStatus(TooManyRequests())); }
 
 class ErrorResponse final : public HttpResponse {
  public:

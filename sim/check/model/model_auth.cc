@@ -11,7 +11,7 @@ namespace lockstep::sim {
 namespace {
 
 using kv::CommandError;
-using Action = kv::AuthChange::Action;
+using AuthAction = kv::AuthChange::Action;
 using Proof = kv::Credentials::Proof;
 
 void AddLease(LeaseId lease, const ModelStore& store, Needs& needs) {
@@ -194,30 +194,30 @@ ModelAuth::Error ModelAuth::AlarmRefuses(const kv::Command& command) const {
 }
 
 ModelAuth::Error ModelAuth::Execute(const kv::AuthChange& change) {
-  if (change.action == Action::kEnable) {
+  if (change.action == AuthAction::kEnable) {
     if (!users.contains("root")) {
       return CommandError::kRootUserMissing;
     }
     is_enabled = users.at("root").roles.contains("root");
     return is_enabled ? Error() : CommandError::kRootRoleMissing;
   }
-  if (change.action == Action::kDisable) {
+  if (change.action == AuthAction::kDisable) {
     revision += std::exchange(is_enabled, false) ? 1 : 0;
     tokens.clear();
     return std::nullopt;
   }
   const ModelAuth before = *this;
   if (const Error error =
-          change.action < Action::kAddRole ? ChangeUser(change) : ChangeRole(change)) {
+          change.action < AuthAction::kAddRole ? ChangeUser(change) : ChangeRole(change)) {
     return error;
   }
-  revision += change.action == Action::kGrantRole && *this == before ? 0 : 1;
+  revision += change.action == AuthAction::kGrantRole && *this == before ? 0 : 1;
   return std::nullopt;
 }
 
 ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
   const auto& [action, name, role, password_hash, no_password, permission] = change;
-  if (action == Action::kAddUser) {
+  if (action == AuthAction::kAddUser) {
     if (name.empty()) {
       return CommandError::kUserNameEmpty;
     }
@@ -227,17 +227,18 @@ ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
                : CommandError::kUserExists;
   }
   if (is_enabled && name == "root" &&
-      (action == Action::kDeleteUser || (action == Action::kRevokeRole && role == "root"))) {
+      (action == AuthAction::kDeleteUser ||
+       (action == AuthAction::kRevokeRole && role == "root"))) {
     return CommandError::kInvalidAuthChange;
   }
   if (!users.contains(name)) {
     return CommandError::kUserNotFound;
   }
   User& user = users.at(name);
-  if (action == Action::kRevokeRole) {
+  if (action == AuthAction::kRevokeRole) {
     return user.roles.erase(role) == 1 ? Error() : CommandError::kRoleNotGranted;
   }
-  if (action == Action::kGrantRole) {
+  if (action == AuthAction::kGrantRole) {
     if (role != "root" && !roles.contains(role)) {
       return CommandError::kRoleNotFound;
     }
@@ -245,7 +246,7 @@ ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
     return std::nullopt;
   }
   std::erase_if(tokens, [&change](const auto& each) { return each.second.user == change.user; });
-  if (action == Action::kDeleteUser) {
+  if (action == AuthAction::kDeleteUser) {
     users.erase(name);
   } else {
     user.password_hash = user.no_password ? "" : password_hash;
@@ -256,14 +257,14 @@ ModelAuth::Error ModelAuth::ChangeUser(const kv::AuthChange& change) {
 
 ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   const kv::Permission& permission = change.permission;
-  if (change.action == Action::kAddRole) {
+  if (change.action == AuthAction::kAddRole) {
     if (change.role.empty()) {
       return CommandError::kRoleNameEmpty;
     }
     return roles.try_emplace(change.role).second ? Error() : CommandError::kRoleExists;
   }
-  if ((change.action == Action::kDeleteRole && is_enabled && change.role == "root") ||
-      (change.action == Action::kGrantPermission &&
+  if ((change.action == AuthAction::kDeleteRole && is_enabled && change.role == "root") ||
+      (change.action == AuthAction::kGrantPermission &&
        (permission.key.empty() ||
         !ModelStore::IsIn(permission.key, {permission.key, permission.end})))) {
     return CommandError::kInvalidAuthChange;
@@ -271,7 +272,7 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   if (!roles.contains(change.role)) {
     return CommandError::kRoleNotFound;
   }
-  if (change.action == Action::kDeleteRole) {
+  if (change.action == AuthAction::kDeleteRole) {
     roles.erase(change.role);
     for (auto& [name, user] : users) {
       user.roles.erase(change.role);
@@ -282,7 +283,7 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
   const auto same = std::find_if(all.begin(), all.end(), [&permission](const kv::Permission& each) {
     return each.key == permission.key && each.end == permission.end;
   });
-  if (change.action == Action::kRevokePermission) {
+  if (change.action == AuthAction::kRevokePermission) {
     if (same == all.end()) {
       return CommandError::kPermissionNotGranted;
     }

@@ -16,7 +16,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr Property kLockProgress = "lock-progress";
-constexpr Property kElectionProperty = "etcd-api";
+constexpr Property kLibraryElections = "etcd-api";
 
 class Contender {
  public:
@@ -169,7 +169,7 @@ class Contender {
     }
     if (!proclaimed.done() || !proclaimed.value()) {
       user_.world.refused_values.insert(value);
-      Require(user_, !proclaimed.done() || !Exists(lock), kElectionProperty,
+      Require(user_, !proclaimed.done() || !Exists(lock), kLibraryElections,
               "a leader's proclamation was refused");
       return;
     }
@@ -181,7 +181,7 @@ class Contender {
                                  change.key_value->value.view() == value &&
                                  FirstInQueue(user_, name_, change.id.revision) == change.key_value;
                         }),
-            kElectionProperty, "a proclamation was reported as done, and no leader has it");
+            kLibraryElections, "a proclamation was reported as done, and no leader has it");
   }
 
   User& user_;
@@ -222,9 +222,9 @@ void Observe(User& user, LibraryClient& library) {
       has_led =
           has_led || (change.key.starts_with(name) && leader_at(change.id.revision) == leader);
     }
-    Require(user, has_led, kElectionProperty, leader + " has not led during the call");
+    Require(user, has_led, kLibraryElections, leader + " has not led during the call");
     Require(user, round == 0 || leader != text(known) || user.process.Now() >= end,
-            kElectionProperty, "Observe() has returned without a change");
+            kLibraryElections, "Observe() has returned without a change");
     known = seen.value();
   }
 }
