@@ -12,7 +12,7 @@
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/import/copier.h"
 #include "server/tools/ctl/import/key_range.h"
-#include "server/tools/ctl/json.h"
+#include "server/tools/ctl/output/json.h"
 #include "server/tools/ctl/progress_lines.h"
 
 namespace lockstep::server::ctl {

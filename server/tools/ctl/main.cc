@@ -16,12 +16,12 @@
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "server/tools/ctl/cluster.h"
-#include "server/tools/ctl/doctor_command.h"
-#include "server/tools/ctl/downgrade_command.h"
-#include "server/tools/ctl/job_supervisor.h"
+#include "server/tools/ctl/commands/doctor.h"
+#include "server/tools/ctl/commands/downgrade.h"
+#include "server/tools/ctl/commands/recover.h"
+#include "server/tools/ctl/job/supervisor.h"
 #include "server/tools/ctl/options.h"
-#include "server/tools/ctl/output.h"
-#include "server/tools/ctl/recover_command.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/file/standard_files.h"
 
 namespace lockstep::server::ctl {

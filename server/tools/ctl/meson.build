@@ -1,12 +1,12 @@
-ctl_src = files('auth_commands.cc', 'cluster.cc', 'copy_command.cc', 'doctor_command.cc',
-  'downgrade_command.cc', 'export_command.cc',
-  'hold_command.cc', 'import_command.cc', 'job.cc', 'job_supervisor.cc', 'json.cc', 'key_line.cc',
-  'key_variables.cc', 'lease_commands.cc', 'line_reader.cc', 'output.cc', 'process_tree.cc',
-  'program.cc', 'range_commands.cc', 'recover_command.cc', 'snapshot_commands.cc',
-  'transaction_text.cc', 'watch_command.cc')
+ctl_src = files('commands/auth.cc', 'cluster.cc', 'copy_command.cc', 'commands/doctor.cc',
+  'commands/downgrade.cc', 'commands/export.cc',
+  'commands/lock.cc', 'commands/import.cc', 'job/job.cc', 'job/supervisor.cc', 'output/json.cc', 'output/key_line.cc',
+  'job/key_variables.cc', 'commands/lease.cc', 'line_reader.cc', 'output/output.cc', 'job/process_tree.cc',
+  'job/program.cc', 'range_commands.cc', 'commands/recover.cc', 'commands/snapshot.cc',
+  'transaction_text.cc', 'commands/watch.cc')
 # These include CLI11, which is slow to compile: they share their groups.
-ctl_flags_src = files('auth_subcommands.cc', 'cluster_subcommands.cc', 'completion.cc', 'coordination_subcommands.cc',
-  'data_subcommands.cc', 'file_subcommands.cc', 'get_subcommand.cc', 'key_subcommands.cc',
+ctl_flags_src = files('auth_subcommands.cc', 'cluster_subcommands.cc', 'commands/completion.cc', 'coordination_subcommands.cc',
+  'data_subcommands.cc', 'file_subcommands.cc', 'commands/get.cc', 'key_subcommands.cc',
   'lease_subcommands.cc', 'options.cc', 'range_flags.cc', 'snapshot_subcommands.cc')
 if grouped
   ctl_src = custom_target('ctl_groups', input : ctl_src, kwargs : few_in_groups)

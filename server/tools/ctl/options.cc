@@ -12,9 +12,9 @@
 #include "core/base/parsing.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
-#include "server/tools/ctl/completion.h"
-#include "server/tools/ctl/json.h"
-#include "server/tools/ctl/key_variables.h"
+#include "server/tools/ctl/commands/completion.h"
+#include "server/tools/ctl/job/key_variables.h"
+#include "server/tools/ctl/output/json.h"
 #include "server/tools/ctl/subcommands.h"
 #include "storage/status.h"
 

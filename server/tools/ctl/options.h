@@ -16,15 +16,15 @@
 #include "net/srv.h"
 #include "net/tls.h"
 #include "server/node/datadir/recover.h"
-#include "server/tools/ctl/auth_commands.h"
+#include "server/tools/ctl/commands/auth.h"
+#include "server/tools/ctl/commands/export.h"
+#include "server/tools/ctl/commands/import.h"
+#include "server/tools/ctl/commands/lease.h"
+#include "server/tools/ctl/commands/lock.h"
+#include "server/tools/ctl/commands/snapshot.h"
+#include "server/tools/ctl/commands/watch.h"
 #include "server/tools/ctl/copy_command.h"
-#include "server/tools/ctl/export_command.h"
-#include "server/tools/ctl/hold_command.h"
-#include "server/tools/ctl/import_command.h"
-#include "server/tools/ctl/lease_commands.h"
 #include "server/tools/ctl/range_commands.h"
-#include "server/tools/ctl/snapshot_commands.h"
-#include "server/tools/ctl/watch_command.h"
 
 namespace lockstep::server::ctl {
 

@@ -7,7 +7,7 @@
 #include "server/node/base/text.h"
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/import/key_range.h"
-#include "server/tools/ctl/json.h"
+#include "server/tools/ctl/output/json.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/base/settings.h"
 #include "server/shell/config/table.h"
-#include "server/tools/ctl/snapshot_commands.h"
+#include "server/tools/ctl/commands/snapshot.h"
 #include "server/tools/ctl/subcommands.h"
 
 namespace lockstep::server::ctl {

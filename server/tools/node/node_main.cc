@@ -8,9 +8,9 @@
 
 #include "server/node/base/exit_codes.h"
 #include "server/shell/daemon/daemon.h"
+#include "server/tools/ctl/commands/recover.h"
 #include "server/tools/ctl/options.h"
-#include "server/tools/ctl/output.h"
-#include "server/tools/ctl/recover_command.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/file/standard_files.h"
 
 namespace lockstep::server {

@@ -13,10 +13,10 @@
 #include "server/tools/ctl/import/batch.h"
 #include "server/tools/ctl/import/copy_mark.h"
 #include "server/tools/ctl/import/key_range.h"
-#include "server/tools/ctl/key_line.h"
+#include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/options.h"
-#include "server/tools/ctl/program.h"
+#include "server/tools/ctl/output/key_line.h"
 #include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/tools/ctl/options.h"
-#include "server/tools/ctl/output.h"
+#include "server/tools/ctl/output/output.h"
 
 namespace lockstep::server::ctl {
 namespace {

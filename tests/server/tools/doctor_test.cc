@@ -11,7 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "net/system_environment.h"
 #include "server/node/runtime/sync_times.h"
-#include "server/tools/ctl/doctor_command.h"
+#include "server/tools/ctl/commands/doctor.h"
 
 namespace lockstep::server::ctl {
 namespace {

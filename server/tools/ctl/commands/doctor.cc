@@ -1,0 +1,77 @@
+#include "server/tools/ctl/commands/doctor.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "server/tools/ctl/output/json.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+const char* SeverityName(const Finding& finding) {
+  return finding.kind->severity == Severity::kCritical ? "critical" : "warning";
+}
+
+ExitCode ExitCodeOf(const Findings& found) {
+  if (found.empty()) {
+    return ExitCode::kOk;
+  }
+  const FindingKind* const worst = found.front().kind;
+  if (worst == &findings::kClusterUnreachable) {
+    return ExitCode::kNotDone;
+  }
+  return worst->severity == Severity::kCritical ? ExitCode::kCritical : ExitCode::kWarning;
+}
+
+std::string FindingJson(const Finding& finding) {
+  return Json()
+      .Text("name", finding.kind->name)
+      .Text("severity", SeverityName(finding))
+      .Number("node_id", finding.node)
+      .Text("message", finding.message)
+      .Text("next_step", finding.next_step)
+      .Object();
+}
+
+// Messages quote what members have sent.
+std::string WithoutControlCharacters(std::string text) {
+  std::replace_if(
+      text.begin(), text.end(),
+      [](char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; }, '?');
+  return text;
+}
+
+}  // namespace
+
+Printed Print(const Diagnosis& diagnosis, bool json) {
+  const Findings& found = diagnosis.findings;
+  const v1::StatusResponse* const view = diagnosis.survey.View();
+  const auto members = static_cast<std::size_t>(view == nullptr ? 0 : view->members_size());
+  const std::size_t checked = diagnosis.survey.OfMembers().size();
+  Printed printed{ExitCodeOf(found), "", ""};
+  if (json) {
+    printed.out = Json()
+                      .Bool("ok", found.empty())
+                      .Number("members", members)
+                      .Number("members_checked", checked)
+                      .Raw("findings", JsonArray(found, FindingJson))
+                      .Object() +
+                  "\n";
+    return printed;
+  }
+  for (const Finding& finding : found) {
+    absl::StrAppend(&printed.out, SeverityName(finding), " ", finding.kind->name, ": ",
+                    WithoutControlCharacters(finding.message),
+                    "\n  next step: ", WithoutControlCharacters(finding.next_step), "\n\n");
+  }
+  absl::StrAppend(
+      &printed.out, found.empty() ? "no" : std::to_string(found.size()),
+      found.size() == 1 ? " finding" : " findings",
+      view == nullptr ? "" : absl::StrCat("; checked ", checked, " of ", members, " members"),
+      "\n");
+  return printed;
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,342 @@
+#include "server/tools/ctl/commands/snapshot.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdint>
+#include <cstdio>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "net/client.h"
+#include "server/node/base/text.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/records.h"
+#include "server/shell/os/system_host.h"
+#include "server/shell/os/write_back.h"
+#include "server/tools/ctl/output/output.h"
+#include "storage/status.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+namespace fs = std::filesystem;
+namespace pb = etcdserverpb;
+
+Printed NotDone(const absl::Status& status, bool json) {
+  const auto kind = absl::IsUnavailable(status)         ? net::ErrorKind::kUnreachable
+                    : absl::IsResourceExhausted(status) ? net::ErrorKind::kOverloaded
+                                                        : net::ErrorKind::kInvalid;
+  return Print(net::NotDone{kind, std::string(status.message())}, json);
+}
+
+// The reverse, for a snapshot that was not received.
+absl::Status StatusOf(const net::Error& error) {
+  switch (error.kind) {
+    case net::ErrorKind::kDeadline:
+      return absl::UnavailableError("no endpoint was reached in time (--timeout)");
+    case net::ErrorKind::kOverloaded:
+      return absl::ResourceExhaustedError(error.text);
+    case net::ErrorKind::kInvalid:
+      return absl::InvalidArgumentError(error.text);
+    default:
+      return absl::UnavailableError(error.text);
+  }
+}
+
+// ---- save
+
+// Takes the place of `path` once it is whole.
+class PartFile {
+ public:
+  explicit PartFile(const fs::path& path)
+      : path_(path),
+        part_(path.string() + ".part"),
+        file_(open(part_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)),
+        error_(file_ < 0 ? errno : 0) {}
+  ~PartFile() {
+    if (file_ >= 0) {
+      close(file_);
+    }
+    if (!is_kept_ && error_ == 0) {
+      unlink(part_.c_str());
+    }
+  }
+  PartFile(const PartFile&) = delete;
+  PartFile& operator=(const PartFile&) = delete;
+
+  const fs::path& part() const { return part_; }
+  // Whether it was renamed. If Keep() has failed, that may not be durable.
+  bool is_kept() const { return is_kept_; }
+  absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
+
+  absl::Status Write(std::string_view bytes) {
+    const std::size_t size = bytes.size();
+    while (!bytes.empty()) {
+      const ssize_t written = write(file_, bytes.data(), bytes.size());
+      if (written < 0 && errno != EINTR) {
+        return Failure(errno);
+      }
+      bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
+    }
+    if (const std::error_code error = write_back_.Written(file_, written_, size)) {
+      return Failure(error.value());
+    }
+    written_ += size;
+    return absl::OkStatus();
+  }
+
+  absl::Status Keep() {
+    if (fsync(file_) != 0) {
+      return Failure(errno);
+    }
+    const absl::Status moved = MoveFile(SystemFileSystem(), part_, path_);
+    is_kept_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
+    return moved.ok() ? moved : absl::InternalError(moved.message());
+  }
+
+ private:
+  absl::Status Failure(int error) const {
+    return absl::InternalError(absl::StrCat(
+        part_.string(), ": ", std::error_code(error, std::generic_category()).message()));
+  }
+
+  const fs::path path_;
+  const fs::path part_;
+  const int file_;
+  const int error_;  // of opening it
+  WriteBack write_back_;
+  std::uint64_t written_ = 0;
+  bool is_kept_ = false;
+};
+
+// The first endpoint that serves a linearizable read: it has applied every write that was acknowledged before.
+absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration within) {
+  pb::RangeRequest read;
+  read.set_key("a");
+  read.set_count_only(true);
+  std::string reasons;
+  for (const std::string& endpoint : cluster.endpoints) {
+    net::ClientOptions one = cluster;
+    one.endpoints = {endpoint};
+    one.call_timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
+    const net::Outcome<pb::RangeResponse> outcome = client->Range(read);
+    if (outcome.done()) {
+      return endpoint;
+    }
+    absl::StrAppend(
+        &reasons, "; ",
+        outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
+}
+
+absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client,
+                            net::Client::Connect(cluster));
+  absl::Status written;
+  const std::optional<net::Error> error = client
+                                              ->Snapshot([&](std::string_view piece) {
+                                                written = file->Write(piece);
+                                                return written.ok();
+                                              })
+                                              .error();
+  LOCKSTEP_RETURN_IF_ERROR(written);
+  if (error) {
+    return StatusOf(*error);
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), file->part()));
+  LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+  return file->Keep();
+}
+
+// ---- status
+
+struct FileStatus {
+  std::uint32_t hash = 0;
+  std::uint64_t revision = 0;
+  std::uint64_t oldest_revision = 1;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  std::string version;
+  bool is_verified = false;
+};
+
+absl::StatusOr<FileStatus> Look(const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), path));
+  FileStatus status{.bytes = reader.bytes()};
+  if (!reader.is_bare_database()) {
+    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+    status.is_verified = true;
+  }
+  Crc32c crc;
+  LOCKSTEP_RETURN_IF_ERROR(
+      reader.WalkAll([&](std::string_view bucket, std::string_view key, std::string_view value) {
+        if (key.empty()) {
+          crc.Add(bucket);
+          return absl::OkStatus();
+        }
+        crc.Add(key);
+        crc.Add(value);
+        ++status.records;
+        if (bucket == etcd_files::kKeyBucket) {
+          const std::optional<etcd_files::ChangeKey> change = etcd_files::ReadChangeKey(key);
+          status.revision = change ? change->revision : status.revision;
+        } else if (bucket == etcd_files::kMetaBucket && key == etcd_files::kStorageVersion) {
+          status.version = value;
+        } else if (bucket == etcd_files::kMetaBucket && (key == etcd_files::kScheduledCompaction ||
+                                                         key == etcd_files::kFinishedCompaction)) {
+          status.oldest_revision =
+              std::max(status.oldest_revision,
+                       etcd_files::ReadChangeKey(value).value_or(etcd_files::ChangeKey()).revision);
+        }
+        return absl::OkStatus();
+      }));
+  status.hash = crc.value();
+  return status;
+}
+
+Printed Print(const FileStatus& status, bool json) {
+  Printed printed;
+  printed.out =
+      json ? absl::StrFormat(
+                 "{\"ok\":true,\"revision\":%d,\"records\":%d,\"bytes\":%d,"
+                 "\"hash\":\"%08x\",\"version\":%s,\"oldest_revision\":%d,\"verified\":%s}\n",
+                 status.revision, status.records, status.bytes, status.hash,
+                 JsonString(status.version), status.oldest_revision,
+                 status.is_verified ? "true" : "false")
+           : absl::StrFormat(
+                 "revision %d, %d records, %.1f MB, hash %08x\noldest restorable revision: %d\n",
+                 status.revision, status.records, static_cast<double>(status.bytes) / 1e6,
+                 status.hash, status.oldest_revision);
+  if (status.revision == 0) {
+    printed.err = "lockstepctl: warning: the snapshot has no keys\n";
+  }
+  if (!status.is_verified) {
+    printed.err +=
+        "lockstepctl: warning: the contents were not verified, because the file has no SHA-256 "
+        "trailer. Unless it was copied from a data directory, it is truncated: use another copy\n";
+  }
+  return printed;
+}
+
+// ---- the commands
+
+// For an error in verifying or restoring a snapshot file.
+absl::Status WithNextStep(const absl::Status& status) {
+  const char* const step =
+      absl::IsDataLoss(status) ? "; use another copy of the snapshot, or an earlier backup"
+      : absl::IsResourceExhausted(status)
+          ? "; check the free disk space and memory, then run the command again"
+          : "";
+  return {status.code(), absl::StrCat(status.message(), step)};
+}
+
+struct Runner {
+  Printed operator()(const SnapshotSave& save) const {
+    const Duration search = save.require_quorum ? cluster.call_timeout : cluster.call_timeout / 2;
+    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
+    net::ClientOptions source = cluster;
+    if (up_to_date.ok()) {
+      source.endpoints = {*up_to_date};
+    } else if (save.require_quorum) {
+      return NotDone(up_to_date.status(), json);
+    } else {
+      source.call_timeout = cluster.call_timeout - search;
+    }
+    Printed printed;
+    for (net::ClientOptions others = cluster;;) {
+      PartFile file(save.file);
+      if (!file.status().ok()) {
+        return NotDone(file.status(), json);
+      }
+      const absl::Status saved = Save(source, &file);
+      if (saved.ok()) {
+        break;
+      }
+      if (file.is_kept()) {
+        return ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json);
+      }
+      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
+        return NotDone(saved, json);
+      }
+      std::erase(others.endpoints, source.endpoints.front());
+      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
+      if (!next.ok()) {
+        return NotDone(saved, json);
+      }
+      source.endpoints = {*next};
+      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
+                      saved.message(), "\n");
+    }
+    if (!up_to_date.ok()) {
+      printed.err =
+          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
+                       std::string(up_to_date.status().message()), "\n");
+    }
+    printed.out =
+        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
+             : absl::StrCat("Snapshot saved at ", save.file.string(), "\n");
+    return printed;
+  }
+
+  Printed operator()(const SnapshotStatus& status) const {
+    const absl::StatusOr<FileStatus> found = Look(status.file);
+    return found.ok() ? Print(*found, json) : NotDone(WithNextStep(found.status()), json);
+  }
+
+  Printed operator()(const SnapshotRestore& restore) const {
+    umask(umask(0) | 0007);  // as lockstepd does
+    RestoreOptions options = restore.options;
+    options.inherits_owner = geteuid() == 0;
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), restore.file, options);
+    if (!restored.ok()) {
+      return NotDone(WithNextStep(restored.status()), json);
+    }
+    Printed printed;
+    if (!restored->warning.empty()) {
+      printed.err = absl::StrCat("lockstepctl: warning: ", restored->warning, "\n");
+    }
+    if (restored->regranted_leases > 0) {
+      absl::StrAppend(&printed.err, "lockstepctl: warning: leases that ended after revision ",
+                      options.revision.value, " were granted again (", restored->regranted_leases,
+                      "); their keys expire ", kRegrantedLeaseTtl.ns / Seconds(1).ns,
+                      " s after the start unless they are renewed or written again\n");
+    }
+    printed.out =
+        json ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
+                               restored->revision.value, restored->keys, restored->leases)
+             : absl::StrFormat(
+                   "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
+                   "start it with: lockstepd %s\n",
+                   restore.options.data_dir.string(), restore.options.identity.node.value,
+                   restored->revision.value, restored->keys, restored->leases, restore.start_flags);
+    return printed;
+  }
+
+  const net::ClientOptions& cluster;
+  bool json;
+};
+
+}  // namespace
+
+Printed RunSnapshot(const SnapshotCommand& command, const net::ClientOptions& cluster, bool json) {
+  return std::visit(Runner{cluster, json}, command);
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,125 @@
+#include "server/tools/ctl/job/program.h"
+
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstring>
+#include <string_view>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/text.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+// Linux takes no longer string, with its name, in an environment.
+constexpr std::size_t kVariableMax = (128 << 10) - 1;
+
+// What `more` does not name, and then `more`.
+std::vector<std::string> EnvironmentWith(const Program::Variables& more) {
+  std::vector<std::string> all;
+  for (char** one = environ; *one != nullptr; ++one) {
+    const std::string_view text(*one);
+    bool replaced = false;
+    for (const auto& [name, value] : more) {
+      replaced = replaced || text.substr(0, text.find('=')) == name;
+    }
+    if (!replaced) {
+      all.emplace_back(text);
+    }
+  }
+  for (const auto& [name, value] : more) {
+    if (value.find('\0') == std::string::npos && name.size() + value.size() + 2 <= kVariableMax) {
+      all.push_back(absl::StrCat(name, "=", value));
+    }
+  }
+  return all;
+}
+
+std::vector<char*> Pointers(std::vector<std::string>* strings) {
+  std::vector<char*> pointers;
+  for (std::string& one : *strings) {
+    pointers.push_back(one.data());
+  }
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
+// A file in memory from which `text` can be read: whoever does not read it keeps nobody waiting.
+int FileWith(std::string_view text) {
+  const int file = memfd_create("input", MFD_CLOEXEC);
+  while (file >= 0 && !text.empty()) {
+    const ssize_t written = write(file, text.data(), text.size());
+    if (written < 0) {
+      close(file);
+      return -1;
+    }
+    text.remove_prefix(static_cast<std::size_t>(written));
+  }
+  if (file >= 0) {
+    lseek(file, 0, SEEK_SET);
+  }
+  return file;
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::string>& command,
+                                                        const Variables& more,
+                                                        const std::optional<std::string>& input) {
+  std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, exit statuses are discarded
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  const int file = input ? FileWith(*input) : -1;
+  if (file >= 0) {
+    posix_spawn_file_actions_adddup2(&files, file, STDIN_FILENO);
+  }
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
+  sigset_t usual;
+  sigemptyset(&usual);
+  for (const int number : {SIGPIPE, SIGINT, SIGTERM, SIGHUP}) {
+    sigaddset(&usual, number);
+  }
+  posix_spawnattr_setsigdefault(&attributes, &usual);
+
+  std::vector<std::string> arguments = command;
+  std::vector<std::string> environment = EnvironmentWith(more);
+  pid_t pid = 0;
+  const int error = input && file < 0
+                        ? errno
+                        : posix_spawnp(&pid, command.front().c_str(), &files, &attributes,
+                                       Pointers(&arguments).data(), Pointers(&environment).data());
+  posix_spawnattr_destroy(&attributes);
+  posix_spawn_file_actions_destroy(&files);
+  if (file >= 0) {
+    close(file);
+  }
+  if (error != 0) {
+    const std::string text =
+        absl::StrCat("cannot run ", Quoted(command.front()), ": ", std::strerror(error));
+    return error == ENOENT ? absl::NotFoundError(text) : absl::UnavailableError(text);
+  }
+  return std::unique_ptr<Program>(new Program(pid));
+}
+
+int ShellStatus(int wait_status) {
+  return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
+}
+
+int Program::Wait() {
+  int status = 0;
+  while (waitpid(pid_, &status, 0) != pid_) {
+    if (errno != EINTR) {
+      return kProgramNotRun;
+    }
+  }
+  return ShellStatus(status);
+}
+
+}  // namespace lockstep::server::ctl

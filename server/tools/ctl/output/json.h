@@ -1,0 +1,52 @@
+// JSON as lockstepctl prints it: each object on one line.
+
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/kv.pb.h"
+#include "server/node/base/text.h"
+
+namespace lockstep::server::ctl {
+
+// An object under construction: its members in the order of the calls.
+class Json {
+ public:
+  Json& Raw(std::string_view name, const std::string& json);
+  Json& Text(std::string_view name, std::string_view text);
+  // As text if they are UTF-8, else as base64 under the name with "_base64" after it.
+  Json& Bytes(const std::string& name, std::string_view bytes);
+  Json& Number(std::string_view name, std::uint64_t number) {
+    return Raw(name, std::to_string(number));
+  }
+  Json& Bool(std::string_view name, bool value) { return Raw(name, value ? "true" : "false"); }
+  std::string Object() const { return absl::StrCat("{", text_, "}"); }
+
+ private:
+  std::string text_;
+};
+
+template <class Range, class ToText>
+std::string JsonArray(const Range& range, ToText to_text) {
+  std::string text;
+  for (const auto& element : range) {
+    absl::StrAppend(&text, text.empty() ? "" : ",", to_text(element));
+  }
+  return absl::StrCat("[", text, "]");
+}
+
+// A key as etcd's API tells it: key, value, create_revision, mod_revision, version, and the lease if
+// it has one.
+Json ToJson(const mvccpb::KeyValue& found, bool with_value = true);
+
+// The reverse of LeaseDigits(). InvalidArgument: these are no hexadecimal digits, or 0.
+absl::StatusOr<std::int64_t> ReadLease(const std::string& digits);
+
+}  // namespace lockstep::server::ctl
+
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_

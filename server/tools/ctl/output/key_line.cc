@@ -1,0 +1,87 @@
+#include "server/tools/ctl/output/key_line.h"
+
+#include <nlohmann/json.hpp>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/base/text.h"
+#include "server/tools/ctl/output/json.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+using Object = nlohmann::json;
+
+constexpr char kTimeToLive[] = "lease_ttl";
+
+// Of "key", or of "key_base64".
+absl::StatusOr<std::string> ReadBytes(const Object& object, const std::string& name) {
+  const auto plain = object.find(name);
+  const auto encoded = object.find(name + "_base64");
+  if ((plain == object.end()) == (encoded == object.end())) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("expected either \"", name, "\" or \"", name, "_base64\""));
+  }
+  const Object& found = plain == object.end() ? *encoded : *plain;
+  std::string bytes;
+  if (!found.is_string() || (plain == object.end() &&
+                             !absl::Base64Unescape(found.get_ref<const std::string&>(), &bytes))) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "\"", name, plain == object.end() ? "_base64\" is not base64" : "\" is not a string"));
+  }
+  return plain == object.end() ? bytes : found.get<std::string>();
+}
+
+}  // namespace
+
+std::string WriteKeyLine(const mvccpb::KeyValue& found, std::int64_t time_to_live) {
+  Json json = ToJson(found);
+  if (found.lease() != 0) {
+    json.Number(kTimeToLive, static_cast<std::uint64_t>(time_to_live));
+  }
+  return json.Object() + "\n";
+}
+
+absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
+  const Object object = Object::parse(line, nullptr, /*allow_exceptions=*/false);
+  if (!object.is_object()) {
+    return absl::InvalidArgumentError(object.is_discarded() ? "invalid JSON"
+                                                            : "expected an object");
+  }
+  const absl::StatusOr<std::string> key = ReadBytes(object, "key");
+  if (!key.ok()) {
+    return key.status();
+  }
+  if (key->empty()) {
+    return absl::InvalidArgumentError("the key is empty");
+  }
+  const absl::StatusOr<std::string> value = ReadBytes(object, "value");
+  if (!value.ok()) {
+    return value.status();
+  }
+  KeyLine read{.key = *key, .value = *value, .lease = 0, .time_to_live = 0};
+  const auto lease = object.find("lease");
+  if (lease == object.end()) {
+    return read;
+  }
+  const auto ttl = object.find(kTimeToLive);
+  if (!lease->is_string() || ttl == object.end() || !ttl->is_number_integer() ||
+      ttl->get<std::int64_t>() <= 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("expected \"lease\" as a string of hexadecimal digits, and \"", kTimeToLive,
+                     "\" in seconds"));
+  }
+  const absl::StatusOr<std::int64_t> id = ReadLease(lease->get<std::string>());
+  if (!id.ok()) {
+    return id.status();
+  }
+  if (const auto created = object.find("create_revision");
+      created != object.end() && created->is_number_integer()) {
+    read.created = created->get<std::int64_t>();
+  }
+  read.lease = *id;
+  read.time_to_live = ttl->get<std::int64_t>();
+  return read;
+}
+
+}  // namespace lockstep::server::ctl
