@@ -1,13 +1,11 @@
-ctl_src = files('commands/auth.cc', 'cluster.cc', 'copy_command.cc', 'commands/doctor.cc',
-  'commands/downgrade.cc', 'commands/export.cc',
-  'commands/lock.cc', 'commands/import.cc', 'job/job.cc', 'job/supervisor.cc', 'output/json.cc', 'output/key_line.cc',
-  'job/key_variables.cc', 'commands/lease.cc', 'line_reader.cc', 'output/output.cc', 'job/process_tree.cc',
-  'job/program.cc', 'range_commands.cc', 'commands/recover.cc', 'commands/snapshot.cc',
-  'transaction_text.cc', 'commands/watch.cc')
+ctl_src = files('job/job.cc', 'job/key_variables.cc', 'job/process_tree.cc', 'job/program.cc', 'job/supervisor.cc',
+  'line_reader.cc', 'output/json.cc', 'output/key_line.cc', 'output/output.cc', 'transaction_text.cc')
 # These include CLI11, which is slow to compile: they share their groups.
-ctl_flags_src = files('auth_subcommands.cc', 'cluster_subcommands.cc', 'commands/completion.cc', 'coordination_subcommands.cc',
-  'data_subcommands.cc', 'file_subcommands.cc', 'commands/get.cc', 'key_subcommands.cc',
-  'lease_subcommands.cc', 'options.cc', 'range_flags.cc', 'snapshot_subcommands.cc')
+ctl_flags_src = files('command.cc', 'commands/auth.cc', 'commands/compact.cc', 'commands/completion.cc',
+  'commands/delete.cc', 'commands/doctor.cc', 'commands/downgrade.cc', 'commands/export.cc', 'commands/get.cc',
+  'commands/import.cc', 'commands/leader.cc', 'commands/lease.cc', 'commands/lock.cc', 'commands/member.cc',
+  'commands/put.cc', 'commands/recover.cc', 'commands/session.cc', 'commands/snapshot.cc', 'commands/status.cc',
+  'commands/txn.cc', 'commands/watch.cc', 'flags.cc', 'options.cc')
 if grouped
   ctl_src = custom_target('ctl_groups', input : ctl_src, kwargs : few_in_groups)
   ctl_flags_src = custom_target('ctl_flags_groups', input : ctl_flags_src, kwargs : named_groups['ctl_flags'])

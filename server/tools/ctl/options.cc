@@ -1,21 +1,21 @@
 #include "server/tools/ctl/options.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
-#include <charconv>
-#include <cstdlib>
+#include <cstddef>
+#include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "core/base/parsing.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
-#include "server/tools/ctl/commands/completion.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/job/key_variables.h"
-#include "server/tools/ctl/output/json.h"
-#include "server/tools/ctl/subcommands.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
@@ -141,20 +141,16 @@ void AddCommonFlags(CLI::App& app, Arguments* arguments) {
 }
 
 // Whom to ask, or how to find out.
-absl::Status SetEndpoints(const Arguments& a, Invocation* invocation) {
+absl::Status SetEndpoints(const Arguments& a, Context* context) {
   if (!a.dns_server.empty()) {
     if (const absl::Status status = net::CheckDnsServer(a.dns_server); !status.ok()) {
       return Invalid(absl::StrCat("--dns-server: ", std::string(status.message())));
     }
-    invocation->dns.server = a.dns_server;
+    context->dns.server = a.dns_server;
   }
   if (a.discovery_srv.empty()) {
-    absl::StatusOr<std::vector<std::string>> endpoints =
-        ParseEndpoints(a.endpoints.empty() ? kDefaultEndpoints : a.endpoints);
-    if (!endpoints.ok()) {
-      return endpoints.status();
-    }
-    invocation->endpoints = *std::move(endpoints);
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        context->endpoints, ParseEndpoints(a.endpoints.empty() ? kDefaultEndpoints : a.endpoints));
     return absl::OkStatus();
   }
   if (!a.endpoints.empty()) {
@@ -165,20 +161,20 @@ absl::Status SetEndpoints(const Arguments& a, Invocation* invocation) {
   if (const absl::Status status = net::CheckDomain(a.discovery_srv); !status.ok()) {
     return Invalid(absl::StrCat("--discovery-srv: ", std::string(status.message())));
   }
-  invocation->discovery_srv = a.discovery_srv;
+  context->discovery_srv = a.discovery_srv;
   return absl::OkStatus();
 }
 
-absl::Status SetUser(const std::string& text, Invocation* invocation) {
+absl::Status SetUser(const std::string& text, Context* context) {
   const std::size_t colon = text.find(':');
   if (colon == 0) {
     return Invalid("--user: the name is empty");
   }
-  invocation->user = text.substr(0, colon);
+  context->user = text.substr(0, colon);
   if (colon != std::string::npos) {
-    invocation->password = text.substr(colon + 1);
+    context->password = text.substr(colon + 1);
   } else if (!text.empty()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(invocation->password,
+    LOCKSTEP_ASSIGN_OR_RETURN(context->password,
                               ReadPassword("Password of " + text, /*confirms=*/false));
   }
   return absl::OkStatus();
@@ -191,17 +187,18 @@ std::string OneLine(std::string text) {
   return text;
 }
 
-absl::StatusOr<Command> MakeCommand(const CLI::App& app, const Subcommands& all) {
-  for (const Subcommand& one : all) {
-    if (one.app->parsed()) {
-      return one.make();
-    }
-  }
-  std::vector<std::string> names;
-  for (const CLI::App* const sub : app.get_subcommands({})) {
-    names.push_back(sub->get_name());
-  }
-  return Invalid(absl::StrCat("expected one of ", absl::StrJoin(names, ", "), "; see --help"));
+absl::Status SetGlobalFlags(const Arguments& parsed, Context* context) {
+  context->json = parsed.json;
+  LOCKSTEP_ASSIGN_OR_RETURN(context->timeout, ParseTime("--timeout", parsed.timeout));
+  LOCKSTEP_RETURN_IF_ERROR(SetEndpoints(parsed, context));
+  context->tls = {.enabled = parsed.tls || !parsed.ca_file.empty() || !parsed.cert_file.empty() ||
+                             !parsed.key_file.empty() || parsed.takes_any_certificate,
+                  .ca_file = parsed.ca_file,
+                  .cert_file = parsed.cert_file,
+                  .key_file = parsed.key_file,
+                  .takes_any_certificate = parsed.takes_any_certificate};
+  LOCKSTEP_RETURN_IF_ERROR(net::Check(context->tls));
+  return SetUser(parsed.user, context);
 }
 
 // How many arguments stand before the "--" that begins a program's words; all if there is none.
@@ -221,78 +218,6 @@ std::size_t FindProgram(const CLI::App& app, const std::vector<std::string>& arg
 
 }  // namespace
 
-absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
-
-absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text) {
-  const std::optional<Duration> time = ParseDuration(text, Seconds(1));
-  if (!time || *time < Milliseconds(1) || *time > Seconds(86'400'000)) {
-    return Invalid(
-        absl::StrCat(what, ": '", text, "' is not a positive duration such as 500ms or 10s"));
-  }
-  return *time;
-}
-
-absl::StatusOr<std::int64_t> ParseSeconds(const std::string& what, const std::string& text) {
-  const absl::StatusOr<Duration> time = ParseTime(what, text);
-  if (!time.ok()) {
-    return time.status();
-  }
-  return (time->ns + Seconds(1).ns - 1) / Seconds(1).ns;
-}
-
-absl::StatusOr<std::uint64_t> ParseNumber(const std::string& what, const std::string& text,
-                                          std::uint64_t low, std::uint64_t high) {
-  std::uint64_t number = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number);
-  if (error != std::errc() || end != last || number < low || number > high) {
-    return Invalid(
-        absl::StrCat(what, ": '", text, "' is not a whole number from ", low, " to ", high));
-  }
-  return number;
-}
-
-absl::StatusOr<std::size_t> ParseChoice(const std::string& what, const std::string& text,
-                                        const std::vector<std::string>& choices) {
-  const auto found = std::find(choices.begin(), choices.end(), LowerCase(text));
-  if (found == choices.end()) {
-    return Invalid(
-        absl::StrCat(what, ": '", text, "' is not one of ", absl::StrJoin(choices, ", ")));
-  }
-  return static_cast<std::size_t>(found - choices.begin());
-}
-
-absl::Status ParseRevision(const std::string& what, const std::optional<std::string>& text,
-                           std::int64_t* number) {
-  if (!text) {
-    return absl::OkStatus();
-  }
-  const absl::StatusOr<std::uint64_t> parsed = ParseNumber(what, *text, 1, INT64_MAX);
-  if (parsed.ok()) {
-    *number = static_cast<std::int64_t>(*parsed);
-  }
-  return parsed.status();
-}
-
-absl::StatusOr<std::int64_t> ParseLease(const std::string& what, const std::string& text) {
-  absl::StatusOr<std::int64_t> lease = ReadLease(text);
-  return lease.ok() ? lease
-                    : Invalid(absl::StrCat(what, ": ", std::string(lease.status().message())));
-}
-
-WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t least) {
-  const std::string kMarkOfProgram = "--";
-  auto mark = std::find(all.begin(), all.end(), kMarkOfProgram);
-  if (mark != all.end() && static_cast<std::size_t>(mark - all.begin()) < least) {
-    mark = std::find(all.erase(mark), all.end(), kMarkOfProgram);
-  }
-  WordsAndProgram split{.words = {all.begin(), mark}, .program = {}};
-  if (mark != all.end()) {
-    split.program.assign(mark + 1, all.end());
-  }
-  return split;
-}
-
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
   CLI::App app(
       "Command-line client for the keys, members, users and snapshots of a Lockstep cluster.",
@@ -301,21 +226,10 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   app.get_formatter()->column_width(34);
   Arguments parsed;
   AddCommonFlags(app, &parsed);
-  Subcommands subcommands;
-  AddKeySubcommands(app, &parsed.json, &subcommands);
-  AddLeaseSubcommands(app, &subcommands);
-  AddCoordinationSubcommands(app, &subcommands);
-  AddDataSubcommands(app, &subcommands);
-  AddClusterSubcommands(app, &subcommands);
-  AddAuthSubcommands(app, &subcommands);
-  AddFileSubcommands(app, &subcommands);
-  AddSnapshotSubcommands(app, &subcommands);
-  std::string shell;
-  CLI::App* const completion = app.add_subcommand("completion", "Print a shell completion script.");
-  completion->add_option("SHELL", shell, "Shell: bash, zsh or fish.")->required();
-  completion->footer(
-      "For this session, in bash and zsh: source <(lockstepctl completion bash)\n"
-      "In fish: lockstepctl completion fish | source");
+  CommandSet commands;
+  for (AddCommand* const add : kCommands) {
+    add(app, commands);
+  }
   TakeMarks(&app);
   app.require_subcommand(0, 1);
   app.footer(kFooter);
@@ -360,41 +274,16 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     invocation.print = DescribeVersion("lockstepctl");
     return invocation;
   }
-  if (completion->parsed()) {
-    absl::StatusOr<std::string> script = CompletionScript(app, shell);
-    if (!script.ok()) {
-      return script.status();
-    }
-    invocation.print = *std::move(script);
-    return invocation;
-  }
-  const absl::StatusOr<Duration> timeout = ParseTime("--timeout", parsed.timeout);
-  if (!timeout.ok()) {
-    return timeout.status();
-  }
-  if (absl::Status status = SetEndpoints(parsed, &invocation); !status.ok()) {
-    return status;
-  }
   if (app.count("--key") == 0) {
     parsed.key_file = TlsKeyOfKeyVariable();
   }
-  invocation.tls = {.enabled = parsed.tls || !parsed.ca_file.empty() || !parsed.cert_file.empty() ||
-                               !parsed.key_file.empty() || parsed.takes_any_certificate,
-                    .ca_file = parsed.ca_file,
-                    .cert_file = parsed.cert_file,
-                    .key_file = parsed.key_file,
-                    .takes_any_certificate = parsed.takes_any_certificate};
-  if (const absl::Status status = net::Check(invocation.tls); !status.ok()) {
-    return status;
+  absl::StatusOr<std::unique_ptr<Command>> command = commands.TakeSelected(app);
+  // An invalid global flag is reported before a missing command.
+  if (!command.ok() || (*command)->needs() >= Command::Needs::kGlobalFlags) {
+    LOCKSTEP_RETURN_IF_ERROR(SetGlobalFlags(parsed, &invocation.context));
   }
-  LOCKSTEP_RETURN_IF_ERROR(SetUser(parsed.user, &invocation));
-  absl::StatusOr<Command> command = MakeCommand(app, subcommands);
-  if (!command.ok()) {
-    return command.status();
-  }
-  invocation.timeout = *timeout;
-  invocation.json = parsed.json;
-  invocation.command = *std::move(command);
+  LOCKSTEP_ASSIGN_OR_RETURN(invocation.command, std::move(command));
+  LOCKSTEP_RETURN_IF_ERROR(invocation.command->Parse(invocation.context));
   return invocation;
 }
 

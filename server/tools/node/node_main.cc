@@ -3,12 +3,10 @@
 #include <iostream>
 #include <string>
 #include <string_view>
-#include <variant>
 #include <vector>
 
 #include "server/node/base/exit_codes.h"
 #include "server/shell/daemon/daemon.h"
-#include "server/tools/ctl/commands/recover.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/output.h"
 #include "storage/file/standard_files.h"
@@ -29,9 +27,8 @@ ctl::Printed RecoverWith(const StateMachineType& state_machine,
   if (invocation->print) {
     return {ctl::ExitCode::kOk, *invocation->print, ""};
   }
-  auto& command = std::get<ctl::RecoverCommand>(invocation->command);
-  command.options.state_machine = &state_machine;
-  return ctl::RunRecover(command, invocation->json);
+  invocation->context.state_machine = &state_machine;
+  return invocation->command->Run(invocation->context);
 }
 
 }  // namespace

@@ -7,17 +7,19 @@
 #include <fstream>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
+#include "server/tools/ctl/commands/import.h"
+#include "server/tools/ctl/commands/lock.h"
+#include "server/tools/ctl/commands/watch.h"
 #include "server/tools/ctl/import/batch.h"
 #include "server/tools/ctl/import/copy_mark.h"
 #include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/line_reader.h"
-#include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/key_line.h"
 #include "tests/e2e/process.h"
+#include "tests/server/tools/ctl_harness.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server::ctl {
@@ -27,25 +29,21 @@ using Arguments = std::vector<std::string>;
 
 const std::string kEndless(kv::kNoEnd);
 
-template <class T>
-T Parsed(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  EXPECT_TRUE(invocation.ok()) << invocation.status();
-  const T* const command = invocation.ok() ? std::get_if<T>(&invocation->command) : nullptr;
-  EXPECT_NE(command, nullptr);
-  return command == nullptr ? T() : *command;
+template <class Request>
+kv::KeyRange RangeOf(const Request& request) {
+  return {request.key(), request.range_end()};
 }
 
-std::string ErrorOf(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  return invocation.ok() ? "(no error)" : std::string(invocation.status().message());
+// Returns the operation of a write that the client wraps in a transaction of its session.
+pb::RequestOp SentOperation(const Arguments& arguments) {
+  return Decoded<pb::TxnRequest>(Sent<v1::ExecuteRequest>(arguments).txn()).success().at(0);
 }
 
 TEST(CtlRangeTest, AllWaysToNameARange) {
   const auto keys = [](const Arguments& more) {
     Arguments arguments = {"get"};
     arguments.insert(arguments.end(), more.begin(), more.end());
-    return Parsed<GetRangeCommand>(arguments).keys;
+    return RangeOf(Sent<pb::RangeRequest>(arguments));
   };
   EXPECT_EQ(keys({"--prefix", "a/"}), (kv::KeyRange{"a/", "a0"}));
   EXPECT_EQ(keys({"--prefix", "a\xFF"}), (kv::KeyRange{"a\xFF", "b"}));
@@ -65,38 +63,38 @@ TEST(CtlRangeTest, AllWaysToNameARange) {
 }
 
 TEST(CtlRangeTest, WhatIsReadOfARange) {
-  const auto get = Parsed<GetRangeCommand>({"get",
-                                            "--prefix",
-                                            "a",
-                                            "--limit",
-                                            "3",
-                                            "--order",
-                                            "DESCEND",
-                                            "--sort-by",
-                                            "modify",
-                                            "--rev",
-                                            "9",
-                                            "--keys-only",
-                                            "--min-create-rev",
-                                            "1",
-                                            "--max-create-revision",
-                                            "2",
-                                            "--min-mod-rev",
-                                            "3",
-                                            "--max-mod-revision",
-                                            "4",
-                                            "--consistency",
-                                            "serializable"});
-  EXPECT_EQ(get.limit, 3);
-  EXPECT_TRUE(get.descending);
-  EXPECT_EQ(get.sort_by, GetRangeCommand::SortBy::kModify);
-  EXPECT_EQ(get.revision, 9);
-  EXPECT_TRUE(get.keys_only);
-  EXPECT_EQ(get.min_create_revision, 1);
-  EXPECT_EQ(get.max_create_revision, 2);
-  EXPECT_EQ(get.min_mod_revision, 3);
-  EXPECT_EQ(get.max_mod_revision, 4);
-  EXPECT_TRUE(get.serializable);
+  const auto get = Sent<pb::RangeRequest>({"get",
+                                           "--prefix",
+                                           "a",
+                                           "--limit",
+                                           "3",
+                                           "--order",
+                                           "DESCEND",
+                                           "--sort-by",
+                                           "modify",
+                                           "--rev",
+                                           "9",
+                                           "--keys-only",
+                                           "--min-create-rev",
+                                           "1",
+                                           "--max-create-revision",
+                                           "2",
+                                           "--min-mod-rev",
+                                           "3",
+                                           "--max-mod-revision",
+                                           "4",
+                                           "--consistency",
+                                           "serializable"});
+  EXPECT_EQ(get.limit(), 3);
+  EXPECT_EQ(get.sort_order(), pb::RangeRequest::DESCEND);
+  EXPECT_EQ(get.sort_target(), pb::RangeRequest::MOD);
+  EXPECT_EQ(get.revision(), 9);
+  EXPECT_TRUE(get.keys_only());
+  EXPECT_EQ(get.min_create_revision(), 1);
+  EXPECT_EQ(get.max_create_revision(), 2);
+  EXPECT_EQ(get.min_mod_revision(), 3);
+  EXPECT_EQ(get.max_mod_revision(), 4);
+  EXPECT_TRUE(get.serializable());
   EXPECT_EQ(ErrorOf({"get", "a", "--limit", "0"}),
             "get --limit: '0' is not a whole number from 1 to 9223372036854775807");
   EXPECT_EQ(ErrorOf({"get", "a", "--order", "up"}),
@@ -108,9 +106,11 @@ TEST(CtlRangeTest, WhatIsReadOfARange) {
 }
 
 TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
-  EXPECT_EQ(Parsed<DeleteRangeCommand>({"delete", "--prefix", "a"}).keys, (kv::KeyRange{"a", "b"}));
-  EXPECT_EQ(Parsed<DeleteRangeCommand>({"del", "--all"}).keys, (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_TRUE(Parsed<DeleteRangeCommand>({"delete", "a", "--prev-kv"}).with_previous);
+  EXPECT_EQ(RangeOf(SentOperation({"delete", "--prefix", "a"}).request_delete_range()),
+            (kv::KeyRange{"a", "b"}));
+  EXPECT_EQ(RangeOf(SentOperation({"del", "--all"}).request_delete_range()),
+            (kv::KeyRange{kEndless, kEndless}));
+  EXPECT_TRUE(SentOperation({"delete", "a", "--prev-kv"}).request_delete_range().prev_kv());
   for (const char* flag : {"--prefix", "--from-key"}) {
     EXPECT_EQ(ErrorOf({"delete", flag, ""}),
               "delete: an empty KEY would match all keys: use --all to delete them");
@@ -120,19 +120,19 @@ TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
 }
 
 TEST(CtlCoordinationTest, AProgramComesAfterTwoDashes) {
-  const auto watch = Parsed<WatchCommand>({"--endpoints", "watch:1", "watch", "a", "b", "--prefix",
+  const auto watch = Parsed<WatchOptions>({"--endpoints", "watch:1", "watch", "a", "b", "--prefix",
                                            "--revision", "5", "--", "git", "-x", "--", "[y]"});
   EXPECT_EQ(watch.keys, (std::vector<kv::KeyRange>{{"a", "b"}, {"b", "c"}}));
   EXPECT_EQ(watch.revision, 5);
   EXPECT_EQ(watch.program, (Arguments{"git", "-x", "--", "[y]"}));
-  EXPECT_EQ(Parsed<WatchCommand>({"watch", "--", "-a", "--", "true"}).keys.front().key, "-a");
-  EXPECT_EQ(Parsed<WatchCommand>({"watch", "--all", "--", "true"}).program, Arguments{"true"});
-  const auto lock = Parsed<HoldCommand>({"lock", "n", "--wait", "5s", "--", "env", "--json"});
+  EXPECT_EQ(Parsed<WatchOptions>({"watch", "--", "-a", "--", "true"}).keys.front().key, "-a");
+  EXPECT_EQ(Parsed<WatchOptions>({"watch", "--all", "--", "true"}).program, Arguments{"true"});
+  const auto lock = Parsed<HoldOptions>({"lock", "n", "--wait", "5s", "--", "env", "--json"});
   EXPECT_EQ(lock.name, "n");
   EXPECT_EQ(lock.value, std::nullopt);
   EXPECT_EQ(lock.wait, Seconds(5));
   EXPECT_EQ(lock.program, (Arguments{"env", "--json"}));
-  const auto elect = Parsed<HoldCommand>({"elect", "n", "me", "--ttl", "1500ms"});
+  const auto elect = Parsed<HoldOptions>({"elect", "n", "me", "--ttl", "1500ms"});
   EXPECT_EQ(elect.value, "me");
   EXPECT_EQ(elect.time_to_live, 2);
   EXPECT_TRUE(elect.program.empty());
@@ -141,28 +141,36 @@ TEST(CtlCoordinationTest, AProgramComesAfterTwoDashes) {
 }
 
 TEST(CtlCoordinationTest, Leases) {
-  EXPECT_EQ(Parsed<LeaseGrantCommand>({"lease", "grant", "1m"}).time_to_live, 60);
-  EXPECT_EQ(Parsed<LeaseRevokeCommand>({"lease", "revoke", "1f", "ffffffffffffffff"}).leases,
-            (std::vector<std::int64_t>{31, -1}));
-  EXPECT_TRUE(Parsed<LeaseKeepAliveCommand>({"lease", "keep-alive", "1", "--once"}).once);
-  EXPECT_EQ(Parsed<PutCommand>({"put", "a", "b", "--lease", "0a"}).lease, 10);
+  EXPECT_EQ(Sent<pb::LeaseGrantRequest>({"lease", "grant", "1m"}).ttl(), 60);
+  const CommandRun revoke =
+      RunCommand({"lease", "revoke", "1f", "ffffffffffffffff"}, "LeaseRevoke");
+  ASSERT_EQ(revoke.requests.size(), 2u);
+  EXPECT_EQ(Decoded<pb::LeaseRevokeRequest>(revoke.requests[0]).id(), 31);
+  EXPECT_EQ(Decoded<pb::LeaseRevokeRequest>(revoke.requests[1]).id(), -1);
+  pb::LeaseKeepAliveResponse renewed;
+  renewed.set_id(1);
+  renewed.set_ttl(60);
+  const CommandRun once = RunCommand({"lease", "keep-alive", "1", "--once"}, "LeaseKeepAlive",
+                                     renewed.SerializeAsString());
+  EXPECT_EQ(once.printed.code, ExitCode::kOk);
+  EXPECT_EQ(SentOperation({"put", "a", "b", "--lease", "0a"}).request_put().lease(), 10);
   EXPECT_EQ(ErrorOf({"lease", "show", "0"}),
             "lease show: 0 is not a lease ID: expected up to 16 hexadecimal digits");
   EXPECT_EQ(ErrorOf({"lease"}).rfind("lease: expected one of grant, ", 0), 0u);
 }
 
 TEST(CtlDataTest, WhereKeysComeFrom) {
-  const auto copy = Parsed<CopyCommand>({"import", "--from", "http://a:1, b:2", "--from-user",
-                                         "root:a:b", "--prefix", "p", "--once"});
-  EXPECT_EQ(copy.endpoints, (Arguments{"a:1", "b:2"}));
-  EXPECT_FALSE(copy.tls.enabled);
-  EXPECT_EQ(copy.user, "root");
-  EXPECT_EQ(copy.password, "a:b");
-  EXPECT_EQ(copy.prefix, "p");
-  EXPECT_TRUE(Parsed<CopyCommand>({"import", "--from", "https://a:1/"}).tls.enabled);
-  EXPECT_TRUE(Parsed<ImportCommand>({"import", "--overwrite", "-"}).overwrite);
-  EXPECT_EQ(Parsed<ExportCommand>({"export", "p", "--revision", "3"}).revision, 3);
-  EXPECT_EQ(Parsed<CompactCommand>({"compact", "3"}).revision, 3);
+  const auto from = Parsed<ImportOptions>({"import", "--from", "http://a:1, b:2", "--from-user",
+                                           "root:a:b", "--prefix", "p", "--once"});
+  EXPECT_EQ(from.endpoints, (Arguments{"a:1", "b:2"}));
+  EXPECT_FALSE(from.tls.enabled);
+  EXPECT_EQ(from.user, "root");
+  EXPECT_EQ(from.password, "a:b");
+  EXPECT_EQ(from.copy.prefix, "p");
+  EXPECT_TRUE(Parsed<ImportOptions>({"import", "--from", "https://a:1/"}).tls.enabled);
+  EXPECT_TRUE(Parsed<ImportOptions>({"import", "--overwrite", "-"}).copy.overwrite);
+  EXPECT_EQ(Sent<pb::RangeRequest>({"export", "p", "--revision", "3"}).revision(), 3);
+  EXPECT_EQ(Sent<pb::CompactionRequest>({"compact", "3"}, "Compact").revision(), 3);
   EXPECT_EQ(ErrorOf({"import"}), "import: expected either FILE or --from");
   EXPECT_EQ(ErrorOf({"import", "f", "--once"}), "import: --prefix and --once require --from");
   EXPECT_EQ(ErrorOf({"import", "--from", "a:1", "--from-user", "root"}),
@@ -290,9 +298,7 @@ TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {
 // What bash offers, by the script that we make.
 TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
   const storage::TemporaryFolder folder;
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine({"completion", "bash"});
-  ASSERT_TRUE(invocation.ok() && invocation->print) << invocation.status();
-  std::ofstream(folder / "script") << *invocation->print;
+  std::ofstream(folder / "script") << RunCommand({"completion", "bash"}).printed.out;
   const auto offered = [&folder](const std::string& line) {
     const std::string ask = "source " + folder / "script" + "; COMP_WORDS=(" + line +
                             "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _lockstepctl; "
@@ -309,9 +315,7 @@ TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
   EXPECT_EQ(offered("lockstepctl --cacert " + folder / "scr"), " " + folder / "script" + " \n");
   EXPECT_EQ(offered("lockstepctl get member --pro"), "  \n");
   for (const char* shell : {"zsh", "fish"}) {
-    const absl::StatusOr<Invocation> other = ParseCommandLine({"completion", shell});
-    ASSERT_TRUE(other.ok() && other->print);
-    EXPECT_NE(other->print->find("keep-alive"), std::string::npos);
+    EXPECT_NE(RunCommand({"completion", shell}).printed.out.find("keep-alive"), std::string::npos);
   }
   EXPECT_EQ(ErrorOf({"completion", "tcsh"}), "completion: 'tcsh' is not one of bash, zsh, fish");
 }

@@ -3,71 +3,63 @@
 #include <gtest/gtest.h>
 
 #include <string>
-#include <variant>
 #include <vector>
 
-#include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/output.h"
+#include "tests/server/tools/ctl_harness.h"
 
 namespace lockstep::server::ctl {
 namespace {
 
 using Arguments = std::vector<std::string>;
 
-template <class T>
-T Parsed(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  EXPECT_TRUE(invocation.ok()) << invocation.status();
-  return std::get<T>(invocation->command);
-}
-
-std::string ErrorOf(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  return invocation.ok() ? "(no error)" : std::string(invocation.status().message());
-}
-
 TEST(CtlOptionsTest, MembersAndLeadership) {
-  Parsed<MemberListCommand>({"member", "list", "--json"});
-  EXPECT_EQ(Parsed<MemberRemoveCommand>({"member", "remove", "3"}).node, NodeId{3});
-  EXPECT_EQ(Parsed<MemberPromoteCommand>({"member", "promote", "4"}).node, NodeId{4});
-  EXPECT_EQ(Parsed<MemberDemoteCommand>({"member", "demote", "4"}).node, NodeId{4});
-  const auto replace = Parsed<MemberReplaceCommand>({"member", "replace", "1", "4"});
-  EXPECT_EQ(replace.leaving, NodeId{1});
-  EXPECT_EQ(replace.learner, NodeId{4});
-  const auto update = Parsed<MemberUpdateCommand>(
+  EXPECT_EQ(RunCommand({"member", "list", "--json"}, "Members").requests.size(), 1u);
+  EXPECT_EQ(Sent<v1::LeaveClusterRequest>({"member", "remove", "3"}).node_id(), 3u);
+  EXPECT_EQ(Sent<v1::PromoteRequest>({"member", "promote", "4"}).node_id(), 4u);
+  EXPECT_EQ(Sent<v1::DemoteRequest>({"member", "demote", "4"}).node_id(), 4u);
+  const auto replace = Sent<v1::ReplaceRequest>({"member", "replace", "1", "4"});
+  EXPECT_EQ(replace.leaving_id(), 1u);
+  EXPECT_EQ(replace.node_id(), 4u);
+  const auto update = Sent<v1::UpdateMemberRequest>(
       {"member", "update", "2", "--peer-address", "n:1", "--priority", "7"});
-  EXPECT_EQ(update.node, NodeId{2});
-  EXPECT_EQ(update.peer_address, "n:1");
-  EXPECT_EQ(update.client_address, std::nullopt);
-  EXPECT_EQ(update.priority, 7u);
-  EXPECT_EQ(Parsed<LeaderTransferCommand>({"leader", "transfer"}).target, NodeId{});
-  EXPECT_EQ(Parsed<LeaderTransferCommand>({"leader", "transfer", "2"}).target, NodeId{2});
+  EXPECT_EQ(update.node_id(), 2u);
+  EXPECT_EQ(update.peer_address(), "n:1");
+  EXPECT_FALSE(update.has_client_address());
+  EXPECT_EQ(update.priority(), 7u);
+  EXPECT_EQ(Sent<v1::TransferLeadershipRequest>({"leader", "transfer"}).node_id(), 0u);
+  EXPECT_EQ(Sent<v1::TransferLeadershipRequest>({"leader", "transfer", "2"}).node_id(), 2u);
 }
 
 // Keys and values are bytes: no word means anything else than itself, but for options and "-".
 TEST(CtlOptionsTest, WordsAreTakenAsTheyAre) {
+  const auto keys = [](const Arguments& arguments) {
+    const auto get = Sent<v1::GetRequest>(arguments);
+    return Arguments(get.keys().begin(), get.keys().end());
+  };
   for (const std::string word :
        {"[80]",   "[80,81]",    "[a]",     "[",          "]",        "[]",       "{\"a\": [1]}",
         "a,b",    "\"quoted\"", "'a'",     "",           " ",        "a b",      "%s",
         "$HOME",  "\\n",        "=",       "a=b",        "put",      "get",      "status",
         "leader", "help",       "version", "true",       "\xFF\x01", "\xC3\xA4", "#",
         "@file",  "~",          "*",       "line\nbreak"}) {
-    const auto put = Parsed<PutCommand>({"put", word, word});
-    EXPECT_EQ(put.key, word);
-    EXPECT_EQ(put.value, word);
-    EXPECT_EQ(Parsed<PutIfAbsentCommand>({"put-if-absent", word, word}).value, word);
-    EXPECT_EQ(Parsed<GetCommand>({"get", word}).keys, Arguments{word});
-    EXPECT_EQ(Parsed<GetCommand>({"get", word, "k", word}).keys, (Arguments{word, "k", word}));
-    EXPECT_EQ(Parsed<DeleteCommand>({"delete", word}).key, word);
-    const auto cas = Parsed<CompareAndSetCommand>({"cas", word, word, word});
-    EXPECT_EQ(cas.key, word);
-    EXPECT_EQ(cas.expected, word);
-    EXPECT_EQ(cas.value, word);
-    EXPECT_EQ(Parsed<CompareAndSetCommand>({"cas", "--absent", word, word}).value, word);
+    const auto put = Sent<v1::PutRequest>({"put", word, word});
+    EXPECT_EQ(put.key(), word);
+    EXPECT_EQ(put.value(), word);
+    EXPECT_EQ(Sent<v1::PutIfAbsentRequest>({"put-if-absent", word, word}).value(), word);
+    EXPECT_EQ(keys({"get", word}), Arguments{word});
+    EXPECT_EQ(keys({"get", word, "k", word}), (Arguments{word, "k", word}));
+    EXPECT_EQ(Sent<v1::DeleteRequest>({"delete", word}).key(), word);
+    const auto cas = Sent<v1::CompareAndSetRequest>({"cas", word, word, word});
+    EXPECT_EQ(cas.key(), word);
+    EXPECT_TRUE(cas.has_expected());
+    EXPECT_EQ(cas.expected(), word);
+    EXPECT_EQ(cas.value(), word);
+    EXPECT_EQ(Sent<v1::CompareAndSetRequest>({"cas", "--absent", word, word}).value(), word);
   }
   for (const std::string word : {"-k", "--json", "-1", "--", "-"}) {
-    EXPECT_EQ(Parsed<GetCommand>({"get", "--", word}).keys, Arguments{word});
-    EXPECT_EQ(Parsed<PutCommand>({"put", "--", word, "v"}).key, word);
+    EXPECT_EQ(keys({"get", "--", word}), Arguments{word});
+    EXPECT_EQ(Sent<v1::PutRequest>({"put", "--", word, "v"}).key(), word);
   }
 }
 
@@ -80,28 +72,29 @@ TEST(CtlOptionsTest, AnUnknownFlagIsNamedBeforeTheArgumentThatItLeavesMissing) {
 
 TEST(CtlOptionsTest, TimesAndEndpointsAsPeopleWriteThem) {
   const auto parse = [](const Arguments& arguments) { return *ParseCommandLine(arguments); };
-  EXPECT_EQ(parse({"--timeout", "1m30s", "get", "a"}).timeout, Seconds(90));
-  EXPECT_EQ(parse({"--timeout", "1.5s", "get", "a"}).timeout, Milliseconds(1500));
-  EXPECT_EQ(parse({"--endpoints", "a:1, b:2", "get", "a"}).endpoints, (Arguments{"a:1", "b:2"}));
+  EXPECT_EQ(parse({"--timeout", "1m30s", "get", "a"}).context.timeout, Seconds(90));
+  EXPECT_EQ(parse({"--timeout", "1.5s", "get", "a"}).context.timeout, Milliseconds(1500));
+  EXPECT_EQ(parse({"--endpoints", "a:1, b:2", "get", "a"}).context.endpoints,
+            (Arguments{"a:1", "b:2"}));
   EXPECT_EQ(ErrorOf({"--endpoints", "http://a:1", "get", "a"}),
             "--endpoints: 'http://a:1' is not an address: expected HOST:PORT without a scheme such "
             "as http://");
   EXPECT_TRUE(parse({"help", "put"}).print.has_value());
   EXPECT_TRUE(parse({"version"}).print.has_value());
-  EXPECT_EQ(Parsed<DeleteCommand>({"del", "k"}).key, "k");
+  EXPECT_EQ(Sent<v1::DeleteRequest>({"del", "k"}).key(), "k");
 }
 
 TEST(CtlOptionsTest, AReadSaysHowConsistentItIs) {
-  const auto plain = Parsed<GetCommand>({"get", "k"});
-  EXPECT_EQ(plain.consistency, Consistency::kLinearizable);
-  EXPECT_EQ(Parsed<GetCommand>({"get", "k", "--consistency", "lease"}).consistency,
-            Consistency::kLease);
-  EXPECT_EQ(Parsed<GetCommand>({"get", "k", "--consistency=serializable"}).consistency,
-            Consistency::kSerializable);
+  const auto plain = Sent<v1::GetRequest>({"get", "k"});
+  EXPECT_EQ(plain.consistency(), v1::GetRequest::LINEARIZABLE);
+  EXPECT_EQ(Sent<v1::GetRequest>({"get", "k", "--consistency", "lease"}).consistency(),
+            v1::GetRequest::LEASE);
+  EXPECT_EQ(Sent<v1::GetRequest>({"get", "k", "--consistency=serializable"}).consistency(),
+            v1::GetRequest::SERIALIZABLE);
   const auto bounded =
-      Parsed<GetCommand>({"get", "k", "--consistency", "bounded", "--max-age", "500ms"});
-  EXPECT_EQ(bounded.consistency, Consistency::kBoundedStaleness);
-  EXPECT_EQ(bounded.max_age, Milliseconds(500));
+      Sent<v1::GetRequest>({"get", "k", "--consistency", "bounded", "--max-age", "500ms"});
+  EXPECT_EQ(bounded.consistency(), v1::GetRequest::BOUNDED_STALENESS);
+  EXPECT_EQ(bounded.max_age_ms(), 500);
   EXPECT_EQ(
       ErrorOf({"get", "k", "--consistency", "eventual"}),
       "get --consistency: 'eventual' is not one of linearizable, lease, serializable, bounded");
@@ -161,20 +154,26 @@ v1::MembersResponse Members() {
 }
 
 TEST(CtlOutputTest, MembersForPeopleAndForPrograms) {
-  const Printed text = Print(Members(), false);
+  const std::string members = Members().SerializeAsString();
+  const Printed text = RunCommand({"member", "list"}, "Members", members).printed;
   EXPECT_EQ(text.code, ExitCode::kOk);
   EXPECT_NE(text.out.find("1     voter"), std::string::npos) << text.out;
   EXPECT_NE(text.out.find("leader\n"), std::string::npos) << text.out;
   EXPECT_NE(text.out.find("takes the place of node 1 once it has caught up\n"), std::string::npos)
       << text.out;
-  EXPECT_EQ(Print(Members(), true).out,
+  EXPECT_EQ(RunCommand({"member", "list", "--json"}, "Members", members).printed.out,
             "{\"ok\":true,\"cluster_id\":\"7\",\"membership_index\":12,\"leader_id\":1,"
             "\"members\":[{\"node_id\":1,\"standing\":\"voter\",\"promote\":false,\"replaces\":0,"
             "\"priority\":0,\"peer_address\":\"a:1\",\"client_address\":\"a:2\"},{\"node_id\":4,"
             "\"standing\":\"learner\",\"promote\":true,\"replaces\":1,\"priority\":3,"
             "\"peer_address\":\"\",\"client_address\":\"\"}]}\n");
-  EXPECT_EQ(Print(LeaderTransferCommand{}, NodeId{2}, false).out, "leadership went to node 2\n");
-  EXPECT_EQ(Print(LeaderTransferCommand{}, NodeId{2}, true).out, "{\"ok\":true,\"node_id\":2}\n");
+  const auto transfer = [](const Arguments& arguments) {
+    v1::TransferLeadershipResponse response;
+    response.set_node_id(2);
+    return RunCommand(arguments, "TransferLeadership", response.SerializeAsString()).printed;
+  };
+  EXPECT_EQ(transfer({"leader", "transfer"}).out, "leadership went to node 2\n");
+  EXPECT_EQ(transfer({"leader", "transfer", "--json"}).out, "{\"ok\":true,\"node_id\":2}\n");
 }
 
 }  // namespace

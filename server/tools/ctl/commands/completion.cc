@@ -1,20 +1,25 @@
-#include "server/tools/ctl/commands/completion.h"
+// `lockstepctl completion`: generates shell completion scripts from the declarations that parsing and --help use.
 
+#include <CLI/CLI.hpp>
+#include <cstddef>
 #include <map>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "server/tools/ctl/subcommands.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
 
 // What can stand on the command line after a command, or after none.
-struct Word {
+struct Subcommand {
   std::string text;
   std::string help;
 };
@@ -27,7 +32,7 @@ struct Option {
 };
 struct Place {
   std::string path;  // such as "lease grant"; empty before the first command
-  std::vector<Word> commands;
+  std::vector<Subcommand> commands;
   std::vector<Option> options;
 };
 
@@ -142,7 +147,7 @@ std::string ForBash(const std::vector<Place>& places) {
   absl::StrAppend(&script, "  esac\n  case $path in\n");
   const auto words = [](const Place& place) {
     std::vector<std::string> all;
-    for (const Word& word : place.commands) {
+    for (const Subcommand& word : place.commands) {
       all.push_back(word.text);
     }
     for (const Option& option : place.options) {
@@ -204,7 +209,7 @@ std::string ForZsh(const std::vector<Place>& places) {
     };
     std::string commands;
     std::string options;
-    for (const Word& word : place.commands) {
+    for (const Subcommand& word : place.commands) {
       absl::StrAppend(&commands, " ", quoted(word.text, word.help));
     }
     for (const Option& option : place.options) {
@@ -270,7 +275,7 @@ std::string ForFish(const std::vector<Place>& places) {
     // The common flags may stand anywhere.
     const std::string where =
         absl::StrCat(" -n ", quote(absl::StrCat("__lockstepctl_at \"", place.path, "\"")));
-    for (const Word& word : place.commands) {
+    for (const Subcommand& word : place.commands) {
       absl::StrAppend(&script, "complete -c lockstepctl -f", where, " -a ", word.text, " -d ",
                       quote(word.help), "\n");
     }
@@ -289,17 +294,39 @@ std::string ForFish(const std::vector<Place>& places) {
   return script;
 }
 
+class CompletionCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kNothing; }
+
+  void DeclareFlags(CLI::App& app) override {
+    root_ = app.get_parent();
+    app.add_option("SHELL", shell_, "Shell: bash, zsh or fish.")->required();
+    app.footer(
+        "For this session, in bash and zsh: source <(lockstepctl completion bash)\n"
+        "In fish: lockstepctl completion fish | source");
+  }
+
+  absl::Status Parse(const Context&) override {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t shell,
+                              ParseChoice("completion", shell_, {"bash", "zsh", "fish"}));
+    std::vector<Place> places;
+    Collect(*root_, "", &places);
+    script_ = shell == 0 ? ForBash(places) : shell == 1 ? ForZsh(places) : ForFish(places);
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context&) override { return {ExitCode::kOk, script_, ""}; }
+
+ private:
+  const CLI::App* root_ = nullptr;  // valid until Parse() returns
+  std::string shell_;
+  std::string script_;
+};
+
 }  // namespace
 
-absl::StatusOr<std::string> CompletionScript(const CLI::App& app, const std::string& shell) {
-  const absl::StatusOr<std::size_t> which =
-      ParseChoice("completion", shell, {"bash", "zsh", "fish"});
-  if (!which.ok()) {
-    return which.status();
-  }
-  std::vector<Place> places;
-  Collect(app, "", &places);
-  return *which == 0 ? ForBash(places) : *which == 1 ? ForZsh(places) : ForFish(places);
+void AddCompletion(CLI::App& app, CommandSet& commands) {
+  commands.Add<CompletionCommand>(app, "completion", "Print a shell completion script.");
 }
 
 }  // namespace lockstep::server::ctl

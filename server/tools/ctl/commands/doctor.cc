@@ -1,10 +1,12 @@
 #include "server/tools/ctl/commands/doctor.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstddef>
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "server/tools/ctl/command_table.h"
 #include "server/tools/ctl/output/json.h"
 
 namespace lockstep::server::ctl {
@@ -43,6 +45,26 @@ std::string WithoutControlCharacters(std::string text) {
   return text;
 }
 
+class DoctorCommand final : public Command {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.footer(
+        "One endpoint is enough. Each request gets a quarter of --timeout. A finding that may be "
+        "transient is checked again for three election timeouts, or half of --timeout if that is "
+        "less.\n\n"
+        "Exit codes:\n"
+        "  0  no finding\n"
+        "  2  invalid arguments\n"
+        "  4  no endpoint returned its status\n"
+        "  7  warnings only: the cluster serves all requests\n"
+        "  8  a critical finding: requests fail, or data is at risk\n");
+  }
+
+  Printed Run(const Context& context) override {
+    return Print(Examine(*context.client, context.endpoints, context.timeout), context.json);
+  }
+};
+
 }  // namespace
 
 Printed Print(const Diagnosis& diagnosis, bool json) {
@@ -57,8 +79,7 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
                       .Number("members", members)
                       .Number("members_checked", checked)
                       .Raw("findings", JsonArray(found, FindingJson))
-                      .Object() +
-                  "\n";
+                      .Line();
     return printed;
   }
   for (const Finding& finding : found) {
@@ -72,6 +93,11 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
       view == nullptr ? "" : absl::StrCat("; checked ", checked, " of ", members, " members"),
       "\n");
   return printed;
+}
+
+void AddDoctor(CLI::App& app, CommandSet& commands) {
+  commands.Add<DoctorCommand>(app, "doctor",
+                              "Check all members, and report what is wrong and the next step.");
 }
 
 }  // namespace lockstep::server::ctl

@@ -1,4 +1,4 @@
-// lockstepctl doctor: prints the findings of server/tools/ctl/doctor/.
+// `lockstepctl doctor`: prints the findings of server/tools/ctl/doctor/.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_DOCTOR_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_DOCTOR_H_

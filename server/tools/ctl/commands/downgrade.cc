@@ -1,18 +1,20 @@
-#include "server/tools/ctl/commands/downgrade.h"
+// `lockstepctl downgrade`: prepares a stopped node's files for the oldest release that its cluster allows.
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
 
-#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "core/raft/membership.h"
 #include "core/stored_state.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/shell/os/system_host.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "storage/node_store.h"
 #include "storage/status.h"
 
@@ -32,51 +34,88 @@ std::uint32_t RulesIn(const StoredState& stored) {
   return rules;
 }
 
-absl::StatusOr<storage::NodeFiles> LockIfOldEnough(const DowngradeCommand& command) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity,
-                            IdentityOfDirectory(SystemFileSystem(), command.data_dir,
-                                                command.cluster_name, command.node));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      storage::NodeFiles files,
-      storage::LockNodeFiles(command.data_dir.string(), "", identity, storage::Expect::kFiles,
-                             storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
-  const std::uint32_t rules = RulesIn(files.stored);
-  if (rules > raft::kRulesOfRelease02) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(command.data_dir.string(), ": the cluster is at version ", rules,
-                     ", which releases 0.1 and 0.2 cannot read. To roll back, restore a "
-                     "snapshot with the older release"));
-  }
-  return files;
-}
+class DowngradeCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kGlobalFlags; }
 
-// Returns the oldest release that can open the directory now.
-absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
-  // Older releases know no wal-dir.
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
-                            LockAndMoveLogBack(SystemFileSystem(), command.data_dir, {},
-                                               [&] { return LockIfOldEnough(command); }));
-  if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
-    LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
-    return "0.2";
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("--data-dir", data_dir_, "Data directory of the stopped node.")
+        ->type_name("PATH")
+        ->required();
+    app.add_option("--cluster-name", cluster_name_,
+                   "Name of the cluster, checked against the data directory.")
+        ->type_name("NAME");
+    app.add_option("--node-id", node_text_,
+                   "Node ID. Default: read from the file 'members' in the data directory.")
+        ->type_name("ID");
   }
-  LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files)));
-  return "0.1";
-}
+
+  absl::Status Parse(const Context&) override {
+    if (!node_text_.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(node_, ParseNodeId("downgrade: --node-id", node_text_));
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    const absl::StatusOr<std::string> release = Downgrade();
+    if (!release.ok()) {
+      return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(release.status().message())},
+                   context.json);
+    }
+    Printed printed;
+    printed.out = context.json ? absl::StrCat("{\"ok\": true, \"release\": \"", *release, "\"}\n")
+                               : absl::StrCat("done: lockstepd ", *release, " can be started on ",
+                                              data_dir_, "\n");
+    return printed;
+  }
+
+ private:
+  absl::StatusOr<storage::NodeFiles> LockIfOldEnough() const {
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const storage::Identity identity,
+        IdentityOfDirectory(SystemFileSystem(), data_dir_, cluster_name_, node_));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        storage::NodeFiles files,
+        storage::LockNodeFiles(data_dir_, "", identity, storage::Expect::kFiles,
+                               storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
+    const std::uint32_t rules = RulesIn(files.stored);
+    if (rules > raft::kRulesOfRelease02) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(data_dir_, ": the cluster is at version ", rules,
+                       ", which releases 0.1 and 0.2 cannot read. To roll back, restore a "
+                       "snapshot with the older release"));
+    }
+    return files;
+  }
+
+  // Returns the oldest release that can open the directory now.
+  absl::StatusOr<std::string> Downgrade() const {
+    // Older releases know no wal-dir.
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        storage::NodeFiles files,
+        LockAndRecallLog(SystemFileSystem(), data_dir_, {}, [&] { return LockIfOldEnough(); }));
+    if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
+      LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
+      return "0.2";
+    }
+    LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files)));
+    return "0.1";
+  }
+
+  std::string data_dir_;
+  std::string cluster_name_;  // empty: read from the data directory
+  std::string node_text_;
+  NodeId node_;  // 0: read from the data directory
+};
 
 }  // namespace
 
-Printed RunDowngrade(const DowngradeCommand& command, bool json) {
-  const absl::StatusOr<std::string> release = Downgrade(command);
-  if (!release.ok()) {
-    return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(release.status().message())},
-                 json);
-  }
-  Printed printed;
-  printed.out = json ? absl::StrCat("{\"ok\": true, \"release\": \"", *release, "\"}\n")
-                     : absl::StrCat("done: lockstepd ", *release, " can be started on ",
-                                    command.data_dir.string(), "\n");
-  return printed;
+void AddDowngrade(CLI::App& app, CommandSet& commands) {
+  commands.Add<DowngradeCommand>(
+      app, "downgrade",
+      "Prepare a stopped node for a rollback, and print the oldest release that can open its "
+      "files: 0.1 or 0.2. Possible while one member still runs that release.");
 }
 
 }  // namespace lockstep::server::ctl

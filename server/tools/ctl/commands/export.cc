@@ -1,14 +1,21 @@
-#include "server/tools/ctl/commands/export.h"
+// `lockstepctl export`: prints the keys at one revision as JSON lines. It writes while it reads, so that memory stays
+// bounded.
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <iostream>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/output/key_line.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -50,36 +57,61 @@ class LeaseTimes {
   std::optional<net::NotDone> failure_;
 };
 
+class ExportCommand final : public Command {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("PREFIX", prefix_, "Prefix of the keys to export. Default: all keys.");
+    app.add_option("--revision,--rev", revision_text_,
+                   "Revision to export. Default: the current one.")
+        ->type_name("NUMBER");
+  }
+
+  absl::Status Parse(const Context&) override {
+    LOCKSTEP_ASSIGN_OR_RETURN(revision_, ParseRevision("export --revision", revision_text_));
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    LeaseTimes times(context.client);
+    pb::RangeRequest request;
+    SetKeys(KeysWithPrefix(prefix_), &request);
+    request.set_revision(revision_);
+    const net::Outcome<net::PagesRead> outcome =
+        context.client->RangePages(request, [&times](const pb::RangeResponse& page) {
+          std::string text;
+          for (const mvccpb::KeyValue& found : page.kvs()) {
+            const std::optional<std::int64_t> time_to_live = times.Of(found.lease());
+            if (!time_to_live) {
+              return false;
+            }
+            text += WriteKeyLine(found, *time_to_live);
+          }
+          std::cout << text << std::flush;
+          return std::cout.good();
+        });
+    if (!std::cout) {
+      return {};  // main() reports it
+    }
+    if (!outcome.done()) {
+      Tell("the export is incomplete: discard its output");
+      return Print(times.failure().value_or(*outcome.not_done()), context.json);
+    }
+    Tell(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
+                      outcome.value().revision));
+    return {};
+  }
+
+ private:
+  std::string prefix_;
+  std::optional<std::string> revision_text_;
+  std::int64_t revision_ = 0;  // 0: the current revision
+};
+
 }  // namespace
 
-Printed Run(const ExportCommand& command, const Invocation& invocation, net::Client& client) {
-  LeaseTimes times(&client);
-  pb::RangeRequest request;
-  SetKeys(KeysWithPrefix(command.prefix), &request);
-  request.set_revision(command.revision);
-  const net::Outcome<net::PagesRead> outcome =
-      client.RangePages(request, [&times](const pb::RangeResponse& page) {
-        std::string text;
-        for (const mvccpb::KeyValue& found : page.kvs()) {
-          const std::optional<std::int64_t> time_to_live = times.Of(found.lease());
-          if (!time_to_live) {
-            return false;
-          }
-          text += WriteKeyLine(found, *time_to_live);
-        }
-        std::cout << text << std::flush;
-        return std::cout.good();
-      });
-  if (!std::cout) {
-    return {};  // main() reports it
-  }
-  if (!outcome.done()) {
-    Tell("the export is incomplete: discard its output");
-    return Print(times.failure().value_or(*outcome.not_done()), invocation.json);
-  }
-  Tell(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
-                    outcome.value().revision));
-  return {};
+void AddExport(CLI::App& app, CommandSet& commands) {
+  commands.Add<ExportCommand>(
+      app, "export", "Print all keys, or those with a prefix, at one revision, as JSON lines.");
 }
 
 }  // namespace lockstep::server::ctl

@@ -1,33 +1,44 @@
 #include "server/tools/ctl/commands/import.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <csignal>
+#include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "server/node/base/text.h"
-#include "server/tools/ctl/cluster.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "server/node/base/address.h"
+#include "server/shell/os/interrupt.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/import/batch.h"
 #include "server/tools/ctl/import/imported_leases.h"
+#include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/output/json.h"
 #include "server/tools/ctl/output/key_line.h"
-#include "server/tools/ctl/progress_lines.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
 
+// ---- import FILE
+
+// Writes while it reads, so the lines before an invalid one take effect.
 class Importer {
  public:
-  Importer(const ImportCommand& command, const Invocation& invocation, net::Client* client)
-      : overwrite_(command.overwrite),
-        json_(invocation.json),
-        client_(*client),
-        leases_(&client_) {}
+  Importer(bool overwrite, const Context& context)
+      : overwrite_(overwrite), json_(context.json), client_(*context.client), leases_(&client_) {}
 
   Printed Run(LineReader* lines) {
     while (true) {
@@ -201,15 +212,13 @@ class Importer {
       return *failed;
     }
     if (json_) {
-      return {ExitCode::kUsage,
-              Json().Bool("ok", false)
-                      .Text("outcome", "not-done")
-                      .Text("error", net::Name(net::ErrorKind::kInvalid))
-                      .Text("message", mistake)
-                      .Number("written", written_)
-                      .Object() +
-                  "\n",
-              ""};
+      return PrintJson(Json()
+                           .Bool("ok", false)
+                           .Text("outcome", "not-done")
+                           .Text("error", net::Name(net::ErrorKind::kInvalid))
+                           .Text("message", mistake)
+                           .Number("written", written_),
+                       ExitCode::kUsage);
     }
     return {ExitCode::kUsage, "",
             absl::StrCat("lockstepctl: ", mistake, "; ", Describe(), " before that\n")};
@@ -220,14 +229,8 @@ class Importer {
   Printed Summary() const {
     const ExitCode code = kept_ == 0 ? ExitCode::kOk : ExitCode::kConditionFailed;
     if (json_) {
-      return {code,
-              Json().Bool("ok", true)
-                      .Number("written", written_)
-                      .Number("equal", equal_)
-                      .Number("kept", kept_)
-                      .Object() +
-                  "\n",
-              ""};
+      return PrintJson(
+          OkJson().Number("written", written_).Number("equal", equal_).Number("kept", kept_), code);
     }
     Printed printed{code, Describe(), ""};
     if (equal_ > 0) {
@@ -258,15 +261,278 @@ class Importer {
   ProgressLines progress_;
 };
 
+// ---- import --from
+
+net::ClientOptions SourceOf(const ImportOptions& options, const Context& context) {
+  net::ClientOptions source = ClientOptionsOf(context);
+  source.endpoints = options.endpoints;
+  source.tls = options.tls;
+  source.user = options.user;
+  source.password = options.password;
+  return source;
+}
+
+// For the probes of authentication, which must not delay the import's own errors much.
+constexpr Duration kProbeTimeout = Seconds(3);
+
+// Returns the error of a read of the imported keys, if it is about the credentials.
+std::optional<net::Error> DenialOf(net::Client& source, const std::string& prefix) {
+  etcdserverpb::RangeRequest request;
+  SetKeys(KeysWithPrefix(prefix), &request);
+  request.set_count_only(true);
+  const net::Outcome<etcdserverpb::RangeResponse> read =
+      source.Range(request, {.timeout = kProbeTimeout});
+  return read.Is(net::ErrorCause::kUnauthenticated) || read.Is(net::ErrorCause::kPermissionDenied)
+             ? read.error()
+             : std::nullopt;
+}
+
+// Whether the source rejects a client that lacks the import's credentials; etcd 3.4 has no AuthStatus. False if unknown.
+bool HasAuthentication(net::ClientOptions source) {
+  const bool has_certificate = source.tls.enabled && !source.tls.cert_file.empty();
+  if (source.user.empty() && !has_certificate) {
+    return false;  // or the import fails
+  }
+  // TLS may require the certificate. A login overrides its user, and is ignored without authentication.
+  source.user = source.password = has_certificate ? "lockstepctl-import-probe" : "";
+  const absl::StatusOr<std::unique_ptr<net::Client>> client = net::Client::Connect(source);
+  return client.ok() && DenialOf(**client, "").has_value();
+}
+
+// Warns, and returns true, if only the source has authentication.
+bool WarnIfUnprotected(const net::ClientOptions& source, net::Client& target) {
+  if (!HasAuthentication(source)) {
+    return false;
+  }
+  const auto status = target.AuthStatus({.timeout = kProbeTimeout});
+  if (!status.done() || status.value().enabled()) {
+    return false;
+  }
+  Tell(
+      "warning: authentication is enabled in the source but not in this cluster, where any client "
+      "can "
+      "read and write the imported keys. Users and roles are not imported: add them, and run "
+      "`lockstepctl auth enable`");
+  return true;
+}
+
+bool IsIgnored(int signal_number) {
+  struct sigaction action = {};
+  return sigaction(signal_number, nullptr, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
+class Terminal final : public ImportConsole {
+ public:
+  void Tell(const std::string& text) override { ctl::Tell(text); }
+  void ShowProgress(const std::string& text) override {
+    progress_.Show([&text] { return text; });
+  }
+
+  Request request() override {
+    const int signal = bench::InterruptedBy();
+    // A closed terminal does not mean that the source's clients have been stopped.
+    return signal == 0 ? Request::kNone : signal == SIGHUP ? Request::kAbort : Request::kFinish;
+  }
+
+  void Finishing() override {
+    for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+      if (!IsIgnored(number)) {
+        std::signal(number, SIG_DFL);
+      }
+    }
+  }
+
+ private:
+  ProgressLines progress_;
+};
+
+Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json) {
+  if (result.error) {
+    Printed printed = PrintIncomplete(*result.error, result.has_changed_keys, json);
+    if (result.error->kind == net::ErrorKind::kClosed) {
+      printed.code = static_cast<ExitCode>(128 + bench::InterruptedBy());
+    }
+    if (result.is_unfinished) {
+      printed.err +=
+          "lockstepctl: the import is incomplete: do not switch clients; the same command resumes "
+          "it\n";
+    }
+    return printed;
+  }
+  if (json) {
+    return PrintJson(
+        OkJson()
+            .Number("keys", result.keys)
+            .Number("source_revision", static_cast<std::uint64_t>(result.source_revision))
+            .Bool("source_changed", result.source_changed)
+            .Bool("revision_advanced", result.revision_advanced)
+            .Bool("unprotected", is_unprotected));
+  }
+  return {ExitCode::kOk,
+          absl::StrCat("imported ", result.keys, " keys, up to revision ", result.source_revision,
+                       " of the source: clients can use them here\n"),
+          ""};
+}
+
+Printed ImportFromCluster(const ImportOptions& options, const Context& context) {
+  net::Client& target = *context.client;
+  const bool nohup = IsIgnored(SIGHUP);
+  bench::CatchInterrupts();
+  if (nohup) {
+    std::signal(SIGHUP, SIG_IGN);
+  }
+  const net::ClientOptions of_source = SourceOf(options, context);
+  const absl::StatusOr<std::unique_ptr<net::Client>> source = net::Client::Connect(of_source);
+  if (!source.ok()) {
+    return {ExitCode::kUsage, "",
+            absl::StrCat("lockstepctl: --from: ", std::string(source.status().message()), "\n")};
+  }
+  Terminal terminal;
+  WarnIfUnprotected(of_source, target);
+  CopyResult result = CopyCluster(options.copy, **source, target, terminal);
+  if (result.error && (result.error->cause == net::ErrorCause::kUnauthenticated ||
+                       result.error->cause == net::ErrorCause::kPermissionDenied)) {
+    if (const std::optional<net::Error> denial = DenialOf(**source, options.copy.prefix)) {
+      result.error->text =
+          absl::StrCat("the source (", absl::StrJoin(options.endpoints, ","), "): ", denial->text,
+                       ": name a user who may read the keys with --from-user NAME:PASSWORD or "
+                       "LOCKSTEP_FROM_USER");
+    }
+  }
+  // Again: the first warning may have scrolled away, or have been heeded.
+  const bool is_unprotected = !result.error && WarnIfUnprotected(of_source, target);
+  return PrintCopyResult(result, is_unprotected, context.json);
+}
+
+// ---- the command
+
+// "http://" and "https://" as people have them in etcd's settings. The second asks for TLS.
+absl::Status ParseSource(const std::string& text, ImportOptions* options) {
+  for (absl::string_view part : absl::StrSplit(text, ',')) {
+    part = absl::StripAsciiWhitespace(part);
+    if (absl::ConsumePrefix(&part, "https://")) {
+      options->tls.enabled = true;
+    } else {
+      absl::ConsumePrefix(&part, "http://");
+    }
+    absl::ConsumeSuffix(&part, "/");
+    const absl::StatusOr<Address> address = ParseAddress(std::string(part));
+    if (!address.ok()) {
+      return Invalid(absl::StrCat("import --from: ", std::string(address.status().message())));
+    }
+    options->endpoints.emplace_back(part);
+  }
+  return absl::OkStatus();
+}
+
+class ImportCommand final : public CommandWithOptions<ImportOptions> {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", options_.file, "File written by export; - reads standard input.");
+    app.add_flag(
+        "--overwrite", options_.copy.overwrite,
+        "Overwrite existing keys. With --from, also delete keys that the source does not have.");
+    app.add_option("--from", from_,
+                   "Client addresses of the source, a running etcd or Lockstep cluster.")
+        ->type_name("HOST:PORT,...");
+    app.add_option("--prefix", options_.copy.prefix,
+                   "Prefix of the keys to import. Requires --from.")
+        ->type_name("TEXT");
+    app.add_flag("--once", options_.copy.once,
+                 "Copy the current revision and exit, without following changes. Requires --from.");
+    app.add_flag(
+        "--keep-history", options_.copy.keep_history,
+        "Do not advance this cluster's revision, which compacts its history. Clients must "
+        "then discard the source's revisions. Requires --from; implied if this cluster has "
+        "keys outside --prefix.");
+    app.add_option("--from-user", user_,
+                   "User name and password for the source. The environment variable keeps the "
+                   "password out of the process list.")
+        ->type_name("NAME:PASSWORD")
+        ->envname("LOCKSTEP_FROM_USER");
+    app.add_flag("--from-tls", options_.tls.enabled,
+                 "Connect to the source with TLS, verified by the system's CAs. Implied by "
+                 "--from-cacert, --from-cert and --from-key.");
+    app.add_option("--from-cacert", options_.tls.ca_file,
+                   "CA bundle (PEM) that verifies the source's server certificates.")
+        ->type_name("PATH");
+    app.add_option("--from-cert", options_.tls.cert_file,
+                   "Client certificate (PEM) to present to the source.")
+        ->type_name("PATH");
+    app.add_option("--from-key", options_.tls.key_file, "Private key (PEM) of --from-cert.")
+        ->type_name("PATH");
+    app.footer(
+        "Without --overwrite, existing keys are never changed. An import from a file skips them, "
+        "and "
+        "exits with 3 if one differs from the file. An import with --from does nothing if the "
+        "target "
+        "has any key (with --prefix: any key with that prefix).\n\n"
+        "--from advances this cluster's revision beyond the source's, copies all leases, and "
+        "copies "
+        "the keys in their order of creation. Then it follows the source's changes and reports "
+        "when "
+        "it has caught up. Stop the clients, send Ctrl-C or SIGTERM, and after exit code 0 start "
+        "them with this cluster. Exit code 0 means that a comparison of all keys found no "
+        "difference. After an interruption the same command resumes; the key lockstep/import marks "
+        "an unfinished import.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    if (options_.file.empty() == from_.empty()) {
+      return Invalid("import: expected either FILE or --from");
+    }
+    if (!from_.empty()) {
+      return ParseSourceFlags();
+    }
+    if (!options_.copy.prefix.empty() || options_.copy.once) {
+      return Invalid("import: --prefix and --once require --from");
+    }
+    if (options_.copy.keep_history) {
+      return Invalid("import: --keep-history requires --from");
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    if (options_.file.empty()) {
+      return ImportFromCluster(options_, context);
+    }
+    absl::StatusOr<LineReader> lines = LineReader::Open(options_.file);
+    if (!lines.ok()) {
+      return PrintError(lines.status(), ExitCode::kUsage);
+    }
+    return Importer(options_.copy.overwrite, context).Run(&*lines);
+  }
+
+ private:
+  absl::Status ParseSourceFlags() {
+    net::TlsFiles& tls = options_.tls;
+    tls.enabled |= !tls.ca_file.empty() || !tls.cert_file.empty() || !tls.key_file.empty();
+    LOCKSTEP_RETURN_IF_ERROR(ParseSource(from_, &options_));
+    if (const absl::Status status = net::Check(tls); !status.ok()) {
+      return Invalid(absl::StrCat("import --from: ", std::string(status.message())));
+    }
+    const std::size_t colon = user_.find(':');
+    if (!user_.empty() && (colon == 0 || colon == std::string::npos)) {
+      return Invalid("import --from-user: expected NAME:PASSWORD");
+    }
+    if (!user_.empty()) {
+      options_.user = user_.substr(0, colon);
+      options_.password = user_.substr(colon + 1);
+    }
+    return absl::OkStatus();
+  }
+
+  std::string from_;
+  std::string user_;
+};
+
 }  // namespace
 
-Printed Run(const ImportCommand& command, const Invocation& invocation, net::Client& client) {
-  absl::StatusOr<LineReader> lines = LineReader::Open(command.file);
-  if (!lines.ok()) {
-    return {ExitCode::kUsage, "",
-            absl::StrCat("lockstepctl: ", std::string(lines.status().message()), "\n")};
-  }
-  return Importer(command, invocation, &client).Run(&*lines);
+void AddImport(CLI::App& app, CommandSet& commands) {
+  commands.Add<ImportCommand>(
+      app, "import",
+      "Import keys from the output of export, or migrate from a running etcd cluster.");
 }
 
 }  // namespace lockstep::server::ctl

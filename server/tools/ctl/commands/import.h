@@ -1,26 +1,27 @@
-// `lockstepctl import FILE`: writes the keys that `lockstepctl export` has written as lines.
+// `lockstepctl import`: writes the keys of a file from `lockstepctl export`, or migrates the keys of a running etcd or
+// Lockstep cluster (--from) while its clients keep using it.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_IMPORT_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_IMPORT_H_
 
 #include <string>
+#include <vector>
 
-namespace lockstep::net {
-class Client;
-}
+#include "net/tls.h"
+#include "server/tools/ctl/import/copier.h"
 
 namespace lockstep::server::ctl {
 
-struct Invocation;
-struct Printed;
+struct ImportOptions {
+  std::string file;  // "-": standard input; empty with --from
+  CopyOptions copy;  // only `overwrite` applies to a file
 
-struct ImportCommand {
-  std::string file;        // "-": standard input
-  bool overwrite = false;  // keys that exist; else they stay as they are
+  // The source cluster of --from.
+  std::vector<std::string> endpoints;  // HOST:PORT
+  net::TlsFiles tls;
+  std::string user;
+  std::string password;
 };
-
-// Writes while it reads: what comes before a bad line is done.
-Printed Run(const ImportCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

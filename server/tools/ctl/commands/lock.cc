@@ -1,20 +1,28 @@
-#include "server/tools/ctl/commands/lock.h"
+#include "net/client/lock.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <iostream>
 #include <memory>
+#include <optional>
+#include <string>
 #include <thread>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "net/client/lock.h"
 #include "server/node/base/text.h"
 #include "server/shell/os/interrupt.h"
-#include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/commands/lock.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/job/job.h"
 #include "server/tools/ctl/job/key_variables.h"
 #include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/output/json.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -40,18 +48,18 @@ bool MustStop(const net::LeaseKeeper& lease) {
 
 class Holder {
  public:
-  Holder(const HoldCommand& command, const Invocation& invocation, net::Client* client)
-      : command_(command),
-        json_(invocation.json),
-        what_(command.value ? "the leadership" : "the lock"),
-        client_(*client) {}
+  Holder(const HoldOptions& options, const Context& context)
+      : options_(options),
+        json_(context.json),
+        what_(options.value ? "the leadership" : "the lock"),
+        client_(*context.client) {}
 
   Printed Run() {
     const net::Outcome<std::unique_ptr<net::Lock>> acquired =
-        net::Lock::Acquire(&client_, command_.name,
-                           {.ttl_seconds = command_.time_to_live,
-                            .wait = command_.wait,
-                            .value = command_.value.value_or(""),
+        net::Lock::Acquire(&client_, options_.name,
+                           {.ttl_seconds = options_.time_to_live,
+                            .wait = options_.wait,
+                            .value = options_.value.value_or(""),
                             .cancelled = [] { return bench::InterruptedBy() != 0; },
                             .on_requeue =
                                 [](const net::Error& why) {
@@ -63,7 +71,7 @@ class Holder {
                          : PrintFailure(acquired, json_);
     }
     net::Lock& lock = *acquired.value();
-    Printed printed = command_.program.empty() ? Wait(lock) : RunProgram(lock);
+    Printed printed = options_.program.empty() ? Wait(lock) : RunProgram(lock);
     if (lost_ || lock.lease().lost()) {
       Tell(what_ +
            " was lost before the end: the lease was not renewed in time or was revoked, or the key "
@@ -79,12 +87,11 @@ class Holder {
  private:
   // Grows from one holder to the next. As in etcd, a leader is known by its key's create revision.
   std::int64_t RevisionOf(const net::Lock& lock) const {
-    return command_.value ? lock.create_revision() : lock.fencing_token();
+    return options_.value ? lock.create_revision() : lock.fencing_token();
   }
 
   Printed Wait(const net::Lock& lock) {
-    std::cout << (json_ ? Json()
-                              .Bool("ok", true)
+    std::cout << (json_ ? OkJson()
                               .Bytes("key", lock.key())
                               .Text("lease", LeaseDigits(lock.lease().id()))
                               .Number("revision", static_cast<std::uint64_t>(RevisionOf(lock)))
@@ -104,7 +111,7 @@ class Holder {
     variables.emplace_back("LOCKSTEP_LEASE", LeaseDigits(lock.lease().id()));
     variables.emplace_back("LOCKSTEP_REVISION", std::to_string(RevisionOf(lock)));
     const absl::StatusOr<int> status = RunJob(
-        command_.program, variables, [&lock] { return DeadlinesOf(lock.lease()); },
+        options_.program, variables, [&lock] { return DeadlinesOf(lock.lease()); },
         [this](JobEvent event) {
           if (event == JobEvent::kTerminated) {
             lost_ = true;
@@ -114,8 +121,7 @@ class Holder {
           }
         });
     if (!status.ok()) {
-      return {static_cast<ExitCode>(kProgramNotRun), "",
-              absl::StrCat("lockstepctl: ", std::string(status.status().message()), "\n")};
+      return PrintError(status.status(), static_cast<ExitCode>(kProgramNotRun));
     }
     return {static_cast<ExitCode>(*status), "", ""};
   }
@@ -126,23 +132,91 @@ class Holder {
       // It could not be renewed and is about to expire; trying to revoke it would only delay the exit.
       lock.Release({.timeout = Duration()});
     } else if (!lock.Release().done()) {
-      Tell(absl::StrCat("could not release ", what_, ": it expires within ", command_.time_to_live,
+      Tell(absl::StrCat("could not release ", what_, ": it expires within ", options_.time_to_live,
                         " s"));
     }
   }
 
-  const HoldCommand& command_;
+  const HoldOptions& options_;
   const bool json_;
   const std::string what_;
   net::Client& client_;
   bool lost_ = false;
 };
 
+class HoldCommand final : public CommandWithOptions<HoldOptions> {
+ public:
+  explicit HoldCommand(bool is_election) : is_election_(is_election) {}
+
+  void DeclareFlags(CLI::App& app) override {
+    const char* const words_help = is_election_
+                                       ? "Name of the election and the value that identifies this "
+                                         "candidate, optionally followed by -- COMMAND..."
+                                       : "Name of the lock, optionally followed by -- COMMAND...";
+    app.add_option("NAME", words_and_program_, words_help)->required();
+    app.add_option("--wait", wait_, "Maximum time to wait in the queue. Default: unlimited.")
+        ->type_name("TIME");
+    app.add_option("--ttl", time_to_live_,
+                   "TTL of the lease: how long others wait if the holder dies.")
+        ->type_name("TIME")
+        ->default_str("10s");
+    app.footer(
+        "Without a command, the key is printed and held until SIGINT (Ctrl-C) or SIGTERM. A "
+        "command "
+        "runs without a shell, and its exit status is returned. Its environment has "
+        "LOCKSTEP_DATA_KEY (also as LOCKSTEP_KEY), LOCKSTEP_LEASE (for put --lease) and "
+        "LOCKSTEP_REVISION, a fencing token that is higher for each holder.\n\n"
+        "The key is held until the command and its background processes have exited. Signals are "
+        "forwarded to all of them. If the lease cannot be renewed, they get SIGTERM when a quarter "
+        "of --ttl is left and SIGKILL before it expires, and the exit code is 5 if the command's "
+        "is "
+        "0. They are also stopped if lockstepctl is killed.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    const std::size_t wanted = is_election_ ? 2 : 1;
+    const WordsAndProgram split = SplitProgram(words_and_program_, wanted);
+    if (split.words.size() != wanted) {
+      return Invalid(is_election_ ? "elect: expected NAME VALUE, and a command only after --"
+                                  : "lock: expected NAME, and a command only after --");
+    }
+    options_.name = split.words.front();
+    options_.program = split.program;
+    if (is_election_) {
+      options_.value = split.words.back();
+    }
+    const std::string name = is_election_ ? "elect" : "lock";
+    LOCKSTEP_ASSIGN_OR_RETURN(options_.time_to_live, ParseSeconds(name + " --ttl", time_to_live_));
+    if (wait_) {
+      LOCKSTEP_ASSIGN_OR_RETURN(options_.wait, ParseTime(name + " --wait", *wait_));
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    bench::CatchInterrupts();
+    return Holder(options_, context).Run();
+  }
+
+ private:
+  const bool is_election_;
+  std::vector<std::string> words_and_program_;
+  std::string time_to_live_ = "10s";
+  std::optional<std::string> wait_;
+};
+
 }  // namespace
 
-Printed Run(const HoldCommand& command, const Invocation& invocation, net::Client& client) {
-  bench::CatchInterrupts();
-  return Holder(command, invocation, &client).Run();
+void AddLock(CLI::App& app, CommandSet& commands) {
+  commands.Add<HoldCommand>(app, "lock",
+                            "Acquire a lock and hold it, or run a command while holding it.",
+                            /*is_election=*/false);
+}
+
+void AddElect(CLI::App& app, CommandSet& commands) {
+  commands.Add<HoldCommand>(
+      app, "elect", "Campaign in an election and stay leader, or run a command while leader.",
+      /*is_election=*/true);
 }
 
 }  // namespace lockstep::server::ctl

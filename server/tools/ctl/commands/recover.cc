@@ -1,20 +1,26 @@
-#include "server/tools/ctl/commands/recover.h"
+// `lockstepctl recover`: creates a new one-member cluster from a stopped node's data directory. It first explains on
+// standard error what will be lost, and prompts for confirmation.
+
+#include "server/node/datadir/recover.h"
 
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <cerrno>
 #include <filesystem>
 #include <iostream>
 #include <set>
 #include <string>
 
-#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "server/node/base/address.h"
 #include "server/node/base/text.h"
-#include "server/node/datadir/recover.h"
 #include "server/shell/os/system_host.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/output/json.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -34,11 +40,10 @@ std::string KeysAsJson(const std::set<std::string>& keys) {
   return JsonArray(keys, [](const std::string& key) { return Json().Bytes("key", key).Object(); });
 }
 
-void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
+void Explain(const RecoverOptions& options, const RecoverPlan& plan) {
   std::cerr
-      << "This creates a NEW cluster, '" << command.options.new_cluster_name << "', with node "
-      << plan.node.value << " as its only member, from " << command.options.data_dir.string()
-      << ".\n"
+      << "This creates a NEW cluster, '" << options.new_cluster_name << "', with node "
+      << plan.node.value << " as its only member, from " << options.data_dir.string() << ".\n"
       << "It will hold this node's data: up to index " << plan.last.index.value << " of term "
       << plan.last.term.value << ", revision " << plan.held.revision.value << ", with " << plan.keys
       << " keys and digest " << absl::StrFormat("%016x", plan.held.digest) << ".\n"
@@ -63,10 +68,7 @@ void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
 }
 
 // Whether the person at the terminal means it.
-bool Confirmed(const RecoverCommand& command) {
-  if (command.confirmed) {
-    return true;
-  }
+bool Confirmed(const RecoverOptions& options) {
   if (isatty(STDIN_FILENO) == 0) {
     std::cerr << "lockstepctl: nothing was done: confirm with --yes-lose-what-only-others-had\n";
     return false;
@@ -74,7 +76,7 @@ bool Confirmed(const RecoverCommand& command) {
   std::cerr << "Type the new cluster's name to continue: " << std::flush;
   std::string typed;
   std::getline(std::cin, typed);
-  if (typed != command.options.new_cluster_name) {
+  if (typed != options.new_cluster_name) {
     std::cerr << "lockstepctl: nothing was done\n";
     return false;
   }
@@ -95,48 +97,120 @@ std::string HowToGoOn(const RecoverOptions& options, const RecoverPlan& plan) {
   return text;
 }
 
+class RecoverCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kGlobalFlags; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("--data-dir", data_dir_,
+                   "Data directory of the stopped node. Its files are copied before any change.")
+        ->type_name("PATH")
+        ->required();
+    app.add_option("--new-cluster-name", options_.new_cluster_name,
+                   "Name of the new cluster. It must differ from the old name, so that returning "
+                   "members of the old cluster are rejected.")
+        ->type_name("NAME")
+        ->required();
+    app.add_option("--cluster-name", options_.cluster_name,
+                   "Name of the old cluster, checked against the data directory. Default: read "
+                   "from the directory.")
+        ->type_name("NAME");
+    app.add_option("--node-id", node_,
+                   "Node ID. Default: read from the file 'members' in the data directory.")
+        ->type_name("ID");
+    app.add_option("--peer-address", options_.peer_address,
+                   "Peer address that the node will advertise.")
+        ->type_name("HOST:PORT")
+        ->required();
+    app.add_option("--client-address", options_.client_address,
+                   "Client address that the node will advertise.")
+        ->type_name("HOST:PORT")
+        ->required();
+    app.add_flag("--salvage", options_.salvage,
+                 "Continue if current values are corrupt: delete their keys, keep all others, "
+                 "and list the keys that are lost.");
+    app.add_flag("--yes-lose-what-only-others-had", confirmed_,
+                 "Skip the confirmation prompt. Required without a terminal.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    options_.data_dir = data_dir_;
+    if (options_.new_cluster_name.empty() || options_.new_cluster_name == options_.cluster_name) {
+      return Invalid("recover: --new-cluster-name must differ from --cluster-name");
+    }
+    for (const std::string& text : {options_.peer_address, options_.client_address}) {
+      const absl::StatusOr<Address> address = ParseAddress(text);
+      if (!address.ok()) {
+        return Invalid(absl::StrCat("recover: ", std::string(address.status().message())));
+      }
+      if (address->port == 0) {
+        return Invalid(
+            absl::StrCat("recover: '", text, "' is not a valid member address: its port is 0"));
+      }
+    }
+    if (!node_.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(options_.node, ParseNodeId("recover: --node-id", node_));
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    options_.state_machine = context.state_machine;
+    const bool json = context.json;
+    const auto fail = [json](const absl::Status& status) {
+      return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
+    };
+    const absl::StatusOr<RecoverPlan> plan = PlanRecovery(SystemFileSystem(), options_);
+    if (!plan.ok()) {
+      return fail(plan.status());
+    }
+    if (plan->unfinished.empty()) {
+      Explain(options_, *plan);
+      if (!confirmed_ && !Confirmed(options_)) {
+        return {.code = ExitCode::kNotDone, .out = {}, .err = {}};
+      }
+    }
+    const absl::StatusOr<std::filesystem::path> copy = Recover(SystemHost(), options_);
+    if (!copy.ok()) {
+      return fail(copy.status());
+    }
+    const absl::StatusOr<storage::Losses> losses = ReadLosses(SystemFileSystem(), *copy);
+    if (!losses.ok()) {
+      return Print(
+          net::Unknown{.reason = absl::StrCat(
+                           "the recovery is complete, but its lost keys cannot be listed: ",
+                           losses.status().message())},
+          json);
+    }
+    Printed printed;
+    if (!json) {
+      printed.out = absl::StrCat(ListLosses(*losses), "done; the old files are in ", copy->string(),
+                                 "\n", HowToGoOn(options_, *plan));
+    } else if (options_.salvage || !losses->empty()) {
+      printed.out = OkJson()
+                        .Raw("lost", KeysAsJson(losses->lost))
+                        .Raw("uncertain", KeysAsJson(losses->uncertain))
+                        .Line();
+    } else {
+      printed.out = "{\"ok\": true}\n";
+    }
+    return printed;
+  }
+
+ private:
+  std::string data_dir_;
+  std::string node_;
+  bool confirmed_ = false;
+  RecoverOptions options_;
+};
+
 }  // namespace
 
-Printed RunRecover(const RecoverCommand& command, bool json) {
-  const auto fail = [json](const absl::Status& status) {
-    return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
-  };
-  const absl::StatusOr<RecoverPlan> plan = PlanRecovery(SystemFileSystem(), command.options);
-  if (!plan.ok()) {
-    return fail(plan.status());
-  }
-  if (plan->unfinished.empty()) {
-    Explain(command, *plan);
-    if (!Confirmed(command)) {
-      return {.code = ExitCode::kNotDone, .out = {}, .err = {}};
-    }
-  }
-  const absl::StatusOr<std::filesystem::path> copy = Recover(SystemHost(), command.options);
-  if (!copy.ok()) {
-    return fail(copy.status());
-  }
-  const absl::StatusOr<storage::Losses> losses = ReadLosses(SystemFileSystem(), *copy);
-  if (!losses.ok()) {
-    return Print(net::Unknown{.reason = absl::StrCat(
-                                  "the recovery is complete, but its lost keys cannot be listed: ",
-                                  losses.status().message())},
-                 json);
-  }
-  Printed printed;
-  if (!json) {
-    printed.out = absl::StrCat(ListLosses(*losses), "done; the old files are in ", copy->string(),
-                               "\n", HowToGoOn(command.options, *plan));
-  } else if (command.options.salvage || !losses->empty()) {
-    printed.out = Json()
-                      .Bool("ok", true)
-                      .Raw("lost", KeysAsJson(losses->lost))
-                      .Raw("uncertain", KeysAsJson(losses->uncertain))
-                      .Object() +
-                  "\n";
-  } else {
-    printed.out = "{\"ok\": true}\n";
-  }
-  return printed;
+void AddRecover(CLI::App& app, CommandSet& commands) {
+  commands.Add<RecoverCommand>(
+      app, "recover",
+      "Recover from the permanent loss of a quorum: create a new one-member cluster from the data "
+      "directory of a stopped node. Writes that only other members had are lost.");
 }
 
 }  // namespace lockstep::server::ctl

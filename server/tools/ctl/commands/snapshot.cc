@@ -1,38 +1,43 @@
-#include "server/tools/ctl/commands/snapshot.h"
+// `lockstepctl snapshot`: saves all data to a file in etcd's format, verifies such a file, and restores a data
+// directory from it.
 
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cerrno>
+#include <cstddef>
 #include <cstdint>
-#include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <system_error>
-#include <utility>
+#include <vector>
 
-#include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "net/client.h"
+#include "server/node/base/settings.h"
 #include "server/node/base/text.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/restore.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/crc32c.h"
 #include "server/node/etcd_files/records.h"
+#include "server/shell/config/table.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/os/write_back.h"
-#include "server/tools/ctl/output/output.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
 
 namespace fs = std::filesystem;
-namespace pb = etcdserverpb;
 
 Printed NotDone(const absl::Status& status, bool json) {
   const auto kind = absl::IsUnavailable(status)         ? net::ErrorKind::kUnreachable
@@ -164,6 +169,73 @@ absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
   return file->Keep();
 }
 
+// Saves from the first endpoint that a quorum confirms to be up to date. If there is none, it saves from the first
+// reachable endpoint with a warning, or fails with --require-quorum.
+class SnapshotSaveCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Output path; replaced once the snapshot is complete.")
+        ->required();
+    app.add_flag("--require-quorum", require_quorum_,
+                 "Fail, instead of warning, if no quorum confirms that the data is up to date.");
+  }
+
+  Printed Run(const Context& context) override {
+    const net::ClientOptions cluster = ClientOptionsOf(context);
+    const bool json = context.json;
+    const Duration search = require_quorum_ ? cluster.call_timeout : cluster.call_timeout / 2;
+    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
+    net::ClientOptions source = cluster;
+    if (up_to_date.ok()) {
+      source.endpoints = {*up_to_date};
+    } else if (require_quorum_) {
+      return NotDone(up_to_date.status(), json);
+    } else {
+      source.call_timeout = cluster.call_timeout - search;
+    }
+    Printed printed;
+    for (net::ClientOptions others = cluster;;) {
+      PartFile file(file_);
+      if (!file.status().ok()) {
+        return NotDone(file.status(), json);
+      }
+      const absl::Status saved = Save(source, &file);
+      if (saved.ok()) {
+        break;
+      }
+      if (file.is_kept()) {
+        return Print(net::Unknown{.reason = std::string(saved.message())}, json);
+      }
+      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
+        return NotDone(saved, json);
+      }
+      std::erase(others.endpoints, source.endpoints.front());
+      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
+      if (!next.ok()) {
+        return NotDone(saved, json);
+      }
+      source.endpoints = {*next};
+      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
+                      saved.message(), "\n");
+    }
+    if (!up_to_date.ok()) {
+      printed.err =
+          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
+                       std::string(up_to_date.status().message()), "\n");
+    }
+    printed.out =
+        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
+             : absl::StrCat("Snapshot saved at ", file_, "\n");
+    return printed;
+  }
+
+ private:
+  std::string file_;
+  bool require_quorum_ = false;
+};
+
 // ---- status
 
 struct FileStatus {
@@ -211,7 +283,7 @@ absl::StatusOr<FileStatus> Look(const fs::path& path) {
   return status;
 }
 
-Printed Print(const FileStatus& status, bool json) {
+Printed PrintFileStatus(const FileStatus& status, bool json) {
   Printed printed;
   printed.out =
       json ? absl::StrFormat(
@@ -235,8 +307,6 @@ Printed Print(const FileStatus& status, bool json) {
   return printed;
 }
 
-// ---- the commands
-
 // For an error in verifying or restoring a snapshot file.
 absl::Status WithNextStep(const absl::Status& status) {
   const char* const step =
@@ -247,66 +317,100 @@ absl::Status WithNextStep(const absl::Status& status) {
   return {status.code(), absl::StrCat(status.message(), step)};
 }
 
-struct Runner {
-  Printed operator()(const SnapshotSave& save) const {
-    const Duration search = save.require_quorum ? cluster.call_timeout : cluster.call_timeout / 2;
-    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
-    net::ClientOptions source = cluster;
-    if (up_to_date.ok()) {
-      source.endpoints = {*up_to_date};
-    } else if (save.require_quorum) {
-      return NotDone(up_to_date.status(), json);
-    } else {
-      source.call_timeout = cluster.call_timeout - search;
-    }
-    Printed printed;
-    for (net::ClientOptions others = cluster;;) {
-      PartFile file(save.file);
-      if (!file.status().ok()) {
-        return NotDone(file.status(), json);
-      }
-      const absl::Status saved = Save(source, &file);
-      if (saved.ok()) {
-        break;
-      }
-      if (file.is_kept()) {
-        return ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json);
-      }
-      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
-        return NotDone(saved, json);
-      }
-      std::erase(others.endpoints, source.endpoints.front());
-      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
-      if (!next.ok()) {
-        return NotDone(saved, json);
-      }
-      source.endpoints = {*next};
-      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
-                      saved.message(), "\n");
-    }
-    if (!up_to_date.ok()) {
-      printed.err =
-          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
-                       std::string(up_to_date.status().message()), "\n");
-    }
-    printed.out =
-        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
-             : absl::StrCat("Snapshot saved at ", save.file.string(), "\n");
-    return printed;
+class SnapshotStatusCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
   }
 
-  Printed operator()(const SnapshotStatus& status) const {
-    const absl::StatusOr<FileStatus> found = Look(status.file);
-    return found.ok() ? Print(*found, json) : NotDone(WithNextStep(found.status()), json);
+  Printed Run(const Context& context) override {
+    const absl::StatusOr<FileStatus> found = Look(file_);
+    return found.ok() ? PrintFileStatus(*found, context.json)
+                      : NotDone(WithNextStep(found.status()), context.json);
   }
 
-  Printed operator()(const SnapshotRestore& restore) const {
+ private:
+  std::string file_;
+};
+
+// ---- restore
+
+class SnapshotRestoreCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
+    app.add_option("--data-dir", data_dir_,
+                   "Data directory to create. It must not hold a node's files.")
+        ->type_name("PATH")
+        ->required();
+    app.add_option(
+           "--cluster-name", cluster_name_,
+           "Name of the new cluster; choose one that no other cluster has had. Default: lockstep.")
+        ->type_name("NAME");
+    app.add_option("--node-id", node_, "ID of this node in the new cluster.")
+        ->type_name("ID")
+        ->required();
+    app.add_option("--peer", peers_,
+                   "ID and addresses of a member of the new cluster, as for lockstepd --peer; once "
+                   "for each member, this node included.")
+        ->type_name("ID=PEER_ADDRESS[,CLIENT_ADDRESS]")
+        ->required();
+    app.add_flag("--skip-hash-check", skip_hash_check_,
+                 "Accept a file without the SHA-256 trailer, such as member/snap/db copied from "
+                 "etcd's data directory.");
+    app.add_option_function<std::string>(
+           "--revision", [this](const std::string& text) { revision_ = text; },
+           "Revision to restore the keys to, for example the one before an accidental delete. "
+           "Default: the last one. 'snapshot status' shows the range.")
+        ->type_name("NUMBER");
+    app.add_option("--bump-revision", bump_revision_,
+                   "Number of revisions to skip, so that none that clients have seen since the "
+                   "snapshot is reused. Requires --mark-compacted.")
+        ->type_name("NUMBER");
+    app.add_flag("--mark-compacted", mark_compacted_,
+                 "Compact all history, so that watchers of earlier revisions must list again.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    Settings settings;
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("cluster-name", {cluster_name_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("node-id", {node_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("data-dir", {data_dir_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("peer", peers_, &settings));
+    if (settings.members.count(settings.node_id) == 0) {
+      return Invalid("snapshot restore: --peer must be given for each member, this node included");
+    }
+    absl::StrAppend(&start_flags_, " --initial-cluster-state existing");
+    options_ = {.data_dir = data_dir_,
+                .identity = {settings.cluster_id(), settings.node_id},
+                .members = settings.beginning(),
+                .checks_hash = !skip_hash_check_,
+                .mark_compacted = mark_compacted_};
+    if (revision_) {
+      LOCKSTEP_ASSIGN_OR_RETURN(options_.revision.value, ParseNumber("snapshot restore: --revision",
+                                                                     *revision_, 1, INT64_MAX));
+    }
+    if (!bump_revision_.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(
+          options_.bump_revision,
+          ParseNumber("snapshot restore: --bump-revision", bump_revision_, 1, INT64_MAX));
+      if (!mark_compacted_) {
+        return Invalid("snapshot restore: --bump-revision needs --mark-compacted");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
     umask(umask(0) | 0007);  // as lockstepd does
-    RestoreOptions options = restore.options;
-    options.inherits_owner = geteuid() == 0;
-    const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), restore.file, options);
+    options_.inherits_owner = geteuid() == 0;
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), file_, options_);
     if (!restored.ok()) {
-      return NotDone(WithNextStep(restored.status()), json);
+      return NotDone(WithNextStep(restored.status()), context.json);
     }
     Printed printed;
     if (!restored->warning.empty()) {
@@ -314,29 +418,70 @@ struct Runner {
     }
     if (restored->regranted_leases > 0) {
       absl::StrAppend(&printed.err, "lockstepctl: warning: leases that ended after revision ",
-                      options.revision.value, " were granted again (", restored->regranted_leases,
+                      options_.revision.value, " were granted again (", restored->regranted_leases,
                       "); their keys expire ", kRegrantedLeaseTtl.ns / Seconds(1).ns,
                       " s after the start unless they are renewed or written again\n");
     }
     printed.out =
-        json ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
-                               restored->revision.value, restored->keys, restored->leases)
-             : absl::StrFormat(
-                   "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
-                   "start it with: lockstepd %s\n",
-                   restore.options.data_dir.string(), restore.options.identity.node.value,
-                   restored->revision.value, restored->keys, restored->leases, restore.start_flags);
+        context.json
+            ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
+                              restored->revision.value, restored->keys, restored->leases)
+            : absl::StrFormat(
+                  "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
+                  "start it with: lockstepd %s\n",
+                  options_.data_dir.string(), options_.identity.node.value,
+                  restored->revision.value, restored->keys, restored->leases, start_flags_);
     return printed;
   }
 
-  const net::ClientOptions& cluster;
-  bool json;
+ private:
+  // Parses a flag as lockstepd does, and appends it to start_flags_.
+  absl::Status ParseNodeFlag(const char* name, const std::vector<std::string>& values,
+                             Settings* settings) {
+    if (values.empty() || values.front().empty()) {
+      return absl::OkStatus();
+    }
+    if (const absl::Status given = Give(*FindSetting(name), values, settings); !given.ok()) {
+      return Invalid(
+          absl::StrCat("snapshot restore: --", name, ": ", std::string(given.message())));
+    }
+    for (const std::string& value : values) {
+      absl::StrAppend(&start_flags_, start_flags_.empty() ? "" : " ", "--", name, " ", value);
+    }
+    return absl::OkStatus();
+  }
+
+  std::string file_;
+  std::string data_dir_;
+  std::string cluster_name_;
+  std::string node_;
+  std::vector<std::string> peers_;
+  bool skip_hash_check_ = false;
+  std::optional<std::string> revision_;
+  std::string bump_revision_;
+  bool mark_compacted_ = false;
+
+  // Parse() sets these.
+  RestoreOptions options_;
+  std::string start_flags_;  // printed as the flags that start lockstepd on the restored directory
 };
 
 }  // namespace
 
-Printed RunSnapshot(const SnapshotCommand& command, const net::ClientOptions& cluster, bool json) {
-  return std::visit(Runner{cluster, json}, command);
+void AddSnapshot(CLI::App& app, CommandSet& commands) {
+  CLI::App& snapshot =
+      commands.AddFamily(app, "snapshot", "Save, verify and restore snapshots in etcd's format.",
+                         "one of save, status and restore; see --help");
+  commands.Add<SnapshotSaveCommand>(
+      snapshot, "save",
+      "Save the data of a Lockstep or etcd cluster. --timeout limits the "
+      "search for an up-to-date member, not the transfer.");
+  commands.Add<SnapshotStatusCommand>(snapshot, "status",
+                                      "Verify a snapshot file and summarize its contents.");
+  commands.Add<SnapshotRestoreCommand>(
+      snapshot, "restore",
+      "Create the data directory of one node of a new cluster from a snapshot. For several nodes, "
+      "run it on each with the same file and the same flags, except --node-id and --data-dir.");
 }
 
 }  // namespace lockstep::server::ctl

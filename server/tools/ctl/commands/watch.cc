@@ -1,17 +1,24 @@
 #include "server/tools/ctl/commands/watch.h"
 
+#include <CLI/CLI.hpp>
 #include <chrono>
+#include <cstdint>
 #include <iostream>
+#include <memory>
 #include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "net/client/watcher.h"
 #include "server/node/base/text.h"
-#include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/job/key_variables.h"
 #include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/output/json.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -20,7 +27,7 @@ const char* NameOf(const mvccpb::Event& event) {
   return event.type() == mvccpb::Event::DELETE ? "delete" : "put";
 }
 
-std::string ToJson(const mvccpb::Event& event, bool with_previous) {
+std::string EventJson(const mvccpb::Event& event, bool with_previous) {
   const mvccpb::KeyValue& now = event.kv();
   Json json;
   json.Text("event", NameOf(event))
@@ -35,12 +42,12 @@ std::string ToJson(const mvccpb::Event& event, bool with_previous) {
     }
   }
   if (with_previous) {
-    json.Raw("previous", event.has_prev_kv() ? ctl::ToJson(event.prev_kv()).Object() : "null");
+    json.Raw("previous", event.has_prev_kv() ? ToJson(event.prev_kv()).Object() : "null");
   }
-  return json.Object() + "\n";
+  return json.Line();
 }
 
-std::string ToText(const mvccpb::Event& event) {
+std::string EventText(const mvccpb::Event& event) {
   const mvccpb::KeyValue& now = event.kv();
   return absl::StrCat(now.mod_revision(), " ", NameOf(event), " ", Quoted(now.key()),
                       event.type() == mvccpb::Event::DELETE ? "" : " " + Quoted(now.value()),
@@ -82,14 +89,13 @@ class News {
 };
 
 // Nullopt: it has run, and what it made of the event is its own affair.
-std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchCommand& command) {
+std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchOptions& options) {
   const absl::StatusOr<std::unique_ptr<Program>> program =
-      Program::Start(command.program, VariablesOf(event), ToJson(event, command.with_previous));
+      Program::Start(options.program, VariablesOf(event), EventJson(event, options.with_previous));
   if (!program.ok()) {
-    return Printed{static_cast<ExitCode>(absl::IsNotFound(program.status()) ? kProgramNotFound
-                                                                            : kProgramNotRun),
-                   "",
-                   absl::StrCat("lockstepctl: ", std::string(program.status().message()), "\n")};
+    return PrintError(program.status(),
+                      static_cast<ExitCode>(absl::IsNotFound(program.status()) ? kProgramNotFound
+                                                                               : kProgramNotRun));
   }
   if (const int status = (*program)->Wait(); status != 0) {
     Tell(absl::StrCat("the command exited with ", status, " for revision ",
@@ -98,36 +104,79 @@ std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchCommand& co
   return std::nullopt;
 }
 
-}  // namespace
+class WatchCommand final : public CommandWithOptions<WatchOptions> {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("KEY", keys_and_program_, "Keys to watch, optionally followed by -- COMMAND...");
+    range_.AddTo(app);
+    app.add_option("--revision,--rev", revision_,
+                   "Revision to start from, inclusive. Default: the next one.")
+        ->type_name("NUMBER");
+    app.add_flag("--previous,--prev-kv", options_.with_previous,
+                 "Also print the previous value of each key.");
+    app.footer(
+        "Resumes at another member, without losing an event, when its member fails or has no "
+        "leader. "
+        "Each line holds: revision, put or delete, key, value.\n\n"
+        "The command after -- runs once for each event, sequentially and without a shell. Its "
+        "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_DATA_KEY "
+        "(also "
+        "as LOCKSTEP_KEY), LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. A "
+        "variable "
+        "is omitted if the environment cannot hold it (128 KiB, a zero byte); standard input "
+        "always "
+        "has the whole event, as a line of --json.");
+  }
 
-Printed Run(const WatchCommand& command, const Invocation& invocation, net::Client& client) {
-  net::Watcher watcher(
-      &client,
-      {.keys = command.keys, .start = command.revision, .with_previous = command.with_previous});
-  const auto begin = std::chrono::steady_clock::now();
-  News news;
-  while (true) {
-    const net::Watcher::Next next = watcher.Wait(Milliseconds(200));
-    if (next == net::Watcher::Next::kEnded) {
-      return Print(net::NotDone{watcher.error().kind, watcher.error().text}, invocation.json);
-    }
-    news.Update(watcher);
-    if (watcher.from() == 0 && std::chrono::steady_clock::now() - begin >
-                                   std::chrono::nanoseconds(invocation.timeout.ns)) {
-      return Print(net::NotDone{net::ErrorKind::kUnreachable, watcher.trouble()}, invocation.json);
-    }
-    for (const mvccpb::Event& event : watcher.events()) {
-      if (command.program.empty()) {
-        std::cout << (invocation.json ? ToJson(event, command.with_previous) : ToText(event));
-      } else if (std::optional<Printed> failed = RunFor(event, command)) {
-        return *failed;
+  absl::Status Parse(const Context&) override {
+    const WordsAndProgram split = SplitProgram(keys_and_program_, range_.all ? 0 : 1);
+    options_.program = split.program;
+    LOCKSTEP_ASSIGN_OR_RETURN(options_.keys, range_.Resolve("watch", split.words));
+    LOCKSTEP_ASSIGN_OR_RETURN(options_.revision, ParseRevision("watch --revision", revision_));
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    net::Watcher watcher(context.client, {.keys = options_.keys,
+                                          .start = options_.revision,
+                                          .with_previous = options_.with_previous});
+    const auto begin = std::chrono::steady_clock::now();
+    News news;
+    while (true) {
+      const net::Watcher::Next next = watcher.Wait(Milliseconds(200));
+      if (next == net::Watcher::Next::kEnded) {
+        return Print(net::NotDone{watcher.error().kind, watcher.error().text}, context.json);
+      }
+      news.Update(watcher);
+      if (watcher.from() == 0 &&
+          std::chrono::steady_clock::now() - begin > std::chrono::nanoseconds(context.timeout.ns)) {
+        return Print(net::NotDone{net::ErrorKind::kUnreachable, watcher.trouble()}, context.json);
+      }
+      for (const mvccpb::Event& event : watcher.events()) {
+        if (options_.program.empty()) {
+          std::cout << (context.json ? EventJson(event, options_.with_previous) : EventText(event));
+        } else if (std::optional<Printed> failed = RunFor(event, options_)) {
+          return *failed;
+        }
+      }
+      std::cout << std::flush;
+      if (!std::cout) {
+        return {};
       }
     }
-    std::cout << std::flush;
-    if (!std::cout) {
-      return {};
-    }
   }
+
+ private:
+  std::vector<std::string> keys_and_program_;
+  RangeFlags range_;
+  std::optional<std::string> revision_;
+};
+
+}  // namespace
+
+void AddWatch(CLI::App& app, CommandSet& commands) {
+  commands.Add<WatchCommand>(
+      app, "watch", "Print each change of the keys as it happens, or run a command for it.");
 }
 
 }  // namespace lockstep::server::ctl

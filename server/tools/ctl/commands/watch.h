@@ -1,4 +1,4 @@
-// `lockstepctl watch`: tells what changes, or runs a program for each change.
+// `lockstepctl watch`: prints each change of some keys, or runs a program for it.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_WATCH_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_WATCH_H_
@@ -9,24 +9,14 @@
 
 #include "core/kv/types.h"
 
-namespace lockstep::net {
-class Client;
-}
-
 namespace lockstep::server::ctl {
 
-struct Invocation;
-struct Printed;
-
-struct WatchCommand {
+struct WatchOptions {
   std::vector<kv::KeyRange> keys;
   std::int64_t revision = 0;  // the first one that is wanted; 0: what comes from now on
   bool with_previous = false;
   std::vector<std::string> program;  // empty: print the events
 };
-
-// Returns only when there is nothing more to tell.
-Printed Run(const WatchCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

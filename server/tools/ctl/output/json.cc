@@ -1,8 +1,13 @@
 #include "server/tools/ctl/output/json.h"
 
 #include <charconv>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
 #include "core/base/utf8.h"
 #include "server/node/base/text.h"
 
@@ -35,6 +40,19 @@ Json ToJson(const mvccpb::KeyValue& found, bool with_value) {
     json.Text("lease", LeaseDigits(found.lease()));
   }
   return json;
+}
+
+std::string ToJson(const std::optional<kv::KeyValue>& found) {
+  if (!found) {
+    return "null";
+  }
+  return Json()
+      .Bytes("key", found->key)
+      .Bytes("value", found->value)
+      .Number("create_revision", found->create_revision.value)
+      .Number("mod_revision", found->mod_revision.value)
+      .Number("version", found->version)
+      .Object();
 }
 
 absl::StatusOr<std::int64_t> ReadLease(const std::string& digits) {

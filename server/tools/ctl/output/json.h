@@ -1,14 +1,16 @@
-// JSON as lockstepctl prints it: each object on one line.
+// Builds the JSON that lockstepctl prints: one object per line.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
+#include "core/kv/types.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "server/node/base/text.h"
 
@@ -26,10 +28,15 @@ class Json {
   }
   Json& Bool(std::string_view name, bool value) { return Raw(name, value ? "true" : "false"); }
   std::string Object() const { return absl::StrCat("{", text_, "}"); }
+  std::string Line() const { return absl::StrCat("{", text_, "}\n"); }
 
  private:
   std::string text_;
 };
+
+// Starts the object of a successful command.
+inline Json OkJson() { return Json().Bool("ok", true); }
+inline Json OkJson(Revision revision) { return OkJson().Number("revision", revision.value); }
 
 template <class Range, class ToText>
 std::string JsonArray(const Range& range, ToText to_text) {
@@ -43,6 +50,8 @@ std::string JsonArray(const Range& range, ToText to_text) {
 // A key as etcd's API tells it: key, value, create_revision, mod_revision, version, and the lease if
 // it has one.
 Json ToJson(const mvccpb::KeyValue& found, bool with_value = true);
+// Returns the text of that object for the native API, without the lease; "null" for an absent key.
+std::string ToJson(const std::optional<kv::KeyValue>& found);
 
 // The reverse of LeaseDigits(). InvalidArgument: these are no hexadecimal digits, or 0.
 absl::StatusOr<std::int64_t> ReadLease(const std::string& digits);

@@ -39,7 +39,7 @@ std::string WriteKeyLine(const mvccpb::KeyValue& found, std::int64_t time_to_liv
   if (found.lease() != 0) {
     json.Number(kTimeToLive, static_cast<std::uint64_t>(time_to_live));
   }
-  return json.Object() + "\n";
+  return json.Line();
 }
 
 absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {

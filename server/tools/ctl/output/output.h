@@ -1,4 +1,4 @@
-// What lockstepctl prints: for people, or JSON for programs.
+// The exit codes and the output that lockstepctl's commands share: text for people, or JSON for programs.
 //
 // In JSON, bytes that are UTF-8 are a string under their name ("value"), others are base64 under
 // that name with "_base64" after it. Every object has "ok"; one that is not has "outcome"
@@ -7,43 +7,82 @@
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_OUTPUT_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_OUTPUT_H_
 
+#include <chrono>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "core/kv/types.h"
-#include "core/types.h"
 #include "net/client.h"
-#include "net/proto/cluster.pb.h"
-#include "server/tools/ctl/doctor/survey.h"
-#include "server/tools/ctl/options.h"
+#include "server/tools/ctl/output/json.h"
 
 namespace lockstep::server::ctl {
 
-// What is to be printed where, and how the program is to end.
+// How lockstepctl ends.
+enum class ExitCode : int {
+  kOk = 0,
+  kNotFound = 1,         // there is no such key, lease or session
+  kUsage = 2,            // wrong arguments; nothing was sent
+  kConditionFailed = 3,  // certainly executed, the condition did not hold
+  kNotDone = 4,          // it certainly had no effect
+  kUnknown = 5,          // it may have had its effect, or may yet have it
+  kNotWritten = 6,       // done, but the answer could not be written to standard output
+  kWarning = 7,          // doctor: findings, none of them critical
+  kCritical = 8,         // doctor: a critical finding
+};
+
+// A command's exit code, standard output and standard error. The Print functions build one, and write nothing.
 struct Printed {
   ExitCode code = ExitCode::kOk;
   std::string out;
   std::string err;
 };
 
-Printed Print(const PutCommand& command, const net::PutReply& reply, bool json);
-Printed Print(const GetCommand& command, const net::GetReply& reply, bool json);
-Printed Print(const DeleteCommand& command, const net::DeleteReply& reply, bool json);
-Printed Print(const net::ConditionalReply& reply, bool json);
-Printed Print(const kv::TransactionResult& result, bool json);
-// `view`, if set, says which members are unreachable.
-Printed Print(const std::vector<NodeAnswer>& answers, bool json,
-              const std::optional<v1::StatusResponse>& view = std::nullopt);
-Printed Print(const v1::MembersResponse& members, bool json,
-              const std::optional<v1::StatusResponse>& view = std::nullopt);
-Printed Print(const LeaderTransferCommand& command, NodeId leader, bool json);
-Printed Print(const v1::SessionsResponse& sessions, bool json);
-// How many of the sessions that were to be closed existed.
-Printed Print(const SessionCloseCommand& command, std::uint64_t existed, bool json);
+inline constexpr char kNoSuchKey[] = "lockstepctl: there is no such key\n";
+
+Printed PrintLine(const std::string& line, ExitCode code = ExitCode::kOk);
+Printed PrintJson(const Json& json, ExitCode code = ExitCode::kOk);
+// Puts the status's message on standard error.
+Printed PrintError(const absl::Status& status, ExitCode code);
 Printed Print(const net::NotDone& not_done, bool json);
 Printed Print(const net::Unknown& unknown, bool json);
+
+// REQUIRES: !outcome.done()
+template <class T>
+Printed PrintFailure(const net::Outcome<T>& outcome, bool json) {
+  return outcome.not_done() != nullptr ? Print(*outcome.not_done(), json)
+                                       : Print(*outcome.unknown(), json);
+}
+
+// The failure of a command that consists of several requests. It is not "certainly not done" if an
+// earlier request `had_effect`.
+Printed PrintIncomplete(const net::Error& error, bool had_effect, bool json);
+
+// Returns the quoted value, or "(absent)".
+std::string DescribeValue(const std::optional<kv::KeyValue>& found);
+// Aligns the cells in columns.
+std::string Table(const std::vector<std::vector<std::string>>& rows);
+
+// A line on standard error for people, while a command goes on.
+void Tell(const std::string& text);
+
+// A line every five seconds, on standard error.
+class ProgressLines {
+ public:
+  // `describe` makes the line, and is asked only if one is due.
+  template <class Describe>
+  void Show(Describe describe) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now - last_ >= std::chrono::seconds(5)) {
+      last_ = now;
+      Tell(describe());
+    }
+  }
+
+ private:
+  std::chrono::steady_clock::time_point last_ = std::chrono::steady_clock::now();
+};
 
 }  // namespace lockstep::server::ctl
 

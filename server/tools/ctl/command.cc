@@ -1,0 +1,65 @@
+#include "server/tools/ctl/command.h"
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "core/request_limits.h"
+#include "server/tools/ctl/flags.h"
+
+namespace lockstep::server::ctl {
+
+net::ClientOptions ClientOptionsOf(const Context& context) {
+  net::ClientOptions options;
+  options.endpoints = context.endpoints;
+  options.tls = context.tls;
+  options.user = context.user;
+  options.password = context.password;
+  options.call_timeout = context.timeout;
+  // A long timeout is for requests that take long.
+  options.attempt_timeout = std::max(options.attempt_timeout, context.timeout / 5);
+  // Long enough for all retries of a write; a killed command's session does not stay for longer.
+  options.session_time_to_live = std::min(context.timeout * 2 + Seconds(10), kSessionTimeToLiveMax);
+  options.name = "lockstepctl";
+  return options;
+}
+
+CLI::App& CommandSet::Insert(CLI::App& parent, const char* name, const char* help,
+                             std::unique_ptr<Command> command) {
+  CLI::App* const app = parent.add_subcommand(name, help);
+  command->DeclareFlags(*app);
+  commands_.emplace_back(app, std::move(command));
+  return *app;
+}
+
+CLI::App& CommandSet::AddFamily(CLI::App& parent, const char* name, const char* help,
+                                const char* expected) {
+  CLI::App* const app = parent.add_subcommand(name, help);
+  families_.emplace_back(app, expected);
+  return *app;
+}
+
+absl::StatusOr<std::unique_ptr<Command>> CommandSet::TakeSelected(const CLI::App& root) {
+  for (auto& [app, command] : commands_) {
+    if (app->parsed()) {
+      return std::move(command);
+    }
+  }
+  for (const auto& [app, expected] : families_) {
+    if (app->parsed()) {
+      return Invalid(absl::StrCat(app->get_name(), ": expected ", expected));
+    }
+  }
+  std::vector<std::string> names;
+  for (const CLI::App* const sub : root.get_subcommands({})) {
+    names.push_back(sub->get_name());
+  }
+  return Invalid(absl::StrCat("expected one of ", absl::StrJoin(names, ", "), "; see --help"));
+}
+
+}  // namespace lockstep::server::ctl

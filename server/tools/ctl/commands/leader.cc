@@ -1,0 +1,54 @@
+// `lockstepctl leader transfer`.
+
+#include <CLI/CLI.hpp>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
+#include "server/tools/ctl/output/json.h"
+#include "storage/status.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+class LeaderTransferCommand final : public Command {
+ public:
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("NODE", target_text_, "Node ID of the new leader, a voter.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    if (!target_text_.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(target_, ParseNodeId("leader transfer: NODE", target_text_));
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    const net::Outcome<NodeId> outcome = context.client->TransferLeadership(target_);
+    if (!outcome.done()) {
+      return PrintFailure(outcome, context.json);
+    }
+    const NodeId leader = outcome.value();
+    if (context.json) {
+      return PrintJson(OkJson().Number("node_id", leader.value));
+    }
+    return PrintLine(absl::StrCat("leadership went to node ", leader.value));
+  }
+
+ private:
+  std::string target_text_;
+  NodeId target_;  // 0: the most up-to-date voter
+};
+
+}  // namespace
+
+void AddLeader(CLI::App& app, CommandSet& commands) {
+  CLI::App& leader =
+      commands.AddFamily(app, "leader", "Transfer leadership.", "transfer; see --help");
+  commands.Add<LeaderTransferCommand>(
+      leader, "transfer", "Transfer leadership to NODE, or to the most up-to-date voter.");
+}
+
+}  // namespace lockstep::server::ctl
