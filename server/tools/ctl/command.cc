@@ -23,7 +23,7 @@ net::ClientOptions ClientOptionsOf(const Context& context) {
   options.call_timeout = context.timeout;
   // A long timeout is for requests that take long.
   options.attempt_timeout = std::max(options.attempt_timeout, context.timeout / 5);
-  // Long enough for all retries of a write; a killed command's session does not stay for longer.
+  // The session outlasts all retries of a write, but a killed command's session expires soon.
   options.session_time_to_live = std::min(context.timeout * 2 + Seconds(10), kSessionTimeToLiveMax);
   options.name = "lockstepctl";
   return options;

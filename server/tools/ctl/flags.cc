@@ -107,27 +107,27 @@ absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirm
     }
     return *line;
   }
-  const auto ask = [](const std::string& text) {
+  const auto read_hidden = [](const std::string& text) {
     const char* const typed =
         getpass(text.c_str());  // NOLINT(concurrency-mt-unsafe): no thread runs yet
     return std::string(typed == nullptr ? "" : typed);
   };
-  std::string password = ask(prompt + ": ");
-  if (confirms && ask("Repeat the password: ") != password) {
+  std::string password = read_hidden(prompt + ": ");
+  if (confirms && read_hidden("Repeat the password: ") != password) {
     return absl::InvalidArgumentError("the passwords differ");
   }
   return password;
 }
 
-WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t least) {
-  const std::string kMarkOfProgram = "--";
-  auto mark = std::find(all.begin(), all.end(), kMarkOfProgram);
-  if (mark != all.end() && static_cast<std::size_t>(mark - all.begin()) < least) {
-    mark = std::find(all.erase(mark), all.end(), kMarkOfProgram);
+WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t words_min) {
+  const std::string kSeparator = "--";
+  auto separator = std::find(all.begin(), all.end(), kSeparator);
+  if (separator != all.end() && static_cast<std::size_t>(separator - all.begin()) < words_min) {
+    separator = std::find(all.erase(separator), all.end(), kSeparator);
   }
-  WordsAndProgram split{.words = {all.begin(), mark}, .program = {}};
-  if (mark != all.end()) {
-    split.program.assign(mark + 1, all.end());
+  WordsAndProgram split{.words = {all.begin(), separator}, .program = {}};
+  if (separator != all.end()) {
+    split.program.assign(separator + 1, all.end());
   }
   return split;
 }

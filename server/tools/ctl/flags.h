@@ -43,9 +43,9 @@ struct WordsAndProgram {
   std::vector<std::string> words;
   std::vector<std::string> program;
 };
-// Splits "WORD... -- PROGRAM ARGUMENT...". A "--" after fewer than `least` words only escapes words that begin with a
-// dash, and the program follows the next one.
-WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t least);
+// Splits "WORD... -- PROGRAM ARGUMENT...". A "--" after fewer than `words_min` words only escapes words that begin
+// with a dash, and the program follows the next one.
+WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t words_min);
 
 // The flags that extend a KEY argument to a range.
 struct RangeFlags {

@@ -17,7 +17,7 @@ namespace {
 constexpr std::string_view kLittleEndian = "\xFF\xFE";
 constexpr std::string_view kBigEndian = "\xFE\xFF";
 
-absl::Status Failure(const std::string& name, const std::string& reason) {
+absl::Status ReadError(const std::string& name, const std::string& reason) {
   return absl::InvalidArgumentError(absl::StrCat(name, ": ", reason));
 }
 
@@ -28,20 +28,20 @@ absl::StatusOr<LineReader> LineReader::Open(const std::string& path) {
   LineReader reader(is_input ? STDIN_FILENO : open(path.c_str(), O_RDONLY | O_CLOEXEC),
                     is_input ? "standard input" : path);
   if (reader.file_ < 0) {
-    return Failure(path, std::strerror(errno));
+    return ReadError(path, std::strerror(errno));
   }
-  // Long enough to tell a mark, or all there is.
-  for (bool more = true; more && reader.rest_.size() < kLittleEndian.size();) {
+  // Read enough to detect a byte-order mark.
+  for (bool more = true; more && reader.buffer_.size() < kLittleEndian.size();) {
     const absl::StatusOr<bool> filled = reader.Fill();
     if (!filled.ok()) {
       return filled.status();
     }
     more = *filled;
   }
-  const std::string_view first = std::string_view(reader.rest_).substr(0, kLittleEndian.size());
+  const std::string_view first = std::string_view(reader.buffer_).substr(0, kLittleEndian.size());
   if (first == kLittleEndian || first == kBigEndian) {
-    reader.mark_ = first;
-    reader.at_ = first.size();
+    reader.bom_ = first;
+    reader.offset_ = first.size();
   }
   return reader;
 }
@@ -55,34 +55,34 @@ LineReader::~LineReader() {
 LineReader::LineReader(LineReader&& other) noexcept
     : file_(std::exchange(other.file_, -1)),
       name_(std::move(other.name_)),
-      rest_(std::move(other.rest_)),
-      at_(other.at_),
-      mark_(std::move(other.mark_)),
+      buffer_(std::move(other.buffer_)),
+      offset_(other.offset_),
+      bom_(std::move(other.bom_)),
       number_(other.number_) {}
 
 absl::StatusOr<bool> LineReader::Fill() {
-  constexpr std::size_t kPart = 1 << 16;
-  rest_.erase(0, std::exchange(at_, 0));
-  const std::size_t size = rest_.size();
-  rest_.resize(size + kPart);
+  constexpr std::size_t kChunkBytes = 1 << 16;
+  buffer_.erase(0, std::exchange(offset_, 0));
+  const std::size_t size = buffer_.size();
+  buffer_.resize(size + kChunkBytes);
   ssize_t count = -1;
   do {
-    count = read(file_, rest_.data() + size, kPart);
+    count = read(file_, buffer_.data() + size, kChunkBytes);
   } while (count < 0 && errno == EINTR);
   if (count < 0) {
-    return Failure(name_, std::strerror(errno));
+    return ReadError(name_, std::strerror(errno));
   }
-  rest_.resize(size + static_cast<std::size_t>(count));
+  buffer_.resize(size + static_cast<std::size_t>(count));
   return count > 0;
 }
 
-std::size_t LineReader::FindEnd(std::size_t begin) const {
-  if (mark_.empty()) {
-    return rest_.find('\n', begin);
+std::size_t LineReader::FindNewline(std::size_t begin) const {
+  if (bom_.empty()) {
+    return buffer_.find('\n', begin);
   }
-  const std::size_t low = mark_ == kLittleEndian ? 0 : 1;  // where a unit has its low byte
-  for (std::size_t i = begin; i + 1 < rest_.size(); i += 2) {
-    if (rest_[i + low] == '\n' && rest_[i + 1 - low] == '\0') {
+  const std::size_t low = bom_ == kLittleEndian ? 0 : 1;  // the offset of a code unit's low byte
+  for (std::size_t i = begin; i + 1 < buffer_.size(); i += 2) {
+    if (buffer_[i + low] == '\n' && buffer_[i + 1 - low] == '\0') {
       return i;
     }
   }
@@ -90,14 +90,14 @@ std::size_t LineReader::FindEnd(std::size_t begin) const {
 }
 
 absl::StatusOr<std::optional<std::string>> LineReader::Next() {
-  std::size_t seen = 0;  // bytes of this line that have no end in them
+  std::size_t seen = 0;  // bytes of this line that were already searched
   while (true) {
-    const std::size_t end = FindEnd(at_ + seen);
+    const std::size_t end = FindNewline(offset_ + seen);
     const bool found = end != std::string::npos;
     if (!found) {
-      seen = (rest_.size() - at_) & ~std::size_t{1};
+      seen = (buffer_.size() - offset_) & ~std::size_t{1};
       if (seen > kLineMax) {
-        return Failure(name_, absl::StrCat("line ", number_ + 1, " is too long"));
+        return ReadError(name_, absl::StrCat("line ", number_ + 1, " is too long"));
       }
       const absl::StatusOr<bool> filled = Fill();
       if (!filled.ok()) {
@@ -106,18 +106,18 @@ absl::StatusOr<std::optional<std::string>> LineReader::Next() {
       if (*filled) {
         continue;
       }
-      if (rest_.empty()) {
+      if (buffer_.empty()) {
         return std::nullopt;
       }
     }
-    std::string line = rest_.substr(at_, found ? end - at_ : std::string::npos);
-    at_ = found ? end + (mark_.empty() ? 1 : 2) : rest_.size();
+    std::string line = buffer_.substr(offset_, found ? end - offset_ : std::string::npos);
+    offset_ = found ? end + (bom_.empty() ? 1 : 2) : buffer_.size();
     ++number_;
-    // Only the first line can have UTF-8's own mark, which DecodeText() takes away.
-    if (!mark_.empty() || number_ == 1) {
-      line = DecodeText(mark_ + line);
+    // Only the first line can have a UTF-8 byte-order mark, which DecodeText() removes.
+    if (!bom_.empty() || number_ == 1) {
+      line = DecodeText(bom_ + line);
     }
-    // The mark's reader takes the CR of a CR LF for the end of a line.
+    // DecodeText() may have turned the CR of a CR LF into a newline.
     if (!line.empty() && (line.back() == '\r' || line.back() == '\n')) {
       line.pop_back();
     }

@@ -1,4 +1,4 @@
-// Text files of any length, line by line, however their editor has saved them.
+// Reads a text file of any size line by line: UTF-8, or UTF-16 with a byte-order mark.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_LINE_READER_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_LINE_READER_H_
@@ -13,7 +13,7 @@ namespace lockstep::server::ctl {
 
 class LineReader {
  public:
-  // As much as a line may have: a request has less, whatever its notation.
+  // The maximum line length in bytes. It exceeds the largest request in any encoding.
   static constexpr std::size_t kLineMax = 100 << 20;
 
   // "-" is standard input. InvalidArgument has the form "PATH: the system's reason".
@@ -22,25 +22,25 @@ class LineReader {
   LineReader(LineReader&& other) noexcept;
   LineReader& operator=(LineReader&&) = delete;
 
-  // The next line as UTF-8, without its end, be that LF or CR LF, and without a byte-order mark.
-  // Nullopt: there is none. InvalidArgument: reading failed, or the line is too long.
+  // Returns the next line as UTF-8, without its LF or CR LF and without a byte-order mark; nullopt at the end of the
+  // file. Returns InvalidArgument if reading fails or the line is too long.
   absl::StatusOr<std::optional<std::string>> Next();
-  // Of the line that Next() gave last, from 1 up.
+  // Returns the number of the last line read, starting at 1.
   std::uint64_t number() const { return number_; }
 
  private:
   LineReader(int file, std::string name) : file_(file), name_(std::move(name)) {}
 
-  // Appends what the file has next to rest_. False: it has ended.
+  // Appends the file's next chunk to buffer_. Returns false at the end of the file.
   absl::StatusOr<bool> Fill();
-  // Where the first line in rest_ ends, from `begin` on; npos if that has not come yet.
-  std::size_t FindEnd(std::size_t begin) const;
+  // Returns the offset of the first newline in buffer_ at or after `begin`, or npos.
+  std::size_t FindNewline(std::size_t begin) const;
 
   int file_;
   std::string name_;
-  std::string rest_;    // what was read and not given
-  std::size_t at_ = 0;  // where in it the next line begins
-  std::string mark_;    // of UTF-16, if the file begins with it
+  std::string buffer_;
+  std::size_t offset_ = 0;  // the start of the next line in buffer_
+  std::string bom_;         // the UTF-16 byte-order mark; empty for UTF-8
   std::uint64_t number_ = 0;
 };
 

@@ -23,8 +23,8 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// What was done stays done, but a script that goes on with half an answer must learn it.
-int Show(const Printed& printed) {
+// Writes the output and returns the exit code. If the write fails, the code warns scripts of the incomplete output.
+int WriteOutput(const Printed& printed) {
   std::cout << printed.out << std::flush;
   std::cerr << printed.err;
   if (std::cout) {
@@ -42,16 +42,16 @@ int Usage(const absl::Status& status, bool json) {
     printed.out =
         Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, true).out;
   }
-  return Show(printed);
+  return WriteOutput(printed);
 }
 
-// Why TLS has ended a connection. Only gRPC's log tells.
-class TlsTrouble {
+// Records the last TLS error, which gRPC reports only in its log.
+class TlsErrorLog {
  public:
-  // Takes gRPC's log, which is of no other use here, unless the environment asks for it.
-  static void Listen() {
+  // Captures gRPC's log, unless GRPC_VERBOSITY requests that it be printed.
+  static void Install() {
     if (std::getenv("GRPC_VERBOSITY") == nullptr) {
-      gpr_set_log_function(&Take);
+      gpr_set_log_function(&OnLogLine);
     }
   }
   static std::string last() {
@@ -60,7 +60,7 @@ class TlsTrouble {
   }
 
  private:
-  static void Take(gpr_log_func_args* line) {
+  static void OnLogLine(gpr_log_func_args* line) {
     constexpr std::string_view kMark = "SSL routines:";
     const std::string_view text = line->message;
     if (const std::size_t found = text.find(kMark); found != std::string_view::npos) {
@@ -84,7 +84,7 @@ int Main(const std::vector<std::string>& arguments) {
                  std::find(arguments.begin(), arguments.end(), "--json") != arguments.end());
   }
   if (invocation->print) {
-    return Show({ExitCode::kOk, *invocation->print, ""});
+    return WriteOutput({ExitCode::kOk, *invocation->print, ""});
   }
   Command& command = *invocation->command;
   Context& context = invocation->context;
@@ -94,40 +94,40 @@ int Main(const std::vector<std::string>& arguments) {
     absl::StatusOr<std::vector<std::string>> found =
         net::LookUpService(net::kClientService, context.discovery_srv, dns);
     if (!found.ok()) {
-      return Show(
+      return WriteOutput(
           Print(net::NotDone{net::ErrorKind::kUnreachable, std::string(found.status().message())},
                 context.json));
     }
     context.endpoints = *std::move(found);
   }
   if (command.needs() < Command::Needs::kClient) {
-    return Show(command.Run(context));
+    return WriteOutput(command.Run(context));
   }
   const absl::StatusOr<std::unique_ptr<net::Client>> client =
       net::Client::Connect(ClientOptionsOf(context));
   if (!client.ok()) {
     return Usage(client.status(), context.json);
   }
-  TlsTrouble::Listen();
+  TlsErrorLog::Install();
   context.client = client->get();
   Printed printed = command.Run(context);
-  const std::string trouble = TlsTrouble::last();
-  if (!trouble.empty() &&
+  const std::string tls_error = TlsErrorLog::last();
+  if (!tls_error.empty() &&
       (printed.code == ExitCode::kNotDone || printed.code >= ExitCode::kWarning)) {
-    absl::StrAppend(&printed.err, "lockstepctl: TLS: ", trouble, "\n");
+    absl::StrAppend(&printed.err, "lockstepctl: TLS: ", tls_error, "\n");
   }
-  return Show(printed);
+  return WriteOutput(printed);
 }
 
 }  // namespace
 }  // namespace lockstep::server::ctl
 
-// Before all else: gRPC's library opens files before main() begins.
+// Runs before static initializers, because gRPC's library opens files before main() begins.
 [[gnu::used, gnu::section(".preinit_array")]] void (*const first)() =
     &lockstep::storage::ReserveStandardDescriptors;
 
 int main(int argc, char** argv) {
-  // As the system resolves names, and not by rules of gRPC's own.
+  // Use the system's resolver, not gRPC's own.
   setenv("GRPC_DNS_RESOLVER", "native", /*overwrite=*/0);
   return lockstep::server::ctl::Main(std::vector<std::string>(argv + 1, argv + argc));
 }

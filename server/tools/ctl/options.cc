@@ -52,8 +52,8 @@ absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text)
   return endpoints;
 }
 
-// What CLI11 writes the common flags into; all of it as text.
-struct Arguments {
+// The global flags before validation.
+struct GlobalFlags {
   std::string endpoints;
   std::string discovery_srv;
   std::string dns_server;
@@ -68,33 +68,32 @@ struct Arguments {
   bool version = false;
 };
 
-// CLI11 takes a word from [ to ] for a list of words. So it sees such a word, and others that mean
-// nothing to it, with a mark before them.
-constexpr char kMark = '\x02';
+// CLI11 parses "[a,b]" as a list. This prefix escapes such words, and others that CLI11 must not interpret.
+constexpr char kEscape = '\x02';
 
-std::string Marked(const std::string& word) {
+std::string Escaped(const std::string& word) {
   const bool list = !word.empty() && word.front() == '[' && word.back() == ']';
-  return list || (!word.empty() && word.front() == kMark) ? kMark + word : word;
+  return list || (!word.empty() && word.front() == kEscape) ? kEscape + word : word;
 }
 
-std::string Unmarked(std::string word) {
-  if (!word.empty() && word.front() == kMark) {
+std::string Unescaped(std::string word) {
+  if (!word.empty() && word.front() == kEscape) {
     word.erase(0, 1);
   }
   return word;
 }
 
-// Sees to it that no argument has the mark once it is parsed.
-void TakeMarks(CLI::App* app) {
+// Makes all options remove the escape prefix from their values.
+void UnescapeValues(CLI::App* app) {
   for (CLI::Option* const option : app->get_options()) {
-    option->transform(&Unmarked);
+    option->transform(&Unescaped);
   }
   for (CLI::App* const sub : app->get_subcommands([](CLI::App*) { return true; })) {
-    TakeMarks(sub);
+    UnescapeValues(sub);
   }
 }
 
-void AddCommonFlags(CLI::App& app, Arguments* arguments) {
+void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
   app.add_option("--endpoints", arguments->endpoints,
                  "Client addresses of members, separated by commas.")
       ->type_name("HOST:PORT,...")
@@ -140,8 +139,8 @@ void AddCommonFlags(CLI::App& app, Arguments* arguments) {
   app.add_flag("--version", arguments->version, "Print the version and exit.");
 }
 
-// Whom to ask, or how to find out.
-absl::Status SetEndpoints(const Arguments& a, Context* context) {
+// Sets the endpoints, or the DNS domain that lists them.
+absl::Status SetEndpoints(const GlobalFlags& a, Context* context) {
   if (!a.dns_server.empty()) {
     if (const absl::Status status = net::CheckDnsServer(a.dns_server); !status.ok()) {
       return Invalid(absl::StrCat("--dns-server: ", std::string(status.message())));
@@ -187,7 +186,7 @@ std::string OneLine(std::string text) {
   return text;
 }
 
-absl::Status SetGlobalFlags(const Arguments& parsed, Context* context) {
+absl::Status SetGlobalFlags(const GlobalFlags& parsed, Context* context) {
   context->json = parsed.json;
   LOCKSTEP_ASSIGN_OR_RETURN(context->timeout, ParseTime("--timeout", parsed.timeout));
   LOCKSTEP_RETURN_IF_ERROR(SetEndpoints(parsed, context));
@@ -201,7 +200,7 @@ absl::Status SetGlobalFlags(const Arguments& parsed, Context* context) {
   return SetUser(parsed.user, context);
 }
 
-// How many arguments stand before the "--" that begins a program's words; all if there is none.
+// Returns the index of the "--" that precedes a program, or the number of arguments if there is none.
 std::size_t FindProgram(const CLI::App& app, const std::vector<std::string>& arguments) {
   std::size_t command = 0;
   while (command < arguments.size() && arguments[command].rfind("-", 0) == 0) {
@@ -222,27 +221,27 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   CLI::App app(
       "Command-line client for the keys, members, users and snapshots of a Lockstep cluster.",
       "lockstepctl");
-  app.fallthrough();  // common flags may follow the subcommand
+  app.fallthrough();  // global flags may follow the subcommand
   app.get_formatter()->column_width(34);
-  Arguments parsed;
-  AddCommonFlags(app, &parsed);
+  GlobalFlags parsed;
+  AddGlobalFlags(app, &parsed);
   CommandSet commands;
   for (AddCommand* const add : kCommands) {
     add(app, commands);
   }
-  TakeMarks(&app);
+  UnescapeValues(&app);
   app.require_subcommand(0, 1);
   app.footer(kFooter);
 
   Invocation invocation;
   try {
     std::vector<std::string> reversed(arguments.size());
-    std::transform(arguments.rbegin(), arguments.rend(), reversed.begin(), Marked);
-    // CLI11 is not to look for flags and subcommands in a program's words.
+    std::transform(arguments.rbegin(), arguments.rend(), reversed.begin(), Escaped);
+    // CLI11 must not look for flags and subcommands in a program's arguments.
     const auto program = reversed.end() - static_cast<std::ptrdiff_t>(FindProgram(app, arguments));
     std::transform(arguments.rbegin(), arguments.rbegin() + (program - reversed.begin()),
-                   reversed.begin(), [](const std::string& word) { return kMark + word; });
-    // As many programs have it: "help put", and "version".
+                   reversed.begin(), [](const std::string& word) { return kEscape + word; });
+    // Accept "help put" for "put --help", and "version" for "--version".
     if (!arguments.empty() && (arguments.front() == "help" || arguments.front() == "version")) {
       reversed.back() = "--" + arguments.front();
       std::rotate(reversed.begin(), reversed.end() - 1, reversed.end());

@@ -14,7 +14,7 @@
 namespace lockstep::server {
 namespace {
 
-// Before all else: gRPC's library opens files before main() begins.
+// Runs before static initializers, because gRPC's library opens files before main() begins.
 [[gnu::used,
   gnu::section(".preinit_array")]] void (*const first)() = &storage::ReserveStandardDescriptors;
 

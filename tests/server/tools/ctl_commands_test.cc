@@ -1,4 +1,4 @@
-// What lockstepctl understands of ranges, watches, leases, locks, and of keys in files.
+// Tests lockstepctl's ranges, watches, leases, locks, import files and shell completion.
 
 #include <gtest/gtest.h>
 
@@ -27,7 +27,7 @@ namespace {
 
 using Arguments = std::vector<std::string>;
 
-const std::string kEndless(kv::kNoEnd);
+const std::string kNoRangeEnd(kv::kNoEnd);
 
 template <class Request>
 kv::KeyRange RangeOf(const Request& request) {
@@ -39,7 +39,7 @@ pb::RequestOp SentOperation(const Arguments& arguments) {
   return Decoded<pb::TxnRequest>(Sent<v1::ExecuteRequest>(arguments).txn()).success().at(0);
 }
 
-TEST(CtlRangeTest, AllWaysToNameARange) {
+TEST(CtlRangeTest, RangeFlagsSelectKeys) {
   const auto keys = [](const Arguments& more) {
     Arguments arguments = {"get"};
     arguments.insert(arguments.end(), more.begin(), more.end());
@@ -47,10 +47,10 @@ TEST(CtlRangeTest, AllWaysToNameARange) {
   };
   EXPECT_EQ(keys({"--prefix", "a/"}), (kv::KeyRange{"a/", "a0"}));
   EXPECT_EQ(keys({"--prefix", "a\xFF"}), (kv::KeyRange{"a\xFF", "b"}));
-  EXPECT_EQ(keys({"--prefix", "\xFF"}), (kv::KeyRange{"\xFF", kEndless}));
-  EXPECT_EQ(keys({"--prefix", ""}), (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_EQ(keys({"--all"}), (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_EQ(keys({"--from-key", "a"}), (kv::KeyRange{"a", kEndless}));
+  EXPECT_EQ(keys({"--prefix", "\xFF"}), (kv::KeyRange{"\xFF", kNoRangeEnd}));
+  EXPECT_EQ(keys({"--prefix", ""}), (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
+  EXPECT_EQ(keys({"--all"}), (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
+  EXPECT_EQ(keys({"--from-key", "a"}), (kv::KeyRange{"a", kNoRangeEnd}));
   EXPECT_EQ(keys({"a", "--range-end", "c"}), (kv::KeyRange{"a", "c"}));
   EXPECT_EQ(keys({"a", "--revision", "7"}), (kv::KeyRange{"a", ""}));
   EXPECT_EQ(keys({"--prefix", "--", "-a"}), (kv::KeyRange{"-a", "-b"}));
@@ -62,7 +62,7 @@ TEST(CtlRangeTest, AllWaysToNameARange) {
             "get: --prefix, --from-key, --range-end and --all are mutually exclusive");
 }
 
-TEST(CtlRangeTest, WhatIsReadOfARange) {
+TEST(CtlRangeTest, GetFlagsReachTheRequest) {
   const auto get = Sent<pb::RangeRequest>({"get",
                                            "--prefix",
                                            "a",
@@ -105,11 +105,11 @@ TEST(CtlRangeTest, WhatIsReadOfARange) {
   EXPECT_NE(ErrorOf({"get", "--prefix", "a", "--consistency", "lease"}), "(no error)");
 }
 
-TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
+TEST(CtlRangeTest, DeletingAllKeysRequiresAllFlag) {
   EXPECT_EQ(RangeOf(SentOperation({"delete", "--prefix", "a"}).request_delete_range()),
             (kv::KeyRange{"a", "b"}));
   EXPECT_EQ(RangeOf(SentOperation({"del", "--all"}).request_delete_range()),
-            (kv::KeyRange{kEndless, kEndless}));
+            (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
   EXPECT_TRUE(SentOperation({"delete", "a", "--prev-kv"}).request_delete_range().prev_kv());
   for (const char* flag : {"--prefix", "--from-key"}) {
     EXPECT_EQ(ErrorOf({"delete", flag, ""}),
@@ -140,7 +140,7 @@ TEST(CtlCoordinationTest, AProgramComesAfterTwoDashes) {
   EXPECT_EQ(ErrorOf({"elect", "n"}), "elect: expected NAME VALUE, and a command only after --");
 }
 
-TEST(CtlCoordinationTest, Leases) {
+TEST(CtlCoordinationTest, ParsesLeaseIdsAndTtls) {
   EXPECT_EQ(Sent<pb::LeaseGrantRequest>({"lease", "grant", "1m"}).ttl(), 60);
   const CommandRun revoke =
       RunCommand({"lease", "revoke", "1f", "ffffffffffffffff"}, "LeaseRevoke");
@@ -159,7 +159,7 @@ TEST(CtlCoordinationTest, Leases) {
   EXPECT_EQ(ErrorOf({"lease"}).rfind("lease: expected one of grant, ", 0), 0u);
 }
 
-TEST(CtlDataTest, WhereKeysComeFrom) {
+TEST(CtlDataTest, ParsesImportExportAndCompactFlags) {
   const auto from = Parsed<ImportOptions>({"import", "--from", "http://a:1, b:2", "--from-user",
                                            "root:a:b", "--prefix", "p", "--once"});
   EXPECT_EQ(from.endpoints, (Arguments{"a:1", "b:2"}));
@@ -177,7 +177,7 @@ TEST(CtlDataTest, WhereKeysComeFrom) {
             "import --from-user: expected NAME:PASSWORD");
 }
 
-TEST(CtlDataTest, AKeyComesBackFromItsLine) {
+TEST(CtlDataTest, KeyLineRoundTrips) {
   mvccpb::KeyValue found;
   found.set_key(std::string("\x00\xFF\"k", 4));
   found.set_value("\xC3\xA4\n\x1B[31m");
@@ -210,12 +210,11 @@ TEST(CtlDataTest, EachBadLineIsExplained) {
   EXPECT_NE(error(R"({"key":"a","value":"","lease":"x","lease_ttl":5})"), "");
 }
 
-// As editors and shells of other systems save it.
-TEST(CtlDataTest, LinesOfAnyTextFile) {
-  const storage::TemporaryFolder folder;
-  const auto lines = [&folder](const std::string& bytes) {
-    std::ofstream(folder / "file", std::ios::binary) << bytes;
-    absl::StatusOr<LineReader> reader = LineReader::Open(folder / "file");
+TEST(CtlDataTest, LineReaderHandlesEncodingsAndLineEndings) {
+  const storage::TemporaryFolder directory;
+  const auto lines = [&directory](const std::string& bytes) {
+    std::ofstream(directory / "file", std::ios::binary) << bytes;
+    absl::StatusOr<LineReader> reader = LineReader::Open(directory / "file");
     Arguments all;
     for (absl::StatusOr<std::optional<std::string>> line = reader->Next(); line.ok() && *line;
          line = reader->Next()) {
@@ -240,25 +239,25 @@ TEST(CtlDataTest, LinesOfAnyTextFile) {
   EXPECT_EQ(lines(wide(text, false)), expected);
   EXPECT_EQ(lines("a\n"), Arguments{"a"});
   EXPECT_EQ(lines(""), Arguments{});
-  const absl::StatusOr<LineReader> absent = LineReader::Open(folder / "none");
-  EXPECT_EQ(absent.status().message(), folder / "none" + ": No such file or directory");
+  const absl::StatusOr<LineReader> absent = LineReader::Open(directory / "none");
+  EXPECT_EQ(absent.status().message(), directory / "none" + ": No such file or directory");
 }
 
-TEST(CtlDataTest, ATransactionChangesNoKeyTwiceAndNoTwoWithLeases) {
+TEST(CtlDataTest, BatchRejectsDuplicateKeysAndIsolatesLeasedKeys) {
   Batch batch;
   batch.Add(Batch::Put("a", "1", 0));
-  EXPECT_TRUE(batch.Takes(Batch::Delete("b")));
-  EXPECT_FALSE(batch.Takes(Batch::Delete("a")));
-  EXPECT_FALSE(batch.Takes(Batch::Put("b", "1", 7)));
-  EXPECT_FALSE(batch.Takes({Batch::Delete("b"), Batch::Put("b", "2", 0)}));
-  EXPECT_TRUE(batch.Takes({Batch::Delete("b"), Batch::Put("c", "2", 0)}));
-  EXPECT_FALSE(batch.Takes(Batch::Put("b", std::string(1 << 20, 'x'), 0)));
+  EXPECT_TRUE(batch.Fits(Batch::Delete("b")));
+  EXPECT_FALSE(batch.Fits(Batch::Delete("a")));
+  EXPECT_FALSE(batch.Fits(Batch::Put("b", "1", 7)));
+  EXPECT_FALSE(batch.Fits({Batch::Delete("b"), Batch::Put("b", "2", 0)}));
+  EXPECT_TRUE(batch.Fits({Batch::Delete("b"), Batch::Put("c", "2", 0)}));
+  EXPECT_FALSE(batch.Fits(Batch::Put("b", std::string(1 << 20, 'x'), 0)));
   batch.Clear();
   batch.Add(Batch::Put("a", "1", 7));
-  EXPECT_FALSE(batch.Takes(Batch::Delete("b")));
+  EXPECT_FALSE(batch.Fits(Batch::Delete("b")));
 }
 
-TEST(CtlDataTest, HowFarACopyIsComesBack) {
+TEST(CtlDataTest, CopyMarkRoundTrips) {
   const CopyMark mark{.source = "123",
                       .prefix = std::string("\0\xFF", 2),
 
@@ -275,17 +274,17 @@ TEST(CtlDataTest, HowFarACopyIsComesBack) {
   EXPECT_FALSE(CopyMark::FromText("{}").has_value());
 }
 
-TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {
-  const storage::TemporaryFolder folder;
-  const std::string script = "cat >" + folder / "out" +
-                             "; printf '%s|%s|%s' \"$1\" \"$A\" \"${B-none}\" >>" + folder / "out" +
-                             "; exit 7";
+TEST(CtlProgramTest, ReceivesArgumentsEnvironmentAndInput) {
+  const storage::TemporaryFolder directory;
+  const std::string script = "cat >" + directory / "out" +
+                             "; printf '%s|%s|%s' \"$1\" \"$A\" \"${B-none}\" >>" +
+                             directory / "out" + "; exit 7";
   const auto program =
       Program::Start({"sh", "-c", script, "sh", "$(x) *"},
                      {{"A", "a b"}, {"B", std::string(200'000, 'b')}}, std::string(300'000, 'i'));
   ASSERT_TRUE(program.ok()) << program.status();
   EXPECT_EQ((*program)->Wait(), 7);
-  std::ifstream file(folder / "out");
+  std::ifstream file(directory / "out");
   const std::string out((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   EXPECT_EQ(out.substr(299'999), "i$(x) *|a b|none");
   const auto killed = Program::Start({"sh", "-c", "kill -TERM $$"}, {}, std::nullopt);
@@ -295,15 +294,14 @@ TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {
   EXPECT_TRUE(absl::IsNotFound(absent.status())) << absent.status();
 }
 
-// What bash offers, by the script that we make.
-TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
-  const storage::TemporaryFolder folder;
-  std::ofstream(folder / "script") << RunCommand({"completion", "bash"}).printed.out;
-  const auto offered = [&folder](const std::string& line) {
-    const std::string ask = "source " + folder / "script" + "; COMP_WORDS=(" + line +
-                            "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _lockstepctl; "
-                            "echo \" ${COMPREPLY[*]} \"";
-    const e2e::Result result = e2e::RunToEnd({"/bin/bash", "-c", ask});
+TEST(CtlCompletionTest, BashCompletesCommandsFlagsAndValues) {
+  const storage::TemporaryFolder directory;
+  std::ofstream(directory / "script") << RunCommand({"completion", "bash"}).printed.out;
+  const auto offered = [&directory](const std::string& line) {
+    const std::string script = "source " + directory / "script" + "; COMP_WORDS=(" + line +
+                               "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _lockstepctl; "
+                               "echo \" ${COMPREPLY[*]} \"";
+    const e2e::Result result = e2e::RunToEnd({"/bin/bash", "-c", script});
     EXPECT_EQ(result.err, "");
     return result.out;
   };
@@ -312,7 +310,8 @@ TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
   EXPECT_EQ(offered("lockstepctl get --cou"), " --count-only \n");
   EXPECT_EQ(offered("lockstepctl get --timeo"), " --timeout \n");
   EXPECT_EQ(offered("lockstepctl get k --order d"), " descend \n");
-  EXPECT_EQ(offered("lockstepctl --cacert " + folder / "scr"), " " + folder / "script" + " \n");
+  EXPECT_EQ(offered("lockstepctl --cacert " + directory / "scr"),
+            " " + directory / "script" + " \n");
   EXPECT_EQ(offered("lockstepctl get member --pro"), "  \n");
   for (const char* shell : {"zsh", "fish"}) {
     EXPECT_NE(RunCommand({"completion", shell}).printed.out.find("keep-alive"), std::string::npos);

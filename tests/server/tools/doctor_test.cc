@@ -1,4 +1,4 @@
-// The rules of `lockstepctl doctor`, on given responses.
+// Tests the findings of `lockstepctl doctor` on given status responses.
 
 #include "server/tools/ctl/doctor/doctor.h"
 
@@ -17,9 +17,9 @@ namespace lockstep::server::ctl {
 namespace {
 
 // A healthy cluster that node 1 leads, with an election timeout of a second.
-class Surveyed {
+class SurveyedCluster {
  public:
-  explicit Surveyed(std::uint64_t voters, std::uint64_t learners = 0) {
+  explicit SurveyedCluster(std::uint64_t voters, std::uint64_t learners = 0) {
     v1::StatusResponse status;
     status.set_leader_id(1);
     status.set_role(v1::FOLLOWER);
@@ -35,10 +35,10 @@ class Surveyed {
       member.set_reached_at("peer:1");
     }
     for (const v1::Member& member : status.members()) {
-      NodeAnswer& answer = survey.answers.emplace_back();
-      answer.endpoint = member.client_address();
-      answer.status = status;
-      answer.status->set_node_id(member.node_id());
+      NodeAnswer& response = survey.responses.emplace_back();
+      response.endpoint = member.client_address();
+      response.status = status;
+      response.status->set_node_id(member.node_id());
       if (member.node_id() > 1) {
         v1::PeerStatus& added = *node(1).add_peers();
         added.set_node_id(member.node_id());
@@ -49,13 +49,13 @@ class Surveyed {
     node(1).set_role(v1::LEADER);
   }
 
-  v1::StatusResponse& node(int id) { return *survey.answers[id - 1].status; }
+  v1::StatusResponse& node(int id) { return *survey.responses[id - 1].status; }
   v1::PeerStatus& peer(int id) { return *node(1).mutable_peers(id - 2); }
-  void BlockClientPort(int id) { survey.answers[id - 1].status.reset(); }
+  void BlockClientPort(int id) { survey.responses[id - 1].status.reset(); }
   void Disconnect(int id) {
-    for (NodeAnswer& answer : survey.answers) {
-      if (answer.status) {
-        answer.status->mutable_members(id - 1)->clear_reached_at();
+    for (NodeAnswer& response : survey.responses) {
+      if (response.status) {
+        response.status->mutable_members(id - 1)->clear_reached_at();
       }
     }
   }
@@ -67,8 +67,8 @@ class Surveyed {
     BlockClientPort(id);
   }
 
-  // "name" or "name:node" of each finding.
-  std::string Found(const Surveyed* first = nullptr) const {
+  // Returns "name" or "name:node" for each finding.
+  std::string Found(const SurveyedCluster* first = nullptr) const {
     return absl::StrJoin(Diagnose(first != nullptr ? first->survey : survey, survey), " ",
                          [](std::string* text, const Finding& each) {
                            EXPECT_FALSE(each.next_step.empty());
@@ -84,10 +84,10 @@ class Surveyed {
 };
 
 TEST(DoctorTest, FaultToleranceCountsVotersOnly) {
-  EXPECT_EQ(Surveyed(1).Found(), "");
-  EXPECT_EQ(Surveyed(1, 2).Found(), "");
-  EXPECT_EQ(Surveyed(2, 1).Found(), "no-fault-tolerance");
-  Surveyed cluster(5, 1);
+  EXPECT_EQ(SurveyedCluster(1).Found(), "");
+  EXPECT_EQ(SurveyedCluster(1, 2).Found(), "");
+  EXPECT_EQ(SurveyedCluster(2, 1).Found(), "no-fault-tolerance");
+  SurveyedCluster cluster(5, 1);
   cluster.Kill(6);
   cluster.Kill(5);
   EXPECT_EQ(cluster.Found(), "member-unreachable:5 member-unreachable:6");
@@ -97,8 +97,8 @@ TEST(DoctorTest, FaultToleranceCountsVotersOnly) {
   EXPECT_TRUE(cluster.Found().starts_with("quorum-lost ")) << "before the leader steps down";
 }
 
-TEST(DoctorTest, ClientPortsAndPeerLinksAreToldApart) {
-  Surveyed cluster(5);
+TEST(DoctorTest, DistinguishesClientPortsFromPeerLinks) {
+  SurveyedCluster cluster(5);
   cluster.peer(2).set_silence_ns(Seconds(3).ns - 1);
   cluster.BlockClientPort(3);
   EXPECT_EQ(cluster.Found(), "client-port-unreachable:3");
@@ -108,14 +108,14 @@ TEST(DoctorTest, ClientPortsAndPeerLinksAreToldApart) {
 }
 
 TEST(DoctorTest, ASilentMemberWithAStalledDiskIsNotReportedAsPartitioned) {
-  Surveyed cluster(5);
+  SurveyedCluster cluster(5);
   cluster.peer(2).set_silence_ns(Seconds(3).ns);
   cluster.node(2).set_disk_stalled(true);
   EXPECT_EQ(cluster.Found(), "disk-stalled:2");
 }
 
 TEST(DoctorTest, ABrokenLinkBetweenFollowersIsReportedUnlessOneIsCutOff) {
-  Surveyed cluster(5);
+  SurveyedCluster cluster(5);
   cluster.node(3).mutable_members(1)->clear_reached_at();
   EXPECT_EQ(cluster.Found(), "peer-link-down:3");
   cluster.peer(3).set_silence_ns(Seconds(3).ns);
@@ -126,7 +126,7 @@ TEST(DoctorTest, ABrokenLinkBetweenFollowersIsReportedUnlessOneIsCutOff) {
 }
 
 TEST(DoctorTest, NextStepsNameTheVoterToReplace) {
-  Surveyed cluster(3, 1);
+  SurveyedCluster cluster(3, 1);
   cluster.node(3).set_cluster_id(9);
   EXPECT_NE(cluster.Output(false).out.find("--join-replaces 3"), std::string::npos);
   cluster.Kill(3);
@@ -134,8 +134,8 @@ TEST(DoctorTest, NextStepsNameTheVoterToReplace) {
   EXPECT_NE(cluster.Output(false).out.find("or replace node 3."), std::string::npos);
 }
 
-TEST(DoctorTest, ANodeWithOtherDataIsNotCalledStopped) {
-  Surveyed cluster(3);
+TEST(DoctorTest, ForeignNodeIsNotReportedAsStopped) {
+  SurveyedCluster cluster(3);
   cluster.node(3).set_cluster_id(9);
   cluster.peer(3).set_silence_ns(Seconds(3).ns);
   EXPECT_NE(cluster.Output(false).out.find("Check the data-dir"), std::string::npos);
@@ -145,15 +145,15 @@ TEST(DoctorTest, ANodeWithOtherDataIsNotCalledStopped) {
 }
 
 TEST(DoctorTest, ALeaderThatDoesNotRespondCountsWhileAFollowerIsConnectedToIt) {
-  Surveyed cluster(3);
+  SurveyedCluster cluster(3);
   cluster.BlockClientPort(1);
   EXPECT_EQ(cluster.Found(), "client-port-unreachable:1");
   cluster.Disconnect(1);
   EXPECT_EQ(cluster.Found(), "quorum-lost member-unreachable:1");
 }
 
-TEST(DoctorTest, TheLeaderWithTheHighestTermIsBelieved) {
-  Surveyed cluster(3);
+TEST(DoctorTest, ViewPrefersLeaderWithHighestTerm) {
+  SurveyedCluster cluster(3);
   cluster.node(3).set_role(v1::LEADER);
   cluster.node(1).set_term(2);
   EXPECT_EQ(cluster.survey.View()->node_id(), 1U);
@@ -162,8 +162,8 @@ TEST(DoctorTest, TheLeaderWithTheHighestTermIsBelieved) {
 }
 
 TEST(DoctorTest, AVoterLagsIfItLacksWhatTheFirstSurveySawCommitted) {
-  const Surveyed first(3, 1);
-  Surveyed latest(3, 1);
+  const SurveyedCluster first(3, 1);
+  SurveyedCluster latest(3, 1);
   latest.node(1).set_commit_index(1'000'000);
   latest.peer(4).set_match_index(0);
   EXPECT_EQ(latest.Found(&first), "");
@@ -173,7 +173,7 @@ TEST(DoctorTest, AVoterLagsIfItLacksWhatTheFirstSurveySawCommitted) {
 }
 
 TEST(DoctorTest, DigestsAreComparedAtEqualIndexesOfOneCluster) {
-  Surveyed cluster(3);
+  SurveyedCluster cluster(3);
   cluster.node(3).set_digest(7);
   EXPECT_EQ(cluster.Found(), "digest-mismatch");
   cluster.node(3).set_applied_index(101);
@@ -183,8 +183,8 @@ TEST(DoctorTest, DigestsAreComparedAtEqualIndexesOfOneCluster) {
   EXPECT_EQ(cluster.Found(), "other-cluster client-port-unreachable:3");
 }
 
-TEST(DoctorTest, EarlierReleasesAreJudgedByWhatTheyReport) {
-  Surveyed cluster(3);
+TEST(DoctorTest, IgnoresFieldsThatEarlierReleasesLack) {
+  SurveyedCluster cluster(3);
   cluster.node(1).clear_election_timeout_ns();
   cluster.node(1).set_version("0.1.0");
   cluster.node(1).set_no_space(true);
@@ -200,7 +200,7 @@ TEST(DoctorTest, EarlierReleasesAreJudgedByWhatTheyReport) {
 }
 
 TEST(DoctorTest, PeerPortRisksNameOnlyTheMembersThatReportThem) {
-  Surveyed cluster(3);
+  SurveyedCluster cluster(3);
   cluster.node(2).mutable_peer_port_risk()->set_cause(v1::PeerPortRisk::NO_PEER_CERTIFICATES);
   EXPECT_EQ(cluster.Found(), "peer-auth-missing");
   EXPECT_NE(cluster.Output(false).out.find(" on node 2, "), std::string::npos);
@@ -210,8 +210,8 @@ TEST(DoctorTest, PeerPortRisksNameOnlyTheMembersThatReportThem) {
   EXPECT_EQ(cluster.Found(), "peer-ca-shared");
 }
 
-TEST(DoctorTest, Thresholds) {
-  Surveyed cluster(1);
+TEST(DoctorTest, FindingsStartAtTheirThresholds) {
+  SurveyedCluster cluster(1);
   v1::StatusResponse& node = cluster.node(1);
   v1::Space& space = *node.add_space();
   space.set_resource("memory");
@@ -236,7 +236,7 @@ TEST(DoctorTest, Thresholds) {
 }
 
 TEST(DoctorTest, AMembersTextCannotForgeLines) {
-  Surveyed cluster(1);
+  SurveyedCluster cluster(1);
   cluster.node(1).add_troubles("a\nno findings\x1b[0m");
   const Printed text = cluster.Output(false);
   EXPECT_EQ(text.code, ExitCode::kWarning);

@@ -60,7 +60,7 @@ std::optional<net::Error> SendAuthChange(const kv::AuthChange& change,
 }
 
 Printed PrintAuthFailure(net::Error error, bool json) {
-  // What a leader of this release and one of release 0.2 respond during a rolling upgrade.
+  // A leader of this release or of release 0.2 returns these errors during a rolling upgrade.
   if (absl::StrContains(error.text, "not capable") ||
       absl::StrContains(error.text, "it is no command")) {
     error.text += "; users and roles need release 0.3 on all members: finish the upgrade first";
@@ -177,7 +177,8 @@ class PasswordCommand final : public AuthChangeCommand {
     }
     LOCKSTEP_ASSIGN_OR_RETURN(password_,
                               ReadPassword("New password of " + change_.user, /*confirms=*/true));
-    if (constexpr std::size_t kBytesMax = 72; password_.value_or("").size() > kBytesMax) {
+    if (constexpr std::size_t kPasswordBytesMax = 72;
+        password_.value_or("").size() > kPasswordBytesMax) {
       return Invalid("the password has more than 72 bytes, which bcrypt cannot hash");
     }
     return password_ == "" ? Invalid("the password is empty") : absl::OkStatus();

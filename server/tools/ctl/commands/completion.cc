@@ -18,26 +18,26 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// What can stand on the command line after a command, or after none.
 struct Subcommand {
   std::string text;
   std::string help;
 };
 struct Option {
-  std::vector<std::string> names;  // with their dashes
+  std::vector<std::string> names;  // including the dashes
   std::string help;
   bool has_value = false;
-  bool is_path = false;              // the value
-  std::vector<std::string> choices;  // of the value, if they are few
+  bool is_path = false;              // the value is a path
+  std::vector<std::string> choices;  // the allowed values; empty: any
 };
-struct Place {
+// The subcommands and options that can follow one command path.
+struct Scope {
   std::string path;  // such as "lease grant"; empty before the first command
   std::vector<Subcommand> commands;
   std::vector<Option> options;
 };
 
-// The first sentence.
-std::string Short(const std::string& help) {
+// Returns the first sentence, without its period.
+std::string FirstSentence(const std::string& help) {
   const std::size_t end = help.find(". ");
   std::string text = help.substr(0, end);
   if (!text.empty() && text.back() == '.') {
@@ -46,8 +46,8 @@ std::string Short(const std::string& help) {
   return text;
 }
 
-Option Describe(const CLI::Option& option) {
-  Option described{.names = {}, .help = Short(option.get_description())};
+Option DescribeOption(const CLI::Option& option) {
+  Option described{.names = {}, .help = FirstSentence(option.get_description())};
   for (const std::string& name : option.get_lnames()) {
     described.names.push_back("--" + name);
   }
@@ -60,49 +60,52 @@ Option Describe(const CLI::Option& option) {
   return described;
 }
 
-void Collect(const CLI::App& app, const std::string& path, std::vector<Place>* places) {
-  const std::size_t place = places->size();
-  places->push_back({.path = path, .commands = {}, .options = {}});
+void CollectScopes(const CLI::App& app, const std::string& path, std::vector<Scope>* scopes) {
+  const std::size_t scope = scopes->size();
+  scopes->push_back({.path = path, .commands = {}, .options = {}});
   for (const CLI::Option* const option : app.get_options()) {
     if (option->nonpositional() && !option->get_lnames().empty()) {
-      (*places)[place].options.push_back(Describe(*option));
+      (*scopes)[scope].options.push_back(DescribeOption(*option));
     }
   }
   for (const CLI::App* const sub : app.get_subcommands({})) {
-    (*places)[place].commands.push_back({sub->get_name(), Short(sub->get_description())});
-    Collect(*sub, absl::StrCat(path, path.empty() ? "" : " ", sub->get_name()), places);
+    (*scopes)[scope].commands.push_back({sub->get_name(), FirstSentence(sub->get_description())});
+    CollectScopes(*sub, absl::StrCat(path, path.empty() ? "" : " ", sub->get_name()), scopes);
   }
 }
 
-// In single quotes, for a shell. fish takes \' inside of them, the others end them for it.
-std::string Quote(const std::string& text, const char* quote = "'\\''") {
+// Puts `text` in single quotes for a shell. `quote` replaces an embedded quote: fish escapes it, bash and zsh cannot.
+std::string ShellQuote(const std::string& text, const char* quote = "'\\''") {
   return absl::StrCat("'", absl::StrReplaceAll(text, {{"'", quote}}), "'");
 }
 
-// ` 'put'|' lease'|' lease grant'`: what `case` finds a longer path by, for bash and zsh.
-std::string Paths(const std::vector<Place>& places) {
+// Returns a `case` pattern of all command paths for bash and zsh, such as ' put'|' lease'|' lease grant'.
+std::string PathPattern(const std::vector<Scope>& scopes) {
   return absl::StrJoin(
-      places.begin() + 1, places.end(), "|",
-      [](std::string* to, const Place& place) { absl::StrAppend(to, "' ", place.path, "'"); });
+      scopes.begin() + 1, scopes.end(), "|",
+      [](std::string* to, const Scope& scope) { absl::StrAppend(to, "' ", scope.path, "'"); });
 }
 
-// (watch|lock|elect): a pattern of the commands that a program can follow.
-std::string WithProgram() { return absl::StrCat("(", absl::StrJoin(kWithProgram, "|"), ")"); }
+// Returns "(watch|lock|elect)", a pattern of the commands that run a program.
+std::string ProgramCommandPattern() {
+  return absl::StrCat("(", absl::StrJoin(kWithProgram, "|"), ")");
+}
 
-// Options whose value is to be completed alike, by how: "paths", "nothing", or the choices.
-std::map<std::string, std::vector<std::string>> Values(const std::vector<Place>& places) {
+// Groups option names by how their value is completed: "/" for a path, "" for no completion, or the choices.
+std::map<std::string, std::vector<std::string>> OptionsByCompletion(
+    const std::vector<Scope>& scopes) {
   std::map<std::string, std::vector<std::string>> values;
-  // Those that are flags of some command can be followed by anything.
+  // Skip a name that takes no value in some command: anything can follow it.
   std::set<std::string> seen;
-  for (const Place& place : places) {
-    for (const Option& option : place.options) {
+  for (const Scope& scope : scopes) {
+    for (const Option& option : scope.options) {
       if (!option.has_value) {
         seen.insert(option.names.begin(), option.names.end());
       }
     }
   }
-  for (const Place& place : places) {
-    for (const Option& option : place.options) {
+  for (const Scope& scope : scopes) {
+    for (const Option& option : scope.options) {
       for (const std::string& name : option.names) {
         if (seen.insert(name).second) {
           values[option.is_path ? "/" : absl::StrJoin(option.choices, " ")].push_back(name);
@@ -113,7 +116,7 @@ std::map<std::string, std::vector<std::string>> Values(const std::vector<Place>&
   return values;
 }
 
-std::string ForBash(const std::vector<Place>& places) {
+std::string ForBash(const std::vector<Scope>& scopes) {
   std::string script = absl::StrCat(
       "# bash completion for lockstepctl\n\n"
       "_lockstepctl() {\n"
@@ -123,18 +126,18 @@ std::string ForBash(const std::vector<Place>& places) {
       "    if [[ $word == -- ]]; then\n"
       "      # After watch, lock and elect a command follows, after others a key.\n"
       "      [[ $path == ' '@",
-      WithProgram(),
+      ProgramCommandPattern(),
       " ]] && mapfile -t COMPREPLY < <(compgen -c -- \"$current\")\n"
       "      return\n"
       "    fi\n"
       "    case \"$path $word\" in\n"
       "      ",
-      Paths(places),
+      PathPattern(scopes),
       ") path=\"$path $word\" ;;\n"
       "    esac\n"
       "  done\n"
       "  case ${COMP_WORDS[COMP_CWORD-1]} in\n");
-  for (const auto& [how, names] : Values(places)) {
+  for (const auto& [how, names] : OptionsByCompletion(scopes)) {
     absl::StrAppend(&script, "    ", absl::StrJoin(names, "|"), ")\n");
     if (how == "/") {
       absl::StrAppend(&script, "      mapfile -t COMPREPLY < <(compgen -f -- \"$current\")\n");
@@ -145,25 +148,25 @@ std::string ForBash(const std::vector<Place>& places) {
     absl::StrAppend(&script, "      return ;;\n");
   }
   absl::StrAppend(&script, "  esac\n  case $path in\n");
-  const auto words = [](const Place& place) {
+  const auto words = [](const Scope& scope) {
     std::vector<std::string> all;
-    for (const Subcommand& word : place.commands) {
+    for (const Subcommand& word : scope.commands) {
       all.push_back(word.text);
     }
-    for (const Option& option : place.options) {
+    for (const Option& option : scope.options) {
       all.insert(all.end(), option.names.begin(), option.names.end());
     }
     return absl::StrJoin(all, " ");
   };
-  for (std::size_t i = 1; i < places.size(); ++i) {
-    absl::StrAppend(&script, "    ' ", places[i].path, "') words='", words(places[i]), "' ;;\n");
+  for (std::size_t i = 1; i < scopes.size(); ++i) {
+    absl::StrAppend(&script, "    ' ", scopes[i].path, "') words='", words(scopes[i]), "' ;;\n");
   }
   std::vector<std::string> common;
-  for (const Option& option : places.front().options) {
+  for (const Option& option : scopes.front().options) {
     common.insert(common.end(), option.names.begin(), option.names.end());
   }
   return absl::StrCat(
-      script, "    '') words='", words(places.front()), "' ;;\n  esac\n",
+      script, "    '') words='", words(scopes.front()), "' ;;\n  esac\n",
       "  # The common flags may stand anywhere.\n  words=\"$words ", absl::StrJoin(common, " "),
       "\"\n",
       "  mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\" | sort -u)\n"
@@ -174,7 +177,7 @@ std::string ForBash(const std::vector<Place>& places) {
       "complete -o filenames -F _lockstepctl lockstepctl\n");
 }
 
-std::string ForZsh(const std::vector<Place>& places) {
+std::string ForZsh(const std::vector<Scope>& scopes) {
   std::string script = absl::StrCat(
       "#compdef lockstepctl\n\n"
       "_lockstepctl() {\n"
@@ -184,18 +187,18 @@ std::string ForZsh(const std::vector<Place>& places) {
       "    if [[ $word == -- ]]; then\n"
       "      # After watch, lock and elect a command follows, after others a key.\n"
       "      [[ $place == ' '",
-      WithProgram(),
+      ProgramCommandPattern(),
       " ]] && _command_names -e\n"
       "      return\n"
       "    fi\n"
       "    case \"$place $word\" in\n"
       "      (",
-      Paths(places),
+      PathPattern(scopes),
       ") place=\"$place $word\" ;;\n"
       "    esac\n"
       "  done\n"
       "  case ${words[CURRENT-1]} in\n");
-  for (const auto& [how, names] : Values(places)) {
+  for (const auto& [how, names] : OptionsByCompletion(scopes)) {
     absl::StrAppend(&script, "    (", absl::StrJoin(names, "|"), ") ",
                     how == "/"    ? "_files; "
                     : how.empty() ? "_message value; "
@@ -203,30 +206,30 @@ std::string ForZsh(const std::vector<Place>& places) {
                     "return ;;\n");
   }
   absl::StrAppend(&script, "  esac\n  case $place in\n");
-  const auto add = [&script](const Place& place) {
+  const auto add = [&script](const Scope& scope) {
     const auto quoted = [](const std::string& name, const std::string& help) {
-      return Quote(absl::StrCat(name, ":", help));
+      return ShellQuote(absl::StrCat(name, ":", help));
     };
     std::string commands;
     std::string options;
-    for (const Subcommand& word : place.commands) {
+    for (const Subcommand& word : scope.commands) {
       absl::StrAppend(&commands, " ", quoted(word.text, word.help));
     }
-    for (const Option& option : place.options) {
+    for (const Option& option : scope.options) {
       for (const std::string& name : option.names) {
         absl::StrAppend(&options, " ", quoted(name, option.help));
       }
     }
-    absl::StrAppend(&script, "    (", place.path.empty() ? "''" : Quote(" " + place.path),
+    absl::StrAppend(&script, "    (", scope.path.empty() ? "''" : ShellQuote(" " + scope.path),
                     ")\n      commands=(", commands, " )\n      options=(", options, " ) ;;\n");
   };
-  for (const Place& place : places) {
-    add(place);
+  for (const Scope& scope : scopes) {
+    add(scope);
   }
   std::string common;
-  for (const Option& option : places.front().options) {
+  for (const Option& option : scopes.front().options) {
     for (const std::string& name : option.names) {
-      absl::StrAppend(&common, " ", Quote(absl::StrCat(name, ":", option.help)));
+      absl::StrAppend(&common, " ", ShellQuote(absl::StrCat(name, ":", option.help)));
     }
   }
   return absl::StrCat(script,
@@ -251,15 +254,15 @@ std::string ForZsh(const std::vector<Place>& places) {
                       "fi\n");
 }
 
-std::string ForFish(const std::vector<Place>& places) {
-  const auto quote = [](const std::string& text) { return Quote(text, "\\'"); };
+std::string ForFish(const std::vector<Scope>& scopes) {
+  const auto quote = [](const std::string& text) { return ShellQuote(text, "\\'"); };
   std::string script = absl::StrCat(
       "# fish completion for lockstepctl\n\n"
       "function __lockstepctl_at --description 'Whether the command so far is this one'\n"
       "    set -l known ",
-      absl::StrJoin(places.begin() + 1, places.end(), " ",
-                    [&quote](std::string* to, const Place& place) {
-                      absl::StrAppend(to, quote(place.path));
+      absl::StrJoin(scopes.begin() + 1, scopes.end(), " ",
+                    [&quote](std::string* to, const Scope& scope) {
+                      absl::StrAppend(to, quote(scope.path));
                     }),
       "\n"
       "    set -l tokens (commandline -opc)\n"
@@ -271,16 +274,16 @@ std::string ForFish(const std::vector<Place>& places) {
       "    end\n"
       "    test \"$path\" = \"$argv[1]\"\n"
       "end\n\n");
-  for (const Place& place : places) {
+  for (const Scope& scope : scopes) {
     // The common flags may stand anywhere.
     const std::string where =
-        absl::StrCat(" -n ", quote(absl::StrCat("__lockstepctl_at \"", place.path, "\"")));
-    for (const Subcommand& word : place.commands) {
+        absl::StrCat(" -n ", quote(absl::StrCat("__lockstepctl_at \"", scope.path, "\"")));
+    for (const Subcommand& word : scope.commands) {
       absl::StrAppend(&script, "complete -c lockstepctl -f", where, " -a ", word.text, " -d ",
                       quote(word.help), "\n");
     }
-    for (const Option& option : place.options) {
-      absl::StrAppend(&script, "complete -c lockstepctl", place.path.empty() ? "" : where);
+    for (const Option& option : scope.options) {
+      absl::StrAppend(&script, "complete -c lockstepctl", scope.path.empty() ? "" : where);
       for (const std::string& name : option.names) {
         absl::StrAppend(&script, " -l ", name.substr(2));
       }
@@ -309,9 +312,9 @@ class CompletionCommand final : public Command {
   absl::Status Parse(const Context&) override {
     LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t shell,
                               ParseChoice("completion", shell_, {"bash", "zsh", "fish"}));
-    std::vector<Place> places;
-    Collect(*root_, "", &places);
-    script_ = shell == 0 ? ForBash(places) : shell == 1 ? ForZsh(places) : ForFish(places);
+    std::vector<Scope> scopes;
+    CollectScopes(*root_, "", &scopes);
+    script_ = shell == 0 ? ForBash(scopes) : shell == 1 ? ForZsh(scopes) : ForFish(scopes);
     return absl::OkStatus();
   }
 

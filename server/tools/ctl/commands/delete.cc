@@ -71,14 +71,16 @@ class DeleteCommand final : public Command {
       object.Number("revision", static_cast<std::uint64_t>(response.header().revision()))
           .Number("deleted", static_cast<std::uint64_t>(response.deleted()));
       if (previous_) {
-        const auto to_json = [](const mvccpb::KeyValue& was) { return ToJson(was).Object(); };
+        const auto to_json = [](const mvccpb::KeyValue& previous) {
+          return ToJson(previous).Object();
+        };
         object.Raw("previous", JsonArray(response.prev_kvs(), to_json));
       }
       printed.out = object.Line();
       return printed;
     }
-    for (const mvccpb::KeyValue& was : response.prev_kvs()) {
-      absl::StrAppend(&printed.out, Quoted(was.key()), " ", Quoted(was.value()), "\n");
+    for (const mvccpb::KeyValue& previous : response.prev_kvs()) {
+      absl::StrAppend(&printed.out, Quoted(previous.key()), " ", Quoted(previous.value()), "\n");
     }
     absl::StrAppend(&printed.out, "deleted ", response.deleted(), "\n");
     printed.err = response.deleted() == 0 ? kNoSuchKey : "";

@@ -21,17 +21,17 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// The highest cluster version in the data or the log, committed or not.
-std::uint32_t RulesIn(const StoredState& stored) {
-  std::uint32_t rules = stored.image.membership.membership.rules;
+// Returns the highest cluster version in the data or the log, committed or not.
+std::uint32_t ClusterVersionIn(const StoredState& stored) {
+  std::uint32_t version = stored.image.membership.membership.rules;
   for (const raft::Entry& entry : stored.log.entries) {
     if (entry.kind == raft::EntryKind::kMembership) {
       const std::optional<raft::Membership> membership =
           raft::DecodeMembership(entry.payload.view());
-      rules = std::max(rules, membership ? membership->rules : raft::kRulesKnown);
+      version = std::max(version, membership ? membership->rules : raft::kRulesKnown);
     }
   }
-  return rules;
+  return version;
 }
 
 class DowngradeCommand final : public Command {
@@ -79,10 +79,10 @@ class DowngradeCommand final : public Command {
         storage::NodeFiles files,
         storage::LockNodeFiles(data_dir_, "", identity, storage::Expect::kFiles,
                                storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
-    const std::uint32_t rules = RulesIn(files.stored);
-    if (rules > raft::kRulesOfRelease02) {
+    const std::uint32_t version = ClusterVersionIn(files.stored);
+    if (version > raft::kRulesOfRelease02) {
       return absl::FailedPreconditionError(
-          absl::StrCat(data_dir_, ": the cluster is at version ", rules,
+          absl::StrCat(data_dir_, ": the cluster is at version ", version,
                        ", which releases 0.1 and 0.2 cannot read. To roll back, restore a "
                        "snapshot with the older release"));
     }
@@ -91,11 +91,11 @@ class DowngradeCommand final : public Command {
 
   // Returns the oldest release that can open the directory now.
   absl::StatusOr<std::string> Downgrade() const {
-    // Older releases know no wal-dir.
+    // Older releases do not support wal-dir.
     LOCKSTEP_ASSIGN_OR_RETURN(
         storage::NodeFiles files,
         LockAndRecallLog(SystemFileSystem(), data_dir_, {}, [&] { return LockIfOldEnough(); }));
-    if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
+    if (ClusterVersionIn(files.stored) >= raft::kRulesWithOrigin) {
       LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
       return "0.2";
     }

@@ -20,19 +20,19 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// The times to live of leases, each asked for once.
-class LeaseTimes {
+// Caches the granted TTLs of leases.
+class LeaseTtlCache {
  public:
-  explicit LeaseTimes(net::Client* client) : client_(*client) {}
+  explicit LeaseTtlCache(net::Client* client) : client_(*client) {}
 
-  // In seconds. One that has ended since the key was read has a second: the key is about to go, too.
-  // Nullopt: failure() tells.
-  std::optional<std::int64_t> Of(std::int64_t lease) {
+  // Returns the TTL in seconds, or nullopt with failure() set. A lease that has expired since its key was read gets
+  // one second, so that the imported key expires too.
+  std::optional<std::int64_t> Get(std::int64_t lease) {
     if (lease == 0) {
       return 0;
     }
-    const auto found = known_.find(lease);
-    if (found != known_.end()) {
+    const auto found = cache_.find(lease);
+    if (found != cache_.end()) {
       return found->second;
     }
     pb::LeaseTimeToLiveRequest request;
@@ -42,18 +42,18 @@ class LeaseTimes {
       failure_ = *outcome.not_done();
       return std::nullopt;
     }
-    if (known_.size() >= kKnownMax) {
-      known_.clear();
+    if (cache_.size() >= kCachedMax) {
+      cache_.clear();
     }
-    return known_[lease] = std::max<std::int64_t>(outcome.value().grantedttl(), 1);
+    return cache_[lease] = std::max<std::int64_t>(outcome.value().grantedttl(), 1);
   }
   const std::optional<net::NotDone>& failure() const { return failure_; }
 
  private:
-  static constexpr std::size_t kKnownMax = 1'000'000;
+  static constexpr std::size_t kCachedMax = 1'000'000;
 
   net::Client& client_;
-  std::map<std::int64_t, std::int64_t> known_;
+  std::map<std::int64_t, std::int64_t> cache_;
   std::optional<net::NotDone> failure_;
 };
 
@@ -72,15 +72,15 @@ class ExportCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    LeaseTimes times(context.client);
+    LeaseTtlCache ttls(context.client);
     pb::RangeRequest request;
     SetKeys(KeysWithPrefix(prefix_), &request);
     request.set_revision(revision_);
     const net::Outcome<net::PagesRead> outcome =
-        context.client->RangePages(request, [&times](const pb::RangeResponse& page) {
+        context.client->RangePages(request, [&ttls](const pb::RangeResponse& page) {
           std::string text;
           for (const mvccpb::KeyValue& found : page.kvs()) {
-            const std::optional<std::int64_t> time_to_live = times.Of(found.lease());
+            const std::optional<std::int64_t> time_to_live = ttls.Get(found.lease());
             if (!time_to_live) {
               return false;
             }
@@ -93,11 +93,11 @@ class ExportCommand final : public Command {
       return {};  // main() reports it
     }
     if (!outcome.done()) {
-      Tell("the export is incomplete: discard its output");
-      return Print(times.failure().value_or(*outcome.not_done()), context.json);
+      Log("the export is incomplete: discard its output");
+      return Print(ttls.failure().value_or(*outcome.not_done()), context.json);
     }
-    Tell(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
-                      outcome.value().revision));
+    Log(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
+                     outcome.value().revision));
     return {};
   }
 

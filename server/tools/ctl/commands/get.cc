@@ -22,7 +22,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// Writes the keys as they come. The object in JSON says at its end whether it has all.
+// Writes each page of keys as it arrives. In JSON, "ok" follows the keys and shows whether they are complete.
 class KeyWriter {
  public:
   KeyWriter(const pb::RangeRequest& request, bool raw, bool json)

@@ -35,16 +35,16 @@ namespace {
 // ---- import FILE
 
 // Writes while it reads, so the lines before an invalid one take effect.
-class Importer {
+class FileImporter {
  public:
-  Importer(bool overwrite, const Context& context)
+  FileImporter(bool overwrite, const Context& context)
       : overwrite_(overwrite), json_(context.json), client_(*context.client), leases_(&client_) {}
 
   Printed Run(LineReader* lines) {
     while (true) {
       const absl::StatusOr<std::optional<std::string>> line = lines->Next();
       if (!line.ok()) {
-        return Stop(std::string(line.status().message()));
+        return StopAtInvalidLine(std::string(line.status().message()));
       }
       if (!*line) {
         break;
@@ -54,7 +54,7 @@ class Importer {
       }
       const absl::StatusOr<KeyLine> read = ReadKeyLine(**line);
       if (!read.ok()) {
-        return Stop(
+        return StopAtInvalidLine(
             absl::StrCat("line ", lines->number(), ": ", std::string(read.status().message())));
       }
       if (std::optional<Printed> failed = Accept(*read)) {
@@ -152,9 +152,9 @@ class Importer {
     }
     Batch::Change change = Batch::Put(line.key, line.value, line.lease);
     if (!overwrite_) {
-      change.operation = UnlessThere(line.key, std::move(change.operation));
+      change.operation = IfAbsent(line.key, std::move(change.operation));
     }
-    if (!batch_.Takes(change)) {
+    if (!batch_.Fits(change)) {
       if (std::optional<Printed> failed = Flush()) {
         return failed;
       }
@@ -164,8 +164,8 @@ class Importer {
     return std::nullopt;
   }
 
-  // `put` if there is no such key, else the key as it is.
-  static pb::RequestOp UnlessThere(const std::string& key, pb::RequestOp put) {
+  // Returns an operation that executes `put` if the key is absent, and otherwise reads the key.
+  static pb::RequestOp IfAbsent(const std::string& key, pb::RequestOp put) {
     pb::RequestOp operation;
     pb::TxnRequest& nested = *operation.mutable_request_txn();
     pb::Compare& compare = *nested.add_compare();
@@ -183,7 +183,7 @@ class Importer {
     }
     pb::TxnRequest request;
     batch_.AddTo(&request);
-    // The second time it finds the keys as the first has left them.
+    // A retry is safe: it finds the keys as the first attempt left them.
     const net::Outcome<pb::TxnResponse> outcome = client_.Txn(request, {}, {.idempotent = true});
     if (!outcome.done()) {
       return Failed(outcome.error());
@@ -193,9 +193,11 @@ class Importer {
       const pb::ResponseOp& one = outcome.value().responses(i);
       if (!one.has_response_txn() || one.response_txn().succeeded()) {
         ++written_;
-      } else if (const pb::RangeResponse& there = one.response_txn().responses(0).response_range();
-                 there.kvs_size() == 1 && std::pair(there.kvs(0).value(), there.kvs(0).lease()) ==
-                                              expected_[static_cast<std::size_t>(i)]) {
+      } else if (const pb::RangeResponse& existing =
+                     one.response_txn().responses(0).response_range();
+                 existing.kvs_size() == 1 &&
+                 std::pair(existing.kvs(0).value(), existing.kvs(0).lease()) ==
+                     expected_[static_cast<std::size_t>(i)]) {
         ++equal_;
       } else {
         ++kept_;
@@ -206,8 +208,8 @@ class Importer {
     return Failed(leases_.RenewDue());
   }
 
-  // What comes before the mistake is written.
-  Printed Stop(const std::string& mistake) {
+  // Writes the keys that precede an invalid line, then reports the error.
+  Printed StopAtInvalidLine(const std::string& message) {
     if (std::optional<Printed> failed = Finish()) {
       return *failed;
     }
@@ -216,12 +218,12 @@ class Importer {
                            .Bool("ok", false)
                            .Text("outcome", "not-done")
                            .Text("error", net::Name(net::ErrorKind::kInvalid))
-                           .Text("message", mistake)
+                           .Text("message", message)
                            .Number("written", written_),
                        ExitCode::kUsage);
     }
     return {ExitCode::kUsage, "",
-            absl::StrCat("lockstepctl: ", mistake, "; ", Describe(), " before that\n")};
+            absl::StrCat("lockstepctl: ", message, "; ", Describe(), " before that\n")};
   }
 
   std::string Describe() const { return absl::StrCat("imported ", written_, " keys"); }
@@ -254,11 +256,11 @@ class Importer {
   std::vector<std::pair<std::string, std::int64_t>> expected_;
   ImportedLeases leases_;
   std::map<std::string, KeyLine> deferred_;
-  std::int64_t revision_ = 0;  // of the target, after the last batch
+  std::int64_t revision_ = 0;  // the target's revision after the last batch
   std::uint64_t written_ = 0;
   std::uint64_t equal_ = 0;
   std::uint64_t kept_ = 0;
-  ProgressLines progress_;
+  ProgressLogger progress_;
 };
 
 // ---- import --from
@@ -272,11 +274,11 @@ net::ClientOptions SourceOf(const ImportOptions& options, const Context& context
   return source;
 }
 
-// For the probes of authentication, which must not delay the import's own errors much.
+// Authentication probes must not delay the import's own errors for long.
 constexpr Duration kProbeTimeout = Seconds(3);
 
 // Returns the error of a read of the imported keys, if it is about the credentials.
-std::optional<net::Error> DenialOf(net::Client& source, const std::string& prefix) {
+std::optional<net::Error> ProbeAuthError(net::Client& source, const std::string& prefix) {
   etcdserverpb::RangeRequest request;
   SetKeys(KeysWithPrefix(prefix), &request);
   request.set_count_only(true);
@@ -287,16 +289,16 @@ std::optional<net::Error> DenialOf(net::Client& source, const std::string& prefi
              : std::nullopt;
 }
 
-// Whether the source rejects a client that lacks the import's credentials; etcd 3.4 has no AuthStatus. False if unknown.
+// Whether the source rejects a client without the import's credentials (etcd 3.4 has no AuthStatus). False if unknown.
 bool HasAuthentication(net::ClientOptions source) {
   const bool has_certificate = source.tls.enabled && !source.tls.cert_file.empty();
   if (source.user.empty() && !has_certificate) {
-    return false;  // or the import fails
+    return false;  // with authentication, the import itself would fail
   }
   // TLS may require the certificate. A login overrides its user, and is ignored without authentication.
   source.user = source.password = has_certificate ? "lockstepctl-import-probe" : "";
   const absl::StatusOr<std::unique_ptr<net::Client>> client = net::Client::Connect(source);
-  return client.ok() && DenialOf(**client, "").has_value();
+  return client.ok() && ProbeAuthError(**client, "").has_value();
 }
 
 // Warns, and returns true, if only the source has authentication.
@@ -308,8 +310,7 @@ bool WarnIfUnprotected(const net::ClientOptions& source, net::Client& target) {
   if (!status.done() || status.value().enabled()) {
     return false;
   }
-  Tell(
-      "warning: authentication is enabled in the source but not in this cluster, where any client "
+  Log("warning: authentication is enabled in the source but not in this cluster, where any client "
       "can "
       "read and write the imported keys. Users and roles are not imported: add them, and run "
       "`lockstepctl auth enable`");
@@ -323,7 +324,7 @@ bool IsIgnored(int signal_number) {
 
 class Terminal final : public ImportConsole {
  public:
-  void Tell(const std::string& text) override { ctl::Tell(text); }
+  void Tell(const std::string& text) override { ctl::Log(text); }
   void ShowProgress(const std::string& text) override {
     progress_.Show([&text] { return text; });
   }
@@ -343,7 +344,7 @@ class Terminal final : public ImportConsole {
   }
 
  private:
-  ProgressLines progress_;
+  ProgressLogger progress_;
 };
 
 Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json) {
@@ -381,32 +382,32 @@ Printed ImportFromCluster(const ImportOptions& options, const Context& context) 
   if (nohup) {
     std::signal(SIGHUP, SIG_IGN);
   }
-  const net::ClientOptions of_source = SourceOf(options, context);
-  const absl::StatusOr<std::unique_ptr<net::Client>> source = net::Client::Connect(of_source);
+  const net::ClientOptions source_options = SourceOf(options, context);
+  const absl::StatusOr<std::unique_ptr<net::Client>> source = net::Client::Connect(source_options);
   if (!source.ok()) {
     return {ExitCode::kUsage, "",
             absl::StrCat("lockstepctl: --from: ", std::string(source.status().message()), "\n")};
   }
   Terminal terminal;
-  WarnIfUnprotected(of_source, target);
+  WarnIfUnprotected(source_options, target);
   CopyResult result = CopyCluster(options.copy, **source, target, terminal);
   if (result.error && (result.error->cause == net::ErrorCause::kUnauthenticated ||
                        result.error->cause == net::ErrorCause::kPermissionDenied)) {
-    if (const std::optional<net::Error> denial = DenialOf(**source, options.copy.prefix)) {
+    if (const std::optional<net::Error> denial = ProbeAuthError(**source, options.copy.prefix)) {
       result.error->text =
           absl::StrCat("the source (", absl::StrJoin(options.endpoints, ","), "): ", denial->text,
                        ": name a user who may read the keys with --from-user NAME:PASSWORD or "
                        "LOCKSTEP_FROM_USER");
     }
   }
-  // Again: the first warning may have scrolled away, or have been heeded.
-  const bool is_unprotected = !result.error && WarnIfUnprotected(of_source, target);
+  // Check again: the first warning may have scrolled away, or the user may have enabled authentication.
+  const bool is_unprotected = !result.error && WarnIfUnprotected(source_options, target);
   return PrintCopyResult(result, is_unprotected, context.json);
 }
 
 // ---- the command
 
-// "http://" and "https://" as people have them in etcd's settings. The second asks for TLS.
+// Parses the endpoints of --from. Accepts "http://" and "https://" as in etcd's settings; the latter enables TLS.
 absl::Status ParseSource(const std::string& text, ImportOptions* options) {
   for (absl::string_view part : absl::StrSplit(text, ',')) {
     part = absl::StripAsciiWhitespace(part);
@@ -501,7 +502,7 @@ class ImportCommand final : public CommandWithOptions<ImportOptions> {
     if (!lines.ok()) {
       return PrintError(lines.status(), ExitCode::kUsage);
     }
-    return Importer(options_.copy.overwrite, context).Run(&*lines);
+    return FileImporter(options_.copy.overwrite, context).Run(&*lines);
   }
 
  private:

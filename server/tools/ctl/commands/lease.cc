@@ -24,8 +24,8 @@ Json LeaseJson(std::int64_t lease, std::int64_t ttl) {
   return OkJson().Text("lease", LeaseDigits(lease)).Number("ttl", static_cast<std::uint64_t>(ttl));
 }
 
-// No error: a lease that has ended is what leases are for.
-Printed PrintGone(std::int64_t lease, bool json) {
+// The JSON has "ok": true, because it is normal for a lease to expire.
+Printed PrintLeaseNotFound(std::int64_t lease, bool json) {
   if (json) {
     return PrintJson(LeaseJson(lease, 0), ExitCode::kNotFound);
   }
@@ -154,7 +154,7 @@ class LeaseShowCommand final : public Command {
     }
     const pb::LeaseTimeToLiveResponse& lease = outcome.value();
     if (lease.ttl() < 0) {
-      return PrintGone(lease_, context.json);
+      return PrintLeaseNotFound(lease_, context.json);
     }
     if (context.json) {
       const auto to_json = [](const std::string& key) { return Json().Bytes("key", key).Object(); };
@@ -191,20 +191,20 @@ class LeaseKeepAliveCommand final : public Command {
 
   Printed Run(const Context& context) override {
     Duration timeout = context.timeout;
-    std::chrono::steady_clock::time_point ends;  // unless it is renewed
+    std::chrono::steady_clock::time_point expires_at;
     while (true) {
-      const auto asked = std::chrono::steady_clock::now();
+      const auto sent_at = std::chrono::steady_clock::now();
       const net::Outcome<std::vector<std::int64_t>> outcome =
           context.client->LeaseKeepAlive({lease_}, {.timeout = timeout});
       if (!outcome.done()) {
-        if (std::chrono::steady_clock::now() < ends) {
+        if (std::chrono::steady_clock::now() < expires_at) {
           continue;
         }
         return PrintFailure(outcome, context.json);
       }
       const std::int64_t ttl = outcome.value().front();
       if (ttl <= 0) {
-        return PrintGone(lease_, context.json);
+        return PrintLeaseNotFound(lease_, context.json);
       }
       std::cout << (context.json ? LeaseJson(lease_, ttl).Line()
                                  : absl::StrCat("renewed for ", ttl, " s\n"))
@@ -214,8 +214,8 @@ class LeaseKeepAliveCommand final : public Command {
       }
       // A member that does not respond must not use up the TTL.
       timeout = std::min(timeout, Seconds(ttl) / 3);
-      ends = asked + std::chrono::seconds(ttl);
-      std::this_thread::sleep_until(asked + std::chrono::milliseconds(ttl * 1000 / 3));
+      expires_at = sent_at + std::chrono::seconds(ttl);
+      std::this_thread::sleep_until(sent_at + std::chrono::milliseconds(ttl * 1000 / 3));
     }
   }
 

@@ -63,7 +63,7 @@ class Holder {
                             .cancelled = [] { return bench::InterruptedBy() != 0; },
                             .on_requeue =
                                 [](const net::Error& why) {
-                                  Tell("lost the place in the queue, queuing again: " + why.text);
+                                  Log("lost the place in the queue, queuing again: " + why.text);
                                 }});
     if (!acquired.done()) {
       const int signal = bench::InterruptedBy();
@@ -73,9 +73,9 @@ class Holder {
     net::Lock& lock = *acquired.value();
     Printed printed = options_.program.empty() ? Wait(lock) : RunProgram(lock);
     if (lost_ || lock.lease().lost()) {
-      Tell(what_ +
-           " was lost before the end: the lease was not renewed in time or was revoked, or the key "
-           "was deleted");
+      Log(what_ +
+          " was lost before the end: the lease was not renewed in time or was revoked, or the key "
+          "was deleted");
       if (printed.code == ExitCode::kOk) {
         printed.code = ExitCode::kUnknown;
       }
@@ -85,7 +85,7 @@ class Holder {
   }
 
  private:
-  // Grows from one holder to the next. As in etcd, a leader is known by its key's create revision.
+  // Returns a revision that grows from one holder to the next. As in etcd, a leader's is its key's create revision.
   std::int64_t RevisionOf(const net::Lock& lock) const {
     return options_.value ? lock.create_revision() : lock.fencing_token();
   }
@@ -115,9 +115,9 @@ class Holder {
         [this](JobEvent event) {
           if (event == JobEvent::kTerminated) {
             lost_ = true;
-            Tell("cannot keep " + what_ + ": stopping the command with SIGTERM, then SIGKILL");
+            Log("cannot keep " + what_ + ": stopping the command with SIGTERM, then SIGKILL");
           } else if (event == JobEvent::kLingering) {
-            Tell("keeping " + what_ + " until the command's background processes have exited");
+            Log("keeping " + what_ + " until the command's background processes have exited");
           }
         });
     if (!status.ok()) {
@@ -129,11 +129,11 @@ class Holder {
   void Release(net::Lock& lock) {
     const net::LeaseKeeper& lease = lock.lease();
     if (lease.expiry() - client_.environment().Now() <= lease.time_to_live() / 4) {
-      // It could not be renewed and is about to expire; trying to revoke it would only delay the exit.
+      // The lease could not be renewed and is about to expire; trying to revoke it would only delay the exit.
       lock.Release({.timeout = Duration()});
     } else if (!lock.Release().done()) {
-      Tell(absl::StrCat("could not release ", what_, ": it expires within ", options_.time_to_live,
-                        " s"));
+      Log(absl::StrCat("could not release ", what_, ": it expires within ", options_.time_to_live,
+                       " s"));
     }
   }
 

@@ -15,10 +15,10 @@ namespace lockstep::server::ctl {
 
 struct HoldOptions {
   std::string name;
-  std::optional<std::string> value;  // set: an election, and what others read of its leader
-  std::int64_t time_to_live = 10;    // seconds: how long it is held by somebody who has vanished
-  std::optional<Duration> wait;      // unset: for as long as it takes
-  std::vector<std::string> program;  // empty: until a signal comes
+  std::optional<std::string> value;  // set for an election: the value that identifies the leader
+  std::int64_t time_to_live = 10;    // the lease's TTL in seconds
+  std::optional<Duration> wait;      // unset: unlimited
+  std::vector<std::string> program;  // empty: hold until a signal arrives
 };
 
 }  // namespace lockstep::server::ctl

@@ -97,9 +97,9 @@ class MemberListCommand final : public Command {
       return PrintFailure(outcome, context.json);
     }
     const Duration timeout = ViewTimeout(context);
-    Survey survey = AskEndpoints(*context.client, context.endpoints, timeout);
+    Survey survey = QueryEndpoints(*context.client, context.endpoints, timeout);
     return PrintMembers(outcome, context.json,
-                        AskLeader(*context.client, timeout, std::move(survey)));
+                        QueryLeader(*context.client, timeout, std::move(survey)));
   }
 };
 

@@ -81,19 +81,17 @@ class PutCommand final : public Command {
       return *outcome.error();
     }
     const pb::PutResponse& response = outcome.value();
-    const auto number = [](std::int64_t signed_one) {
-      return static_cast<std::uint64_t>(signed_one);
-    };
+    const auto number = [](std::int64_t value) { return static_cast<std::uint64_t>(value); };
     net::PutReply reply{.revision = {number(response.header().revision())},
                         .previous = std::nullopt};
     if (response.has_prev_kv()) {
-      const mvccpb::KeyValue& was = response.prev_kv();
-      reply.previous = kv::KeyValue{.key = was.key(),
-                                    .value = Bytes(was.value()),
-                                    .create_revision = {number(was.create_revision())},
-                                    .mod_revision = {number(was.mod_revision())},
-                                    .version = number(was.version()),
-                                    .lease = {number(was.lease())}};
+      const mvccpb::KeyValue& previous = response.prev_kv();
+      reply.previous = kv::KeyValue{.key = previous.key(),
+                                    .value = Bytes(previous.value()),
+                                    .create_revision = {number(previous.create_revision())},
+                                    .mod_revision = {number(previous.mod_revision())},
+                                    .version = number(previous.version()),
+                                    .lease = {number(previous.lease())}};
     }
     return reply;
   }

@@ -40,7 +40,7 @@ std::string KeysAsJson(const std::set<std::string>& keys) {
   return JsonArray(keys, [](const std::string& key) { return Json().Bytes("key", key).Object(); });
 }
 
-void Explain(const RecoverOptions& options, const RecoverPlan& plan) {
+void ExplainRecovery(const RecoverOptions& options, const RecoverPlan& plan) {
   std::cerr
       << "This creates a NEW cluster, '" << options.new_cluster_name << "', with node "
       << plan.node.value << " as its only member, from " << options.data_dir.string() << ".\n"
@@ -67,8 +67,8 @@ void Explain(const RecoverOptions& options, const RecoverPlan& plan) {
   }
 }
 
-// Whether the person at the terminal means it.
-bool Confirmed(const RecoverOptions& options) {
+// Prompts for the new cluster's name. Returns false if it does not match, or without a terminal.
+bool ConfirmRecovery(const RecoverOptions& options) {
   if (isatty(STDIN_FILENO) == 0) {
     std::cerr << "lockstepctl: nothing was done: confirm with --yes-lose-what-only-others-had\n";
     return false;
@@ -83,7 +83,7 @@ bool Confirmed(const RecoverOptions& options) {
   return true;
 }
 
-std::string HowToGoOn(const RecoverOptions& options, const RecoverPlan& plan) {
+std::string StartInstructions(const RecoverOptions& options, const RecoverPlan& plan) {
   const std::string node = plan.node == NodeId() ? "N" : absl::StrCat(plan.node.value);
   std::string text = absl::StrCat(
       "start it with: ", options.state_machine == nullptr ? "lockstepd" : program_invocation_name,
@@ -165,8 +165,8 @@ class RecoverCommand final : public Command {
       return fail(plan.status());
     }
     if (plan->unfinished.empty()) {
-      Explain(options_, *plan);
-      if (!confirmed_ && !Confirmed(options_)) {
+      ExplainRecovery(options_, *plan);
+      if (!confirmed_ && !ConfirmRecovery(options_)) {
         return {.code = ExitCode::kNotDone, .out = {}, .err = {}};
       }
     }
@@ -185,7 +185,7 @@ class RecoverCommand final : public Command {
     Printed printed;
     if (!json) {
       printed.out = absl::StrCat(ListLosses(*losses), "done; the old files are in ", copy->string(),
-                                 "\n", HowToGoOn(options_, *plan));
+                                 "\n", StartInstructions(options_, *plan));
     } else if (options_.salvage || !losses->empty()) {
       printed.out = OkJson()
                         .Raw("lost", KeysAsJson(losses->lost))

@@ -39,14 +39,14 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Printed NotDone(const absl::Status& status, bool json) {
+Printed PrintSnapshotError(const absl::Status& status, bool json) {
   const auto kind = absl::IsUnavailable(status)         ? net::ErrorKind::kUnreachable
                     : absl::IsResourceExhausted(status) ? net::ErrorKind::kOverloaded
                                                         : net::ErrorKind::kInvalid;
   return Print(net::NotDone{kind, std::string(status.message())}, json);
 }
 
-// The reverse, for a snapshot that was not received.
+// Converts the error of a snapshot download to a status for PrintSnapshotError().
 absl::Status StatusOf(const net::Error& error) {
   switch (error.kind) {
     case net::ErrorKind::kDeadline:
@@ -62,28 +62,28 @@ absl::Status StatusOf(const net::Error& error) {
 
 // ---- save
 
-// Takes the place of `path` once it is whole.
-class PartFile {
+// A temporary file, PATH.part, that Commit() renames to `path`. The destructor deletes it otherwise.
+class PartialFile {
  public:
-  explicit PartFile(const fs::path& path)
+  explicit PartialFile(const fs::path& path)
       : path_(path),
         part_(path.string() + ".part"),
         file_(open(part_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)),
         error_(file_ < 0 ? errno : 0) {}
-  ~PartFile() {
+  ~PartialFile() {
     if (file_ >= 0) {
       close(file_);
     }
-    if (!is_kept_ && error_ == 0) {
+    if (!is_renamed_ && error_ == 0) {
       unlink(part_.c_str());
     }
   }
-  PartFile(const PartFile&) = delete;
-  PartFile& operator=(const PartFile&) = delete;
+  PartialFile(const PartialFile&) = delete;
+  PartialFile& operator=(const PartialFile&) = delete;
 
   const fs::path& part() const { return part_; }
-  // Whether it was renamed. If Keep() has failed, that may not be durable.
-  bool is_kept() const { return is_kept_; }
+  // Whether the file was renamed. If Commit() has failed, the rename may not be durable.
+  bool is_renamed() const { return is_renamed_; }
   absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
 
   absl::Status Write(std::string_view bytes) {
@@ -102,12 +102,12 @@ class PartFile {
     return absl::OkStatus();
   }
 
-  absl::Status Keep() {
+  absl::Status Commit() {
     if (fsync(file_) != 0) {
       return Failure(errno);
     }
     const absl::Status moved = MoveFile(SystemFileSystem(), part_, path_);
-    is_kept_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
+    is_renamed_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
     return moved.ok() ? moved : absl::InternalError(moved.message());
   }
 
@@ -120,14 +120,14 @@ class PartFile {
   const fs::path path_;
   const fs::path part_;
   const int file_;
-  const int error_;  // of opening it
+  const int error_;  // errno of open()
   WriteBack write_back_;
   std::uint64_t written_ = 0;
-  bool is_kept_ = false;
+  bool is_renamed_ = false;
 };
 
-// The first endpoint that serves a linearizable read: it has applied every write that was acknowledged before.
-absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration within) {
+// Returns the first endpoint that serves a linearizable read, and thus has applied all acknowledged writes.
+absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration timeout) {
   pb::RangeRequest read;
   read.set_key("a");
   read.set_count_only(true);
@@ -135,7 +135,7 @@ absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Dura
   for (const std::string& endpoint : cluster.endpoints) {
     net::ClientOptions one = cluster;
     one.endpoints = {endpoint};
-    one.call_timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
+    one.call_timeout = timeout / static_cast<std::int64_t>(cluster.endpoints.size());
     LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
     const net::Outcome<pb::RangeResponse> outcome = client->Range(read);
     if (outcome.done()) {
@@ -149,13 +149,13 @@ absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Dura
       absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
 }
 
-absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
+absl::Status DownloadSnapshot(const net::ClientOptions& cluster, PartialFile* file) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client,
                             net::Client::Connect(cluster));
   absl::Status written;
   const std::optional<net::Error> error = client
-                                              ->Snapshot([&](std::string_view piece) {
-                                                written = file->Write(piece);
+                                              ->Snapshot([&](std::string_view chunk) {
+                                                written = file->Write(chunk);
                                                 return written.ok();
                                               })
                                               .error();
@@ -166,7 +166,7 @@ absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
                             bolt::Reader::Open(SystemFileSystem(), file->part()));
   LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
-  return file->Keep();
+  return file->Commit();
 }
 
 // Saves from the first endpoint that a quorum confirms to be up to date. If there is none, it saves from the first
@@ -191,30 +191,30 @@ class SnapshotSaveCommand final : public Command {
     if (up_to_date.ok()) {
       source.endpoints = {*up_to_date};
     } else if (require_quorum_) {
-      return NotDone(up_to_date.status(), json);
+      return PrintSnapshotError(up_to_date.status(), json);
     } else {
       source.call_timeout = cluster.call_timeout - search;
     }
     Printed printed;
     for (net::ClientOptions others = cluster;;) {
-      PartFile file(file_);
+      PartialFile file(file_);
       if (!file.status().ok()) {
-        return NotDone(file.status(), json);
+        return PrintSnapshotError(file.status(), json);
       }
-      const absl::Status saved = Save(source, &file);
+      const absl::Status saved = DownloadSnapshot(source, &file);
       if (saved.ok()) {
         break;
       }
-      if (file.is_kept()) {
+      if (file.is_renamed()) {
         return Print(net::Unknown{.reason = std::string(saved.message())}, json);
       }
       if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
-        return NotDone(saved, json);
+        return PrintSnapshotError(saved, json);
       }
       std::erase(others.endpoints, source.endpoints.front());
       const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
       if (!next.ok()) {
-        return NotDone(saved, json);
+        return PrintSnapshotError(saved, json);
       }
       source.endpoints = {*next};
       absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
@@ -248,7 +248,7 @@ struct FileStatus {
   bool is_verified = false;
 };
 
-absl::StatusOr<FileStatus> Look(const fs::path& path) {
+absl::StatusOr<FileStatus> InspectSnapshot(const fs::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
                             bolt::Reader::Open(SystemFileSystem(), path));
   FileStatus status{.bytes = reader.bytes()};
@@ -307,7 +307,7 @@ Printed PrintFileStatus(const FileStatus& status, bool json) {
   return printed;
 }
 
-// For an error in verifying or restoring a snapshot file.
+// Appends advice to an error from verifying or restoring a snapshot file.
 absl::Status WithNextStep(const absl::Status& status) {
   const char* const step =
       absl::IsDataLoss(status) ? "; use another copy of the snapshot, or an earlier backup"
@@ -326,9 +326,9 @@ class SnapshotStatusCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    const absl::StatusOr<FileStatus> found = Look(file_);
+    const absl::StatusOr<FileStatus> found = InspectSnapshot(file_);
     return found.ok() ? PrintFileStatus(*found, context.json)
-                      : NotDone(WithNextStep(found.status()), context.json);
+                      : PrintSnapshotError(WithNextStep(found.status()), context.json);
   }
 
  private:
@@ -410,7 +410,7 @@ class SnapshotRestoreCommand final : public Command {
     options_.inherits_owner = geteuid() == 0;
     const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), file_, options_);
     if (!restored.ok()) {
-      return NotDone(WithNextStep(restored.status()), context.json);
+      return PrintSnapshotError(WithNextStep(restored.status()), context.json);
     }
     Printed printed;
     if (!restored->warning.empty()) {

@@ -35,13 +35,13 @@ const char* RoleName(v1::Role role) {
 
 std::string Hex(std::uint64_t number) { return absl::StrFormat("%016x", number); }
 
-std::string EndpointJson(const NodeAnswer& answer) {
+std::string EndpointJson(const NodeAnswer& response) {
   Json json;
-  json.Text("endpoint", answer.endpoint).Bool("reachable", answer.status.has_value());
-  if (!answer.status) {
-    return json.Text("reason", answer.reason).Object();
+  json.Text("endpoint", response.endpoint).Bool("reachable", response.status.has_value());
+  if (!response.status) {
+    return json.Text("reason", response.reason).Object();
   }
-  const v1::StatusResponse& status = *answer.status;
+  const v1::StatusResponse& status = *response.status;
   json.Number("node_id", status.node_id())
       .Text("cluster_id", std::to_string(status.cluster_id()))
       .Text("role", RoleName(status.role()))
@@ -95,13 +95,13 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
   return absl::StrCat(health, encrypted, status.alarms().empty() ? "" : ", alarm raised");
 }
 
-std::vector<std::string> Row(const NodeAnswer& answer) {
-  if (!answer.status) {
-    return {answer.endpoint, "-",
-            absl::StrCat(answer.is_denied ? "needs --user: " : "unreachable: ", answer.reason)};
+std::vector<std::string> EndpointRow(const NodeAnswer& response) {
+  if (!response.status) {
+    return {response.endpoint, "-",
+            absl::StrCat(response.is_denied ? "needs --user: " : "unreachable: ", response.reason)};
   }
-  const v1::StatusResponse& status = *answer.status;
-  return {answer.endpoint,
+  const v1::StatusResponse& status = *response.status;
+  return {response.endpoint,
           std::to_string(status.node_id()),
           RoleName(status.role()),
           std::to_string(status.term()),
@@ -117,13 +117,13 @@ std::vector<std::string> Row(const NodeAnswer& answer) {
 }
 
 // Members compare their digests only now and then, and those of older releases report no difference.
-std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> answers) {
-  for (NodeAnswer& answer : answers) {
-    if (!answer.status) {
+std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> responses) {
+  for (NodeAnswer& response : responses) {
+    if (!response.status) {
       continue;
     }
-    v1::StatusResponse& own = *answer.status;
-    for (const NodeAnswer& other : answers) {
+    v1::StatusResponse& own = *response.status;
+    for (const NodeAnswer& other : responses) {
       if (!own.inconsistent() && other.status && DigestsDiffer(own, *other.status)) {
         own.set_inconsistent(true);
         own.add_troubles(absl::StrCat("its digest at index ", own.applied_index(),
@@ -132,17 +132,17 @@ std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> answers) {
       }
     }
   }
-  return answers;
+  return responses;
 }
 
 std::vector<std::uint64_t> UnreachableIn(const ClusterView& view) {
   return view ? UnreachableMembers(*view) : std::vector<std::uint64_t>();
 }
 
-// Empty if all responses are from one cluster.
-std::string DescribeDifferentClusters(const std::vector<NodeAnswer>& answers) {
-  for (const NodeAnswer& a : answers) {
-    for (const NodeAnswer& b : answers) {
+// Returns "" if all responses are from one cluster.
+std::string DescribeDifferentClusters(const std::vector<NodeAnswer>& responses) {
+  for (const NodeAnswer& a : responses) {
+    for (const NodeAnswer& b : responses) {
       if (a.status && b.status && !IsSameCluster(*a.status, *b.status)) {
         return absl::StrCat(
             "\n", a.endpoint, " and ", b.endpoint,
@@ -161,12 +161,12 @@ class StatusCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    Survey survey = AskEndpoints(*context.client, context.endpoints, context.timeout);
+    Survey survey = QueryEndpoints(*context.client, context.endpoints, context.timeout);
     if (cluster_) {
-      AskOtherMembers(*context.client, context.timeout, &survey);
+      QueryOtherMembers(*context.client, context.timeout, &survey);
     }
-    return Print(survey.answers, context.json,
-                 AskLeader(*context.client, ViewTimeout(context), survey));
+    return Print(survey.responses, context.json,
+                 QueryLeader(*context.client, ViewTimeout(context), survey));
   }
 
  private:
@@ -210,12 +210,13 @@ std::string DescribeAvailability(const ClusterView& view) {
                       ". Run 'lockstepctl doctor'.\n");
 }
 
-Printed Print(const std::vector<NodeAnswer>& answers, bool json, const ClusterView& view) {
-  const std::vector<NodeAnswer> nodes = WithDigestsCompared(answers);
-  const bool all = std::all_of(nodes.begin(), nodes.end(),
-                               [](const NodeAnswer& answer) { return answer.status.has_value(); });
-  const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const NodeAnswer& answer) {
-    return answer.status && answer.status->inconsistent();
+Printed Print(const std::vector<NodeAnswer>& responses, bool json, const ClusterView& view) {
+  const std::vector<NodeAnswer> nodes = WithDigestsCompared(responses);
+  const bool all = std::all_of(nodes.begin(), nodes.end(), [](const NodeAnswer& response) {
+    return response.status.has_value();
+  });
+  const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const NodeAnswer& response) {
+    return response.status && response.status->inconsistent();
   });
   const ExitCode code = !all     ? ExitCode::kNotDone
                         : differ ? ExitCode::kConditionFailed
@@ -230,22 +231,23 @@ Printed Print(const std::vector<NodeAnswer>& answers, bool json, const ClusterVi
   std::vector<std::vector<std::string>> rows = {{"ENDPOINT", "NODE", "ROLE", "TERM", "LEADER",
                                                  "APPLIED", "COMMITTED", "REVISION", "KEYS",
                                                  "DIGEST", "LOG.DB", "STATE.DB", "HEALTH"}};
-  for (const NodeAnswer& answer : nodes) {
-    rows.push_back(Row(answer));
-    if (answer.status && answer.status->leader_id() != 0 && !UnreachableIn(view).empty()) {
+  for (const NodeAnswer& response : nodes) {
+    rows.push_back(EndpointRow(response));
+    if (response.status && response.status->leader_id() != 0 && !UnreachableIn(view).empty()) {
       rows.back().back() += ", cluster degraded";
     }
   }
-  std::string troubles;
-  for (const NodeAnswer& answer : nodes) {
-    if (answer.status) {
-      for (const std::string& trouble : answer.status->troubles()) {
-        absl::StrAppend(&troubles, "\nnode ", answer.status->node_id(), ": ", trouble, "\n");
+  std::string diagnostics;
+  for (const NodeAnswer& response : nodes) {
+    if (response.status) {
+      for (const std::string& diagnostic : response.status->troubles()) {
+        absl::StrAppend(&diagnostics, "\nnode ", response.status->node_id(), ": ", diagnostic,
+                        "\n");
       }
     }
   }
   return {code,
-          Table(rows) + DescribeDifferentClusters(nodes) + troubles + DescribeAvailability(view),
+          Table(rows) + DescribeDifferentClusters(nodes) + diagnostics + DescribeAvailability(view),
           ""};
 }
 

@@ -28,17 +28,17 @@ const char* NameOf(const mvccpb::Event& event) {
 }
 
 std::string EventJson(const mvccpb::Event& event, bool with_previous) {
-  const mvccpb::KeyValue& now = event.kv();
+  const mvccpb::KeyValue& current = event.kv();
   Json json;
   json.Text("event", NameOf(event))
-      .Number("revision", static_cast<std::uint64_t>(now.mod_revision()))
-      .Bytes("key", now.key());
+      .Number("revision", static_cast<std::uint64_t>(current.mod_revision()))
+      .Bytes("key", current.key());
   if (event.type() != mvccpb::Event::DELETE) {
-    json.Bytes("value", now.value())
-        .Number("create_revision", static_cast<std::uint64_t>(now.create_revision()))
-        .Number("version", static_cast<std::uint64_t>(now.version()));
-    if (now.lease() != 0) {
-      json.Text("lease", LeaseDigits(now.lease()));
+    json.Bytes("value", current.value())
+        .Number("create_revision", static_cast<std::uint64_t>(current.create_revision()))
+        .Number("version", static_cast<std::uint64_t>(current.version()));
+    if (current.lease() != 0) {
+      json.Text("lease", LeaseDigits(current.lease()));
     }
   }
   if (with_previous) {
@@ -48,19 +48,19 @@ std::string EventJson(const mvccpb::Event& event, bool with_previous) {
 }
 
 std::string EventText(const mvccpb::Event& event) {
-  const mvccpb::KeyValue& now = event.kv();
-  return absl::StrCat(now.mod_revision(), " ", NameOf(event), " ", Quoted(now.key()),
-                      event.type() == mvccpb::Event::DELETE ? "" : " " + Quoted(now.value()),
+  const mvccpb::KeyValue& current = event.kv();
+  return absl::StrCat(current.mod_revision(), " ", NameOf(event), " ", Quoted(current.key()),
+                      event.type() == mvccpb::Event::DELETE ? "" : " " + Quoted(current.value()),
                       event.has_prev_kv() ? ", was " + Quoted(event.prev_kv().value()) : "", "\n");
 }
 
 Program::Variables VariablesOf(const mvccpb::Event& event) {
-  const mvccpb::KeyValue& now = event.kv();
-  Program::Variables variables = KeyVariables(now.key());
+  const mvccpb::KeyValue& current = event.kv();
+  Program::Variables variables = KeyVariables(current.key());
   variables.emplace_back("LOCKSTEP_EVENT", NameOf(event));
-  variables.emplace_back("LOCKSTEP_REVISION", std::to_string(now.mod_revision()));
+  variables.emplace_back("LOCKSTEP_REVISION", std::to_string(current.mod_revision()));
   if (event.type() != mvccpb::Event::DELETE) {
-    variables.emplace_back("LOCKSTEP_VALUE", now.value());
+    variables.emplace_back("LOCKSTEP_VALUE", current.value());
   }
   if (event.has_prev_kv()) {
     variables.emplace_back("LOCKSTEP_PREVIOUS_VALUE", event.prev_kv().value());
@@ -68,16 +68,16 @@ Program::Variables VariablesOf(const mvccpb::Event& event) {
   return variables;
 }
 
-// Says who serves the watch, each time that another one begins to.
-class News {
+// Logs when the watch is interrupted, and which member resumes it.
+class ConnectionLogger {
  public:
   void Update(const net::Watcher& watcher) {
     const bool is_lost = begun_ > 0 && (watcher.member().empty() || watcher.begun() != begun_);
     if (is_lost && !std::exchange(lost_, true)) {
-      Tell(absl::StrCat("the watch was interrupted; trying another member: ", watcher.trouble()));
+      Log(absl::StrCat("the watch was interrupted; trying another member: ", watcher.trouble()));
     }
     if (watcher.begun() != begun_ && !watcher.member().empty()) {
-      Tell(absl::StrCat("watching from revision ", watcher.from(), " on, at ", watcher.member()));
+      Log(absl::StrCat("watching from revision ", watcher.from(), " on, at ", watcher.member()));
       begun_ = watcher.begun();
       lost_ = false;
     }
@@ -85,11 +85,11 @@ class News {
 
  private:
   std::uint64_t begun_ = 0;
-  bool lost_ = false;  // and that was said
+  bool lost_ = false;  // the interruption was logged
 };
 
-// Nullopt: it has run, and what it made of the event is its own affair.
-std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchOptions& options) {
+// Runs the program for one event. Returns an error only if it cannot be started; a failing exit status is logged.
+std::optional<Printed> RunProgramFor(const mvccpb::Event& event, const WatchOptions& options) {
   const absl::StatusOr<std::unique_ptr<Program>> program =
       Program::Start(options.program, VariablesOf(event), EventJson(event, options.with_previous));
   if (!program.ok()) {
@@ -98,8 +98,8 @@ std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchOptions& op
                                                                                : kProgramNotRun));
   }
   if (const int status = (*program)->Wait(); status != 0) {
-    Tell(absl::StrCat("the command exited with ", status, " for revision ",
-                      event.kv().mod_revision()));
+    Log(absl::StrCat("the command exited with ", status, " for revision ",
+                     event.kv().mod_revision()));
   }
   return std::nullopt;
 }
@@ -141,13 +141,13 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
                                           .start = options_.revision,
                                           .with_previous = options_.with_previous});
     const auto begin = std::chrono::steady_clock::now();
-    News news;
+    ConnectionLogger logger;
     while (true) {
       const net::Watcher::Next next = watcher.Wait(Milliseconds(200));
       if (next == net::Watcher::Next::kEnded) {
         return Print(net::NotDone{watcher.error().kind, watcher.error().text}, context.json);
       }
-      news.Update(watcher);
+      logger.Update(watcher);
       if (watcher.from() == 0 &&
           std::chrono::steady_clock::now() - begin > std::chrono::nanoseconds(context.timeout.ns)) {
         return Print(net::NotDone{net::ErrorKind::kUnreachable, watcher.trouble()}, context.json);
@@ -155,7 +155,7 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
       for (const mvccpb::Event& event : watcher.events()) {
         if (options_.program.empty()) {
           std::cout << (context.json ? EventJson(event, options_.with_previous) : EventText(event));
-        } else if (std::optional<Printed> failed = RunFor(event, options_)) {
+        } else if (std::optional<Printed> failed = RunProgramFor(event, options_)) {
           return *failed;
         }
       }

@@ -13,7 +13,7 @@ namespace lockstep::server::ctl {
 
 struct WatchOptions {
   std::vector<kv::KeyRange> keys;
-  std::int64_t revision = 0;  // the first one that is wanted; 0: what comes from now on
+  std::int64_t revision = 0;  // the start revision; 0: the next one
   bool with_previous = false;
   std::vector<std::string> program;  // empty: print the events
 };

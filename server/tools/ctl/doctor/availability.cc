@@ -19,21 +19,21 @@ constexpr char kRestoreQuorum[] =
     "majority is lost permanently, and not merely cut off, run 'lockstepctl recover' on a survivor "
     "(disaster-recovery.md).";
 
-// Ends a sentence. `replaced` is 0 for an additional member.
+// Returns the end of a sentence on how to join. `replaced` is 0 for an additional member.
 std::string JoinFlags(std::uint64_t replaced) {
   return absl::StrCat("an empty data directory and the flags '--join ADDRESS",
                       replaced == 0 ? "" : absl::StrCat(" --join-replaces ", replaced),
                       "' (members.md).");
 }
 
-Finding NobodyResponded(const Survey& survey) {
+Finding NoEndpointResponded(const Survey& survey) {
   const std::string reasons =
-      absl::StrJoin(survey.answers, "; ", [](std::string* text, const NodeAnswer& answer) {
-        absl::StrAppend(text, answer.endpoint, ": ", answer.reason);
+      absl::StrJoin(survey.responses, "; ", [](std::string* text, const NodeAnswer& response) {
+        absl::StrAppend(text, response.endpoint, ": ", response.reason);
       });
   const auto any = [&survey](bool NodeAnswer::*flag) {
-    return std::any_of(survey.answers.begin(), survey.answers.end(),
-                       [flag](const NodeAnswer& answer) { return answer.*flag; });
+    return std::any_of(survey.responses.begin(), survey.responses.end(),
+                       [flag](const NodeAnswer& response) { return response.*flag; });
   };
   if (any(&NodeAnswer::lacks_leader)) {
     return {
@@ -53,7 +53,7 @@ Finding NobodyResponded(const Survey& survey) {
 
 class Availability {
  public:
-  // REQUIRES: somebody responded in `latest`.
+  // REQUIRES: at least one endpoint responded in `latest`.
   Availability(const Survey& first, const Survey& latest)
       : first_(first), latest_(latest), view_(*latest.View()), leader_(FindLeader()) {}
 
@@ -65,8 +65,8 @@ class Availability {
     for (const v1::StatusResponse* const status : latest_.OfMembers()) {
       CheckPeerLinks(*status);
     }
-    for (const NodeAnswer& answer : latest_.answers) {
-      CheckEndpoint(answer);
+    for (const NodeAnswer& response : latest_.responses) {
+      CheckEndpoint(response);
     }
     return std::move(found_);
   }
@@ -74,7 +74,7 @@ class Availability {
  private:
   bool LeaderResponded() const { return view_.role() == v1::LEADER; }
 
-  // 0 if there is none. A leader that did not respond counts if one of its followers is connected to it.
+  // Returns the leader's ID, or 0. A leader that did not respond counts if one of its followers is connected to it.
   std::uint64_t FindLeader() const {
     if (LeaderResponded()) {
       return view_.node_id();
@@ -112,28 +112,28 @@ class Availability {
                    : "its peers have no connection to it";
   }
 
-  // Null if the member's client address was not asked.
-  const NodeAnswer* AnswerAt(const v1::Member& member) const {
-    for (const NodeAnswer& answer : latest_.answers) {
-      if (answer.endpoint == member.client_address()) {
-        return &answer;
+  // Returns null if the member's client address was not queried.
+  const NodeAnswer* ResponseAt(const v1::Member& member) const {
+    for (const NodeAnswer& response : latest_.responses) {
+      if (response.endpoint == member.client_address()) {
+        return &response;
       }
     }
     return nullptr;
   }
 
   std::string WhyNoResponse(const v1::Member& member) const {
-    const NodeAnswer* const answer = AnswerAt(member);
-    if (answer == nullptr) {
+    const NodeAnswer* const response = ResponseAt(member);
+    if (response == nullptr) {
       return "its client address is not known";
     }
-    return absl::StrCat(answer->endpoint, ": ",
-                        answer->status ? "another node responds there" : answer->reason);
+    return absl::StrCat(response->endpoint, ": ",
+                        response->status ? "another node responds there" : response->reason);
   }
 
   std::string AdviseOnRestart(const v1::Member& member) const {
-    const NodeAnswer* const answer = AnswerAt(member);
-    const bool is_displaced = answer != nullptr && answer->status;
+    const NodeAnswer* const response = ResponseAt(member);
+    const bool is_displaced = response != nullptr && response->status;
     std::string advice =
         is_displaced ? absl::StrCat("Check the data-dir and node-id of the lockstepd at ",
                                     member.client_address(), ".")
@@ -223,9 +223,9 @@ class Availability {
         absl::StrAppend(&message, ": ", count);
       }
       for (const v1::StatusResponse* const status : latest_.OfMembers()) {
-        for (const std::string& trouble : status->troubles()) {
-          if (trouble.starts_with(kNoLeaderPrefix)) {
-            absl::StrAppend(&message, ". Node ", status->node_id(), " reports: ", trouble);
+        for (const std::string& diagnostic : status->troubles()) {
+          if (diagnostic.starts_with(kNoLeaderPrefix)) {
+            absl::StrAppend(&message, ". Node ", status->node_id(), " reports: ", diagnostic);
           }
         }
       }
@@ -279,28 +279,28 @@ class Availability {
     }
   }
 
-  void CheckEndpoint(const NodeAnswer& answer) {
+  void CheckEndpoint(const NodeAnswer& response) {
     const auto member = std::find_if(
         view_.members().begin(), view_.members().end(),
-        [&answer](const v1::Member& each) { return each.client_address() == answer.endpoint; });
-    const bool is_of_member = member != view_.members().end();
-    if (answer.is_discovered && !is_of_member) {
+        [&response](const v1::Member& each) { return each.client_address() == response.endpoint; });
+    const bool is_member_address = member != view_.members().end();
+    if (response.is_discovered && !is_member_address) {
       return;  // from a stale list
     }
-    if (answer.status && !IsSameCluster(view_, *answer.status)) {
+    if (response.status && !IsSameCluster(view_, *response.status)) {
       found_.push_back(
           {&findings::kOtherCluster, 0,
-           absl::StrCat("the node at ", answer.endpoint, " belongs to another cluster than node ",
+           absl::StrCat("the node at ", response.endpoint, " belongs to another cluster than node ",
                         view_.node_id(), ", so clients see different data there"),
            absl::StrCat(
                "Do not give clients the endpoints of both. Either side may be the misplaced one: "
                "check --endpoints and each node's data-dir. Only if its own cluster does not need "
                "this node, make it a member here: keep its old directory, and start it with ",
-               JoinFlags(is_of_member ? member->node_id() : 0))});
-    } else if (!answer.status && !is_of_member) {
+               JoinFlags(is_member_address ? member->node_id() : 0))});
+    } else if (!response.status && !is_member_address) {
       found_.push_back({&findings::kClientPortUnreachable, 0,
-                        absl::StrCat("the endpoint ", answer.endpoint, " returns no status (",
-                                     answer.reason, ")"),
+                        absl::StrCat("the endpoint ", response.endpoint, " returns no status (",
+                                     response.reason, ")"),
                         "Compare --endpoints with 'lockstepctl member list'."});
     }
   }
@@ -309,7 +309,7 @@ class Availability {
   const Survey& latest_;
   const v1::StatusResponse& view_;
   const std::uint64_t leader_;
-  std::vector<std::uint64_t> unreachable_;  // for their peers
+  std::vector<std::uint64_t> unreachable_;  // members that their peers cannot reach
   Findings found_;
 };
 
@@ -317,7 +317,7 @@ class Availability {
 
 Findings CheckAvailability(const Survey& first, const Survey& latest) {
   if (latest.View() == nullptr) {
-    return {NobodyResponded(latest)};
+    return {NoEndpointResponded(latest)};
   }
   return Availability(first, latest).Check();
 }

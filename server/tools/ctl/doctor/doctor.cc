@@ -26,26 +26,28 @@ Diagnosis Examine(net::Client& client, const std::vector<std::string>& endpoints
   const Instant began = environment.Now();
   Survey first;
   while (true) {
-    Survey latest = AskEndpoints(client, endpoints, timeout / 4);
-    AskOtherMembers(client, timeout / 4, &latest);
+    Survey latest = QueryEndpoints(client, endpoints, timeout / 4);
+    QueryOtherMembers(client, timeout / 4, &latest);
     const v1::StatusResponse* const view = latest.View();
     if (first.View() == nullptr) {
       first = latest;
     }
     Findings found = Diagnose(first, latest);
-    const Duration patience =
+    const Duration recheck_period =
         std::min(ElectionTimeoutOf(view != nullptr ? *view : v1::StatusResponse()) *
                      kUnreachableAfterElectionTimeouts,
                  timeout / 2);
-    const bool is_denied = std::all_of(latest.answers.begin(), latest.answers.end(),
-                                       [](const NodeAnswer& answer) { return answer.is_denied; });
-    const bool may_pass = std::any_of(found.begin(), found.end(),
-                                      [](const Finding& each) { return each.kind->may_pass; });
-    if (!may_pass || is_denied ||
-        latest.began >= (view != nullptr ? first.began : began) + patience) {
+    const bool is_denied =
+        std::all_of(latest.responses.begin(), latest.responses.end(),
+                    [](const NodeAnswer& response) { return response.is_denied; });
+    const bool may_be_transient = std::any_of(found.begin(), found.end(), [](const Finding& each) {
+      return each.kind->may_be_transient;
+    });
+    if (!may_be_transient || is_denied ||
+        latest.began >= (view != nullptr ? first.began : began) + recheck_period) {
       return {std::move(latest), std::move(found)};
     }
-    environment.Sleep(patience / 10);
+    environment.Sleep(recheck_period / 10);
   }
 }
 

@@ -13,16 +13,16 @@
 
 namespace lockstep::server::ctl {
 
-// The findings in `latest`, the critical ones first. `first` shows who lags.
+// Returns the findings in `latest`, critical ones first. The earlier survey `first` is the baseline for lag.
 Findings Diagnose(const Survey& first, const Survey& latest);
 
 struct Diagnosis {
-  Survey survey;  // the last one
+  Survey survey;  // the last survey
   Findings findings;
 };
 
-// While a finding may pass, it repeats the survey: for three election timeouts, and at most half of
-// `timeout`. Each request gets a quarter of `timeout`.
+// Surveys and diagnoses the cluster. While a finding may be transient, it repeats the survey for three election
+// timeouts, but at most half of `timeout`. Each request gets a quarter of `timeout`.
 Diagnosis Examine(net::Client& client, const std::vector<std::string>& endpoints, Duration timeout);
 
 }  // namespace lockstep::server::ctl

@@ -1,4 +1,4 @@
-// What `lockstepctl doctor` reports.
+// The findings of `lockstepctl doctor`: each is a problem, with its severity and the next step.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_FINDING_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_FINDING_H_
@@ -19,8 +19,8 @@ enum class Severity : std::uint8_t {
 struct FindingKind {
   const char* name;  // stable, for programs
   Severity severity;
-  // It also occurs briefly in a healthy cluster: during an election, a restart or a burst of writes.
-  bool may_pass = false;
+  // The finding also occurs briefly in a healthy cluster: during an election, a restart or a burst of writes.
+  bool may_be_transient = false;
 };
 
 namespace findings {
@@ -57,7 +57,7 @@ inline constexpr FindingKind kMemberTrouble{"member-trouble", kWarning, true};
 
 struct Finding {
   const FindingKind* kind = nullptr;
-  std::uint64_t node = 0;  // 0: it is not about one member
+  std::uint64_t node = 0;  // 0: not specific to one member
   std::string message;
   std::string next_step;
 };

@@ -146,8 +146,8 @@ void CheckBackup(const v1::StatusResponse& status, Findings* found) {
   }
 }
 
-// Those that no other finding covers.
-void CheckTroubles(const v1::StatusResponse& status, Findings* found) {
+// Reports the member's diagnostics that no other finding covers.
+void CheckDiagnostics(const v1::StatusResponse& status, Findings* found) {
   const std::uint64_t id = status.node_id();
   for (int i = 0; i < status.troubles_size(); ++i) {
     const std::string message = absl::StrCat("node ", id, " reports: ", status.troubles(i));
@@ -259,13 +259,13 @@ Findings CheckMembers(const Survey& survey) {
     CheckSpace(*status, &found);
     CheckCertificates(*status, &found);
     CheckBackup(*status, &found);
-    CheckTroubles(*status, &found);
+    CheckDiagnostics(*status, &found);
   }
-  // An endpoint that is no member says why.
-  for (const NodeAnswer& answer : survey.answers) {
-    if (answer.status && !answer.is_discovered &&
-        FindMember(*view, answer.status->node_id()) == nullptr) {
-      CheckTroubles(*answer.status, &found);
+  // The diagnostics of an endpoint that is not a member explain why it is not.
+  for (const NodeAnswer& response : survey.responses) {
+    if (response.status && !response.is_discovered &&
+        FindMember(*view, response.status->node_id()) == nullptr) {
+      CheckDiagnostics(*response.status, &found);
     }
   }
   CheckAlarms(*view, &found);

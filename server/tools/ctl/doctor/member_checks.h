@@ -1,4 +1,4 @@
-// Findings in what the members report of themselves. Fields that an earlier release lacks yield none.
+// Checks the status that each member reports. Fields that an earlier release lacks yield no finding.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_MEMBER_CHECKS_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_MEMBER_CHECKS_H_
@@ -8,7 +8,7 @@
 
 namespace lockstep::server::ctl {
 
-// Disks, space, certificates, backups and alarms; and digests, versions and settings that differ.
+// Checks disks, space, certificates, backups and alarms, and compares digests, versions and settings.
 Findings CheckMembers(const Survey& survey);
 
 }  // namespace lockstep::server::ctl

@@ -9,31 +9,36 @@
 namespace lockstep::server::ctl {
 namespace {
 
-void Ask(net::Client& client, Duration timeout, NodeAnswer* answer) {
-  net::Outcome<v1::StatusResponse> outcome = client.Status(answer->endpoint, {.timeout = timeout});
+void QueryStatus(net::Client& client, Duration timeout, NodeAnswer* response) {
+  net::Outcome<v1::StatusResponse> outcome =
+      client.Status(response->endpoint, {.timeout = timeout});
   if (const std::optional<net::Error> error = outcome.error()) {
-    answer->reason = error->text;
-    answer->is_denied = error->cause == net::ErrorCause::kUnauthenticated;
-    answer->lacks_leader = error->kind == net::ErrorKind::kNotLeader;
+    response->reason = error->text;
+    response->is_denied = error->cause == net::ErrorCause::kUnauthenticated;
+    response->lacks_leader = error->kind == net::ErrorKind::kNotLeader;
   } else {
-    answer->status = std::move(outcome.value());
+    response->status = std::move(outcome.value());
   }
 }
 
-// Fills in the answers from position `first` on. A node that hangs does not delay the others.
-void AskConcurrently(net::Client& client, Duration timeout, std::size_t first, Survey* survey) {
+// Queries the endpoints from index `first` on, and waits for all. A node that hangs does not delay the others.
+void QueryConcurrently(net::Client& client, Duration timeout, std::size_t first, Survey* survey) {
   std::vector<std::unique_ptr<net::Task>> tasks;
-  for (std::size_t i = first; i < survey->answers.size(); ++i) {
-    tasks.push_back(client.environment().Spawn(
-        "status",
-        [&client, timeout, answer = &survey->answers[i]] { Ask(client, timeout, answer); }));
+  for (std::size_t i = first; i < survey->responses.size(); ++i) {
+    tasks.push_back(
+        client.environment().Spawn("status", [&client, timeout, response = &survey->responses[i]] {
+          QueryStatus(client, timeout, response);
+        }));
   }
 }
 
 void AddIfNew(const std::string& address, Survey* survey) {
-  const auto has_it = [&address](const NodeAnswer& answer) { return answer.endpoint == address; };
-  if (!address.empty() && std::none_of(survey->answers.begin(), survey->answers.end(), has_it)) {
-    survey->answers.push_back(
+  const auto has_address = [&address](const NodeAnswer& response) {
+    return response.endpoint == address;
+  };
+  if (!address.empty() &&
+      std::none_of(survey->responses.begin(), survey->responses.end(), has_address)) {
+    survey->responses.push_back(
         {.endpoint = address, .status = std::nullopt, .reason = "", .is_discovered = true});
   }
 }
@@ -52,15 +57,16 @@ bool DigestsDiffer(const v1::StatusResponse& a, const v1::StatusResponse& b) {
 
 const v1::StatusResponse* Survey::View() const {
   const auto rank = [this](const v1::StatusResponse& status) {
-    const auto responses = std::count_if(answers.begin(), answers.end(), [&](const auto& other) {
-      return other.status && IsSameCluster(status, *other.status);
-    });
-    return std::tuple(responses, status.role() == v1::LEADER, status.term(), status.last_index());
+    const auto same_cluster = std::count_if(
+        responses.begin(), responses.end(),
+        [&](const auto& other) { return other.status && IsSameCluster(status, *other.status); });
+    return std::tuple(same_cluster, status.role() == v1::LEADER, status.term(),
+                      status.last_index());
   };
   const v1::StatusResponse* best = nullptr;
-  for (const NodeAnswer& answer : answers) {
-    if (answer.status && (best == nullptr || rank(*answer.status) > rank(*best))) {
-      best = &*answer.status;
+  for (const NodeAnswer& response : responses) {
+    if (response.status && (best == nullptr || rank(*response.status) > rank(*best))) {
+      best = &*response.status;
     }
   }
   return best;
@@ -68,60 +74,62 @@ const v1::StatusResponse* Survey::View() const {
 
 const v1::StatusResponse* Survey::Of(std::uint64_t node) const {
   const v1::StatusResponse* const view = View();
-  for (const NodeAnswer& answer : answers) {
-    if (answer.status && answer.status->node_id() == node && IsSameCluster(*view, *answer.status)) {
-      return &*answer.status;
+  for (const NodeAnswer& response : responses) {
+    if (response.status && response.status->node_id() == node &&
+        IsSameCluster(*view, *response.status)) {
+      return &*response.status;
     }
   }
   return nullptr;
 }
 
 std::vector<const v1::StatusResponse*> Survey::OfMembers() const {
-  std::vector<const v1::StatusResponse*> responses;
+  std::vector<const v1::StatusResponse*> statuses;
   if (const v1::StatusResponse* const view = View()) {
     for (const v1::Member& member : view->members()) {
       if (const v1::StatusResponse* const status = Of(member.node_id())) {
-        responses.push_back(status);
+        statuses.push_back(status);
       }
     }
   }
-  return responses;
+  return statuses;
 }
 
-Survey AskEndpoints(net::Client& client, const std::vector<std::string>& endpoints,
-                    Duration timeout) {
-  Survey survey{.began = client.environment().Now(), .answers = {}};
+Survey QueryEndpoints(net::Client& client, const std::vector<std::string>& endpoints,
+                      Duration timeout) {
+  Survey survey{.began = client.environment().Now(), .responses = {}};
   for (const std::string& endpoint : endpoints) {
-    survey.answers.push_back({.endpoint = endpoint, .status = std::nullopt, .reason = ""});
+    survey.responses.push_back({.endpoint = endpoint, .status = std::nullopt, .reason = ""});
   }
-  AskConcurrently(client, timeout, 0, &survey);
+  QueryConcurrently(client, timeout, 0, &survey);
   return survey;
 }
 
-void AskOtherMembers(net::Client& client, Duration timeout, Survey* survey) {
+void QueryOtherMembers(net::Client& client, Duration timeout, Survey* survey) {
   // The first list may be stale. The second is the leader's, if any member knows its address.
   constexpr int kRoundsMax = 3;
   for (int round = 0; round < kRoundsMax && survey->View() != nullptr; ++round) {
-    const std::size_t asked = survey->answers.size();
+    const std::size_t queried = survey->responses.size();
     const v1::StatusResponse view = *survey->View();
     for (const v1::Member& member : view.members()) {
       if (survey->Of(member.node_id()) == nullptr) {
         AddIfNew(member.client_address(), survey);
       }
     }
-    AskConcurrently(client, timeout, asked, survey);
+    QueryConcurrently(client, timeout, queried, survey);
   }
 }
 
-std::optional<v1::StatusResponse> AskLeader(net::Client& client, Duration timeout, Survey survey) {
+std::optional<v1::StatusResponse> QueryLeader(net::Client& client, Duration timeout,
+                                              Survey survey) {
   const v1::StatusResponse* const view = survey.View();
   if (view == nullptr) {
     return std::nullopt;
   }
   if (view->role() != v1::LEADER) {
-    const std::size_t asked = survey.answers.size();
+    const std::size_t queried = survey.responses.size();
     AddIfNew(std::string(view->leader_address()), &survey);
-    AskConcurrently(client, timeout, asked, &survey);
+    QueryConcurrently(client, timeout, queried, &survey);
   }
   return *survey.View();
 }

@@ -1,4 +1,4 @@
-// The status of all members of a cluster, requested concurrently.
+// A survey holds the status of a cluster's members, requested concurrently.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_SURVEY_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_SURVEY_H_
@@ -18,23 +18,22 @@ namespace lockstep::server::ctl {
 struct NodeAnswer {
   std::string endpoint;
   std::optional<v1::StatusResponse> status;
-  std::string reason;  // why there is none
+  std::string reason;  // the error, if `status` is unset
   bool is_denied = false;
-  bool lacks_leader = false;   // the login has failed for that reason
+  bool lacks_leader = false;   // the login failed because there is no leader
   bool is_discovered = false;  // the endpoint is from a member list, not from the user
 };
 
 struct Survey {
   Instant began;
-  std::vector<NodeAnswer> answers;
+  std::vector<NodeAnswer> responses;
 
-  // The response that describes the cluster best: that of the leader with the highest term, else that
-  // with the highest term and the longest log. If several clusters responded, it is of the one with most
-  // responses. Null if nobody responded.
+  // Returns the most authoritative status: from the leader with the highest term, else from the node with the highest
+  // term and the longest log. Among several clusters, the one with the most responses wins. Null if no node responded.
   const v1::StatusResponse* View() const;
-  // The response of a node of that cluster; null if there is none.
+  // Returns the status of a node in View()'s cluster, or null.
   const v1::StatusResponse* Of(std::uint64_t node) const;
-  // One for each member that responded, in the order of the member list.
+  // Returns the status of each member that responded, in the order of the member list.
   std::vector<const v1::StatusResponse*> OfMembers() const;
 };
 
@@ -42,13 +41,13 @@ bool IsSameCluster(const v1::StatusResponse& a, const v1::StatusResponse& b);
 // Whether both have applied the same entries, and hold different data.
 bool DigestsDiffer(const v1::StatusResponse& a, const v1::StatusResponse& b);
 
-// Asks only these. `timeout` is that of each request.
-Survey AskEndpoints(net::Client& client, const std::vector<std::string>& endpoints,
-                    Duration timeout);
-// Asks the members that `survey` names and has no response of, and those that their responses name.
-void AskOtherMembers(net::Client& client, Duration timeout, Survey* survey);
-// The leader's status, if it responds; else View(). Nullopt if nobody responded.
-std::optional<v1::StatusResponse> AskLeader(net::Client& client, Duration timeout, Survey survey);
+// Requests the status of exactly these endpoints. `timeout` applies to each request.
+Survey QueryEndpoints(net::Client& client, const std::vector<std::string>& endpoints,
+                      Duration timeout);
+// Adds the status of members that `survey` lists but lacks, and of further members that their responses list.
+void QueryOtherMembers(net::Client& client, Duration timeout, Survey* survey);
+// Returns the leader's status if it responds, else View(); nullopt if no node responded.
+std::optional<v1::StatusResponse> QueryLeader(net::Client& client, Duration timeout, Survey survey);
 
 }  // namespace lockstep::server::ctl
 

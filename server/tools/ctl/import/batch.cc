@@ -26,15 +26,15 @@ Batch::Change Batch::Delete(const std::string& key) {
   return change;
 }
 
-bool Batch::Takes(const Change& change) const {
+bool Batch::Fits(const Change& change) const {
   return empty() || (!has_lease_ && !change.has_lease && size() < changes_max_ &&
                      bytes_ + change.bytes <= kBytesMax && keys_.count(change.key) == 0);
 }
 
-bool Batch::Takes(const std::vector<Change>& changes) const {
+bool Batch::Fits(const std::vector<Change>& changes) const {
   Batch all = *this;
   return std::all_of(changes.begin(), changes.end(), [&all](const Change& change) {
-    const bool takes = all.Takes(change);
+    const bool takes = all.Fits(change);
     all.bytes_ += change.bytes;
     all.has_lease_ |= change.has_lease;
     all.keys_.insert(change.key);

@@ -1,4 +1,4 @@
-// Changes of keys that go into one transaction, to be written faster than one after the other.
+// Collects puts and deletes into one transaction, which is faster than writing them one by one.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
@@ -17,13 +17,13 @@ namespace pb = etcdserverpb;
 
 class Batch {
  public:
-  // Well below what a cluster takes with its default settings, and etcd.
+  // This is well below the default limit of operations per transaction, in Lockstep and etcd.
   static constexpr std::size_t kChangesMax = 64;
 
   explicit Batch(std::size_t changes_max = kChangesMax) : changes_max_(changes_max) {}
 
-  // A change of one key that is to go in. `bytes`: its size. A key with a lease has a transaction, and
-  // so a revision, of its own: the order in which such keys were made decides who holds a lock.
+  // A put or delete of one key. A key with a lease gets its own transaction, and thus its own revision, because the
+  // creation order of such keys decides who holds a lock.
   struct Change {
     std::string key;
     std::size_t bytes = 0;
@@ -33,17 +33,17 @@ class Batch {
   static Change Put(const std::string& key, const std::string& value, std::int64_t lease);
   static Change Delete(const std::string& key);
 
-  // Whether the change fits in with those that are there. One always fits into an empty batch.
-  bool Takes(const Change& change) const;
-  // The same of several, which are to be in one transaction.
-  bool Takes(const std::vector<Change>& changes) const;
+  // Whether the change fits into this transaction. Any single change fits into an empty batch.
+  bool Fits(const Change& change) const;
+  // Whether all of the changes fit together.
+  bool Fits(const std::vector<Change>& changes) const;
   // REQUIRES: Takes(change)
   void Add(Change change);
   void Clear() { *this = Batch(changes_max_); }
 
   bool empty() const { return keys_.empty(); }
   std::size_t size() const { return keys_.size(); }
-  // As what is done if the transaction's conditions hold.
+  // Appends the changes to the request's success branch.
   void AddTo(pb::TxnRequest* request) const;
 
  private:

@@ -1,4 +1,4 @@
-// How an import talks to its user.
+// The user interface of an import: the terminal in lockstepctl, a script in the simulator.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_

@@ -20,7 +20,7 @@ namespace {
 
 constexpr Duration kCheckEvery = Milliseconds(500);
 constexpr Duration kCopyLeasesEvery = Seconds(60);
-// Passes in a row that may fail to make the two sides equal.
+// The import fails if source and target still differ after this many consecutive passes.
 constexpr int kPassesMax = 8;
 // The target's revision starts this far above the source's, which keeps growing during the import. So
 // every revision that a client knows from the source is compacted in the target.
@@ -42,7 +42,7 @@ class Copier {
         console_(console),
         writer_(&target, &console),
         leases_(&target),
-        advances_(!options.keep_history),
+        advances_revision_(!options.keep_history),
         batch_(options.keys_per_request) {}
 
   CopyResult Run() {
@@ -61,19 +61,19 @@ class Copier {
   bool is_finishing() const { return finishing_; }
 
  private:
-  bool Passed(const std::optional<net::Error>& error) {
+  bool Succeeded(const std::optional<net::Error>& error) {
     if (error) {
       error_ = *error;
     }
     return !error;
   }
   template <class T>
-  bool Passed(const net::Outcome<T>& outcome) {
-    return Passed(outcome.error());
+  bool Succeeded(const net::Outcome<T>& outcome) {
+    return Succeeded(outcome.error());
   }
-  bool Refuse(const std::string& reason) { return Passed(net::InvalidError(reason)); }
+  bool Refuse(const std::string& reason) { return Succeeded(net::InvalidError(reason)); }
 
-  // Whether another comparison overcomes error_.
+  // Discards the batch. Returns true if another comparison can recover from error_.
   bool Recover() {
     batch_.Clear();
     if (error_.cause == net::ErrorCause::kCompacted) {
@@ -82,7 +82,7 @@ class Copier {
     }
     if (error_.cause == net::ErrorCause::kLeaseNotFound) {
       console_.Tell("a lease has expired in the target: comparing all keys again");
-      return Passed(leases_.RenewAll());
+      return Succeeded(leases_.RenewAll());
     }
     return false;
   }
@@ -93,29 +93,29 @@ class Copier {
 
   Instant Now() const { return target_.environment().Now(); }
 
-  // Called between the requests of every long loop: heeds the user and renews leases.
+  // Checks for a request to finish or abort, and renews leases. Every long loop calls it between requests.
   bool Poll() {
     const ImportConsole::Request request =
         finishing_ ? ImportConsole::Request::kNone : console_.request();
     if (request != ImportConsole::Request::kNone) {
       if (!has_followed_ || request == ImportConsole::Request::kAbort) {
-        return Passed(
+        return Succeeded(
             net::Error{.kind = net::ErrorKind::kClosed, .certain = true, .text = "interrupted"});
       }
       console_.Finishing();
       finishing_ = true;
       console_.Tell("finishing: comparing all keys; another signal aborts");
     }
-    return Passed(leases_.RenewDue());
+    return Succeeded(leases_.RenewDue());
   }
 
   bool NoLeaseExpired() {
     return !leases_.TakeExpired() ||
-           Passed(net::FromCommandError(kv::CommandError::kLeaseNotFound));
+           Succeeded(net::FromCommandError(kv::CommandError::kLeaseNotFound));
   }
 
   bool Begin() {
-    if (!Passed(writer_.Load())) {
+    if (!Succeeded(writer_.Load())) {
       return false;
     }
     if (writer_.marked()) {
@@ -123,13 +123,13 @@ class Copier {
       console_.Tell("resuming an unfinished import");
       return true;
     }
-    const std::optional<std::int64_t> there = Count(&target_);
-    if (there && *there > 0 && !options_.overwrite) {
-      return Refuse(absl::StrCat("the target already has ", *there,
+    const std::optional<std::int64_t> target_keys = Count(&target_);
+    if (target_keys && *target_keys > 0 && !options_.overwrite) {
+      return Refuse(absl::StrCat("the target already has ", *target_keys,
                                  " keys in this range: --overwrite replaces them with the source's "
                                  "and deletes the others"));
     }
-    return there && ReadSourceRevision() && Write();
+    return target_keys && ReadSourceRevision() && Write();
   }
 
   // Updates mark_.revision. Refuses a source that is not the one of this import, since synchronizing
@@ -138,13 +138,14 @@ class Copier {
     pb::RangeRequest request;
     request.set_key(kCopyMarkKey);
     net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
-    if (!Passed(outcome) && error_.kind == net::ErrorKind::kInvalid && !options_.prefix.empty()) {
+    if (!Succeeded(outcome) && error_.kind == net::ErrorKind::kInvalid &&
+        !options_.prefix.empty()) {
       // The user's permissions may cover only the prefix.
       request.set_key(options_.prefix);
       request.set_count_only(true);
       outcome = source_.Range(request);
     }
-    if (!Passed(outcome)) {
+    if (!Succeeded(outcome)) {
       return false;
     }
     const pb::RangeResponse& response = outcome.value();
@@ -160,7 +161,7 @@ class Copier {
     }
     // Cluster IDs cannot show this: two clusters with the same configuration share one.
     if (!response.kvs().empty() && response.kvs(0).value() == writer_.mark().ToText()) {
-      return Passed(writer_.Finish()) && Refuse("--from and --endpoints name the same cluster");
+      return Succeeded(writer_.Finish()) && Refuse("--from and --endpoints name the same cluster");
     }
     if (response.header().revision() < mark_.revision) {
       return Refuse(absl::StrCat("the source went back from revision ", mark_.revision, " to ",
@@ -172,7 +173,7 @@ class Copier {
     return true;
   }
 
-  // The number of keys in the imported range, without the mark.
+  // Returns the number of keys in the imported range, without the mark.
   std::optional<std::int64_t> Count(net::Client* client) { return Count(client, options_.prefix); }
 
   std::optional<std::int64_t> Count(net::Client* client, const std::string& prefix) {
@@ -180,7 +181,7 @@ class Copier {
     SetKeys(KeysWithPrefix(prefix), &request);
     request.set_count_only(true);
     const net::Outcome<pb::RangeResponse> all = client->Range(request);
-    if (!Passed(all)) {
+    if (!Succeeded(all)) {
       return std::nullopt;
     }
     if (!absl::StartsWith(kCopyMarkKey, prefix)) {
@@ -190,7 +191,7 @@ class Copier {
     request.set_key(kCopyMarkKey);
     request.set_count_only(true);
     const net::Outcome<pb::RangeResponse> mark = client->Range(request);
-    if (!Passed(mark)) {
+    if (!Succeeded(mark)) {
       return std::nullopt;
     }
     return all.value().count() - mark.value().count();
@@ -206,7 +207,7 @@ class Copier {
       leases_.TakeExpired();  // the comparison will find their keys missing
       has_revision = has_revision || (ReadSourceRevision() && AdvanceRevision() && CopyLeases());
       const std::optional<CopyPlan> plan = has_revision ? Compare() : std::nullopt;
-      if (plan && Execute(*plan) && Passed(leases_.RenewAll()) && NoLeaseExpired()) {
+      if (plan && Execute(*plan) && Succeeded(leases_.RenewAll()) && NoLeaseExpired()) {
         if (plan->empty() || !verify) {
           return true;
         }
@@ -223,7 +224,7 @@ class Copier {
 
   bool AdvanceRevision() {
     // A watch resumes at the revision after the last one that it has seen.
-    if (!advances_ || mark_.revision + 1 < mark_.advanced_to) {
+    if (!advances_revision_ || mark_.revision + 1 < mark_.advanced_to) {
       return true;
     }
     // Advancing compacts the history of all keys. `all` is counted first, so that a lease that
@@ -234,7 +235,7 @@ class Copier {
       return false;
     }
     if (!options_.prefix.empty() && *all > *imported) {
-      advances_ = false;
+      advances_revision_ = false;
       console_.Tell(
           "warning: the target's revision is not advanced, to keep the history of its keys outside "
           "--prefix. Revisions may go backwards: clients must discard those of the source");
@@ -243,13 +244,13 @@ class Copier {
     const std::int64_t revision = mark_.revision + kRevisionHeadroom;
     const std::optional<net::Error> error =
         target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error();
-    advances_ = !error || (error->kind != net::ErrorKind::kNotReady &&
-                           error->cause != net::ErrorCause::kUnimplemented);
-    if (advances_ && !Passed(error)) {
+    advances_revision_ = !error || (error->kind != net::ErrorKind::kNotReady &&
+                                    error->cause != net::ErrorCause::kUnimplemented);
+    if (advances_revision_ && !Succeeded(error)) {
       console_.Tell("cannot advance the revision; --keep-history imports without that");
       return false;
     }
-    if (!advances_) {
+    if (!advances_revision_) {
       console_.Tell(
           "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
           "Revisions may go backwards: clients must discard those of the source");
@@ -276,7 +277,7 @@ class Copier {
     }
     if (!foreign_key.empty() && !options_.overwrite) {
       // Without the mark, later runs need --overwrite, too.
-      if (Passed(writer_.Finish())) {
+      if (Succeeded(writer_.Finish())) {
         Refuse(absl::StrCat("another client has written ", Quoted(foreign_key),
                             " to the target, so the import is abandoned. --overwrite completes it "
                             "and discards such writes"));
@@ -292,7 +293,7 @@ class Copier {
         })) {
       return std::nullopt;
     }
-    return std::move(planner).Finish(advances_ ? mark_.revision : 0);
+    return std::move(planner).Finish(advances_revision_ ? mark_.revision : 0);
   }
 
   bool List(net::Client* client, const pb::RangeRequest& request,
@@ -311,26 +312,26 @@ class Copier {
           return polled;
         },
         {}, options_.pages);
-    return polled && Passed(read);
+    return polled && Succeeded(read);
   }
 
   // ---- leases
 
-  // Includes those without keys: a client that holds no lock at the moment has one.
+  // Copies all leases, even those without keys: a client keeps its lease while it holds no lock.
   bool CopyLeases() {
     for (const std::int64_t lease : leases_.ids()) {
       const std::optional<std::int64_t> ttl = TtlInSource(lease);
-      if (!ttl || !Passed(*ttl == 0 ? leases_.Remove(lease) : leases_.Update(lease, *ttl)) ||
+      if (!ttl || !Succeeded(*ttl == 0 ? leases_.Remove(lease) : leases_.Update(lease, *ttl)) ||
           !Poll()) {
         return false;
       }
     }
     const net::Outcome<pb::LeaseLeasesResponse> listed = source_.LeaseLeases();
-    if (!Passed(listed)) {
+    if (!Succeeded(listed)) {
       if (options_.prefix.empty() || error_.kind != net::ErrorKind::kInvalid) {
         return false;
       }
-      // A user whose permissions cover only the prefix.
+      // The user's permissions may cover only the prefix.
       console_.Tell("warning: leases without keys are not copied; the source does not list them: " +
                     error_.text);
       return true;
@@ -346,15 +347,15 @@ class Copier {
       return true;
     }
     const std::optional<std::int64_t> ttl = TtlInSource(lease);
-    return ttl && Passed(leases_.Add(lease, *ttl));
+    return ttl && Succeeded(leases_.Add(lease, *ttl));
   }
 
-  // The granted TTL; 0 if the lease is gone.
+  // Returns the granted TTL, or 0 if the lease has expired.
   std::optional<std::int64_t> TtlInSource(std::int64_t lease) {
     pb::LeaseTimeToLiveRequest request;
     request.set_id(lease);
     const net::Outcome<pb::LeaseTimeToLiveResponse> outcome = source_.LeaseTimeToLive(request);
-    return Passed(outcome) ? std::optional(outcome.value().grantedttl()) : std::nullopt;
+    return Succeeded(outcome) ? std::optional(outcome.value().grantedttl()) : std::nullopt;
   }
 
   // ---- writing
@@ -383,7 +384,7 @@ class Copier {
       range.set_revision(mark_.revision);
     }
     const net::Outcome<pb::TxnResponse> read = source_.Txn(request);
-    if (!Passed(read)) {
+    if (!Succeeded(read)) {
       // The values together may exceed the source's limit for a response.
       const std::size_t half = puts.size() / 2;
       return error_.kind == net::ErrorKind::kInvalid && half > 0 && Copy(puts.first(half)) &&
@@ -406,7 +407,7 @@ class Copier {
 
   // Writes the batch first if the change does not fit into it.
   bool Add(Batch::Change change) {
-    if ((!batch_.Takes(change) && !Write()) || !CopyLease(change.operation.request_put().lease())) {
+    if ((!batch_.Fits(change) && !Write()) || !CopyLease(change.operation.request_put().lease())) {
       return false;
     }
     batch_.Add(std::move(change));
@@ -415,7 +416,7 @@ class Copier {
 
   // Writes the batch and the mark.
   bool Write() {
-    if (!Passed(writer_.Write(batch_, mark_))) {
+    if (!Succeeded(writer_.Write(batch_, mark_))) {
       return false;
     }
     changes_ += batch_.size();
@@ -436,7 +437,7 @@ class Copier {
     Instant copy_leases_at = Now() + kCopyLeasesEvery;
     while (!finishing_) {
       if (watcher.Wait(Milliseconds(100)) == net::Watcher::Next::kEnded) {
-        return Passed(watcher.error());
+        return Succeeded(watcher.error());
       }
       if (!Apply(watcher.events()) || !Poll() || !NoLeaseExpired()) {
         return false;
@@ -467,7 +468,7 @@ class Copier {
     return true;
   }
 
-  // The source's revision, or mark_.revision if no imported key has changed since that.
+  // Returns the source's revision, or mark_.revision if no imported key has changed since then.
   std::optional<std::int64_t> RevisionToCatchUp() {
     pb::RangeRequest request;
     SetKeys(keys_, &request);
@@ -475,13 +476,15 @@ class Copier {
     request.set_limit(1);
     request.set_keys_only(true);
     const net::Outcome<pb::RangeResponse> newer = source_.Range(request);
-    const std::optional<std::int64_t> here = Passed(newer) ? Count(&target_) : std::nullopt;
-    const std::optional<std::int64_t> there = here ? Count(&source_) : std::nullopt;
-    if (!there) {
+    const std::optional<std::int64_t> target_keys =
+        Succeeded(newer) ? Count(&target_) : std::nullopt;
+    const std::optional<std::int64_t> source_keys = target_keys ? Count(&source_) : std::nullopt;
+    if (!source_keys) {
       return std::nullopt;
     }
-    return newer.value().kvs().empty() && here == there ? mark_.revision
-                                                        : newer.value().header().revision();
+    return newer.value().kvs().empty() && target_keys == source_keys
+               ? mark_.revision
+               : newer.value().header().revision();
   }
 
   bool Apply(const std::vector<mvccpb::Event>& events) {
@@ -496,7 +499,7 @@ class Copier {
                                 : Batch::Put(now.key(), now.value(), now.lease()));
         }
       }
-      if (!batch_.empty() && !batch_.Takes(changes) && !Write()) {
+      if (!batch_.empty() && !batch_.Fits(changes) && !Write()) {
         return false;
       }
       for (Batch::Change& change : changes) {
@@ -511,7 +514,8 @@ class Copier {
   // REQUIRES: a comparison has found no difference.
   CopyResult Finish() {
     const std::optional<std::int64_t> latest = RevisionToCatchUp();
-    if (!latest || !Passed(leases_.RenewAll()) || !NoLeaseExpired() || !Passed(writer_.Finish())) {
+    if (!latest || !Succeeded(leases_.RenewAll()) || !NoLeaseExpired() ||
+        !Succeeded(writer_.Finish())) {
       return Failure();
     }
     const bool source_changed = *latest > mark_.revision;
@@ -525,7 +529,7 @@ class Copier {
             .keys = source_keys_,
             .source_revision = mark_.revision,
             .source_changed = source_changed,
-            .revision_advanced = advances_};
+            .revision_advanced = advances_revision_};
   }
 
   const CopyOptions& options_;
@@ -535,8 +539,8 @@ class Copier {
   ImportConsole& console_;
   MarkedWriter writer_;
   ImportedLeases leases_;
-  bool advances_;  // the target's revision
-  CopyMark mark_;  // for the next write
+  bool advances_revision_;  // whether to advance the target's revision
+  CopyMark mark_;           // for the next write
   Batch batch_;
   std::uint64_t changes_ = 0;      // written by this process
   std::uint64_t source_keys_ = 0;  // at the last comparison

@@ -17,8 +17,8 @@ namespace lockstep::server::ctl {
 
 struct CopyOptions {
   std::string prefix;
-  bool overwrite = false;     // keys that the target has
-  bool once = false;          // end as soon as all is there, instead of on request
+  bool overwrite = false;     // replace the target's existing keys
+  bool once = false;          // finish after one copy, without following changes
   bool keep_history = false;  // do not advance the target's revision
   std::size_t keys_per_request = Batch::kChangesMax;
   net::PageOptions pages = {};
@@ -27,14 +27,15 @@ struct CopyOptions {
 struct CopyResult {
   std::optional<net::Error> error;  // nullopt: the target equals the source at source_revision
   bool has_changed_keys = false;
-  bool is_unfinished = false;  // the target has the mark, and another run resumes the import
-  // After a success.
+  bool is_unfinished = false;  // the target records an unfinished import, which another run resumes
+  // The remaining fields are set on success.
   std::uint64_t keys = 0;
   std::int64_t source_revision = 0;
-  bool source_changed = false;  // after that revision
+  bool source_changed = false;  // the source changed after source_revision
   bool revision_advanced = false;
 };
 
+// Blocks until the import finishes, fails or is aborted through `console`. Resumes an unfinished import.
 CopyResult CopyCluster(const CopyOptions& options, net::Client& source, net::Client& target,
                        ImportConsole& console);
 

@@ -133,13 +133,13 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     text_ = next;
     return outcome;
   }
-  const pb::RangeResponse& there = outcome.value().responses(0).response_range();
-  if (there.kvs().empty() ? next.empty() : there.kvs(0).value() == next) {
+  const pb::RangeResponse& current = outcome.value().responses(0).response_range();
+  if (current.kvs().empty() ? next.empty() : current.kvs(0).value() == next) {
     text_ = next;
-    return outcome;  // it was done by an attempt whose answer was lost
+    return outcome;  // an earlier attempt succeeded, and its response was lost
   }
   // Without a mark, another import has finished, and there is nothing to resume.
-  loaded_stale_mark_ = mark_.writer != id_ && !there.kvs().empty();
+  loaded_stale_mark_ = mark_.writer != id_ && !current.kvs().empty();
   return net::NotDone{net::ErrorKind::kInvalid,
                       absl::StrCat("another client has changed the key ", kCopyMarkKey,
                                    ": another import is in progress")};

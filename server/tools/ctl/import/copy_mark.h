@@ -15,34 +15,33 @@
 
 namespace lockstep::server::ctl {
 
-// In the target, while a copy is under way.
+// The target has this key while an import is in progress.
 inline constexpr char kCopyMarkKey[] = "lockstep/import";
 
 struct CopyMark {
   std::string source;  // the cluster ID
   std::string prefix;
-  std::int64_t revision = 0;     // the highest seen in the source
+  std::int64_t revision = 0;     // the highest source revision seen
   std::int64_t advanced_to = 0;  // the target's revision was raised to this; 0: it was not
-  // Together they make each mark unique.
+  // These two fields make each mark unique.
   std::uint64_t writer = 0;  // random, for each process
   std::uint64_t step = 0;
 
   std::string ToText() const;
-  // Nullopt: it is none.
+  // Returns nullopt if `text` is not a valid mark.
   static std::optional<CopyMark> FromText(const std::string& text);
 };
 
-// Writes to the target, each time with the next mark.
+// Writes to the target in transactions that compare and update the mark.
 class MarkedWriter {
  public:
   MarkedWriter(net::Client* target, ImportConsole* console);
 
-  // The mark that is there; nullopt: none. To be called before all others.
+  // Reads the target's mark, or nullopt if it has none. Call it before the other methods.
   net::Outcome<std::optional<CopyMark>> Load();
-  // Executes the batch's changes and takes `next` for the mark. Fails for good if somebody else has
-  // changed the mark.
+  // Writes the batch and the mark `next` atomically. Fails permanently if another client has changed the mark.
   net::Outcome<pb::TxnResponse> Write(const Batch& batch, CopyMark next);
-  // Takes the mark away.
+  // Deletes the mark.
   net::Outcome<pb::TxnResponse> Finish();
 
   const CopyMark& mark() const { return mark_; }
@@ -62,7 +61,7 @@ class MarkedWriter {
   const std::uint64_t id_;
   std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
   CopyMark mark_;
-  std::string text_;  // of the mark that is there; empty: none
+  std::string text_;  // the mark's value in the target; empty: none
   bool loaded_stale_mark_ = false;
 };
 

@@ -15,8 +15,8 @@ std::string HashOfValue(const mvccpb::KeyValue& found) {
   return hash.Finish();
 }
 
-// Is given keys in the source's order of creation. From the first that is missing or out of order in the
-// target, all must be created again.
+// Checks keys in the source's order of creation. The first key that is missing or out of order in the target, and all
+// later keys, must be created again.
 class CreationOrder {
  public:
   // `strict`: each key needs a higher target revision than the one before it. That also keeps the order of

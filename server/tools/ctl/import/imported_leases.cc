@@ -103,7 +103,7 @@ std::optional<net::Error> ImportedLeases::Renew(Instant due_by) {
       due.push_back(id);
     }
   }
-  // In chunks, each of which has the whole timeout.
+  // Renew in chunks, so that each chunk gets the whole timeout.
   while (!due.empty()) {
     const std::vector<std::int64_t> chunk(due.size() > 1000 ? due.end() - 1000 : due.begin(),
                                           due.end());

@@ -32,7 +32,7 @@ class ImportedLeases {
   // Stops renewing the lease, and revokes it if Add() has granted it and it has no keys.
   std::optional<net::Error> Remove(std::int64_t lease);
 
-  // To be called often; cheap if no renewal is due.
+  // Call RenewDue() often; it is cheap if no renewal is due.
   std::optional<net::Error> RenewDue() { return Renew(target_.environment().Now()); }
   std::optional<net::Error> RenewAll() { return Renew(Instant::Never()); }
   // Whether a renewal since the last call has found a lease expired, and so its keys deleted. Such a

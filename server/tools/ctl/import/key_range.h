@@ -1,4 +1,4 @@
-// Which keys a command is about, as people say it.
+// Builds the key ranges of --prefix and --from-key.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_KEY_RANGE_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_KEY_RANGE_H_
@@ -9,13 +9,13 @@
 
 namespace lockstep::server::ctl {
 
-// All keys that begin with `prefix`, which is all there are if it is empty.
+// Returns the range of keys that begin with `prefix`; all keys if it is empty.
 kv::KeyRange KeysWithPrefix(const std::string& prefix);
 
-// Those from `key` on.
+// Returns the range of keys greater than or equal to `key`.
 kv::KeyRange KeysFrom(const std::string& key);
 
-// `key` and `range_end` of a request of etcd's API.
+// Sets `key` and `range_end` in a request of etcd's API.
 template <class Request>
 void SetKeys(const kv::KeyRange& keys, Request* request) {
   request->set_key(keys.key);

@@ -43,21 +43,21 @@ void CatchSignalsForJob() {
   }
 }
 
-bool SendOrder(int socket, const JobOrder& order) {
-  return send(socket, &order, sizeof(order), MSG_NOSIGNAL | MSG_DONTWAIT) > 0;
+bool SendControl(int socket, const JobControl& control) {
+  return send(socket, &control, sizeof(control), MSG_NOSIGNAL | MSG_DONTWAIT) > 0;
 }
 
 // Returns whether the supervisor has seen the job finish. If not, the supervisor has died.
-bool DirectSupervisor(int socket, const std::function<JobDeadlines()>& deadlines,
-                      const std::function<void(JobEvent)>& on_event) {
+bool ControlSupervisor(int socket, const std::function<JobDeadlines()>& deadlines,
+                       const std::function<void(JobEvent)>& on_event) {
   JobDeadlines sent;
   while (true) {
     const int signal = pending_signal.exchange(0);
-    const JobOrder order{.deadlines = deadlines(),
-                         .signal = std::max(signal, -signal),
-                         .delivered = signal < 0 ? 1 : 0};
-    if ((signal != 0 || order.deadlines != sent) && SendOrder(socket, order)) {
-      sent = order.deadlines;
+    const JobControl control{.deadlines = deadlines(),
+                             .signal = std::max(signal, -signal),
+                             .delivered = signal < 0 ? 1 : 0};
+    if ((signal != 0 || control.deadlines != sent) && SendControl(socket, control)) {
+      sent = control.deadlines;
     }
     pollfd readable{.fd = socket, .events = POLLIN, .revents = 0};
     poll(&readable, 1, 20);
@@ -101,7 +101,7 @@ absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
   if (!ThisProcess()) {
     return absl::UnavailableError("cannot track the command's processes: mount /proc");
   }
-  // A shell that executes lockstepctl leaves its children to it. They are no part of the job.
+  // lockstepctl inherits the children of a shell that execs it. They are not part of the job.
   const std::vector<ProcessEntry> inherited = Descendants();
   int sockets[2];
   if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 ||
@@ -111,7 +111,7 @@ absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
   const auto close_ours = absl::MakeCleanup([&sockets] { close(sockets[0]); });
   auto close_theirs = absl::MakeCleanup([&sockets] { close(sockets[1]); });
   if (fcntl(sockets[0], F_SETFD, FD_CLOEXEC) != 0 ||
-      !SendOrder(sockets[0], {.deadlines = deadlines()})) {
+      !SendControl(sockets[0], {.deadlines = deadlines()})) {
     return CannotSupervise();
   }
   std::vector<std::string> arguments = {"/proc/self/exe", kSupervisorArgument,
@@ -124,7 +124,7 @@ absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
   if (!supervisor.ok()) {
     return absl::UnavailableError(supervisor.status().message());
   }
-  const bool finished = DirectSupervisor(sockets[0], deadlines, on_event);
+  const bool finished = ControlSupervisor(sockets[0], deadlines, on_event);
   const int status = (*supervisor)->Wait();
   if (!finished) {
     KillDescendants(inherited);

@@ -10,10 +10,10 @@
 
 namespace lockstep::server::ctl {
 
-// The variables that pass `key` to a command, and preserve the TLS key file for a lockstepctl in it.
+// Returns the variables that pass `key` to a command, and preserve the TLS key file for a nested lockstepctl.
 Program::Variables KeyVariables(const std::string& key);
 
-// The TLS key file that LOCKSTEP_KEY names, or named before KeyVariables() replaced it. Empty: none.
+// Returns the TLS key file that LOCKSTEP_KEY names, or named before KeyVariables() replaced it; "" if none.
 std::string TlsKeyOfKeyVariable();
 
 }  // namespace lockstep::server::ctl

@@ -18,7 +18,7 @@ struct ProcessEntry {
   bool zombie = false;
 };
 
-// Nullopt: /proc is not mounted.
+// Returns nullopt if /proc is not mounted.
 std::optional<ProcessEntry> ThisProcess();
 
 // Parents come before their children. `except` and their descendants are left out.

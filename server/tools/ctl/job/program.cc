@@ -16,23 +16,23 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// Linux takes no longer string, with its name, in an environment.
+// Linux limits an environment variable, including its name, to this many bytes.
 constexpr std::size_t kVariableMax = (128 << 10) - 1;
 
-// What `more` does not name, and then `more`.
-std::vector<std::string> EnvironmentWith(const Program::Variables& more) {
+// Returns this process's environment, with `extra` added or overriding.
+std::vector<std::string> EnvironmentWith(const Program::Variables& extra) {
   std::vector<std::string> all;
   for (char** one = environ; *one != nullptr; ++one) {
     const std::string_view text(*one);
     bool replaced = false;
-    for (const auto& [name, value] : more) {
+    for (const auto& [name, value] : extra) {
       replaced = replaced || text.substr(0, text.find('=')) == name;
     }
     if (!replaced) {
       all.emplace_back(text);
     }
   }
-  for (const auto& [name, value] : more) {
+  for (const auto& [name, value] : extra) {
     if (value.find('\0') == std::string::npos && name.size() + value.size() + 2 <= kVariableMax) {
       all.push_back(absl::StrCat(name, "=", value));
     }
@@ -49,8 +49,8 @@ std::vector<char*> Pointers(std::vector<std::string>* strings) {
   return pointers;
 }
 
-// A file in memory from which `text` can be read: whoever does not read it keeps nobody waiting.
-int FileWith(std::string_view text) {
+// Returns an in-memory file that holds `text`, or -1. Unlike a pipe, it cannot block if the child does not read it.
+int MemoryFileWith(std::string_view text) {
   const int file = memfd_create("input", MFD_CLOEXEC);
   while (file >= 0 && !text.empty()) {
     const ssize_t written = write(file, text.data(), text.size());
@@ -69,27 +69,27 @@ int FileWith(std::string_view text) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::string>& command,
-                                                        const Variables& more,
+                                                        const Variables& extra,
                                                         const std::optional<std::string>& input) {
   std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, exit statuses are discarded
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
-  const int file = input ? FileWith(*input) : -1;
+  const int file = input ? MemoryFileWith(*input) : -1;
   if (file >= 0) {
     posix_spawn_file_actions_adddup2(&files, file, STDIN_FILENO);
   }
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);
   posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
-  sigset_t usual;
-  sigemptyset(&usual);
+  sigset_t defaults;
+  sigemptyset(&defaults);
   for (const int number : {SIGPIPE, SIGINT, SIGTERM, SIGHUP}) {
-    sigaddset(&usual, number);
+    sigaddset(&defaults, number);
   }
-  posix_spawnattr_setsigdefault(&attributes, &usual);
+  posix_spawnattr_setsigdefault(&attributes, &defaults);
 
   std::vector<std::string> arguments = command;
-  std::vector<std::string> environment = EnvironmentWith(more);
+  std::vector<std::string> environment = EnvironmentWith(extra);
   pid_t pid = 0;
   const int error = input && file < 0
                         ? errno

@@ -1,4 +1,4 @@
-// A program that lockstepctl runs for its user, as he has typed it: no shell reads the words.
+// Runs a user's program as a child process, without a shell.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_JOB_PROGRAM_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_JOB_PROGRAM_H_
@@ -15,29 +15,29 @@
 
 namespace lockstep::server::ctl {
 
-// As a shell says that a program is not there, or that it cannot be run.
+// A shell's exit statuses for a program that is missing or cannot be executed.
 inline constexpr int kProgramNotFound = 127;
 inline constexpr int kProgramNotRun = 126;
 
-// The exit status in a result of waitpid(), or 128 plus the signal that killed the process.
+// Returns the exit status in a result of waitpid(), or 128 plus the signal that killed the process.
 int ShellStatus(int wait_status);
 
 class Program {
  public:
   using Variables = std::vector<std::pair<std::string, std::string>>;
 
-  // `command` is a program, which is looked for in PATH, and its arguments. It has our environment,
-  // and `more`: those that no environment can hold (too long, or with a zero byte) are left out. `input`,
-  // if given, takes the place of our standard input. NotFound, or Unavailable: it cannot be run.
+  // Starts `command`: a program, searched in PATH, and its arguments. It inherits the environment plus `extra`, except
+  // variables that are too long or contain a zero byte. `input`, if set, replaces its standard input. Returns NotFound
+  // if the program does not exist, and Unavailable for other failures.
   static absl::StatusOr<std::unique_ptr<Program>> Start(const std::vector<std::string>& command,
-                                                        const Variables& more,
+                                                        const Variables& extra,
                                                         const std::optional<std::string>& input);
 
   Program(const Program&) = delete;
   Program& operator=(const Program&) = delete;
 
   pid_t pid() const { return pid_; }
-  // Waits for it to exit, and returns its ShellStatus(). To be called once.
+  // Waits for the program to exit, and returns its ShellStatus(). Call it only once.
   int Wait();
 
  private:

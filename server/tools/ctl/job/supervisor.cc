@@ -29,7 +29,7 @@ class Supervisor {
 
   int Run() {
     while (Reap()) {
-      ReceiveOrders();
+      ReceiveControls();
       EnforceDeadlines();
       if (!status_ || terminated_) {
         continue;
@@ -50,7 +50,7 @@ class Supervisor {
  private:
   using Clock = std::chrono::steady_clock;
 
-  // False: no descendant is left.
+  // Reaps exited children. Returns false if no descendant is left.
   bool Reap() {
     int status = 0;
     pid_t child = 0;
@@ -64,18 +64,18 @@ class Supervisor {
   }
 
   // Waits for up to 10 ms.
-  void ReceiveOrders() {
+  void ReceiveControls() {
     pollfd readable{.fd = abandoned_ ? -1 : socket_, .events = POLLIN, .revents = 0};
     poll(&readable, 1, 10);
-    JobOrder order;
+    JobControl control;
     ssize_t size = 0;
-    while ((size = recv(socket_, &order, sizeof(order), MSG_DONTWAIT)) > 0) {
+    while ((size = recv(socket_, &control, sizeof(control), MSG_DONTWAIT)) > 0) {
       if (!terminated_) {
-        deadlines_ = order.deadlines;
+        deadlines_ = control.deadlines;
       }
-      interrupted_ = interrupted_ || order.signal != 0;
-      if (order.signal != 0 && order.delivered == 0) {
-        Signal(order.signal);
+      interrupted_ = interrupted_ || control.signal != 0;
+      if (control.signal != 0 && control.delivered == 0) {
+        Signal(control.signal);
       }
     }
     abandoned_ = abandoned_ || size == 0 || errno != EAGAIN;
@@ -119,14 +119,14 @@ class Supervisor {
     sent_sigterm_ = sent_sigterm_ || signal == SIGTERM;
   }
 
-  // Fails only if lockstepctl is gone, which ReceiveOrders() notices.
+  // Fails only if lockstepctl is gone, which ReceiveControls() notices.
   void Report(JobEvent event) const { send(socket_, &event, sizeof(event), MSG_NOSIGNAL); }
 
   const int socket_;
   const pid_t command_;
-  const pid_t session_;  // in which the command was started
+  const pid_t session_;  // the session that the command started in
   JobDeadlines deadlines_;
-  std::optional<int> status_;  // of the command
+  std::optional<int> status_;  // the command's exit status
   bool abandoned_ = false;     // lockstepctl is gone
   bool terminated_ = false;
   bool interrupted_ = false;
@@ -144,7 +144,7 @@ int SuperviseJob(const std::vector<std::string>& arguments) {
   prctl(PR_SET_NAME, "lockstep-job");
   const std::optional<ProcessEntry> self = ThisProcess();
   int socket = -1;
-  JobOrder first;
+  JobControl first;
   if (!self || arguments.size() < 2 || !absl::SimpleAtoi(arguments.front(), &socket) ||
       fcntl(socket, F_SETFD, FD_CLOEXEC) != 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 ||
       recv(socket, &first, sizeof(first), MSG_DONTWAIT) != static_cast<ssize_t>(sizeof(first))) {

@@ -13,10 +13,10 @@
 
 namespace lockstep::server::ctl {
 
-// lockstepctl executes itself with this argument, the number of a socket, and the command.
+// lockstepctl executes itself with this argument, a socket's file descriptor, and the command.
 inline constexpr char kSupervisorArgument[] = "--supervise-job";
 
-// When the job is stopped, unless a later order extends it.
+// The times at which the supervisor stops the job, unless a later message extends them.
 struct JobDeadlines {
   std::chrono::steady_clock::time_point terminate;  // SIGTERM
   std::chrono::steady_clock::time_point kill;       // SIGKILL
@@ -25,9 +25,9 @@ struct JobDeadlines {
 };
 
 // A message to the supervisor. The end of the stream stops the job.
-struct JobOrder {
+struct JobControl {
   JobDeadlines deadlines;
-  int signal = 0;     // that lockstepctl has received
+  int signal = 0;     // a signal that lockstepctl has received, or 0
   int delivered = 0;  // 1: the terminal has sent it to the job, too
 };
 

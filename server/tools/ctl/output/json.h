@@ -16,12 +16,12 @@
 
 namespace lockstep::server::ctl {
 
-// An object under construction: its members in the order of the calls.
+// Builds a JSON object, with its members in the order of the calls.
 class Json {
  public:
   Json& Raw(std::string_view name, const std::string& json);
   Json& Text(std::string_view name, std::string_view text);
-  // As text if they are UTF-8, else as base64 under the name with "_base64" after it.
+  // Adds UTF-8 bytes as a string, and other bytes as base64 under NAME_base64.
   Json& Bytes(const std::string& name, std::string_view bytes);
   Json& Number(std::string_view name, std::uint64_t number) {
     return Raw(name, std::to_string(number));
@@ -47,13 +47,12 @@ std::string JsonArray(const Range& range, ToText to_text) {
   return absl::StrCat("[", text, "]");
 }
 
-// A key as etcd's API tells it: key, value, create_revision, mod_revision, version, and the lease if
-// it has one.
+// Returns an object with key, value, create_revision, mod_revision, version, and the lease if the key has one.
 Json ToJson(const mvccpb::KeyValue& found, bool with_value = true);
 // Returns the text of that object for the native API, without the lease; "null" for an absent key.
 std::string ToJson(const std::optional<kv::KeyValue>& found);
 
-// The reverse of LeaseDigits(). InvalidArgument: these are no hexadecimal digits, or 0.
+// Parses a hexadecimal lease ID. Returns InvalidArgument if it is malformed or 0.
 absl::StatusOr<std::int64_t> ReadLease(const std::string& digits);
 
 }  // namespace lockstep::server::ctl

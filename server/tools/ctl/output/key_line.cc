@@ -14,7 +14,7 @@ using Object = nlohmann::json;
 
 constexpr char kTimeToLive[] = "lease_ttl";
 
-// Of "key", or of "key_base64".
+// Returns the member `name`, or the decoded member NAME_base64. Exactly one of them must exist.
 absl::StatusOr<std::string> ReadBytes(const Object& object, const std::string& name) {
   const auto plain = object.find(name);
   const auto encoded = object.find(name + "_base64");

@@ -65,7 +65,7 @@ std::string Table(const std::vector<std::vector<std::string>>& rows) {
   std::vector<std::size_t> widths;
   for (const std::vector<std::string>& row : rows) {
     widths.resize(std::max(widths.size(), row.size()));
-    // The last cell of a row may run on: it is a sentence where a node did not answer.
+    // The last cell of a row may run on: it is a sentence where a node did not respond.
     for (std::size_t i = 0; i + 1 < row.size(); ++i) {
       widths[i] = std::max(widths[i], row[i].size());
     }
@@ -80,6 +80,6 @@ std::string Table(const std::vector<std::vector<std::string>>& rows) {
   return text;
 }
 
-void Tell(const std::string& text) { std::cerr << "lockstepctl: " + text + "\n" << std::flush; }
+void Log(const std::string& text) { std::cerr << "lockstepctl: " + text + "\n" << std::flush; }
 
 }  // namespace lockstep::server::ctl

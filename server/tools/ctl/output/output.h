@@ -19,7 +19,6 @@
 
 namespace lockstep::server::ctl {
 
-// How lockstepctl ends.
 enum class ExitCode : int {
   kOk = 0,
   kNotFound = 1,         // there is no such key, lease or session
@@ -27,7 +26,7 @@ enum class ExitCode : int {
   kConditionFailed = 3,  // certainly executed, the condition did not hold
   kNotDone = 4,          // it certainly had no effect
   kUnknown = 5,          // it may have had its effect, or may yet have it
-  kNotWritten = 6,       // done, but the answer could not be written to standard output
+  kNotWritten = 6,       // done, but the result could not be written to standard output
   kWarning = 7,          // doctor: findings, none of them critical
   kCritical = 8,         // doctor: a critical finding
 };
@@ -55,8 +54,7 @@ Printed PrintFailure(const net::Outcome<T>& outcome, bool json) {
                                        : Print(*outcome.unknown(), json);
 }
 
-// The failure of a command that consists of several requests. It is not "certainly not done" if an
-// earlier request `had_effect`.
+// Prints the failure of a command with several requests. The outcome is unknown if an earlier one `had_effect`.
 Printed PrintIncomplete(const net::Error& error, bool had_effect, bool json);
 
 // Returns the quoted value, or "(absent)".
@@ -64,19 +62,19 @@ std::string DescribeValue(const std::optional<kv::KeyValue>& found);
 // Aligns the cells in columns.
 std::string Table(const std::vector<std::vector<std::string>>& rows);
 
-// A line on standard error for people, while a command goes on.
-void Tell(const std::string& text);
+// Writes a line to standard error immediately.
+void Log(const std::string& text);
 
-// A line every five seconds, on standard error.
-class ProgressLines {
+// Logs progress on standard error, at most once every five seconds.
+class ProgressLogger {
  public:
-  // `describe` makes the line, and is asked only if one is due.
+  // Calls `describe` for the text only if a line is due.
   template <class Describe>
   void Show(Describe describe) {
     const auto now = std::chrono::steady_clock::now();
     if (now - last_ >= std::chrono::seconds(5)) {
       last_ = now;
-      Tell(describe());
+      Log(describe());
     }
   }
 
