@@ -150,7 +150,7 @@ class DoctorCheck {
   // Links change while doctor runs, so this compares with the connections that each follower reported.
   void CheckBrokenLinksAreReported() const {
     const v1::StatusResponse& view = *diagnosis_.survey.View();
-    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+    for (const v1::StatusResponse* const status : diagnosis_.survey.MemberStatuses()) {
       if (view.role() != v1::LEADER || status->role() == v1::LEADER ||
           status->leader_id() != view.node_id() || status->version().starts_with("0.1.")) {
         continue;
@@ -168,9 +168,10 @@ class DoctorCheck {
   }
 
   void CheckLostQuorumIsReported() const {
-    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+    for (const v1::StatusResponse* const status : diagnosis_.survey.MemberStatuses()) {
       const std::uint64_t named = status->leader_id();
-      if (named != 0 && diagnosis_.survey.Of(named) == nullptr && !WasDownThroughout({named})) {
+      if (named != 0 && diagnosis_.survey.StatusOf(named) == nullptr &&
+          !WasDownThroughout({named})) {
         return;  // doctor cannot know that this node has stopped leading
       }
     }

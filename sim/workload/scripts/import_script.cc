@@ -239,7 +239,7 @@ class ScriptedConsole final : public ctl::ImportConsole {
   // Called once, when the import has read the mark of an earlier run.
   void OnResume(std::function<void()> action) { on_resume_ = std::move(action); }
 
-  void Tell(const std::string& text) override {
+  void Log(const std::string& text) override {
     if (on_resume_ && text.starts_with("resuming")) {
       std::exchange(on_resume_, nullptr)();
     }

@@ -35,7 +35,8 @@ TEST(InconsistencyTest, HealthEndpointsReportIt) {
   EXPECT_EQ(HealthCodes(status), (std::vector{200, 503, 503}));
 }
 
-ctl::NodeAnswer AnswerWith(std::uint64_t index, std::uint64_t digest, bool inconsistent = false) {
+ctl::EndpointStatus AnswerWith(std::uint64_t index, std::uint64_t digest,
+                               bool inconsistent = false) {
   v1::StatusResponse status;
   status.set_leader_id(1);
   status.set_applied_index(index);

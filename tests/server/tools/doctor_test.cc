@@ -35,7 +35,7 @@ class SurveyedCluster {
       member.set_reached_at("peer:1");
     }
     for (const v1::Member& member : status.members()) {
-      NodeAnswer& response = survey.responses.emplace_back();
+      EndpointStatus& response = survey.responses.emplace_back();
       response.endpoint = member.client_address();
       response.status = status;
       response.status->set_node_id(member.node_id());
@@ -53,7 +53,7 @@ class SurveyedCluster {
   v1::PeerStatus& peer(int id) { return *node(1).mutable_peers(id - 2); }
   void BlockClientPort(int id) { survey.responses[id - 1].status.reset(); }
   void Disconnect(int id) {
-    for (NodeAnswer& response : survey.responses) {
+    for (EndpointStatus& response : survey.responses) {
       if (response.status) {
         response.status->mutable_members(id - 1)->clear_reached_at();
       }

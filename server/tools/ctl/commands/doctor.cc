@@ -71,7 +71,7 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
   const Findings& found = diagnosis.findings;
   const v1::StatusResponse* const view = diagnosis.survey.View();
   const auto members = static_cast<std::size_t>(view == nullptr ? 0 : view->members_size());
-  const std::size_t checked = diagnosis.survey.OfMembers().size();
+  const std::size_t checked = diagnosis.survey.MemberStatuses().size();
   Printed printed{ExitCodeOf(found), "", ""};
   if (json) {
     printed.out = Json()

@@ -94,7 +94,7 @@ class DowngradeCommand final : public Command {
     // Older releases do not support wal-dir.
     LOCKSTEP_ASSIGN_OR_RETURN(
         storage::NodeFiles files,
-        LockAndRecallLog(SystemFileSystem(), data_dir_, {}, [&] { return LockIfOldEnough(); }));
+        LockAndMoveLogBack(SystemFileSystem(), data_dir_, {}, [&] { return LockIfOldEnough(); }));
     if (ClusterVersionIn(files.stored) >= raft::kRulesWithOrigin) {
       LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
       return "0.2";

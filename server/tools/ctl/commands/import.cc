@@ -324,7 +324,7 @@ bool IsIgnored(int signal_number) {
 
 class Terminal final : public ImportConsole {
  public:
-  void Tell(const std::string& text) override { ctl::Log(text); }
+  void Log(const std::string& text) override { ctl::Log(text); }
   void ShowProgress(const std::string& text) override {
     progress_.Show([&text] { return text; });
   }

@@ -387,7 +387,7 @@ class SnapshotRestoreCommand final : public Command {
     absl::StrAppend(&start_flags_, " --initial-cluster-state existing");
     options_ = {.data_dir = data_dir_,
                 .identity = {settings.cluster_id(), settings.node_id},
-                .members = settings.beginning(),
+                .members = settings.initial_membership(),
                 .checks_hash = !skip_hash_check_,
                 .mark_compacted = mark_compacted_};
     if (revision_) {
@@ -441,7 +441,8 @@ class SnapshotRestoreCommand final : public Command {
     if (values.empty() || values.front().empty()) {
       return absl::OkStatus();
     }
-    if (const absl::Status given = Give(*FindSetting(name), values, settings); !given.ok()) {
+    if (const absl::Status given = ApplySetting(*FindSetting(name), values, settings);
+        !given.ok()) {
       return Invalid(
           absl::StrCat("snapshot restore: --", name, ": ", std::string(given.message())));
     }

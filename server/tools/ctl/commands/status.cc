@@ -35,7 +35,7 @@ const char* RoleName(v1::Role role) {
 
 std::string Hex(std::uint64_t number) { return absl::StrFormat("%016x", number); }
 
-std::string EndpointJson(const NodeAnswer& response) {
+std::string EndpointJson(const EndpointStatus& response) {
   Json json;
   json.Text("endpoint", response.endpoint).Bool("reachable", response.status.has_value());
   if (!response.status) {
@@ -95,7 +95,7 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
   return absl::StrCat(health, encrypted, status.alarms().empty() ? "" : ", alarm raised");
 }
 
-std::vector<std::string> EndpointRow(const NodeAnswer& response) {
+std::vector<std::string> EndpointRow(const EndpointStatus& response) {
   if (!response.status) {
     return {response.endpoint, "-",
             absl::StrCat(response.is_denied ? "needs --user: " : "unreachable: ", response.reason)};
@@ -117,13 +117,13 @@ std::vector<std::string> EndpointRow(const NodeAnswer& response) {
 }
 
 // Members compare their digests only now and then, and those of older releases report no difference.
-std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> responses) {
-  for (NodeAnswer& response : responses) {
+std::vector<EndpointStatus> WithDigestsCompared(std::vector<EndpointStatus> responses) {
+  for (EndpointStatus& response : responses) {
     if (!response.status) {
       continue;
     }
     v1::StatusResponse& own = *response.status;
-    for (const NodeAnswer& other : responses) {
+    for (const EndpointStatus& other : responses) {
       if (!own.inconsistent() && other.status && DigestsDiffer(own, *other.status)) {
         own.set_inconsistent(true);
         own.add_troubles(absl::StrCat("its digest at index ", own.applied_index(),
@@ -140,9 +140,9 @@ std::vector<std::uint64_t> UnreachableIn(const ClusterView& view) {
 }
 
 // Returns "" if all responses are from one cluster.
-std::string DescribeDifferentClusters(const std::vector<NodeAnswer>& responses) {
-  for (const NodeAnswer& a : responses) {
-    for (const NodeAnswer& b : responses) {
+std::string DescribeDifferentClusters(const std::vector<EndpointStatus>& responses) {
+  for (const EndpointStatus& a : responses) {
+    for (const EndpointStatus& b : responses) {
       if (a.status && b.status && !IsSameCluster(*a.status, *b.status)) {
         return absl::StrCat(
             "\n", a.endpoint, " and ", b.endpoint,
@@ -210,12 +210,12 @@ std::string DescribeAvailability(const ClusterView& view) {
                       ". Run 'lockstepctl doctor'.\n");
 }
 
-Printed Print(const std::vector<NodeAnswer>& responses, bool json, const ClusterView& view) {
-  const std::vector<NodeAnswer> nodes = WithDigestsCompared(responses);
-  const bool all = std::all_of(nodes.begin(), nodes.end(), [](const NodeAnswer& response) {
+Printed Print(const std::vector<EndpointStatus>& responses, bool json, const ClusterView& view) {
+  const std::vector<EndpointStatus> nodes = WithDigestsCompared(responses);
+  const bool all = std::all_of(nodes.begin(), nodes.end(), [](const EndpointStatus& response) {
     return response.status.has_value();
   });
-  const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const NodeAnswer& response) {
+  const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const EndpointStatus& response) {
     return response.status && response.status->inconsistent();
   });
   const ExitCode code = !all     ? ExitCode::kNotDone
@@ -231,14 +231,14 @@ Printed Print(const std::vector<NodeAnswer>& responses, bool json, const Cluster
   std::vector<std::vector<std::string>> rows = {{"ENDPOINT", "NODE", "ROLE", "TERM", "LEADER",
                                                  "APPLIED", "COMMITTED", "REVISION", "KEYS",
                                                  "DIGEST", "LOG.DB", "STATE.DB", "HEALTH"}};
-  for (const NodeAnswer& response : nodes) {
+  for (const EndpointStatus& response : nodes) {
     rows.push_back(EndpointRow(response));
     if (response.status && response.status->leader_id() != 0 && !UnreachableIn(view).empty()) {
       rows.back().back() += ", cluster degraded";
     }
   }
   std::string diagnostics;
-  for (const NodeAnswer& response : nodes) {
+  for (const EndpointStatus& response : nodes) {
     if (response.status) {
       for (const std::string& diagnostic : response.status->troubles()) {
         absl::StrAppend(&diagnostics, "\nnode ", response.status->node_id(), ": ", diagnostic,

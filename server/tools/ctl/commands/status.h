@@ -17,7 +17,7 @@ namespace lockstep::server::ctl {
 using ClusterView = std::optional<v1::StatusResponse>;
 
 // Prints one row or JSON object for each endpoint.
-Printed Print(const std::vector<NodeAnswer>& responses, bool json,
+Printed Print(const std::vector<EndpointStatus>& responses, bool json,
               const ClusterView& view = std::nullopt);
 
 // Returns the timeout for requesting a view. It is short, because a view only adds remarks to the output.

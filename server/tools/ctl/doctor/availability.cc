@@ -28,14 +28,14 @@ std::string JoinFlags(std::uint64_t replaced) {
 
 Finding NoEndpointResponded(const Survey& survey) {
   const std::string reasons =
-      absl::StrJoin(survey.responses, "; ", [](std::string* text, const NodeAnswer& response) {
+      absl::StrJoin(survey.responses, "; ", [](std::string* text, const EndpointStatus& response) {
         absl::StrAppend(text, response.endpoint, ": ", response.reason);
       });
-  const auto any = [&survey](bool NodeAnswer::*flag) {
+  const auto any = [&survey](bool EndpointStatus::*flag) {
     return std::any_of(survey.responses.begin(), survey.responses.end(),
-                       [flag](const NodeAnswer& response) { return response.*flag; });
+                       [flag](const EndpointStatus& response) { return response.*flag; });
   };
-  if (any(&NodeAnswer::lacks_leader)) {
+  if (any(&EndpointStatus::lacks_leader)) {
     return {
         &findings::kQuorumLost, 0,
         absl::StrCat("the login needs a leader, and no endpoint has one (", reasons, ")"),
@@ -46,7 +46,7 @@ Finding NoEndpointResponded(const Survey& survey) {
   return {
       &findings::kClusterUnreachable, 0,
       absl::StrCat("no endpoint returned its status (", reasons, ")"),
-      any(&NodeAnswer::is_denied)
+      any(&EndpointStatus::is_denied)
           ? "Pass valid credentials with --user or --cert."
           : "Check that lockstepd runs there, and check --endpoints, --user and the TLS flags."};
 }
@@ -62,10 +62,10 @@ class Availability {
       CheckMember(member);
     }
     CheckQuorum();
-    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+    for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
       CheckPeerLinks(*status);
     }
-    for (const NodeAnswer& response : latest_.responses) {
+    for (const EndpointStatus& response : latest_.responses) {
       CheckEndpoint(response);
     }
     return std::move(found_);
@@ -79,9 +79,9 @@ class Availability {
     if (LeaderResponded()) {
       return view_.node_id();
     }
-    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+    for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
       const v1::Member* const leader = FindMember(*status, status->leader_id());
-      if (leader != nullptr && latest_.Of(leader->node_id()) == nullptr &&
+      if (leader != nullptr && latest_.StatusOf(leader->node_id()) == nullptr &&
           !IsUnreachable(*status, *leader)) {
         return leader->node_id();
       }
@@ -93,7 +93,7 @@ class Availability {
     if (LeaderResponded()) {
       return !IsUnreachable(view_, member);
     }
-    const std::vector<const v1::StatusResponse*> peers = latest_.OfMembers();
+    const std::vector<const v1::StatusResponse*> peers = latest_.MemberStatuses();
     return std::any_of(peers.begin(), peers.end(), [&member](const v1::StatusResponse* peer) {
       const v1::Member* const known = FindMember(*peer, member.node_id());
       return known != nullptr && !IsUnreachable(*peer, *known);
@@ -103,7 +103,7 @@ class Availability {
   // A member with a stalled disk is silent for another reason: it cannot store a new term.
   bool IsCutOff(std::uint64_t id) const {
     return std::find(unreachable_.begin(), unreachable_.end(), id) != unreachable_.end() &&
-           (latest_.Of(id) == nullptr || !latest_.Of(id)->disk_stalled());
+           (latest_.StatusOf(id) == nullptr || !latest_.StatusOf(id)->disk_stalled());
   }
 
   std::string DescribeSilence(const v1::Member& member) const {
@@ -113,8 +113,8 @@ class Availability {
   }
 
   // Returns null if the member's client address was not queried.
-  const NodeAnswer* ResponseAt(const v1::Member& member) const {
-    for (const NodeAnswer& response : latest_.responses) {
+  const EndpointStatus* ResponseAt(const v1::Member& member) const {
+    for (const EndpointStatus& response : latest_.responses) {
       if (response.endpoint == member.client_address()) {
         return &response;
       }
@@ -123,7 +123,7 @@ class Availability {
   }
 
   std::string WhyNoResponse(const v1::Member& member) const {
-    const NodeAnswer* const response = ResponseAt(member);
+    const EndpointStatus* const response = ResponseAt(member);
     if (response == nullptr) {
       return "its client address is not known";
     }
@@ -132,7 +132,7 @@ class Availability {
   }
 
   std::string AdviseOnRestart(const v1::Member& member) const {
-    const NodeAnswer* const response = ResponseAt(member);
+    const EndpointStatus* const response = ResponseAt(member);
     const bool is_displaced = response != nullptr && response->status;
     std::string advice =
         is_displaced ? absl::StrCat("Check the data-dir and node-id of the lockstepd at ",
@@ -149,7 +149,7 @@ class Availability {
   void CheckMember(const v1::Member& member) {
     const std::uint64_t id = member.node_id();
     const std::string name = FormatNodes({id});
-    const bool responded = latest_.Of(id) != nullptr;
+    const bool responded = latest_.StatusOf(id) != nullptr;
     if (!IsReachedByPeers(member)) {
       unreachable_.push_back(id);
       if (!IsCutOff(id)) {
@@ -194,7 +194,7 @@ class Availability {
         gets_snapshot = peer.state() == "snapshot";
       }
     }
-    if (const v1::StatusResponse* const own = latest_.Of(id)) {
+    if (const v1::StatusResponse* const own = latest_.StatusOf(id)) {
       reached = std::min(reached, own->applied_index());
     }
     const v1::StatusResponse* const earlier = first_.View();
@@ -222,7 +222,7 @@ class Availability {
       if (voters.fault_tolerance() < 0 && voters.all > 0) {
         absl::StrAppend(&message, ": ", count);
       }
-      for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+      for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
         for (const std::string& diagnostic : status->troubles()) {
           if (diagnostic.starts_with(kNoLeaderPrefix)) {
             absl::StrAppend(&message, ". Node ", status->node_id(), " reports: ", diagnostic);
@@ -246,7 +246,7 @@ class Availability {
                               ". Until then, do not restart or upgrade another member.")});
     }
     // The leader may hear a member that does not hear the leader.
-    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+    for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
       const std::uint64_t id = status->node_id();
       if (status->leader_id() == 0 && !IsCutOff(id)) {
         found_.push_back(
@@ -279,7 +279,7 @@ class Availability {
     }
   }
 
-  void CheckEndpoint(const NodeAnswer& response) {
+  void CheckEndpoint(const EndpointStatus& response) {
     const auto member = std::find_if(
         view_.members().begin(), view_.members().end(),
         [&response](const v1::Member& each) { return each.client_address() == response.endpoint; });

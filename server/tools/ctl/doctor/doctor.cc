@@ -39,7 +39,7 @@ Diagnosis Examine(net::Client& client, const std::vector<std::string>& endpoints
                  timeout / 2);
     const bool is_denied =
         std::all_of(latest.responses.begin(), latest.responses.end(),
-                    [](const NodeAnswer& response) { return response.is_denied; });
+                    [](const EndpointStatus& response) { return response.is_denied; });
     const bool may_be_transient = std::any_of(found.begin(), found.end(), [](const Finding& each) {
       return each.kind->may_be_transient;
     });

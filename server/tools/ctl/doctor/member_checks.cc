@@ -253,7 +253,7 @@ Findings CheckMembers(const Survey& survey) {
   if (view == nullptr) {
     return found;
   }
-  const Responses members = survey.OfMembers();
+  const Responses members = survey.MemberStatuses();
   for (const v1::StatusResponse* const status : members) {
     CheckLogSyncs(*status, &found);
     CheckSpace(*status, &found);
@@ -262,7 +262,7 @@ Findings CheckMembers(const Survey& survey) {
     CheckDiagnostics(*status, &found);
   }
   // The diagnostics of an endpoint that is not a member explain why it is not.
-  for (const NodeAnswer& response : survey.responses) {
+  for (const EndpointStatus& response : survey.responses) {
     if (response.status && !response.is_discovered &&
         FindMember(*view, response.status->node_id()) == nullptr) {
       CheckDiagnostics(*response.status, &found);

@@ -9,7 +9,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-void QueryStatus(net::Client& client, Duration timeout, NodeAnswer* response) {
+void QueryStatus(net::Client& client, Duration timeout, EndpointStatus* response) {
   net::Outcome<v1::StatusResponse> outcome =
       client.Status(response->endpoint, {.timeout = timeout});
   if (const std::optional<net::Error> error = outcome.error()) {
@@ -33,7 +33,7 @@ void QueryConcurrently(net::Client& client, Duration timeout, std::size_t first,
 }
 
 void AddIfNew(const std::string& address, Survey* survey) {
-  const auto has_address = [&address](const NodeAnswer& response) {
+  const auto has_address = [&address](const EndpointStatus& response) {
     return response.endpoint == address;
   };
   if (!address.empty() &&
@@ -64,7 +64,7 @@ const v1::StatusResponse* Survey::View() const {
                       status.last_index());
   };
   const v1::StatusResponse* best = nullptr;
-  for (const NodeAnswer& response : responses) {
+  for (const EndpointStatus& response : responses) {
     if (response.status && (best == nullptr || rank(*response.status) > rank(*best))) {
       best = &*response.status;
     }
@@ -72,9 +72,9 @@ const v1::StatusResponse* Survey::View() const {
   return best;
 }
 
-const v1::StatusResponse* Survey::Of(std::uint64_t node) const {
+const v1::StatusResponse* Survey::StatusOf(std::uint64_t node) const {
   const v1::StatusResponse* const view = View();
-  for (const NodeAnswer& response : responses) {
+  for (const EndpointStatus& response : responses) {
     if (response.status && response.status->node_id() == node &&
         IsSameCluster(*view, *response.status)) {
       return &*response.status;
@@ -83,11 +83,11 @@ const v1::StatusResponse* Survey::Of(std::uint64_t node) const {
   return nullptr;
 }
 
-std::vector<const v1::StatusResponse*> Survey::OfMembers() const {
+std::vector<const v1::StatusResponse*> Survey::MemberStatuses() const {
   std::vector<const v1::StatusResponse*> statuses;
   if (const v1::StatusResponse* const view = View()) {
     for (const v1::Member& member : view->members()) {
-      if (const v1::StatusResponse* const status = Of(member.node_id())) {
+      if (const v1::StatusResponse* const status = StatusOf(member.node_id())) {
         statuses.push_back(status);
       }
     }
@@ -112,7 +112,7 @@ void QueryOtherMembers(net::Client& client, Duration timeout, Survey* survey) {
     const std::size_t queried = survey->responses.size();
     const v1::StatusResponse view = *survey->View();
     for (const v1::Member& member : view.members()) {
-      if (survey->Of(member.node_id()) == nullptr) {
+      if (survey->StatusOf(member.node_id()) == nullptr) {
         AddIfNew(member.client_address(), survey);
       }
     }

@@ -15,7 +15,7 @@
 namespace lockstep::server::ctl {
 
 // One endpoint's response to Cluster.Status.
-struct NodeAnswer {
+struct EndpointStatus {
   std::string endpoint;
   std::optional<v1::StatusResponse> status;
   std::string reason;  // the error, if `status` is unset
@@ -26,15 +26,15 @@ struct NodeAnswer {
 
 struct Survey {
   Instant began;
-  std::vector<NodeAnswer> responses;
+  std::vector<EndpointStatus> responses;
 
   // Returns the most authoritative status: from the leader with the highest term, else from the node with the highest
   // term and the longest log. Among several clusters, the one with the most responses wins. Null if no node responded.
   const v1::StatusResponse* View() const;
   // Returns the status of a node in View()'s cluster, or null.
-  const v1::StatusResponse* Of(std::uint64_t node) const;
+  const v1::StatusResponse* StatusOf(std::uint64_t node) const;
   // Returns the status of each member that responded, in the order of the member list.
-  std::vector<const v1::StatusResponse*> OfMembers() const;
+  std::vector<const v1::StatusResponse*> MemberStatuses() const;
 };
 
 bool IsSameCluster(const v1::StatusResponse& a, const v1::StatusResponse& b);

@@ -18,7 +18,7 @@ class ImportConsole {
 
   virtual ~ImportConsole() = default;
 
-  virtual void Tell(const std::string& text) = 0;
+  virtual void Log(const std::string& text) = 0;
   // Called often; may be dropped.
   virtual void ShowProgress(const std::string& text) = 0;
   // Polled between requests to the clusters.

@@ -77,11 +77,11 @@ class Copier {
   bool Recover() {
     batch_.Clear();
     if (error_.cause == net::ErrorCause::kCompacted) {
-      console_.Tell("a required revision was compacted: comparing all keys again");
+      console_.Log("a required revision was compacted: comparing all keys again");
       return true;
     }
     if (error_.cause == net::ErrorCause::kLeaseNotFound) {
-      console_.Tell("a lease has expired in the target: comparing all keys again");
+      console_.Log("a lease has expired in the target: comparing all keys again");
       return Succeeded(leases_.RenewAll());
     }
     return false;
@@ -104,7 +104,7 @@ class Copier {
       }
       console_.Finishing();
       finishing_ = true;
-      console_.Tell("finishing: comparing all keys; another signal aborts");
+      console_.Log("finishing: comparing all keys; another signal aborts");
     }
     return Succeeded(leases_.RenewDue());
   }
@@ -120,7 +120,7 @@ class Copier {
     }
     if (writer_.marked()) {
       mark_ = writer_.mark();
-      console_.Tell("resuming an unfinished import");
+      console_.Log("resuming an unfinished import");
       return true;
     }
     const std::optional<std::int64_t> target_keys = Count(&target_);
@@ -236,7 +236,7 @@ class Copier {
     }
     if (!options_.prefix.empty() && *all > *imported) {
       advances_revision_ = false;
-      console_.Tell(
+      console_.Log(
           "warning: the target's revision is not advanced, to keep the history of its keys outside "
           "--prefix. Revisions may go backwards: clients must discard those of the source");
       return true;
@@ -247,11 +247,11 @@ class Copier {
     advances_revision_ = !error || (error->kind != net::ErrorKind::kNotReady &&
                                     error->cause != net::ErrorCause::kUnimplemented);
     if (advances_revision_ && !Succeeded(error)) {
-      console_.Tell("cannot advance the revision; --keep-history imports without that");
+      console_.Log("cannot advance the revision; --keep-history imports without that");
       return false;
     }
     if (!advances_revision_) {
-      console_.Tell(
+      console_.Log(
           "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
           "Revisions may go backwards: clients must discard those of the source");
       return true;
@@ -332,8 +332,8 @@ class Copier {
         return false;
       }
       // The user's permissions may cover only the prefix.
-      console_.Tell("warning: leases without keys are not copied; the source does not list them: " +
-                    error_.text);
+      console_.Log("warning: leases without keys are not copied; the source does not list them: " +
+                   error_.text);
       return true;
     }
     const auto& all = listed.value().leases();
@@ -429,8 +429,8 @@ class Copier {
   // Applies the source's changes until the user asks to finish.
   bool Follow() {
     has_followed_ = true;
-    console_.Tell(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
-                               " of the source; following its changes"));
+    console_.Log(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
+                              " of the source; following its changes"));
     net::Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
     std::optional<std::int64_t> goal;
     Instant check_at = Now();
@@ -459,7 +459,7 @@ class Copier {
       check_at = Now() + kCheckEvery;
       if (mark_.revision >= *goal) {
         check_at = Instant::Never();
-        console_.Tell(
+        console_.Log(
             "caught up. To switch: stop the clients that write to the source, stop this command "
             "with Ctrl-C or SIGTERM, and after exit code 0 start them with the target");
       }
@@ -520,7 +520,7 @@ class Copier {
     }
     const bool source_changed = *latest > mark_.revision;
     if (source_changed) {
-      console_.Tell(
+      console_.Log(
           absl::StrCat("warning: changes in the source after revision ", mark_.revision,
                        " are not imported: a client still writes there, or a lease has expired"));
     }

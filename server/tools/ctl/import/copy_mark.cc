@@ -121,11 +121,11 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     if (const std::optional<net::Error> error = outcome.error();
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
         error->cause != net::ErrorCause::kLeaseNotFound) {
-      console_.Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
-                                 " bytes and ", request.success_size(),
-                                 " operations. Its limits are key-bytes-max, request-bytes-max and "
-                                 "transaction-operations-max "
-                                 "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
+      console_.Log(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
+                                " bytes and ", request.success_size(),
+                                " operations. Its limits are key-bytes-max, request-bytes-max and "
+                                "transaction-operations-max "
+                                "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
     }
     return outcome;
   }
