@@ -50,36 +50,19 @@ protobuf_lite_dep = dependency('protobuf-lite')
 absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('absl_flat_hash_map'),
   dependency('absl_str_format'), dependency('absl_strings')]
 
-# Source files may be compiled in groups (scripts/group_sources.py). `in_groups` makes the groups of a
-# room's files, and `few_in_groups` those of a small part of it.
-grouped = get_option('grouped')
-grouped_tests = grouped or get_option('grouped_tests')
-group_command = [find_program('scripts/group_sources.py'), meson.project_source_root(), '@DEPFILE@',
-  '@INPUT@', '--', '@OUTPUT@']
-group_names = []
-foreach number : range(24)
-  group_names += 'group_@0@.cc'.format(number)
-endforeach
-in_groups = {'output' : group_names, 'depfile' : 'groups.d', 'command' : group_command}
-few_names = []
-foreach number : range(8)
-  few_names += 'few_@0@.cc'.format(number)
-endforeach
-few_in_groups = {'output' : few_names, 'depfile' : 'few.d', 'command' : group_command}
-# For further targets of one directory, whose groups need other file names.
-named_groups = {}
-foreach name : ['bench', 'client', 'core', 'core_kv', 'ctl_flags', 'driver', 'e2e', 'fuzz', 'history', 'linearizability', 'net',
-    'node_files', 'node_membership', 'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'settings', 'sim', 'sim_disk',
-    'storage', 'transport']
-  outputs = []
-  foreach number : range(8)
-    outputs += '@0@_group_@1@.cc'.format(name, number)
-  endforeach
-  named_groups += {name : {'output' : outputs, 'depfile' : name + '_groups.d', 'command' : group_command}}
-endforeach
-if grouped_tests
-  # A class of a .cc file may have members of that file's own types; in a group it looks like a header's.
-  add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language : 'cpp')
+# Unity builds compile a target's files in groups, so private names must be unique within a target.
+unity_options = ['unity=on', 'unity_size=36']
+unity = get_option('grouped') ? unity_options : []
+test_unity = get_option('grouped_tests') ? unity_options : unity
+mutated_unity = get_option('mutants') ? [] : unity
+if test_unity.length() > 0
+  add_project_arguments(cpp.get_supported_arguments([
+      # A class of a .cc file may have members of that file's own types; in a group it looks like a header's.
+      '-Wno-subobject-linkage',
+      # Meson includes the files by absolute paths, which should not appear in assertions.
+      '-fmacro-prefix-map=' + meson.project_source_root() + '/=',
+      '-fmacro-prefix-map=' + meson.global_build_root() + '/../=',
+    ]), language : 'cpp')
 endif
 
 # The layers, lowest first. `core` and `sim` build without gRPC.
@@ -88,10 +71,6 @@ is_subproject = meson.is_subproject()
 # Beside the client. A subproject has no programs, and needs only the packages of the libraries that it asks for.
 libraries = is_subproject ? get_option('libraries') : ['sim', 'node']
 pkgconfig = import('pkgconfig')
-if is_subproject and grouped_tests
-  # A group names generated sources by their paths in the outermost build directory.
-  add_project_arguments('-iquote' + meson.global_build_root(), language : 'cpp')
-endif
 subdir('core')
 subdir('net')
 if with_grpc

@@ -17,14 +17,11 @@ core_proto_lib = static_library('core_proto', core_proto_src,
   dependencies : protobuf_lite_dep,
   override_options : ['warning_level=0', 'werror=false', 'unity=off'])
 
-if grouped and not get_option('mutants')
-  core_src = custom_target('core_groups', input : core_src, kwargs : in_groups)
-endif
 # Without implicit_include_directories : false, <cassert> would find core/assert.h.
 core_lib = static_library('core', core_src, core_proto_headers,
   include_directories : root_inc,
   implicit_include_directories : false,
-  dependencies : [protobuf_lite_dep, absl_dep])
+  dependencies : [protobuf_lite_dep, absl_dep], override_options : mutated_unity)
 core_dep = declare_dependency(link_with : [core_lib, core_proto_lib], include_directories : root_inc,
   sources : core_proto_headers,
   dependencies : [protobuf_lite_dep, absl_dep])

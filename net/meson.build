@@ -18,9 +18,6 @@ net_codec_dep = declare_dependency(link_with : [net_codec_lib, peer_proto_lib],
   dependencies : [core_dep, protobuf_lite_dep, absl_dep])
 
 # The messages of both client APIs. Nodes serve them, also in the simulator.
-if grouped
-  service_pb = custom_target('service_groups', kwargs : few_in_groups, input : service_pb)
-endif
 net_proto_lib = static_library('net_proto', service_pb, service_headers, peer_pb[1],
   include_directories : root_inc, dependencies : protobuf_dep, override_options : generated_options)
 etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, include_directories : root_inc,
@@ -36,11 +33,9 @@ net_api_src = files(
   'kv_codec.cc',
   'status.cc',
 )
-if grouped
-  net_api_src = custom_target('net_api_groups', input : net_api_src, kwargs : named_groups['net'])
-endif
 net_api_deps = [net_codec_dep, protobuf_dep, absl_dep]
-net_api_lib = static_library('net_api', net_api_src, service_headers, kwargs : own, dependencies : net_api_deps)
+net_api_lib = static_library('net_api', net_api_src, service_headers, kwargs : own, dependencies : net_api_deps,
+  override_options : unity)
 net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib], sources : service_headers,
   dependencies : net_api_deps)
 
@@ -59,11 +54,9 @@ net_client_src = files(
   'client/session_writer.cc',
   'client/watcher.cc',
 )
-if grouped
-  net_client_src = custom_target('net_client_groups', input : net_client_src, kwargs : named_groups['client'])
-endif
 net_client_deps = [net_api_dep, etcd_proto_dep]
-net_client_lib = static_library('net_client', net_client_src, kwargs : own, dependencies : net_client_deps)
+net_client_lib = static_library('net_client', net_client_src, kwargs : own, dependencies : net_client_deps,
+  override_options : unity)
 net_client_dep = declare_dependency(link_with : net_client_lib, dependencies : net_client_deps)
 
 # net/shell is all that is not deterministic. Its threads need no gRPC, so that ThreadSanitizer can see all of them.
@@ -77,17 +70,11 @@ if with_grpc
   openssl_dep = dependency('openssl')
 
   net_src = files('shell/connect.cc', 'shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
-  if grouped
-    net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
-  endif
   net_deps = [net_client_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
-  net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps)
+  net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps, override_options : unity)
   net_dep = declare_dependency(link_with : net_lib, dependencies : net_deps)
 
   # Generated services, for tests that speak gRPC by themselves.
-  if grouped
-    stubs_pb = custom_target('stubs_groups', kwargs : named_groups['rpc'], input : stubs_pb)
-  endif
   stubs_deps = [net_api_dep, etcd_proto_dep, grpcpp_dep]
   stubs_lib = static_library('stubs', stubs_pb, stubs_headers, etcd_stubs_pb, build_by_default : false,
     dependencies : stubs_deps, override_options : generated_options + ['optimization=0'])

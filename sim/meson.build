@@ -9,14 +9,11 @@ foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workloa
     'explore']
   subdir(layer)
 endforeach
-if grouped
-  sim_src = custom_target('sim_groups', input : sim_src, kwargs : in_groups)
-endif
-# run.cc is in no group: tests/repo/layers_test.py lets only its object file read the real clock.
-sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
-  include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep,
-    dependency('nlohmann_json')])
+sim_deps = [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
+# In no group: tests/repo/layers_test.py lets only the object file of run.cc read the real clock.
+sim_run_lib = static_library('sim_run', 'world/run.cc', page_template, kwargs : own, dependencies : sim_deps)
+sim_lib = static_library('sim', sim_src, link_whole : sim_run_lib, kwargs : own, dependencies : sim_deps,
+  override_options : unity)
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
   dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep])
 
@@ -25,12 +22,9 @@ subdir('hunt')
 # CLI11 is heavy to compile: it is in program.cc alone.
 sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc', 'cli/shrink_command.cc',
   'cli/stop_at.cc')
-if grouped
-  sim_cli_src = custom_target('sim_cli_groups', input : sim_cli_src, kwargs : few_in_groups)
-endif
 sim_cli_lib = static_library('sim_cli', sim_cli_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_hunt_dep, dependency('CLI11')])
+  dependencies : [sim_hunt_dep, dependency('CLI11')], override_options : unity)
 sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_hunt_dep)
 meson.override_dependency('lockstep-sim', sim_cli_dep)
 if is_subproject

@@ -7,11 +7,8 @@ storage_src = files('log/batch_file.cc', 'state/block_format.cc', 'file/checksum
   'migrate/state_migration.cc', 'snapshot/state_reader.cc',
   'state/state_store.cc', 'state/state_tables.cc', 'snapshot/state_view.cc', 'store_disk.cc', 'sqlite/wal_check.cc')
 
-if grouped and not get_option('mutants')
-  storage_src = custom_target('storage_groups', input : storage_src, kwargs : in_groups)
-endif
 storage_lib = static_library('storage', storage_src,
   include_directories : root_inc,
-  dependencies : [core_dep, sqlite_dep, deflate_dep, zstd_dep])
+  dependencies : [core_dep, sqlite_dep, deflate_dep, zstd_dep], override_options : mutated_unity)
 storage_dep = declare_dependency(link_with : storage_lib, include_directories : root_inc,
   dependencies : [core_dep, sqlite_dep, deflate_dep, zstd_dep])

@@ -67,9 +67,6 @@ test('counting', import('python').find_installation('python3'), args : files('re
 test('docs', import('python').find_installation('python3'), args : files('repo/docs_test.py'),
   protocol : 'tap', timeout : 120)
 
-test('groups', import('python').find_installation('python3'), args : files('repo/group_sources_test.py'),
-  protocol : 'tap')
-
 test('mutation sites', import('python').find_installation('python3'),
   args : [files('repo/mutation_sites_test.py'), cpp.cmd_array()], protocol : 'tap', timeout : 120)
 

@@ -3,13 +3,13 @@
 # The real file system, for nodes and for tools.
 system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
 system_host_lib = static_library('system_host', files('os/memory_limit.cc', 'os/system_host.cc', 'os/write_back.cc'),
-  include_directories : root_inc, dependencies : system_host_deps)
+  include_directories : root_inc, dependencies : system_host_deps, override_options : unity)
 system_host_dep = declare_dependency(link_with : system_host_lib, dependencies : system_host_deps)
 
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
 server_driver_deps = [node_runtime_dep, system_host_dep]
 server_driver_lib = static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
-  include_directories : root_inc, dependencies : server_driver_deps)
+  include_directories : root_inc, dependencies : server_driver_deps, override_options : unity)
 server_driver_dep = declare_dependency(link_with : server_driver_lib, dependencies : server_driver_deps)
 
 if not with_grpc
@@ -52,31 +52,27 @@ rpc_src = files(
   'rpc/tls_context.cc',
   'rpc/upload_queue.cc',
 )
-if grouped
-  rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)
-endif
 rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
 rpc_deps = [node_base_dep, process_dep] + rpc_system_deps
-rpc_lib = static_library('rpc', rpc_src, reflection_pb, cpp_args : rpc_args, include_directories : root_inc,
-  dependencies : rpc_deps)
+reflection_lib = static_library('reflection', reflection_pb, include_directories : root_inc,
+  dependencies : protobuf_dep, override_options : generated_options)
+rpc_lib = static_library('rpc', rpc_src, reflection_headers, link_whole : reflection_lib,
+  cpp_args : rpc_args, include_directories : root_inc,
+  dependencies : rpc_deps, override_options : unity)
 rpc_dep = declare_dependency(link_with : rpc_lib, sources : reflection_headers, dependencies : rpc_deps)
 
 # A library of its own, so that its test needs little else under ThreadSanitizer.
 peers_src = files('peers/link.cc', 'peers/service.cc', 'peers/stream.cc', 'peers/transport.cc')
-if grouped
-  peers_src = custom_target('peers_groups', input : peers_src, kwargs : named_groups['transport'])
-endif
 peers_deps = [rpc_dep, net_codec_dep, net_threads_dep]
-peers_lib = static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps)
+peers_lib = static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps,
+  override_options : unity)
 peers_dep = declare_dependency(link_with : peers_lib, dependencies : peers_deps)
 
 # The table of settings, by which lockstepctl reads some flags too.
 settings_src = files('config/ignored_settings.cc', 'config/rows.cc', 'config/table.cc')
-if grouped
-  settings_src = custom_target('settings_groups', input : settings_src, kwargs : named_groups['settings'])
-endif
 settings_deps = [node_base_dep, net_dep]
-settings_lib = static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps)
+settings_lib = static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps,
+  override_options : unity)
 settings_dep = declare_dependency(link_with : settings_lib, dependencies : settings_deps)
 
 cli11_dep = dependency('CLI11')
@@ -121,13 +117,10 @@ server_src = files(
   'rpc/certificates.cc',
   'rpc/node_transport.cc',
 )
-if grouped
-  server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
-endif
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
   dependency('tomlplusplus'), dependency('yaml-0.1')]
 server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
   cpp.find_library('wslay')] + server_system_deps
 server_lib = static_library('server', server_src, include_directories : root_inc,
-  dependencies : server_deps + [cli11_dep])
+  dependencies : server_deps + [cli11_dep], override_options : unity)
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

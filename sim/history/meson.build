@@ -5,14 +5,11 @@ linearizability_src = files('linearizability.cc',
   'linearizability_compile.cc', 'linearizability_model.cc',
   'linearizability_problem.cc', 'linearizability_proof.cc', 'linearizability_search.cc',
   'linearizability_values.cc', 'linearizability_windows.cc')
-if grouped
-  sim_check_src = custom_target('sim_check_groups', input : sim_check_src, kwargs : few_in_groups)
-  # Apart: tests/repo/layers_test.py lets only these object files use hash tables.
-  linearizability_src = custom_target('linearizability_groups', input : linearizability_src,
-    kwargs : named_groups['linearizability'])
-endif
-sim_check_lib = static_library('sim_check', sim_check_src, linearizability_src,
+# Apart: tests/repo/layers_test.py lets only these object files use hash tables.
+linearizability_lib = static_library('linearizability', linearizability_src, kwargs : own,
+  dependencies : [core_dep, absl_dep], override_options : unity)
+sim_check_lib = static_library('sim_check', sim_check_src, link_whole : linearizability_lib,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [core_dep, absl_dep, dependency('nlohmann_json')])
+  dependencies : [core_dep, absl_dep, dependency('nlohmann_json')], override_options : unity)
 sim_check_dep = declare_dependency(link_with : sim_check_lib, include_directories : root_inc,
   dependencies : [core_dep, absl_dep])

@@ -1,13 +1,11 @@
 # What searches among runs: real time and processes are around the simulation, not in it.
 sim_hunt_src = files('hunt.cc', 'hunt_record.cc', 'hunt_report.cc', 'run_report.cc',
   'shrink.cc', 'shrink_report.cc', 'simulator.cc', 'subject.cc', 'worker_pool.cc')
-if grouped
-  sim_hunt_src = custom_target('sim_hunt_groups', input : sim_hunt_src, kwargs : in_groups)
-endif
 # --git-dir: a copy of the sources inside another repository has no commit.
 sim_version = vcs_tag(input : 'version.cc.in', output : 'version.cc',
   command : ['git', '-C', meson.project_source_root(), '--git-dir=.git', 'describe', '--always', '--dirty'])
-sim_hunt_lib = static_library('sim_hunt', sim_hunt_src, sim_version,
+sim_hunt_lib = static_library('sim_hunt', sim_hunt_src,
+  link_whole : static_library('sim_version', sim_version, kwargs : own, dependencies : sim_dep),
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_dep, dependency('nlohmann_json')])
+  dependencies : [sim_dep, dependency('nlohmann_json')], override_options : unity)
 sim_hunt_dep = declare_dependency(link_with : sim_hunt_lib, dependencies : sim_dep)

@@ -1,10 +1,8 @@
 # Real processes, for the tests of programs.
 processes_test_src = files('cluster.cc', 'http.cc', 'machines.cc', 'process.cc')
-if grouped_tests
-  processes_test_src = custom_target('processes_test_groups', input : processes_test_src, kwargs : named_groups['processes'])
-endif
 e2e_lib = static_library('e2e', processes_test_src,
-  include_directories : root_inc, dependencies : [net_dep, threads_dep, unoptimized_dep])
+  include_directories : root_inc, dependencies : [net_dep, threads_dep, unoptimized_dep],
+  override_options : test_unity)
 e2e_dep = declare_dependency(link_with : e2e_lib, dependencies : [net_dep, threads_dep])
 
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
@@ -37,12 +35,9 @@ e2e_test_src = files('workload.cc', '../net/name_server.cc', '../../server/tools
 foreach name, sources : e2e_tests
   e2e_test_src += files(sources)
 endforeach
-if grouped_tests
-  e2e_test_src = custom_target('e2e_test_groups', input : e2e_test_src, kwargs : named_groups['e2e'])
-endif
 e2e_test = executable('e2e_test', e2e_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [e2e_dep, server_dep, stubs_dep, sim_check_dep, gtest_main_dep])
+  dependencies : [e2e_dep, server_dep, stubs_dep, sim_check_dep, gtest_main_dep], override_options : test_unity)
 foreach name, sources : e2e_tests
   test(name, e2e_test, args : sources, protocol : 'gtest', timeout : 600, priority : 1,
     depends : [lockstepd, lockstepctl, lockstep_bench])

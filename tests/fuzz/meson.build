@@ -10,12 +10,9 @@ if get_option('fuzzers')
     link_args : '-fsanitize=fuzzer', dependencies : fuzz_dep)
 else
   fuzz_test_src = fuzz_src + files('replay_test.cc')
-  if grouped_tests
-    fuzz_test_src = custom_target('fuzz_test_groups', input : fuzz_test_src, kwargs : named_groups['fuzz'])
-  endif
   fuzz_replay_test = executable('fuzz_replay_test', fuzz_test_src,
     cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc, implicit_include_directories : false,
-    dependencies : [fuzz_dep, net_dep, gtest_main_dep])
+    dependencies : [fuzz_dep, net_dep, gtest_main_dep], override_options : test_unity)
   test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 120, suite : 'asan')
 endif

@@ -14,11 +14,8 @@ if with_grpc
   net_test_src = files('client_fallback_test.cc', 'client_session_test.cc', 'client_test.cc', 'keepalive_test.cc',
       'cluster_codec_test.cc', 'fake_kv.cc', 'kv_codec_test.cc', 'name_server.cc',
       'retry_test.cc', 'srv_test.cc', 'status_test.cc', '../e2e/process.cc')
-  if grouped_tests
-    net_test_src = custom_target('net_test_groups', input : net_test_src, kwargs : named_groups['net'])
-  endif
   net_grpc_test = executable('net_grpc_test', net_test_src,
     include_directories : root_inc,
-    dependencies : [net_dep, stubs_dep, gtest_main_dep, rapidcheck_dep])
+    dependencies : [net_dep, stubs_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
   test('net grpc', net_grpc_test, protocol : 'gtest', timeout : 120)
 endif

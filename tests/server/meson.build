@@ -1,23 +1,17 @@
 # Real threads and disks without gRPC: also built with -Dgrpc=false, for ThreadSanitizer.
 driver_test_src = files('shell/deferred_wakes_test.cc', 'shell/driver_harness.cc', 'shell/driver_test.cc',
   'node/request_scheduler_test.cc', 'shell/write_back_test.cc')
-if grouped_tests
-  driver_test_src = custom_target('driver_test_groups', input : driver_test_src, kwargs : named_groups['driver'])
-endif
 driver_test = executable('driver_test', driver_test_src,
   include_directories : root_inc,
-  dependencies : [server_driver_dep, gtest_main_dep])
+  dependencies : [server_driver_dep, gtest_main_dep], override_options : test_unity)
 test('driver', driver_test, protocol : 'gtest', timeout : 300, suite : 'tsan')
 
 if with_grpc
   # gRPC's wire protocol, in memory.
   rpc_test_src = files('shell/rpc/anonymous_test.cc', 'shell/rpc/http2_client.cc', 'shell/rpc/http2_connection_test.cc',
     'shell/rpc/http2_floods_test.cc', 'shell/rpc/port_test.cc', 'shell/rpc/upload_queue_test.cc', 'shell/rpc/wire_test.cc')
-  if grouped_tests
-    rpc_test_src = custom_target('rpc_test_groups', input : rpc_test_src, kwargs : named_groups['rpc'])
-  endif
   rpc_test = executable('rpc_test', rpc_test_src,
-    include_directories : root_inc, dependencies : [rpc_dep, gtest_main_dep])
+    include_directories : root_inc, dependencies : [rpc_dep, gtest_main_dep], override_options : test_unity)
   test('rpc', rpc_test, protocol : 'gtest', suite : ['asan', 'tsan'])
 
   micro_benchmarks += executable('rpc_benchmark', files('shell/rpc/http2_client.cc', 'shell/rpc/rpc_benchmark.cc'),
@@ -40,12 +34,10 @@ if with_grpc
   foreach name, sources : server_tests
     server_test_src += files(sources)
   endforeach
-  if grouped_tests
-    server_test_src = custom_target('server_test_groups', input : server_test_src, kwargs : named_groups['server'])
-  endif
   server_test = executable('server_test', server_test_src,
     include_directories : root_inc,
-    dependencies : [ctl_dep, server_dep, stubs_dep, e2e_dep, gtest_main_dep, rapidcheck_dep])
+    dependencies : [ctl_dep, server_dep, stubs_dep, e2e_dep, gtest_main_dep, rapidcheck_dep],
+    override_options : test_unity)
   foreach name, sources : server_tests
     test(name, server_test, args : sources, protocol : 'gtest', timeout : 300, depends : [lockstepd, lockstepctl])
   endforeach

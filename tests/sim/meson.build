@@ -12,12 +12,9 @@ sim_disk_test_src = files('disk/disk_db.cc', 'disk/disk_workload.cc', 'disk/stor
 foreach name, sources : sim_disk_tests
   sim_disk_test_src += files(sources)
 endforeach
-if grouped_tests
-  sim_disk_test_src = custom_target('sim_disk_test_groups', input : sim_disk_test_src, kwargs : named_groups['sim_disk'])
-endif
 sim_disk_test = executable('sim_disk_test', sim_disk_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_disk_dep, storage_dep, gtest_main_dep, rapidcheck_dep])
+  dependencies : [sim_disk_dep, storage_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : sim_disk_tests
   test(name, sim_disk_test, args : sources, protocol : 'gtest', timeout : 600, priority : 1)
 endforeach
@@ -32,11 +29,8 @@ history_test_src = []
 foreach name, sources : history_tests
   history_test_src += files(sources)
 endforeach
-if grouped_tests
-  history_test_src = custom_target('history_test_groups', input : history_test_src, kwargs : named_groups['history'])
-endif
 history_test = executable('history_test', history_test_src,
-  dependencies : [sim_check_dep, gtest_main_dep, rapidcheck_dep])
+  dependencies : [sim_check_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : history_tests
   test(name, history_test, args : sources, protocol : 'gtest', timeout : 120,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
@@ -67,12 +61,10 @@ sim_test_src = []
 foreach name, sources : sim_tests
   sim_test_src += files(sources)
 endforeach
-if grouped_tests
-  sim_test_src = custom_target('sim_test_groups', input : sim_test_src, kwargs : named_groups['sim'])
-endif
 sim_test = executable('sim_test', sim_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_hunt_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')])
+  dependencies : [sim_hunt_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')],
+  override_options : test_unity)
 foreach name, sources : sim_tests
   test(name, sim_test, args : sources, protocol : 'gtest', timeout : 600, depends : lockstep_sim,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root(), 'LOCKSTEP_SIM' : lockstep_sim.full_path()})

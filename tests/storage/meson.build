@@ -9,12 +9,9 @@ storage_test_src = files('models.cc')
 foreach name, sources : storage_tests
   storage_test_src += files(sources)
 endforeach
-if grouped_tests
-  storage_test_src = custom_target('storage_test_groups', input : storage_test_src, kwargs : named_groups['storage'])
-endif
 storage_test = executable('storage_test', storage_test_src,
   include_directories : root_inc,
-  dependencies : [storage_dep, gtest_main_dep, rapidcheck_dep])
+  dependencies : [storage_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : storage_tests
   test(name, storage_test, args : sources, protocol : 'gtest', timeout : 240)
 endforeach

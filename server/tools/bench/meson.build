@@ -5,13 +5,10 @@ bench_src = files('certificates.cc', 'child.cc', 'client.cc', 'cluster.cc',
   'key_revisions.cc', 'load.cc', 'lockstep_api.cc', 'memory.cc', 'options.cc', 'page.cc',
   'pod_values.cc', 'progress.cc', 'report.cc', 'run_command.cc', 'scenarios.cc', 'series.cc', 'series_flags.cc', 'usage.cc',
   'watches.cc', 'workload.cc')
-if grouped
-  bench_src = custom_target('bench_groups', input : bench_src, kwargs : few_in_groups)
-endif
 bench_deps = [rpc_dep, nghttp2_dep, protobuf_dep, cli11_dep, net_client_dep, core_dep, absl_dep,
   etcd_proto_dep, dependency('nlohmann_json')]
 bench_lib = static_library('bench', bench_src,
   cpp_args : version_arg, include_directories : root_inc, implicit_include_directories : false,
-  dependencies : bench_deps)
+  dependencies : bench_deps, override_options : unity)
 bench_dep = declare_dependency(link_with : bench_lib,
   dependencies : bench_deps)

@@ -1,10 +1,7 @@
 # stories of whole clusters, on the simulator
 scenarios_test_src = files('catch_up_test.cc', 'client_test.cc', 'cluster.cc', 'crash_test.cc', 'divergence_test.cc', 'full_disk_test.cc', 'partition_test.cc',
     'reads_test.cc')
-if grouped_tests
-  scenarios_test_src = custom_target('scenarios_test_groups', input : scenarios_test_src, kwargs : named_groups['scenarios'])
-endif
 scenarios_test = executable('scenarios_test', scenarios_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_dep, gtest_main_dep])
+  dependencies : [sim_dep, gtest_main_dep], override_options : test_unity)
 test('scenarios', scenarios_test, protocol : 'gtest')

@@ -2,12 +2,9 @@
 raft_scenarios_test_src = files('check_quorum_test.cc', 'election_test.cc', 'flow_control_test.cc', 'learner_test.cc',
     'membership_test.cc', 'reads_test.cc', 'replication_test.cc', 'snapshot_test.cc',
     'transfer_test.cc', 'vectors_test.cc', '../raft_cluster.cc')
-if grouped_tests
-  raft_scenarios_test_src = custom_target('raft_scenarios_test_groups', input : raft_scenarios_test_src, kwargs : named_groups['raft_scenarios'])
-endif
 raft_scenarios_test = executable('raft_scenarios_test', raft_scenarios_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [core_dep, gtest_main_dep])
+  dependencies : [core_dep, gtest_main_dep], override_options : test_unity)
 test('raft_scenarios', raft_scenarios_test, protocol : 'gtest',
   env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
 
