@@ -1,4 +1,4 @@
-// What a benchmark asks of a key-value store, whatever protocol the store speaks.
+// The operations of a benchmark, and their encoding for Lockstep's and etcd's gRPC APIs.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_API_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_API_H_
@@ -23,25 +23,25 @@ namespace lockstep::server::bench {
 enum class Operation : std::uint8_t {
   kPut,
   kGet,              // linearizable
-  kGetLease,         // the same by the leader's lease
-  kGetSerializable,  // what the node that is asked has
-  kGetBounded,       // all that was written some time ago
-  kCompareAndSet,    // puts a key of the client's own if it was not changed since, else reads it
-  kRange,            // reads all keys from one to another
+  kGetLease,         // linearizable under the leader's lease
+  kGetSerializable,  // reads the node's local state
+  kGetBounded,       // reads with bounded staleness
+  kCompareAndSet,    // puts the client's private key if it is unchanged, else reads it
+  kRange,            // reads a range of keys
   kTxn,              // as kCompareAndSet, with any key
-  kWatch,            // puts, and lasts until all who watch have heard of it
+  kWatch,            // puts, and completes when all watchers have the event
   kLease,            // grants a lease, and next time revokes it
   kKeepAlive,        // renews a lease
   kList,             // reads the next page of all keys, at the revision of the first
-  kCompact,          // the history: LoadOptions::compact_every
-  kGrant,            // a lease with a number of the client's choice: prepares kKeepAlive
+  kCompact,          // compacts the MVCC history
+  kGrant,            // grants a lease of one hour, to prepare kKeepAlive
 };
 inline constexpr std::size_t kOperations = 14;
-// As on the command line, where the last two cannot be asked for.
+// The names on the command line. --op does not accept the last two.
 inline constexpr std::array<const char*, kOperations> kOperationNames = {
     "put", "get",   "get-lease", "get-serializable", "get-bounded", "cas",     "range",
     "txn", "watch", "lease",     "keep-alive",       "list",        "compact", "grant"};
-inline constexpr std::size_t kOperationsToAskFor = kOperations - 2;
+inline constexpr std::size_t kSelectableOperations = kOperations - 2;
 
 constexpr const char* NameOf(Operation operation) {
   return kOperationNames.at(static_cast<std::size_t>(operation));
@@ -52,12 +52,14 @@ constexpr bool IsRead(Operation operation) {
          operation == Operation::kRange || operation == Operation::kList;
 }
 
-constexpr bool EtcdHas(Operation operation) {
+constexpr bool EtcdSupports(Operation operation) {
   return operation != Operation::kGetLease && operation != Operation::kGetBounded;
 }
-constexpr bool LockstepHas(Operation operation) { return operation <= Operation::kCompareAndSet; }
+constexpr bool LockstepSupports(Operation operation) {
+  return operation <= Operation::kCompareAndSet;
+}
 
-// What makes a write exactly-once; all 0: nothing does.
+// Identifies a write for exactly-once execution. All 0: the write has no session.
 struct SessionFields {
   std::uint64_t id = 0;
   std::uint64_t sequence = 0;
@@ -66,36 +68,36 @@ struct SessionFields {
 
 struct Request {
   Operation operation = Operation::kPut;
-  std::uint64_t number = 0;  // of the key, from 0 on
+  std::uint64_t key_number = 0;  // starts at 0
   std::string key;
   std::string range_end;       // kRange, kList
-  std::uint64_t keys = 0;      // kRange: that are there; kList: the limit, which is reached
+  std::uint64_t keys = 0;      // kRange, kList: the expected count, also kList's limit
   std::uint64_t revision = 0;  // kList: 0 is the current one; kCompact
-  std::string value;           // to put
-  // kPut: further keys and values. All of them are put at once, in a transaction.
-  std::vector<std::pair<std::string, std::string>> more;
-  std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: that the key must have; 0: it is absent
-  std::uint64_t lease = 0;         // kLease: to be revoked; 0: one is to be granted
+  std::string value;
+  // kPut: further keys and values, which are put in one transaction with the first.
+  std::vector<std::pair<std::string, std::string>> extra_puts;
+  std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: expected; 0: the key is absent
+  std::uint64_t lease = 0;         // kLease: the lease to revoke; 0 grants one
   SessionFields session;
 };
 
-struct Answer {
-  std::uint64_t found = 0;         // keys, of reads
+struct Response {
+  std::uint64_t found = 0;         // reads: the number of keys
   bool succeeded = false;          // kCompareAndSet, kTxn
-  std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: that the key has now
-  std::uint64_t lease = 0;     // kLease: that was granted; kKeepAlive: 0 if there is no such lease
-  std::uint64_t revision = 0;  // of the store, after a write through etcd's API
+  std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: the key's, after the request
+  std::uint64_t lease = 0;         // kLease: the new lease; kKeepAlive: 0 if it has expired
+  std::uint64_t revision = 0;      // the store's, after a write through etcd's API
 };
 
 struct NodeStatus {
-  bool leads = false;
+  bool is_leader = false;
   std::string version;
   std::uint64_t applied_index = 0;
 };
 
 class Api {
  public:
-  // Null: the servers are spoken to in the clear.
+  // A null `tls` means plaintext.
   explicit Api(std::shared_ptr<const rpc::TlsClient> tls) : tls_(std::move(tls)) {}
   virtual ~Api() = default;
 
@@ -103,14 +105,14 @@ class Api {
 
   virtual const char* name() const = 0;
 
-  // The path of the method that serves it, and the message.
+  // Sets the request message of `call`, and returns the path of the gRPC method.
   virtual std::string_view Encode(const Request& request, rpc::ClientCall* call) = 0;
-  // Nullopt: `message` is not what the method answers to `request`.
-  virtual std::optional<Answer> Decode(const Request& request, std::string_view message) = 0;
+  // Returns nullopt if `message` is not a valid response to `request`.
+  virtual std::optional<Response> Decode(const Request& request, std::string_view message) = 0;
 
-  // Waits for the answer.
+  // The next three functions block, and each opens its own connection.
   virtual absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) = 0;
-  // Unimplemented if the store has no sessions.
+  // Returns Unimplemented if the store has no sessions.
   virtual absl::StatusOr<SessionId> OpenSession(const Address& address, Duration timeout) = 0;
   virtual void CloseSession(const Address& address, SessionId session, Duration timeout) = 0;
 
@@ -118,7 +120,7 @@ class Api {
   const std::shared_ptr<const rpc::TlsClient> tls_;
 };
 
-// `max_age` is that of kGetBounded.
+// `max_age` is the staleness bound of kGetBounded.
 std::unique_ptr<Api> MakeLockstepApi(Duration max_age,
                                      std::shared_ptr<const rpc::TlsClient> tls = nullptr);
 std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const rpc::TlsClient> tls = nullptr);

@@ -15,7 +15,7 @@ void Expect(bool holds, const char* what) {
   }
 }
 
-// Puts the new file in the old one's place, as those who renew certificates do.
+// Replaces the file atomically, as tools for certificate renewal do.
 template <class Writer>
 void WriteFile(const std::string& path, const Writer& write) {
   const std::string next = path + ".next";
@@ -27,25 +27,25 @@ void WriteFile(const std::string& path, const Writer& write) {
 
 }  // namespace
 
-Authority::Authority(std::string folder, const std::string& name)
-    : folder_(std::move(folder)),
-      file_(folder_ + "/" + name + ".pem"),
-      own_(rpc::MakeCertificate({.name = name}, nullptr)) {
-  Write(name, own_);
+Authority::Authority(std::string directory, const std::string& name)
+    : directory_(std::move(directory)),
+      file_(directory_ + "/" + name + ".pem"),
+      ca_(rpc::MakeCertificate({.name = name}, nullptr)) {
+  Write(name, ca_);
 }
 
 void Authority::Issue(const std::string& name, int days) const {
   Write(name, rpc::MakeCertificate(
-                  {.name = name, .hosts = {"127.0.0.1", "localhost"}, .days = days}, &own_));
+                  {.name = name, .hosts = {"127.0.0.1", "localhost"}, .days = days}, &ca_));
 }
 
-void Authority::Write(const std::string& name, const rpc::CertifiedKey& made) const {
-  Expect(made.key != nullptr, "cannot be made");
-  WriteFile(folder_ + "/" + name + ".key", [&made](std::FILE* file) {
-    return PEM_write_PrivateKey(file, made.key.get(), nullptr, nullptr, 0, nullptr, nullptr);
+void Authority::Write(const std::string& name, const rpc::CertifiedKey& issued) const {
+  Expect(issued.key != nullptr, "cannot be made");
+  WriteFile(directory_ + "/" + name + ".key", [&issued](std::FILE* file) {
+    return PEM_write_PrivateKey(file, issued.key.get(), nullptr, nullptr, 0, nullptr, nullptr);
   });
-  WriteFile(folder_ + "/" + name + ".pem",
-            [&made](std::FILE* file) { return PEM_write_X509(file, made.certificate.get()); });
+  WriteFile(directory_ + "/" + name + ".pem",
+            [&issued](std::FILE* file) { return PEM_write_X509(file, issued.certificate.get()); });
 }
 
 }  // namespace lockstep::server::bench

@@ -1,4 +1,4 @@
-// Certificates for nodes that are measured or tested, in PEM files.
+// Generates certificates in PEM files, for benchmarks and tests.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_CERTIFICATES_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_CERTIFICATES_H_
@@ -9,24 +9,24 @@
 
 namespace lockstep::server::bench {
 
-// Signs certificates. What cannot be done throws std::runtime_error.
+// A certificate authority. Failures throw std::runtime_error.
 class Authority {
  public:
-  // Writes its own certificate to `folder`/`name`.pem.
-  Authority(std::string folder, const std::string& name);
+  // Writes the CA certificate to `directory`/`name`.pem.
+  Authority(std::string directory, const std::string& name);
 
   const std::string& file() const { return file_; }
 
-  // A certificate for 127.0.0.1 that is good for so many days from now on, or has expired for so
-  // many: `folder`/`name`.pem and .key.
+  // Writes a certificate for 127.0.0.1 and its key to `directory`/`name`.pem and .key. It expires `days` from now; a
+  // negative number gives an expired certificate.
   void Issue(const std::string& name, int days = 365) const;
 
  private:
-  void Write(const std::string& name, const rpc::CertifiedKey& made) const;
+  void Write(const std::string& name, const rpc::CertifiedKey& issued) const;
 
-  const std::string folder_;
+  const std::string directory_;
   const std::string file_;
-  const rpc::CertifiedKey own_;
+  const rpc::CertifiedKey ca_;
 };
 
 }  // namespace lockstep::server::bench

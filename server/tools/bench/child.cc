@@ -22,11 +22,11 @@
 namespace lockstep::server::bench {
 namespace {
 
-// Nothing here allocates: this is a fork of a program that may have threads.
-[[noreturn]] void Become(char* const* arguments, pid_t parent, int log) {
+// Runs after fork() in a program that may have threads, and so must not allocate.
+[[noreturn]] void ExecChild(char* const* arguments, pid_t parent, int log) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) {
-    _exit(126);  // it ended before the line above
+    _exit(126);  // the parent exited before prctl()
   }
   setpgid(0, 0);
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
@@ -41,21 +41,21 @@ namespace {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<OwnFolder>> OwnFolder::Make(const std::string& parent) {
+absl::StatusOr<std::unique_ptr<TempDirectory>> TempDirectory::Make(const std::string& parent) {
   std::string path = parent + "/lockstep-bench-XXXXXX";
   if (mkdtemp(path.data()) == nullptr) {
     return absl::UnavailableError(
         absl::StrCat("cannot create a directory in ", parent, ": ", std::strerror(errno)));
   }
-  return std::unique_ptr<OwnFolder>(new OwnFolder(path));
+  return std::unique_ptr<TempDirectory>(new TempDirectory(path));
 }
 
-OwnFolder::~OwnFolder() {
+TempDirectory::~TempDirectory() {
   std::error_code ignored;
   std::filesystem::remove_all(path_, ignored);
 }
 
-bool OwnFolder::in_memory() const {
+bool TempDirectory::in_memory() const {
   struct statfs system {};
   return statfs(path_.c_str(), &system) == 0 && system.f_type == TMPFS_MAGIC;
 }
@@ -74,7 +74,7 @@ absl::StatusOr<std::unique_ptr<Child>> Child::Start(std::vector<std::string> com
   const pid_t parent = getpid();
   const pid_t pid = fork();
   if (pid == 0) {
-    Become(arguments.data(), parent, fd);
+    ExecChild(arguments.data(), parent, fd);
   }
   const int error = errno;
   close(fd);
@@ -85,12 +85,12 @@ absl::StatusOr<std::unique_ptr<Child>> Child::Start(std::vector<std::string> com
 }
 
 bool Child::running() {
-  ended_ = ended_ || waitpid(pid_, nullptr, WNOHANG) != 0;
-  return !ended_;
+  exited_ = exited_ || waitpid(pid_, nullptr, WNOHANG) != 0;
+  return !exited_;
 }
 
 void Child::Kill() {
-  if (!std::exchange(ended_, true)) {
+  if (!std::exchange(exited_, true)) {
     kill(pid_, SIGKILL);
     waitpid(pid_, nullptr, 0);
   }
@@ -109,12 +109,12 @@ void Child::Terminate(Duration limit) {
 
 absl::StatusOr<std::string> FindProgram(const std::string& name) {
   const char* const path = std::getenv("PATH");
-  const std::vector<std::string> folders =
+  const std::vector<std::string> directories =
       name.find('/') != std::string::npos
           ? std::vector<std::string>{""}
           : absl::StrSplit(path == nullptr ? "" : path, ':', absl::SkipEmpty());
-  for (const std::string& folder : folders) {
-    const std::string file = folder.empty() ? name : folder + "/" + name;
+  for (const std::string& directory : directories) {
+    const std::string file = directory.empty() ? name : directory + "/" + name;
     if (access(file.c_str(), X_OK) == 0 && !std::filesystem::is_directory(file)) {
       return file;
     }

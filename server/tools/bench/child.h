@@ -1,4 +1,4 @@
-// Programs that run for this one, and the folder that they write to: neither outlives it.
+// Child processes and a temporary directory for their files. Destructors clean up both.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_CHILD_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_CHILD_H_
@@ -15,28 +15,28 @@
 
 namespace lockstep::server::bench {
 
-// A new folder, removed with all that is in it.
-class OwnFolder {
+// A new directory. The destructor removes it with its contents.
+class TempDirectory {
  public:
-  static absl::StatusOr<std::unique_ptr<OwnFolder>> Make(const std::string& parent);
-  ~OwnFolder();
-  OwnFolder(const OwnFolder&) = delete;
-  OwnFolder& operator=(const OwnFolder&) = delete;
+  static absl::StatusOr<std::unique_ptr<TempDirectory>> Make(const std::string& parent);
+  ~TempDirectory();
+  TempDirectory(const TempDirectory&) = delete;
+  TempDirectory& operator=(const TempDirectory&) = delete;
 
   const std::filesystem::path& path() const { return path_; }
-  // Whether it lies in memory, so that no write to it waits for a disk.
+  // Whether the directory is on tmpfs, where no write waits for a disk.
   bool in_memory() const;
 
  private:
-  explicit OwnFolder(std::filesystem::path path) : path_(std::move(path)) {}
+  explicit TempDirectory(std::filesystem::path path) : path_(std::move(path)) {}
 
   const std::filesystem::path path_;
 };
 
-// A process. The system kills it if this one is killed, and Ctrl-C does not reach it.
+// A child process. The kernel kills it if its parent dies, and Ctrl-C does not reach it.
 class Child {
  public:
-  // What it writes is appended to the file `log`.
+  // The child's standard output and error are appended to the file `log`.
   static absl::StatusOr<std::unique_ptr<Child>> Start(std::vector<std::string> command,
                                                       const std::filesystem::path& log);
   ~Child() { Kill(); }
@@ -45,19 +45,19 @@ class Child {
 
   pid_t pid() const { return pid_; }
   bool running();
-  // SIGKILL. All of these wait for its end.
+  // Sends SIGKILL, and waits for the exit.
   void Kill();
-  // SIGTERM, and SIGKILL after `limit`.
+  // Sends SIGTERM, then SIGKILL after `limit`, and waits for the exit.
   void Terminate(Duration limit);
 
  private:
   explicit Child(pid_t pid) : pid_(pid) {}
 
   const pid_t pid_;
-  bool ended_ = false;
+  bool exited_ = false;
 };
 
-// `name` if it is a path, else where the environment's PATH has it. NotFound: it is nowhere.
+// Returns the path of an executable, or NotFound. Searches PATH unless `name` has a slash.
 absl::StatusOr<std::string> FindProgram(const std::string& name);
 
 }  // namespace lockstep::server::bench

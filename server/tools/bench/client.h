@@ -14,26 +14,26 @@ namespace lockstep::server::bench {
 
 class Client {
  public:
-  // `number` is no other client's. All clients of a load share the other two, which must outlive them:
-  // `revisions` are those of the keys as they were last seen, for kTxn.
+  // `number` must be unique. All clients share `workload` and `revisions`, which must outlive them. `revisions` holds
+  // the last seen mod revision of each key, for kTxn.
   Client(std::uint64_t number, Workload* workload, std::vector<std::uint64_t>* revisions)
       : number_(number), workload_(*workload), revisions_(*revisions) {}
 
-  // Makes the next request. `keys`: how many a kPut puts at once.
+  // Generates the next request. A kPut writes `keys` keys.
   void Next(std::uint64_t keys, Request* request);
 
-  // What is wrong with the answer, in words; empty if it is as it should be. `call` has ended.
-  std::string Judge(const Request& request, const rpc::ClientCall& call, Api& api);
+  // Checks the response of the finished `call`, and updates the client's state. Returns the error, or "".
+  std::string CheckCall(const Request& request, const rpc::ClientCall& call, Api& api);
 
  private:
-  std::string JudgeAnswer(const Request& request, const Answer& answer);
+  std::string CheckResponse(const Request& request, const Response& response);
 
   const std::uint64_t number_;
   Workload& workload_;
   std::vector<std::uint64_t>& revisions_;
-  bool knows_revision_ = false;  // of its own key, which is there
+  bool knows_revision_ = false;  // whether revision_ is that of the private key
   std::uint64_t revision_ = 0;
-  std::uint64_t lease_ = 0;  // that kLease has granted and not revoked
+  std::uint64_t lease_ = 0;  // granted by kLease, and not yet revoked
 };
 
 }  // namespace lockstep::server::bench

@@ -20,7 +20,7 @@
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kPatience = Seconds(120);  // for a start with many keys on a slow disk
+constexpr Duration kStartupTimeout = Seconds(120);  // for a start with many keys on a slow disk
 
 bool IsFree(std::uint16_t port) {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -33,8 +33,8 @@ bool IsFree(std::uint16_t port) {
   return free;
 }
 
-// Below those that systems draw for outgoing connections, so that a node that is down finds its own
-// still free. Two of these programs begin at different ones.
+// Picks a port below the ephemeral range, so that it stays free while its node is down. Concurrent benchmarks start
+// their search at different ports.
 Address FreeAddress() {
   constexpr int kFirst = 10'000;
   constexpr int kCount = 22'000;
@@ -45,7 +45,7 @@ Address FreeAddress() {
       return {"127.0.0.1", port};
     }
   }
-  return {"127.0.0.1", 0};  // the node says what is wrong with it
+  return {"127.0.0.1", 0};  // the node will report the error
 }
 
 std::string LastLines(const std::filesystem::path& file) {
@@ -60,27 +60,27 @@ std::string LastLines(const std::filesystem::path& file) {
 
 }  // namespace
 
-Cluster::Cluster(Contender contender, std::filesystem::path folder,
+Cluster::Cluster(ClusterConfig config, std::filesystem::path directory,
                  std::shared_ptr<const rpc::TlsClient> tls)
-    : contender_(std::move(contender)),
-      folder_(std::move(folder)),
+    : config_(std::move(config)),
+      directory_(std::move(directory)),
       tls_(std::move(tls)),
-      api_(contender_.speaks_etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_)) {
-  nodes_.resize(contender_.nodes);
+      api_(config_.uses_etcd_api ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_)) {
+  nodes_.resize(config_.nodes);
   for (std::size_t node = 0; node < size(); ++node) {
     endpoints_.push_back(FreeAddress());
     peers_.push_back(FreeAddress());
   }
 }
 
-absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const Contender& contender,
-                                                        const std::filesystem::path& folder) {
-  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(contender.tls);
+absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const ClusterConfig& config,
+                                                        const std::filesystem::path& directory) {
+  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(config.tls);
   if (!tls.ok()) {
     return tls.status();
   }
-  std::unique_ptr<Cluster> cluster(new Cluster(contender, folder, *std::move(tls)));
-  std::filesystem::create_directory(folder);
+  std::unique_ptr<Cluster> cluster(new Cluster(config, directory, *std::move(tls)));
+  std::filesystem::create_directory(directory);
   for (std::size_t node = 0; node < cluster->size(); ++node) {
     if (const absl::Status status = cluster->StartNode(node); !status.ok()) {
       return status;
@@ -93,16 +93,16 @@ absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const Contender& contend
 }
 
 absl::StatusOr<std::string> Cluster::Version() {
-  const std::unique_ptr<Api> own =
-      contender_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_);
-  const absl::StatusOr<NodeStatus> status = own->Status(endpoints_.front(), Seconds(10));
+  const std::unique_ptr<Api> native =
+      config_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_);
+  const absl::StatusOr<NodeStatus> status = native->Status(endpoints_.front(), Seconds(10));
   return status.ok() ? absl::StatusOr<std::string>(status->version) : status.status();
 }
 
 std::uint64_t Cluster::DiskBytes() const {
   std::uint64_t bytes = 0;
   std::error_code error;
-  for (std::filesystem::recursive_directory_iterator entry(folder_, error), end;
+  for (std::filesystem::recursive_directory_iterator entry(directory_, error), end;
        !error && entry != end; entry.increment(error)) {
     if (struct stat file{}; lstat(entry->path().c_str(), &file) == 0) {
       bytes += static_cast<std::uint64_t>(file.st_blocks) * 512;
@@ -113,10 +113,10 @@ std::uint64_t Cluster::DiskBytes() const {
 
 std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
   const std::string number = std::to_string(node + 1);
-  const std::string data = folder_ / number;
-  std::vector<std::string> command = {contender_.program};
-  if (contender_.etcd) {
-    const std::string scheme = contender_.tls.enabled ? "https://" : "http://";
+  const std::string data = directory_ / number;
+  std::vector<std::string> command = {config_.program};
+  if (config_.etcd) {
+    const std::string scheme = config_.tls.enabled ? "https://" : "http://";
     const std::string client = scheme + endpoints_[node].ToString();
     const std::string peer = scheme + peers_[node].ToString();
     std::string all;
@@ -136,18 +136,18 @@ std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
                                                             endpoints_[i].ToString())});
     }
   }
-  if (const net::TlsFiles& tls = contender_.tls; tls.enabled) {  // both have the same flags for it
+  if (const net::TlsFiles& tls = config_.tls; tls.enabled) {  // both programs have these flags
     command.insert(command.end(), {"--cert-file", tls.cert_file, "--key-file", tls.key_file,
                                    "--peer-cert-file", tls.cert_file, "--peer-key-file",
                                    tls.key_file, "--peer-trusted-ca-file", tls.ca_file});
   }
-  command.insert(command.end(), contender_.flags.begin(), contender_.flags.end());
+  command.insert(command.end(), config_.flags.begin(), config_.flags.end());
   return command;
 }
 
 absl::Status Cluster::StartNode(std::size_t node) {
   absl::StatusOr<std::unique_ptr<Child>> child =
-      Child::Start(CommandOf(node), folder_ / absl::StrCat(node + 1, ".log"));
+      Child::Start(CommandOf(node), directory_ / absl::StrCat(node + 1, ".log"));
   if (!child.ok()) {
     return child.status();
   }
@@ -167,15 +167,15 @@ absl::Status Cluster::CheckRunning() {
   for (std::size_t node = 0; node < size(); ++node) {
     if (!nodes_[node]->running()) {
       return absl::UnavailableError(
-          absl::StrCat(contender_.program,
-                       " has exited: ", LastLines(folder_ / absl::StrCat(node + 1, ".log"))));
+          absl::StrCat(config_.program,
+                       " has exited: ", LastLines(directory_ / absl::StrCat(node + 1, ".log"))));
     }
   }
   return CheckInterrupted();
 }
 
 absl::StatusOr<std::size_t> Cluster::Leader() {
-  for (const Instant deadline = Now() + kPatience;;) {
+  for (const Instant deadline = Now() + kStartupTimeout;;) {
     const absl::StatusOr<Address> leader = FindLeader(*api_, endpoints_, Milliseconds(500));
     if (leader.ok()) {
       return static_cast<std::size_t>(std::find(endpoints_.begin(), endpoints_.end(), *leader) -
@@ -204,7 +204,7 @@ absl::Status Cluster::WaitForCatchUp(std::size_t node) {
   if (!wanted.ok()) {
     return wanted.status();
   }
-  for (const Instant deadline = Now() + kPatience; Now() < deadline;) {
+  for (const Instant deadline = Now() + kStartupTimeout; Now() < deadline;) {
     const absl::StatusOr<NodeStatus> reached = api_->Status(endpoints_[node], Seconds(1));
     if (reached.ok() && reached->applied_index >= wanted->applied_index) {
       return absl::OkStatus();
@@ -214,8 +214,8 @@ absl::Status Cluster::WaitForCatchUp(std::size_t node) {
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
-  return absl::UnavailableError(
-      absl::StrCat(contender_.name, ": a node did not catch up in ", ToSeconds(kPatience), " s"));
+  return absl::UnavailableError(absl::StrCat(config_.name, ": a node did not catch up in ",
+                                             ToSeconds(kStartupTimeout), " s"));
 }
 
 }  // namespace lockstep::server::bench

@@ -1,4 +1,4 @@
-// The nodes of a store on loopback, each with its data in a folder of its own.
+// Runs a Lockstep or etcd cluster as child processes on loopback, and finds a cluster's leader.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_CLUSTER_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_CLUSTER_H_
@@ -19,57 +19,57 @@
 
 namespace lockstep::server::bench {
 
-struct Contender {
-  std::string name;          // what people call it
-  bool etcd = false;         // the program is one
-  bool speaks_etcd = false;  // it is asked through etcd's API, as a lockstepd may be, too
+struct ClusterConfig {
+  std::string name;            // shown in reports
+  bool etcd = false;           // `program` is etcd, not lockstepd
+  bool uses_etcd_api = false;  // lockstepd serves that API too
   std::string program;
-  std::vector<std::string> flags;  // more than those that it takes to make the cluster
+  std::vector<std::string> flags;  // appended to each node's command line
   std::size_t nodes = 3;
-  Duration max_age = Seconds(1);  // of what Operation::kGetBounded reads
-  // What all of its nodes show clients and each other, and who signs it.
+  Duration max_age = Seconds(1);  // the staleness bound of kGetBounded
+  // The certificate that all nodes present to clients and peers, and its CA.
   net::TlsFiles tls = {};
 };
 
 class Cluster {
  public:
-  // Starts all nodes, and waits until one leads. Unavailable has the last lines of a node that ended;
-  // InvalidArgument names a file of TLS.
-  static absl::StatusOr<std::unique_ptr<Cluster>> Start(const Contender& contender,
-                                                        const std::filesystem::path& folder);
+  // Starts all nodes, and waits for a leader. If a node exits, returns Unavailable with the end of its log. Returns
+  // InvalidArgument for a bad TLS file.
+  static absl::StatusOr<std::unique_ptr<Cluster>> Start(const ClusterConfig& config,
+                                                        const std::filesystem::path& directory);
 
-  const Contender& contender() const { return contender_; }
+  const ClusterConfig& config() const { return config_; }
   Api& api() { return *api_; }
-  // Null: it is spoken to in the clear.
+  // Null means plaintext.
   const std::shared_ptr<const rpc::TlsClient>& tls() const { return tls_; }
-  // As the program itself says it, whatever API it is asked through.
+  // Returns the version that the program reports through its native API.
   absl::StatusOr<std::string> Version();
   const std::vector<Address>& endpoints() const { return endpoints_; }
   std::size_t size() const { return nodes_.size(); }
   std::vector<ServerProcess> servers() const;
 
-  // The space that the files of all nodes take.
+  // Returns the disk space allocated to the files of all nodes.
   std::uint64_t DiskBytes() const;
 
-  // Waits until there is one.
+  // Waits for a leader, and returns its index.
   absl::StatusOr<std::size_t> Leader();
   void Kill(std::size_t node) { nodes_[node]->Kill(); }
   void TerminateAll();
-  // One that does not run. Does not wait for what it does then.
+  // Starts a stopped node, without waiting for it to serve.
   absl::Status StartNode(std::size_t node);
-  // Waits until a node has applied all that the leader had when this was called.
+  // Waits until `node` reaches the applied index that the leader has now.
   absl::Status WaitForCatchUp(std::size_t node);
 
  private:
-  Cluster(Contender contender, std::filesystem::path folder,
+  Cluster(ClusterConfig config, std::filesystem::path directory,
           std::shared_ptr<const rpc::TlsClient> tls);
 
   std::vector<std::string> CommandOf(std::size_t node) const;
-  // Unavailable if one has ended by itself.
+  // Returns Unavailable if a node has exited, and Cancelled after an interrupt.
   absl::Status CheckRunning();
 
-  const Contender contender_;
-  const std::filesystem::path folder_;
+  const ClusterConfig config_;
+  const std::filesystem::path directory_;
   const std::shared_ptr<const rpc::TlsClient> tls_;
   const std::unique_ptr<Api> api_;
   std::vector<Address> endpoints_;  // for clients

@@ -34,7 +34,7 @@ class Comparer {
     if (!json_) {
       std::cout << comparison_.Title() << "\n" << std::flush;
     }
-    status.Update(CompareLoad(command_.series.FillAtOnce()));
+    status.Update(CompareLoad(command_.series.BatchedFill()));
     for (int round = 0; round < command_.rounds; ++round) {
       for (std::size_t i = 0; status.ok() && i < command_.series.mixes.size(); ++i) {
         for (const int concurrency : command_.series.concurrencies) {
@@ -51,8 +51,8 @@ class Comparer {
     return status;
   }
 
-  // What there is of it, also after a failure.
-  absl::Status Tell() const {
+  // Writes the results, which are partial after a failure.
+  absl::Status WriteReports() const {
     std::cout << (json_ ? ToJson(comparison_) : ToText(comparison_)) << std::flush;
     if (!std::cout) {
       return absl::UnavailableError("cannot write to standard output");
@@ -61,7 +61,7 @@ class Comparer {
       return absl::OkStatus();
     }
     std::ofstream file(command_.html);
-    file << ToPage(comparison_);
+    file << ToHtml(comparison_);
     file.close();
     return file ? absl::OkStatus()
                 : absl::UnavailableError(
@@ -72,14 +72,15 @@ class Comparer {
 
  private:
   absl::Status StartBoth() {
-    absl::StatusOr<std::unique_ptr<OwnFolder>> folder = OwnFolder::Make(command_.folder);
-    if (!folder.ok()) {
-      return folder.status();
+    absl::StatusOr<std::unique_ptr<TempDirectory>> directory =
+        TempDirectory::Make(command_.directory);
+    if (!directory.ok()) {
+      return directory.status();
     }
-    folder_ = *std::move(folder);
-    if (folder_->in_memory()) {
+    directory_ = *std::move(directory);
+    if (directory_->in_memory()) {
       std::cerr
-          << "lockstep-bench: " << command_.folder
+          << "lockstep-bench: " << command_.directory
           << " is in memory, so no write waits for a disk: choose another directory with --dir\n";
     }
     const absl::StatusOr<net::TlsFiles> tls = MakeCertificates();
@@ -87,10 +88,10 @@ class Comparer {
       return tls.status();
     }
     for (std::size_t store = 0; store < 2; ++store) {
-      Contender contender = command_.contenders.at(store);
-      contender.tls = *tls;
+      ClusterConfig config = command_.clusters.at(store);
+      config.tls = *tls;
       absl::StatusOr<std::unique_ptr<Cluster>> cluster =
-          Cluster::Start(contender, folder_->path() / std::to_string(store));
+          Cluster::Start(config, directory_->path() / std::to_string(store));
       if (!cluster.ok()) {
         return cluster.status();
       }
@@ -99,13 +100,13 @@ class Comparer {
       if (!version.ok()) {
         return version.status();
       }
-      comparison_.names.at(store) = contender.name;
+      comparison_.names.at(store) = config.name;
       comparison_.versions.at(store) = *version;
     }
     comparison_.space = command_.series.load.space;
     comparison_.to_follower = command_.to_follower;
     comparison_.tls = command_.tls;
-    comparison_.speaks_etcd = command_.contenders.front().speaks_etcd;
+    comparison_.uses_etcd_api = command_.clusters.front().uses_etcd_api;
     comparison_.nodes = clusters_.front()->size();
     return absl::OkStatus();
   }
@@ -114,14 +115,14 @@ class Comparer {
     if (!command_.tls) {
       return net::TlsFiles();
     }
-    const std::string folder = folder_->path();
+    const std::string directory = directory_->path();
     try {
-      const Authority authority(folder, "ca");
+      const Authority authority(directory, "ca");
       authority.Issue("node");
       return net::TlsFiles{.enabled = true,
                            .ca_file = authority.file(),
-                           .cert_file = folder + "/node.pem",
-                           .key_file = folder + "/node.key"};
+                           .cert_file = directory + "/node.pem",
+                           .key_file = directory + "/node.key"};
     } catch (const std::runtime_error& error) {
       return absl::UnavailableError(error.what());
     }
@@ -138,7 +139,7 @@ class Comparer {
     }
     const auto same = std::find_if(comparison_.loads.begin(), comparison_.loads.end(),
                                    [&pair](const ComparedLoad& load) {
-                                     return load.first().what == pair[0].what &&
+                                     return load.first().workload == pair[0].workload &&
                                             load.first().concurrency == pair[0].concurrency;
                                    });
     (same == comparison_.loads.end() ? comparison_.loads.emplace_back() : *same)
@@ -151,23 +152,23 @@ class Comparer {
     if (!leader.ok()) {
       return leader.status();
     }
-    const std::string& name = cluster.contender().name;
+    const std::string& name = cluster.config().name;
     const bool fills = options.requests != 0;
-    const std::string what = fills ? "fill" : options.mix.ToString();
-    Progress progress(absl::StrCat(name, ", ", what, ", ", options.concurrency, " in flight"));
+    const std::string workload = fills ? "fill" : options.mix.ToString();
+    Progress progress(absl::StrCat(name, ", ", workload, ", ", options.concurrency, " in flight"));
     options.progress = [&progress](int percent) { progress.Show(percent); };
-    options.sessions = options.sessions && !cluster.contender().speaks_etcd;
-    const std::size_t asked =
+    options.sessions = options.sessions && !cluster.config().uses_etcd_api;
+    const std::size_t target =
         command_.to_follower && !fills ? (*leader + 1) % cluster.size() : *leader;
     absl::StatusOr<LoadResult> result =
-        RunLoad(cluster.api(), {cluster.endpoints()[asked]}, options, cluster.servers());
+        RunLoad(cluster.api(), {cluster.endpoints()[target]}, options, cluster.servers());
     progress.Clear();
     if (!result.ok()) {
       return absl::Status(result.status().code(),
-                          absl::StrCat(name, ", ", what, ": ", result.status().message()));
+                          absl::StrCat(name, ", ", workload, ": ", result.status().message()));
     }
     Measurement measurement{.store = name,
-                            .what = what,
+                            .workload = workload,
                             .mix = options.mix,
                             .concurrency = options.concurrency,
                             .rate = options.rate,
@@ -176,18 +177,18 @@ class Comparer {
     if (json_) {
       std::cout << ToJson(measurement) << std::flush;
     }
-    std::cerr << Complaints(measurement);
+    std::cerr << DescribeFailures(measurement);
     failed_ = failed_ || measurement.failed();
     return measurement;
   }
 
   absl::Status CompareScenario(const Scenario& scenario) {
     ComparedScenario compared{
-        .name = scenario.name, .unit = scenario.unit, .meaning = scenario.meaning};
+        .name = scenario.name, .unit = scenario.unit, .description = scenario.description};
     for (int round = 0; round < command_.rounds; ++round) {
       Pair<double> numbers{};
       for (std::size_t store = 0; store < 2; ++store) {
-        Progress progress(absl::StrCat(command_.contenders.at(store).name, ", ", scenario.name));
+        Progress progress(absl::StrCat(command_.clusters.at(store).name, ", ", scenario.name));
         progress.Show(100 * round / command_.rounds);
         const absl::StatusOr<double> number =
             scenario.measure(*clusters_.at(store), command_.series.Fill());
@@ -204,7 +205,7 @@ class Comparer {
 
   const CompareCommand& command_;
   const bool json_;
-  std::unique_ptr<OwnFolder> folder_;  // outlives the nodes
+  std::unique_ptr<TempDirectory> directory_;  // outlives the nodes
   Pair<std::unique_ptr<Cluster>> clusters_;
   Comparison comparison_;
   bool failed_ = false;
@@ -215,13 +216,13 @@ class Comparer {
 ExitCode Compare(const CompareCommand& command, bool json) {
   Comparer comparer(command, json);
   absl::Status status = comparer.Run();
-  const absl::Status told = comparer.Tell();
-  for (const absl::Status& one : {status, told}) {
+  const absl::Status written = comparer.WriteReports();
+  for (const absl::Status& one : {status, written}) {
     if (!one.ok()) {
       std::cerr << "lockstep-bench: " << std::string(one.message()) << "\n";
     }
   }
-  return status.ok() && told.ok() && !comparer.failed() ? ExitCode::kOk : ExitCode::kFailed;
+  return status.ok() && written.ok() && !comparer.failed() ? ExitCode::kOk : ExitCode::kFailed;
 }
 
 }  // namespace lockstep::server::bench

@@ -7,8 +7,7 @@
 
 namespace lockstep::server::bench {
 
-// Writes to standard output what it measured, and to standard error how far it is and what fails.
-// Whatever happens, the nodes are stopped and their folder is removed.
+// Starts two clusters and measures them alternately. Always stops the nodes and removes their data.
 ExitCode Compare(const CompareCommand& command, bool json);
 
 }  // namespace lockstep::server::bench

@@ -27,7 +27,7 @@ double ClientMicroseconds(const Measurement& m) {
   return Each(m, 1e6 * m.result.usage.client_cpu_seconds);
 }
 
-double WrittenBytes(const Measurement& m) {
+double WrittenBytesPerOperation(const Measurement& m) {
   double sum = 0;
   for (const Usage::Process& server : m.result.usage.servers) {
     sum += static_cast<double>(server.written_bytes.value_or(0));
@@ -35,7 +35,6 @@ double WrittenBytes(const Measurement& m) {
   return Each(m, sum);
 }
 
-// Of all servers together.
 double MemoryMebibytes(const Measurement& m) {
   double sum = 0;
   for (const Usage::Process& server : m.result.usage.servers) {
@@ -46,28 +45,30 @@ double MemoryMebibytes(const Measurement& m) {
 
 double DiskMebibytes(const Measurement& m) { return static_cast<double>(m.disk_bytes) / (1 << 20); }
 
-std::function<double(const Measurement&)> LatencyMilliseconds(double part) {
-  return [part](const Measurement& m) {
-    return static_cast<double>(m.result.AllLatencies().Quantile(part)) * 1e-6;
+std::function<double(const Measurement&)> LatencyMilliseconds(double fraction) {
+  return [fraction](const Measurement& m) {
+    return static_cast<double>(m.result.AllLatencies().Quantile(fraction)) * 1e-6;
   };
 }
 
-// The medians of both stores.
-std::string Both(const ComparedLoad& load,
-                 const std::function<double(const Measurement&)>& number) {
-  return absl::StrCat(Short(load.Of(0, number).median), " / ", Short(load.Of(1, number).median));
+// Formats the medians of both stores.
+std::string BothMedians(const ComparedLoad& load,
+                        const std::function<double(const Measurement&)>& number) {
+  return absl::StrCat(FormatNumber(load.Of(0, number).median), " / ",
+                      FormatNumber(load.Of(1, number).median));
 }
 
-std::string WithEnds(const Spread& spread) {
-  return absl::StrCat(Short(spread.median), " (", Short(spread.min), "-", Short(spread.max), ")");
+std::string FormatSpread(const Spread& spread) {
+  return absl::StrCat(FormatNumber(spread.median), " (", FormatNumber(spread.min), "-",
+                      FormatNumber(spread.max), ")");
 }
 
 Json ToJson(const Spread& spread) {
   return {{"median", spread.median}, {"min", spread.min}, {"max", spread.max}};
 }
 
-// In columns: the first one to the left, the others to the right.
-std::string Aligned(const Table& table) {
+// Aligns the first column to the left, and the others to the right.
+std::string TextTable(const Table& table) {
   std::vector<std::size_t> widths(table.front().size());
   for (const std::vector<std::string>& row : table) {
     for (std::size_t i = 0; i < row.size(); ++i) {
@@ -78,8 +79,8 @@ std::string Aligned(const Table& table) {
   for (const std::vector<std::string>& row : table) {
     std::string line;
     for (std::size_t i = 0; i < row.size(); ++i) {
-      const std::string room(widths[i] - row[i].size(), ' ');
-      absl::StrAppend(&line, i == 0 ? "" : "  ", i == 0 ? row[i] + room : room + row[i]);
+      const std::string padding(widths[i] - row[i].size(), ' ');
+      absl::StrAppend(&line, i == 0 ? "" : "  ", i == 0 ? row[i] + padding : padding + row[i]);
     }
     absl::StrAppend(&text, absl::StripTrailingAsciiWhitespace(line), "\n");
   }
@@ -129,11 +130,11 @@ bool ComparedLoad::disturbed() const {
 }
 
 Spread ComparedScenario::Of(std::size_t store) const {
-  std::vector<double> own;
+  std::vector<double> samples;
   for (const Pair<double>& pair : numbers) {
-    own.push_back(pair.at(store));
+    samples.push_back(pair.at(store));
   }
-  return SpreadOf(own);
+  return SpreadOf(samples);
 }
 
 std::string Comparison::Title() const {
@@ -141,10 +142,10 @@ std::string Comparison::Title() const {
       names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
       nodes == 1 ? " node" : " nodes", " each on this machine, ", WithCommas(space.keys),
       " keys of ", space.key_size, " bytes, ", DescribeValues(space), tls ? ", over TLS" : "",
-      speaks_etcd ? ", through etcd's API" : "", to_follower ? ", at a follower" : "");
+      uses_etcd_api ? ", through etcd's API" : "", to_follower ? ", at a follower" : "");
 }
 
-std::string Short(double number) {
+std::string FormatNumber(double number) {
   if (number >= 99.95) {
     return WithCommas(static_cast<std::uint64_t>(std::llround(number)));
   }
@@ -156,10 +157,10 @@ Table LoadTable(const Comparison& comparison) {
   Table table = {{"operation", "at once", names[0] + " ops/s", names[1] + " ops/s", "ratio",
                   "p50 ms", "p99 ms", ""}};
   for (const ComparedLoad& load : comparison.loads) {
-    table.push_back({load.first().what, std::to_string(load.first().concurrency),
-                     WithEnds(load.Of(0, &Rate)), WithEnds(load.Of(1, &Rate)),
-                     WithEnds(load.Ratio()), Both(load, LatencyMilliseconds(0.5)),
-                     Both(load, LatencyMilliseconds(0.99)), load.disturbed() ? "*" : ""});
+    table.push_back({load.first().workload, std::to_string(load.first().concurrency),
+                     FormatSpread(load.Of(0, &Rate)), FormatSpread(load.Of(1, &Rate)),
+                     FormatSpread(load.Ratio()), BothMedians(load, LatencyMilliseconds(0.5)),
+                     BothMedians(load, LatencyMilliseconds(0.99)), load.disturbed() ? "*" : ""});
   }
   return table;
 }
@@ -172,10 +173,11 @@ Table CostTable(const Comparison& comparison) {
   Table table = {{"operation", "at once", "servers' CPU us", "client's CPU us", "bytes written",
                   "memory held, MiB", "disk, MiB"}};
   for (const ComparedLoad& load : comparison.loads) {
-    table.push_back({load.first().what, std::to_string(load.first().concurrency),
-                     Both(load, &ServersMicroseconds), Both(load, &ClientMicroseconds),
-                     Both(load, &WrittenBytes), Both(load, &MemoryMebibytes),
-                     Both(load, &DiskMebibytes)});
+    table.push_back({load.first().workload, std::to_string(load.first().concurrency),
+                     BothMedians(load, &ServersMicroseconds),
+                     BothMedians(load, &ClientMicroseconds),
+                     BothMedians(load, &WrittenBytesPerOperation),
+                     BothMedians(load, &MemoryMebibytes), BothMedians(load, &DiskMebibytes)});
   }
   return table;
 }
@@ -189,8 +191,8 @@ Table ScenarioTable(const Comparison& comparison, const std::string& unit) {
     if (table.empty()) {
       table.push_back({unit, comparison.names[0], comparison.names[1]});
     }
-    table.push_back({absl::StrCat(scenario.name, ": ", scenario.meaning), WithEnds(scenario.Of(0)),
-                     WithEnds(scenario.Of(1))});
+    table.push_back({absl::StrCat(scenario.name, ": ", scenario.description),
+                     FormatSpread(scenario.Of(0)), FormatSpread(scenario.Of(1))});
   }
   return table;
 }
@@ -204,12 +206,12 @@ std::string NoteOnLoad(const Comparison& comparison) {
 std::string ToText(const Comparison& comparison) {
   std::string text;
   if (!comparison.loads.empty()) {
-    text += Aligned(LoadTable(comparison)) + NoteOnLoad(comparison) + "\n" + CostTitle(comparison) +
-            ":\n" + Aligned(CostTable(comparison));
+    text += TextTable(LoadTable(comparison)) + NoteOnLoad(comparison) + "\n" +
+            CostTitle(comparison) + ":\n" + TextTable(CostTable(comparison));
   }
   for (const char* const unit : {"seconds", "bytes"}) {
     if (const Table table = ScenarioTable(comparison, unit); !table.empty()) {
-      text += (text.empty() ? "" : "\n") + Aligned(table);
+      text += (text.empty() ? "" : "\n") + TextTable(table);
     }
   }
   return text;
@@ -218,7 +220,7 @@ std::string ToText(const Comparison& comparison) {
 std::string ToJson(const Comparison& comparison) {
   std::string text;
   for (const ComparedLoad& load : comparison.loads) {
-    Json json = {{"compared", load.first().what},
+    Json json = {{"compared", load.first().workload},
                  {"concurrency", load.first().concurrency},
                  {"rounds", load.pairs.size()},
                  {"ratio", ToJson(load.Ratio())},
@@ -231,7 +233,7 @@ std::string ToJson(const Comparison& comparison) {
            {"p50_ms", ToJson(load.Of(store, LatencyMilliseconds(0.5)))},
            {"p99_ms", ToJson(load.Of(store, LatencyMilliseconds(0.99)))},
            {"servers_cpu_us_per_op", ToJson(load.Of(store, &ServersMicroseconds))},
-           {"written_bytes_per_op", ToJson(load.Of(store, &WrittenBytes))},
+           {"written_bytes_per_op", ToJson(load.Of(store, &WrittenBytesPerOperation))},
            {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))},
            {"disk_mib", ToJson(load.Of(store, &DiskMebibytes))}});
     }

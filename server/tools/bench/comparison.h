@@ -1,4 +1,4 @@
-// Two stores that were measured in turns, and how that is told.
+// The results of comparing two stores, and their text, JSON and HTML reports.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_COMPARISON_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_COMPARISON_H_
@@ -12,7 +12,7 @@
 
 namespace lockstep::server::bench {
 
-// The middle and the ends of some numbers; all 0 if there are none.
+// A summary of samples; all 0 if there are none.
 struct Spread {
   double median = 0;
   double min = 0;
@@ -20,18 +20,18 @@ struct Spread {
 };
 Spread SpreadOf(std::vector<double> numbers);
 
-// What was measured of the first store and of the second one, right after each other.
+// One value for each of the two stores.
 template <class T>
 using Pair = std::array<T, 2>;
 
-// One mix with one concurrency, a pair for each round.
+// The results for one mix at one concurrency. Each round adds a pair of consecutive measurements.
 struct ComparedLoad {
   std::vector<Pair<Measurement>> pairs;
 
   const Measurement& first() const { return pairs.front()[0]; }
-  // Of one store.
+  // Summarizes a metric of one store over all rounds.
   Spread Of(std::size_t store, const std::function<double(const Measurement&)>& number) const;
-  // Of the first store's throughput to the second one's, within pairs.
+  // Summarizes the first store's throughput divided by the second's in the same round.
   Spread Ratio() const;
   bool disturbed() const;
 };
@@ -39,7 +39,7 @@ struct ComparedLoad {
 struct ComparedScenario {
   std::string name;
   std::string unit;
-  std::string meaning;
+  std::string description;
   std::vector<Pair<double>> numbers;
 
   Spread Of(std::size_t store) const;
@@ -50,20 +50,20 @@ struct Comparison {
   Pair<std::string> versions;
   KeySpace space;
   bool tls = false;
-  bool speaks_etcd = false;  // both were asked through etcd's API
-  bool to_follower = false;  // the load went to one
-  std::size_t nodes = 3;     // of each
+  bool uses_etcd_api = false;  // for both stores
+  bool to_follower = false;    // the load went to a follower
+  std::size_t nodes = 3;       // per cluster
   std::vector<ComparedLoad> loads;
   std::vector<ComparedScenario> scenarios;
 
-  // What was compared, in a sentence.
+  // Describes the setup in one sentence.
   std::string Title() const;
 };
 
-// Numbers as people read them: three digits that count.
-std::string Short(double number);
+// Formats `number` with about three significant digits, or all digits of a larger integer part.
+std::string FormatNumber(double number);
 
-// Rows of cells; the first one has the heads. Medians, with the least and the most of all rounds.
+// Rows of cells; the first row is the header. Cells show medians, some with the minimum and maximum of all rounds.
 using Table = std::vector<std::vector<std::string>>;
 Table LoadTable(const Comparison& comparison);
 // What an operation cost: medians of the first store and of the second one.
@@ -75,7 +75,7 @@ Table ScenarioTable(const Comparison& comparison, const std::string& unit);
 std::string NoteOnLoad(const Comparison& comparison);
 
 std::string ToText(const Comparison& comparison);
-// An object on a line for each load and each scenario.
+// Returns one line of JSON for each load and each scenario.
 std::string ToJson(const Comparison& comparison);
 
 }  // namespace lockstep::server::bench

@@ -7,12 +7,12 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-// Of what a benchmark leaves behind, if it is not renewed.
+// These TTLs bound how long leases outlive a benchmark.
 constexpr std::int64_t kShortLeaseSeconds = 60;
 constexpr std::int64_t kLongLeaseSeconds = 3600;
 
-// How many keys a RangeResponse has; nullopt if `message` is none. To make objects of thousands of keys
-// would cost this program more than the server.
+// Counts the keys of a RangeResponse; nullopt if it is malformed. Fully parsing thousands of keys would cost the client
+// more than the server.
 std::optional<std::uint64_t> CountKeys(std::string_view message) {
   kv::CanonicalReader reader(message);
   (void)reader.Present(pb::RangeResponse::kHeaderFieldNumber);
@@ -34,9 +34,9 @@ class EtcdApi : public Api {
   std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
     switch (request.operation) {
       case Operation::kPut:
-        if (!request.more.empty()) {
+        if (!request.extra_puts.empty()) {
           EncodePuts(request);
-          call->SetRequest(transaction_);
+          call->SetRequest(txn_);
           return "/etcdserverpb.KV/Txn";
         }
         [[fallthrough]];
@@ -48,7 +48,7 @@ class EtcdApi : public Api {
       case Operation::kCompareAndSet:
       case Operation::kTxn:
         EncodeTransaction(request);
-        call->SetRequest(transaction_);
+        call->SetRequest(txn_);
         return "/etcdserverpb.KV/Txn";
       case Operation::kLease:
       case Operation::kGrant:
@@ -73,20 +73,20 @@ class EtcdApi : public Api {
     }
   }
 
-  std::optional<Answer> Decode(const Request& request, std::string_view message) override {
+  std::optional<Response> Decode(const Request& request, std::string_view message) override {
     const int size = static_cast<int>(message.size());
     switch (request.operation) {
       case Operation::kPut:
-        if (!request.more.empty()) {
-          return transacted_.ParseFromArray(message.data(), size) && transacted_.succeeded()
-                     ? std::optional(Answer())
+        if (!request.extra_puts.empty()) {
+          return txn_response_.ParseFromArray(message.data(), size) && txn_response_.succeeded()
+                     ? std::optional(Response())
                      : std::nullopt;
         }
         [[fallthrough]];
       case Operation::kWatch:
-        return put_done_.ParseFromArray(message.data(), size)
-                   ? std::optional(Answer{
-                         .revision = static_cast<std::uint64_t>(put_done_.header().revision())})
+        return put_response_.ParseFromArray(message.data(), size)
+                   ? std::optional(Response{
+                         .revision = static_cast<std::uint64_t>(put_response_.header().revision())})
                    : std::nullopt;
       case Operation::kCompareAndSet:
       case Operation::kTxn:
@@ -97,26 +97,26 @@ class EtcdApi : public Api {
         return DecodeLease(request, message);
       case Operation::kCompact:
         return pb::CompactionResponse().ParseFromArray(message.data(), size)
-                   ? std::optional(Answer())
+                   ? std::optional(Response())
                    : std::nullopt;
       default:
         const std::optional<std::uint64_t> found = CountKeys(message);
-        return found ? std::optional(Answer{.found = *found}) : std::nullopt;
+        return found ? std::optional(Response{.found = *found}) : std::nullopt;
     }
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    const absl::StatusOr<std::string> answer = rpc::CallUnary(
-        address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
-    if (!answer.ok()) {
-      return answer.status();
+    const absl::StatusOr<std::string> response =
+        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
+    if (!response.ok()) {
+      return response.status();
     }
     pb::StatusResponse status;
-    if (!status.ParseFromString(*answer)) {
+    if (!status.ParseFromString(*response)) {
       return absl::UnavailableError(address.ToString() + ": not an etcd status response");
     }
     return NodeStatus{
-        .leads = status.leader() != 0 && status.leader() == status.header().member_id(),
+        .is_leader = status.leader() != 0 && status.leader() == status.header().member_id(),
         .version = status.version(),
         .applied_index = status.raftappliedindex()};
   }
@@ -128,42 +128,42 @@ class EtcdApi : public Api {
 
  private:
   void AddPut(const std::string& key, const std::string& value) {
-    pb::PutRequest& put = *transaction_.add_success()->mutable_request_put();
+    pb::PutRequest& put = *txn_.add_success()->mutable_request_put();
     put.set_key(key);
     put.set_value(value);
   }
 
   void EncodePuts(const Request& request) {
-    transaction_.Clear();
+    txn_.Clear();
     AddPut(request.key, request.value);
-    for (const auto& [key, value] : request.more) {
+    for (const auto& [key, value] : request.extra_puts) {
       AddPut(key, value);
     }
   }
 
   void EncodeTransaction(const Request& request) {
-    transaction_.Clear();
-    pb::Compare& compare = *transaction_.add_compare();
+    txn_.Clear();
+    pb::Compare& compare = *txn_.add_compare();
     compare.set_result(pb::Compare::EQUAL);
     compare.set_target(pb::Compare::MOD);
     compare.set_key(request.key);
     compare.set_mod_revision(static_cast<std::int64_t>(request.mod_revision));
     AddPut(request.key, request.value);
-    transaction_.add_failure()->mutable_request_range()->set_key(request.key);
+    txn_.add_failure()->mutable_request_range()->set_key(request.key);
   }
 
-  std::optional<Answer> DecodeTransaction(std::string_view message) {
-    if (!transacted_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
-        transacted_.responses_size() != 1) {
+  std::optional<Response> DecodeTransaction(std::string_view message) {
+    if (!txn_response_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+        txn_response_.responses_size() != 1) {
       return std::nullopt;
     }
-    const auto& kvs = transacted_.responses(0).response_range().kvs();
-    const std::int64_t now = transacted_.succeeded() ? transacted_.header().revision()
-                             : kvs.empty()           ? 0
-                                                     : kvs[0].mod_revision();
-    return Answer{.succeeded = transacted_.succeeded(),
-                  .mod_revision = static_cast<std::uint64_t>(now),
-                  .revision = static_cast<std::uint64_t>(transacted_.header().revision())};
+    const auto& kvs = txn_response_.responses(0).response_range().kvs();
+    const std::int64_t now = txn_response_.succeeded() ? txn_response_.header().revision()
+                             : kvs.empty()             ? 0
+                                                       : kvs[0].mod_revision();
+    return Response{.succeeded = txn_response_.succeeded(),
+                    .mod_revision = static_cast<std::uint64_t>(now),
+                    .revision = static_cast<std::uint64_t>(txn_response_.header().revision())};
   }
 
   static std::string_view EncodeLease(const Request& request, rpc::ClientCall* call) {
@@ -175,9 +175,9 @@ class EtcdApi : public Api {
       return "/etcdserverpb.Lease/LeaseKeepAlive";
     }
     if (request.operation == Operation::kLease && lease != 0) {
-      pb::LeaseRevokeRequest end;
-      end.set_id(lease);
-      call->SetRequest(end);
+      pb::LeaseRevokeRequest revoke;
+      revoke.set_id(lease);
+      call->SetRequest(revoke);
       return "/etcdserverpb.Lease/LeaseRevoke";
     }
     pb::LeaseGrantRequest grant;
@@ -187,30 +187,30 @@ class EtcdApi : public Api {
     return "/etcdserverpb.Lease/LeaseGrant";
   }
 
-  static std::optional<Answer> DecodeLease(const Request& request, std::string_view message) {
+  static std::optional<Response> DecodeLease(const Request& request, std::string_view message) {
     const std::string bytes(message);
     if (request.operation == Operation::kKeepAlive) {
       pb::LeaseKeepAliveResponse renewed;
       return renewed.ParseFromString(bytes) && renewed.id() != 0
-                 ? std::optional(Answer{.lease = renewed.ttl() > 0 ? request.lease : 0})
+                 ? std::optional(Response{.lease = renewed.ttl() > 0 ? request.lease : 0})
                  : std::nullopt;
     }
     if (request.operation == Operation::kLease && request.lease != 0) {
-      pb::LeaseRevokeResponse ended;
-      return ended.ParseFromString(bytes) ? std::optional(Answer()) : std::nullopt;
+      pb::LeaseRevokeResponse revoked;
+      return revoked.ParseFromString(bytes) ? std::optional(Response()) : std::nullopt;
     }
     pb::LeaseGrantResponse granted;
     return granted.ParseFromString(bytes) && granted.id() != 0
-               ? std::optional(Answer{.lease = static_cast<std::uint64_t>(granted.id())})
+               ? std::optional(Response{.lease = static_cast<std::uint64_t>(granted.id())})
                : std::nullopt;
   }
 
-  // Used again, so that no message allocates.
+  // The messages are reused to avoid allocations.
   pb::PutRequest put_;
-  pb::PutResponse put_done_;
+  pb::PutResponse put_response_;
   pb::RangeRequest range_;
-  pb::TxnRequest transaction_;
-  pb::TxnResponse transacted_;
+  pb::TxnRequest txn_;
+  pb::TxnResponse txn_response_;
 };
 
 }  // namespace

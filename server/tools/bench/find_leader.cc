@@ -15,13 +15,13 @@ absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoin
                                    Duration timeout) {
   const Instant deadline = Now() + timeout;
   for (;;) {
-    std::string said;
+    std::string responses;
     for (const Address& endpoint : endpoints) {
       const absl::StatusOr<NodeStatus> status = api.Status(endpoint, std::min(timeout, Seconds(1)));
-      if (status.ok() && status->leads) {
+      if (status.ok() && status->is_leader) {
         return endpoint;
       }
-      absl::StrAppend(&said, said.empty() ? "" : "; ",
+      absl::StrAppend(&responses, responses.empty() ? "" : "; ",
                       status.ok() ? endpoint.ToString() + " is not the leader"
                                   : std::string(status.status().message()));
     }
@@ -29,7 +29,7 @@ absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoin
       return status;
     }
     if (Now() >= deadline) {
-      return absl::UnavailableError("no endpoint is the leader: " + said);
+      return absl::UnavailableError("no endpoint is the leader: " + responses);
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }

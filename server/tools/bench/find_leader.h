@@ -12,8 +12,7 @@
 
 namespace lockstep::server::bench {
 
-// That of the endpoints which leads, waiting until one does. Unavailable: none did in time, and what
-// they said instead.
+// Polls `endpoints` until one is the leader, and returns it. After `timeout`, returns Unavailable with their responses.
 absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoints,
                                    Duration timeout);
 

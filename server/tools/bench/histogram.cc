@@ -10,7 +10,7 @@ namespace {
 constexpr int kBits = 8;
 constexpr std::uint64_t kPerOctave = std::uint64_t{1} << kBits;
 
-// How far a number is shifted right until one bit more than kBits is left: the width of its bucket.
+// Returns log2 of the width of the bucket for `number`: the right shift that leaves kBits + 1 bits.
 int ShiftOf(std::uint64_t number) {
   return std::max(0, static_cast<int>(std::bit_width(number)) - (kBits + 1));
 }
@@ -53,8 +53,8 @@ void Histogram::Merge(const Histogram& other) {
 
 double Histogram::Mean() const { return count_ == 0 ? 0 : sum_ / static_cast<double>(count_); }
 
-std::uint64_t Histogram::Quantile(double part) const {
-  const auto rank = static_cast<std::uint64_t>(std::ceil(part * static_cast<double>(count_)));
+std::uint64_t Histogram::Quantile(double fraction) const {
+  const auto rank = static_cast<std::uint64_t>(std::ceil(fraction * static_cast<double>(count_)));
   std::uint64_t seen = 0;
   for (std::size_t i = 0; i < buckets_.size(); ++i) {
     seen += buckets_[i];

@@ -1,4 +1,4 @@
-// Latencies, each kept with an error below 0.4 %, in the same small space however many there are.
+// A latency histogram of bounded size, with a relative error below 0.4 %.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_HISTOGRAM_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_HISTOGRAM_H_
@@ -19,12 +19,11 @@ class Histogram {
   std::uint64_t max() const { return max_; }
   double Mean() const;
 
-  // The smallest number that at least `part` of all are not above: never less than the exact one, and
-  // at most 1/256 more. 0 if there are none. REQUIRES: 0 < part <= 1.
-  std::uint64_t Quantile(double part) const;
+  // Returns the quantile, rounded up by at most 1/256, or 0 if the histogram is empty. REQUIRES: 0 < fraction <= 1.
+  std::uint64_t Quantile(double fraction) const;
 
  private:
-  std::vector<std::uint64_t> buckets_;  // as many as the largest number took
+  std::vector<std::uint64_t> buckets_;  // grows with the largest number
   std::uint64_t count_ = 0;
   std::uint64_t max_ = 0;
   double sum_ = 0;

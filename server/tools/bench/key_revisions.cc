@@ -22,15 +22,15 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
   request.set_keys_only(true);
   while (revisions.size() < space.keys) {
     request.set_key(KeyOf(revisions.size(), space.key_size));
-    const absl::StatusOr<std::string> answer =
-        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls);
-    absl::Status status = answer.status();
+    const absl::StatusOr<std::string> response =
+        rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
+    absl::Status status = response.status();
     status.Update(CheckInterrupted());
     if (!status.ok()) {
       return status;
     }
     etcdserverpb::RangeResponse page;
-    if (!page.ParseFromString(*answer)) {
+    if (!page.ParseFromString(*response)) {
       return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
     }
     const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);

@@ -25,40 +25,41 @@
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kHousekeeping = Milliseconds(100);
-// Reasons may quote what differs each time.
+constexpr Duration kTickInterval = Milliseconds(100);
+// Limits the distinct error texts, which may contain a different detail each time.
 constexpr std::size_t kReasonsMax = 20;
 
 constexpr std::size_t kApiServers = 3;  // each watches all keys
 
 struct Channel;
 
-// One of the requests that are outstanding at a time, and after its answer the next one.
+// Carries one request at a time. There is one slot per unit of concurrency.
 struct Slot : rpc::ClientCall {
-  Slot(std::uint64_t place, Channel* to, Client who) : number(place), channel(to), client(who) {}
+  Slot(std::uint64_t index, Channel* to, Client owner)
+      : number(index), channel(to), client(owner) {}
 
   const std::uint64_t number;
   Channel* const channel;
   Client client;
   Request request;
-  Instant intended;  // when the request was due
+  Instant due;  // when the request was due
   Instant sent;
-  bool outstanding = false;
-  std::uint64_t unheard = 0;  // kWatch: events of this put that are still to come
+  bool in_flight = false;
+  std::uint64_t pending_events = 0;  // kWatch: events of this put not yet received
 };
 
-// At the beginning of a value that kWatch puts: which request did it.
+// The prefix of a value that kWatch puts. It matches an event to its request.
 struct PutStamp {
   std::uint64_t slot = 0;
-  std::int64_t intended = 0;  // Instant::ns
+  std::int64_t due = 0;  // Instant::ns
 };
 
 struct Channel {
   Address address;
   std::unique_ptr<rpc::ClientConnection> connection;
   std::unique_ptr<net::ClientSession> session;
-  std::deque<Slot*> held_back;  // until the session takes more
-  bool watches_for_room = false;
+  std::deque<Slot*> held_back;  // writes that wait for the session's capacity
+  bool polls_writable = false;
 };
 
 class Load {
@@ -89,29 +90,28 @@ class Load {
  private:
   absl::Status Watch(const std::vector<Address>& addresses);
   bool open_loop() const { return options_.rate > 0; }
-  bool no_more() const {
+  bool done_sending() const {
     return stopped_ || (options_.requests != 0 && begun_ == options_.requests);
   }
-  // When the time is up, but not before the first answer to what was asked.
-  bool measured() const {
-    return now_ >= until_ &&
-           (result_.operations > 0 || !result_.errors.empty() || outstanding_ == 0);
+  // Whether the duration has passed. It is extended until the first response.
+  bool time_is_up() const {
+    return now_ >= until_ && (result_.operations > 0 || !result_.errors.empty() || in_flight_ == 0);
   }
 
-  void BeginNext(Slot* slot, Instant intended);
+  void BeginNext(Slot* slot, Instant due);
   void Send(Slot* slot);
   void SendDue();
   void CompactIfDue();
-  void CancelIfLate(Slot* slot);
-  void OnEnded(Slot* slot);
+  void CancelIfTimedOut(Slot* slot);
+  void OnCallDone(Slot* slot);
   void OnEvent(std::string_view value);
-  // After the slot's request is over.
-  void GoOn(Slot* slot);
-  void Count(const std::string& reason);
+  // Reuses `slot` after its request has completed.
+  void Recycle(Slot* slot);
+  void CountError(const std::string& reason);
 
   absl::Status StartMeasuring();
   absl::Status Stop();
-  absl::Status KeepHouse();
+  absl::Status Tick();
   absl::Status FlushAll();
   absl::Status Flush(Channel* channel);
   absl::Status WaitAndReceive();
@@ -125,19 +125,19 @@ class Load {
   std::vector<std::unique_ptr<Channel>> channels_;
   std::deque<Slot> slots_;
   std::optional<Slot> compaction_;
-  std::vector<Slot*> idle_;  // open loop: those without a request
+  std::vector<Slot*> idle_;  // open loop: slots without a request
   std::unique_ptr<Watches> watches_;
-  std::vector<std::uint64_t> revisions_;  // kTxn: of the keys, as they were last seen
+  std::vector<std::uint64_t> revisions_;  // kTxn: the last seen mod revision of each key
 
   LoadResult result_;
-  Instant now_;  // when what is worked on had arrived
+  Instant now_;  // when the current input arrived
   Instant from_;
   Instant until_;
   Instant next_due_;
-  Instant next_housekeeping_;
+  Instant next_tick_;
   Instant next_compaction_;
   std::uint64_t begun_ = 0;
-  std::uint64_t outstanding_ = 0;  // slots whose request was sent and is not over
+  std::uint64_t in_flight_ = 0;  // requests that await a response or events
   bool measuring_ = false;
   bool stopped_ = false;
 };
@@ -156,7 +156,7 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
     channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
     absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
         channel->address, options_.timeout, api_.tls(),
-        [this](rpc::ClientCall& call) { OnEnded(static_cast<Slot*>(&call)); });
+        [this](rpc::ClientCall& call) { OnCallDone(static_cast<Slot*>(&call)); });
     if (!connection.ok()) {
       return connection.status();
     }
@@ -178,7 +178,7 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
                                                                            : absl::OkStatus();
 }
 
-// All keys, with as many streams as there are connections for requests.
+// Watches all keys, over as many streams as there are connections for requests.
 absl::Status Load::Watch(const std::vector<Address>& addresses) {
   const std::size_t size = options_.space.key_size;
   const bool is_kubernetes = options_.mix.is_kubernetes;
@@ -197,16 +197,16 @@ absl::Status Load::Watch(const std::vector<Address>& addresses) {
   return absl::OkStatus();
 }
 
-void Load::BeginNext(Slot* slot, Instant intended) {
-  slot->intended = intended;
+void Load::BeginNext(Slot* slot, Instant due) {
+  slot->due = due;
   const std::uint64_t keys =
-      options_.requests == 0 ? 1 : std::min(options_.keys_at_once, options_.requests - begun_);
+      options_.requests == 0 ? 1 : std::min(options_.keys_per_put, options_.requests - begun_);
   begun_ += keys;
   slot->client.Next(keys, &slot->request);
   if (slot->request.operation == Operation::kWatch) {
-    const PutStamp stamp{slot->number, intended.ns};
+    const PutStamp stamp{slot->number, due.ns};
     std::memcpy(slot->request.value.data(), &stamp, sizeof(stamp));
-    slot->unheard = options_.mix.watchers;
+    slot->pending_events = options_.mix.watchers;
   }
   Send(slot);
 }
@@ -224,15 +224,15 @@ void Load::Send(Slot* slot) {
   }
   const std::string_view path = api_.Encode(slot->request, slot);
   slot->sent = now_;
-  slot->outstanding = true;
-  ++outstanding_;
+  slot->in_flight = true;
+  ++in_flight_;
   channel.connection->Begin(path, slot);
 }
 
-// Open loop: sends what is due, as long as there are slots, and sets the timer for what is next.
+// Open loop: sends the due requests while slots are idle, and sets the timer for the next one.
 void Load::SendDue() {
   const Duration interval{std::max<std::int64_t>(1, std::llround(1e9 / options_.rate))};
-  while (!no_more() && next_due_ <= now_ && !idle_.empty()) {
+  while (!done_sending() && next_due_ <= now_ && !idle_.empty()) {
     Slot* const slot = idle_.back();
     idle_.pop_back();
     BeginNext(slot, next_due_);
@@ -246,10 +246,10 @@ void Load::SendDue() {
   timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
 }
 
-// One at a time, beside the requests that are measured.
+// At most one compaction is in flight. It does not count as an operation.
 void Load::CompactIfDue() {
-  if (options_.compact_every == Duration() || no_more() || now_ < next_compaction_ ||
-      compaction_->outstanding) {
+  if (options_.compact_every == Duration() || done_sending() || now_ < next_compaction_ ||
+      compaction_->in_flight) {
     return;
   }
   next_compaction_ = now_ + options_.compact_every;
@@ -258,7 +258,7 @@ void Load::CompactIfDue() {
   }
 }
 
-void Load::Count(const std::string& reason) {
+void Load::CountError(const std::string& reason) {
   const bool known = result_.errors.count(reason) > 0 || result_.errors.size() < kReasonsMax;
   ++result_.errors[known ? reason : "other reasons"];
 }
@@ -270,32 +270,33 @@ void Load::OnEvent(std::string_view value) {
   }
   PutStamp stamp;
   if (value.size() < sizeof(stamp)) {
-    return;  // of another client
+    return;  // another client wrote it
   }
   std::memcpy(&stamp, value.data(), sizeof(stamp));
   if (stamp.slot >= slots_.size()) {
     return;
   }
   Slot& slot = slots_[stamp.slot];
-  if (slot.unheard == 0 || slot.intended.ns != stamp.intended) {
-    return;  // it was given up
+  if (slot.pending_events == 0 || slot.due.ns != stamp.due) {
+    return;  // the request has failed or timed out
   }
   if (measuring_) {
     result_.latencies[static_cast<std::size_t>(Operation::kWatch)].Add(
-        static_cast<std::uint64_t>((now_ - slot.intended).ns));
+        static_cast<std::uint64_t>((now_ - slot.due).ns));
     result_.operations += stopped_ ? 0 : 1;
   }
-  if (--slot.unheard == 0 && !slot.outstanding) {
-    GoOn(&slot);
+  if (--slot.pending_events == 0 && !slot.in_flight) {
+    Recycle(&slot);
   }
 }
 
-void Load::OnEnded(Slot* slot) {
-  slot->outstanding = false;
+void Load::OnCallDone(Slot* slot) {
+  slot->in_flight = false;
   if (slot == &*compaction_) {
-    --outstanding_;
-    if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
-      return Count("compaction: " + wrong);
+    --in_flight_;
+    if (const std::string error = slot->client.CheckCall(slot->request, *slot, api_);
+        !error.empty()) {
+      return CountError("compaction: " + error);
     }
     ++result_.compactions;
     return;
@@ -310,24 +311,25 @@ void Load::OnEnded(Slot* slot) {
     }
   }
   const bool is_watched = slot->request.operation == Operation::kWatch;
-  if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
-    Count(wrong);
-    slot->unheard = 0;
+  if (const std::string error = slot->client.CheckCall(slot->request, *slot, api_);
+      !error.empty()) {
+    CountError(error);
+    slot->pending_events = 0;
   } else if (measuring_ && !is_watched) {
     result_.latencies[static_cast<std::size_t>(slot->request.operation)].Add(
-        static_cast<std::uint64_t>((now_ - slot->intended).ns));
-    result_.operations += stopped_ ? 0 : 1 + slot->request.more.size();
+        static_cast<std::uint64_t>((now_ - slot->due).ns));
+    result_.operations += stopped_ ? 0 : 1 + slot->request.extra_puts.size();
   }
-  if (slot->unheard == 0) {
-    GoOn(slot);
+  if (slot->pending_events == 0) {
+    Recycle(slot);
   }
 }
 
-void Load::GoOn(Slot* slot) {
-  --outstanding_;
+void Load::Recycle(Slot* slot) {
+  --in_flight_;
   if (open_loop()) {
     idle_.push_back(slot);
-  } else if (!no_more()) {
+  } else if (!done_sending()) {
     BeginNext(slot, now_);
   }
 }
@@ -353,34 +355,34 @@ absl::Status Load::Stop() {
   return absl::OkStatus();
 }
 
-void Load::CancelIfLate(Slot* slot) {
-  if (slot->outstanding && now_ - slot->sent > options_.timeout) {
+void Load::CancelIfTimedOut(Slot* slot) {
+  if (slot->in_flight && now_ - slot->sent > options_.timeout) {
     slot->channel->connection->Cancel(
         slot, absl::StrCat("no response in ", ToSeconds(options_.timeout), " s"));
     slot->sent = now_;
   }
 }
 
-// What is not urgent: calls without an answer, signals, and people who watch.
-absl::Status Load::KeepHouse() {
-  next_housekeeping_ = now_ + kHousekeeping;
+// Handles compactions, timeouts, the progress display and interrupts.
+absl::Status Load::Tick() {
+  next_tick_ = now_ + kTickInterval;
   CompactIfDue();
-  CancelIfLate(&*compaction_);
+  CancelIfTimedOut(&*compaction_);
   for (Slot& slot : slots_) {
-    CancelIfLate(&slot);
-    if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
-      slot.unheard = 0;
-      Count(absl::StrCat("not all watches received a put's event in ", ToSeconds(options_.timeout),
-                         " s"));
-      GoOn(&slot);
+    CancelIfTimedOut(&slot);
+    if (!slot.in_flight && slot.pending_events > 0 && now_ - slot.sent > options_.timeout) {
+      slot.pending_events = 0;
+      CountError(absl::StrCat("not all watches received a put's event in ",
+                              ToSeconds(options_.timeout), " s"));
+      Recycle(&slot);
     }
   }
   if (options_.progress) {
-    const double part =
+    const double fraction =
         options_.requests != 0
             ? static_cast<double>(begun_) / static_cast<double>(options_.requests)
             : 1 - ToSeconds(until_ - now_) / ToSeconds(options_.warmup + options_.duration);
-    options_.progress(std::clamp(static_cast<int>(part * 100), 0, 100));
+    options_.progress(std::clamp(static_cast<int>(fraction * 100), 0, 100));
   }
   return CheckInterrupted();
 }
@@ -397,9 +399,9 @@ absl::Status Load::FlushAll() {
 absl::Status Load::Flush(Channel* channel) {
   rpc::ClientConnection& connection = *channel->connection;
   const absl::Status status = connection.Flush();
-  if (connection.blocked() != channel->watches_for_room) {
-    channel->watches_for_room = connection.blocked();
-    const std::uint32_t events = channel->watches_for_room ? EPOLLIN | EPOLLOUT : EPOLLIN;
+  if (connection.blocked() != channel->polls_writable) {
+    channel->polls_writable = connection.blocked();
+    const std::uint32_t events = channel->polls_writable ? EPOLLIN | EPOLLOUT : EPOLLIN;
     epoll_event event{.events = events, .data = {.ptr = channel}};
     epoll_ctl(epoll_, EPOLL_CTL_MOD, connection.fd(), &event);
   }
@@ -408,8 +410,7 @@ absl::Status Load::Flush(Channel* channel) {
 
 absl::Status Load::WaitAndReceive() {
   std::array<epoll_event, 64> events;
-  const std::int64_t wait =
-      std::min(next_housekeeping_, stopped_ ? next_housekeeping_ : until_).ns - now_.ns;
+  const std::int64_t wait = std::min(next_tick_, stopped_ ? next_tick_ : until_).ns - now_.ns;
   const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(std::max<std::int64_t>(0, wait) / 1'000'000) + 1);
   for (int i = 0; i < count; ++i) {
@@ -421,7 +422,7 @@ absl::Status Load::WaitAndReceive() {
       continue;
     }
     if (ready == watches_.get()) {
-      // Those who have heard all go on, on connections of their own.
+      // A slot that receives its last event begins a request on another connection.
       absl::Status status = watches_->Receive();
       status.Update(FlushAll());
       if (!status.ok()) {
@@ -461,25 +462,25 @@ absl::StatusOr<LoadResult> Load::Run() {
                                      Client(number, &workload_, &revisions_));
     if (open_loop()) {
       idle_.push_back(&slot);
-    } else if (!no_more()) {
+    } else if (!done_sending()) {
       BeginNext(&slot, now_);
     }
   }
-  while (!no_more() || outstanding_ > 0) {
+  while (!done_sending() || in_flight_ > 0) {
     absl::Status status;
     if (!measuring_ && now_ >= from_) {
       status = StartMeasuring();
-    } else if (!stopped_ && measured()) {
+    } else if (!stopped_ && time_is_up()) {
       status = Stop();
     }
-    const bool house = now_ >= next_housekeeping_;
-    if (status.ok() && house) {
-      status = KeepHouse();
+    const bool ticks = now_ >= next_tick_;
+    if (status.ok() && ticks) {
+      status = Tick();
     }
     if (status.ok() && open_loop() && !stopped_) {
       SendDue();
     }
-    if (status.ok() && (house || open_loop())) {
+    if (status.ok() && (ticks || open_loop())) {
       status = FlushAll();
     }
     if (status.ok()) {

@@ -1,4 +1,4 @@
-// Loads a store from one thread and measures how it answers.
+// A single-threaded load generator that measures throughput and latency.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_LOAD_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_LOAD_H_
@@ -24,53 +24,52 @@ struct LoadOptions {
   Mix mix;
   KeySpace space;
   std::uint64_t seed = 1;
-  // As many requests wait for their answer. With a rate: at most so many.
+  // The number of requests in flight; with a rate, the maximum.
   int concurrency = 64;
   int connections = 10;
-  // Requests a second, sent whether or not earlier ones were answered. 0: the next one follows an
-  // answer.
+  // Requests per second, sent open-loop. 0: closed loop, in which each request follows a response.
   double rate = 0;
   Duration warmup = Seconds(1);
-  // Of the measurement. It takes longer if the first answer does.
+  // The measurement is extended until the first response.
   Duration duration = Seconds(4);
-  // Not 0: so many requests instead of a duration, and no warm-up.
+  // If not 0, the load ends after this number of requests, and `warmup` and `duration` do not apply.
   std::uint64_t requests = 0;
-  // With `requests`, and kPut alone: keys that each puts, at most kKeysAtOnceMax. Each counts as one.
-  std::uint64_t keys_at_once = 1;
-  // That kKeepAlive renews. kGrant gives them numbers that are always the same; 0: the server does.
+  // The batch size for a load of only kPut with `requests`, at most kKeysPerPutMax. Each key counts as one request.
+  std::uint64_t keys_per_put = 1;
+  // The number of leases that kKeepAlive renews. kGrant gives them fixed IDs; with 0, the server chooses IDs.
   std::uint64_t leases = 10'000;
   Duration compact_every;          // through etcd's API; 0: never
-  Duration timeout = Seconds(10);  // for one answer, and to connect
+  Duration timeout = Seconds(10);  // for each response, and to connect
   bool sessions = false;           // writes belong to sessions, one for each connection
-  // Called a few times a second, with how much of the time is over, in percent.
+  // Called a few times a second with the percentage completed.
   std::function<void(int)> progress;
 };
 
 struct LoadResult {
   double seconds = 0;
-  // Answered as they should in that time; of kWatch, events that were heard.
+  // Successful requests within `seconds`; for kWatch, received events.
   std::uint64_t operations = 0;
-  std::array<Histogram, kOperations> latencies;  // ns; of kWatch, from a put to each event
-  // Everything else, by reason. None: the measurement is good.
+  std::array<Histogram, kOperations> latencies;  // ns; for kWatch, from a put to each event
+  // Counts failed requests by error text.
   std::map<std::string, std::uint64_t> errors;
-  // With a rate: requests that were due, but had to wait for so long that they were never sent.
+  // With a rate: requests that were due, but were never sent because of the concurrency limit.
   std::uint64_t unsent = 0;
-  std::uint64_t events = 0;       // that the watches of Mix::Kubernetes() got in that time
-  std::uint64_t compactions = 0;  // that were done since the warm-up began
+  std::uint64_t events = 0;       // received by the watches of Mix::Kubernetes()
+  std::uint64_t compactions = 0;  // including those of the warm-up
   Usage usage;
 
   double rate() const { return seconds > 0 ? static_cast<double>(operations) / seconds : 0; }
   Histogram AllLatencies() const;
 };
 
-// Prepares what the operations need but for the keys: the leases to renew, the watches, and what is known of
-// the keys. The connections go to `addresses` in turn. Unavailable: one of them was refused or lost.
-// NotFound: a key is missing that must be known. Cancelled: CheckInterrupted().
+// Runs one measurement, with connections spread round-robin over `addresses`. First grants leases, opens watches and
+// lists revisions as the mix requires, but does not fill the keys. Returns Unavailable if a connection is refused or
+// lost, NotFound if kTxn lacks a key, and Cancelled after an interrupt.
 absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& addresses,
                                    const LoadOptions& options,
                                    const std::vector<ServerProcess>& servers);
 
-// Grants `options.requests` leases of an hour, but for those that are there by their numbers.
+// Grants `options.requests` leases of one hour. A lease whose ID already exists is no error.
 absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOptions options);
 
 }  // namespace lockstep::server::bench

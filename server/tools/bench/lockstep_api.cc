@@ -15,9 +15,9 @@ class LockstepApi : public Api {
   std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
     switch (request.operation) {
       case Operation::kPut:
-        if (!request.more.empty()) {
+        if (!request.extra_puts.empty()) {
           EncodePuts(request);
-          call->SetRequest(transaction_);
+          call->SetRequest(txn_);
           return "/lockstep.v1.Kv/Txn";
         }
         SetSession(request, &put_);
@@ -28,7 +28,7 @@ class LockstepApi : public Api {
         return "/lockstep.v1.Kv/Put";
       case Operation::kCompareAndSet:
         EncodeTransaction(request);
-        call->SetRequest(transaction_);
+        call->SetRequest(txn_);
         return "/lockstep.v1.Kv/Txn";
       default:
         get_.Clear();
@@ -42,44 +42,44 @@ class LockstepApi : public Api {
     }
   }
 
-  std::optional<Answer> Decode(const Request& request, std::string_view message) override {
+  std::optional<Response> Decode(const Request& request, std::string_view message) override {
     const int size = static_cast<int>(message.size());
-    if (request.operation == Operation::kPut && request.more.empty()) {
-      return put_done_.ParseFromArray(message.data(), size) ? std::optional(Answer())
-                                                            : std::nullopt;
+    if (request.operation == Operation::kPut && request.extra_puts.empty()) {
+      return put_response_.ParseFromArray(message.data(), size) ? std::optional(Response())
+                                                                : std::nullopt;
     }
     if (request.operation == Operation::kPut) {
-      return transacted_.ParseFromArray(message.data(), size) && transacted_.succeeded()
-                 ? std::optional(Answer())
+      return txn_response_.ParseFromArray(message.data(), size) && txn_response_.succeeded()
+                 ? std::optional(Response())
                  : std::nullopt;
     }
     if (request.operation != Operation::kCompareAndSet) {
-      if (!found_.ParseFromArray(message.data(), size)) {
+      if (!get_response_.ParseFromArray(message.data(), size)) {
         return std::nullopt;
       }
-      const bool is_there = found_.results_size() == 1 && found_.results(0).has_found();
-      return Answer{.found = is_there ? 1U : 0U};
+      const bool exists = get_response_.results_size() == 1 && get_response_.results(0).has_found();
+      return Response{.found = exists ? 1U : 0U};
     }
-    if (!transacted_.ParseFromArray(message.data(), size) || transacted_.results_size() != 1) {
+    if (!txn_response_.ParseFromArray(message.data(), size) || txn_response_.results_size() != 1) {
       return std::nullopt;
     }
-    return Answer{.succeeded = transacted_.succeeded(),
-                  .mod_revision = transacted_.succeeded()
-                                      ? transacted_.header().revision()
-                                      : transacted_.results(0).get().found().mod_revision()};
+    return Response{.succeeded = txn_response_.succeeded(),
+                    .mod_revision = txn_response_.succeeded()
+                                        ? txn_response_.header().revision()
+                                        : txn_response_.results(0).get().found().mod_revision()};
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    const absl::StatusOr<std::string> answer =
-        rpc::CallUnary(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
-    if (!answer.ok()) {
-      return answer.status();
+    const absl::StatusOr<std::string> response =
+        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
+    if (!response.ok()) {
+      return response.status();
     }
     v1::StatusResponse status;
-    if (!status.ParseFromString(*answer)) {
+    if (!status.ParseFromString(*response)) {
       return absl::UnavailableError(address.ToString() + ": not a Lockstep status response");
     }
-    return NodeStatus{.leads = status.role() == v1::LEADER,
+    return NodeStatus{.is_leader = status.role() == v1::LEADER,
                       .version = status.version(),
                       .applied_index = status.applied_index()};
   }
@@ -88,19 +88,19 @@ class LockstepApi : public Api {
     v1::OpenSessionRequest request;
     request.set_time_to_live_ms(60'000);
     request.set_owner("lockstep-bench");
-    const absl::StatusOr<std::string> answer =
-        rpc::CallUnary(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
-    if (!answer.ok()) {
-      return answer.status();
+    const absl::StatusOr<std::string> response =
+        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
+    if (!response.ok()) {
+      return response.status();
     }
     v1::OpenSessionResponse opened;
-    if (!opened.ParseFromString(*answer) || opened.session_id() == 0) {
+    if (!opened.ParseFromString(*response) || opened.session_id() == 0) {
       return absl::UnavailableError(address.ToString() + ": cannot open a session");
     }
     return SessionId{opened.session_id()};
   }
 
-  // One that cannot be closed ends by itself.
+  // Errors are ignored, because the session expires anyway.
   void CloseSession(const Address& address, SessionId session, Duration timeout) override {
     v1::CloseSessionRequest request;
     request.set_session_id(session.value);
@@ -134,41 +134,41 @@ class LockstepApi : public Api {
   }
 
   void AddPut(const std::string& key, const std::string& value) {
-    v1::Operation::Put& put = *transaction_.add_then()->mutable_put();
+    v1::Operation::Put& put = *txn_.add_then()->mutable_put();
     put.set_without_previous(true);
     put.set_key(key);
     put.set_value(value);
   }
 
   void EncodePuts(const Request& request) {
-    transaction_.Clear();
-    SetSession(request, &transaction_);
+    txn_.Clear();
+    SetSession(request, &txn_);
     AddPut(request.key, request.value);
-    for (const auto& [key, value] : request.more) {
+    for (const auto& [key, value] : request.extra_puts) {
       AddPut(key, value);
     }
   }
 
   void EncodeTransaction(const Request& request) {
-    transaction_.Clear();
-    SetSession(request, &transaction_);
-    v1::Condition& condition = *transaction_.add_conditions();
+    txn_.Clear();
+    SetSession(request, &txn_);
+    v1::Condition& condition = *txn_.add_conditions();
     condition.set_key(request.key);
     condition.set_target(v1::Condition::MOD_REVISION);
     condition.set_comparison(v1::Condition::EQUAL);
     condition.set_number(request.mod_revision);
     AddPut(request.key, request.value);
-    transaction_.add_otherwise()->mutable_get()->set_key(request.key);
+    txn_.add_otherwise()->mutable_get()->set_key(request.key);
   }
 
   const Duration max_age_;
-  // Used again, so that no message allocates.
+  // The messages are reused to avoid allocations.
   v1::PutRequest put_;
-  v1::PutResponse put_done_;
+  v1::PutResponse put_response_;
   v1::GetRequest get_;
-  v1::GetResponse found_;
-  v1::TxnRequest transaction_;
-  v1::TxnResponse transacted_;
+  v1::GetResponse get_response_;
+  v1::TxnRequest txn_;
+  v1::TxnResponse txn_response_;
 };
 
 }  // namespace

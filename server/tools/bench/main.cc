@@ -30,7 +30,7 @@ int Main(const std::vector<std::string>& arguments) {
       run != nullptr ? Run(*run, invocation->json)
                      : Compare(std::get<CompareCommand>(invocation->command), invocation->json);
   if (const int number = InterruptedBy(); number != 0) {
-    std::signal(number, SIG_DFL);  // whoever started this program sees how it ended
+    std::signal(number, SIG_DFL);  // the parent sees the signal in the exit status
     std::raise(number);
   }
   return static_cast<int>(code);

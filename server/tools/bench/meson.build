@@ -1,4 +1,4 @@
-# lockstep-bench speaks gRPC by itself and links no more of the project than it needs: that builds fast.
+# lockstep-bench does not use the gRPC library, and links few of the project's libraries, so that it builds fast.
 
 bench_src = files('certificates.cc', 'child.cc', 'client.cc', 'cluster.cc',
   'compare_command.cc', 'comparison.cc', 'etcd_api.cc', 'find_leader.cc', 'histogram.cc',

@@ -58,7 +58,7 @@ void AddRun(CLI::App& app, RunArguments* a) {
       ->type_name("[NAME=]PID,...");
 }
 
-absl::Status TakeServers(const std::string& pids, std::vector<ServerProcess>* servers) {
+absl::Status ParseServers(const std::string& pids, std::vector<ServerProcess>* servers) {
   for (const absl::string_view part : absl::StrSplit(pids, ',', absl::SkipEmpty())) {
     const std::vector<std::string> split = absl::StrSplit(part, absl::MaxSplits('=', 1));
     const absl::StatusOr<int> pid = ParseNumber("--pids", split.back(), 1, INT32_MAX);
@@ -70,7 +70,7 @@ absl::Status TakeServers(const std::string& pids, std::vector<ServerProcess>* se
   return absl::OkStatus();
 }
 
-absl::Status TakeEndpoints(const std::string& text, std::vector<Address>* endpoints) {
+absl::Status ParseEndpoints(const std::string& text, std::vector<Address>* endpoints) {
   for (const absl::string_view part : absl::StrSplit(text, ',')) {
     const absl::StatusOr<Address> address = ParseAddress(std::string(part));
     if (!address.ok()) {
@@ -81,13 +81,13 @@ absl::Status TakeEndpoints(const std::string& text, std::vector<Address>* endpoi
   return absl::OkStatus();
 }
 
-absl::Status CheckHas(bool etcd, const std::vector<Mix>& mixes) {
+absl::Status CheckSupported(bool etcd, const std::vector<Mix>& mixes) {
   for (const Mix& mix : mixes) {
     for (const Mix::Part& part : mix.parts) {
-      if (etcd && !EtcdHas(part.operation)) {
+      if (etcd && !EtcdSupports(part.operation)) {
         return Invalid(absl::StrCat("--op: etcd has no ", NameOf(part.operation)));
       }
-      if (!etcd && !LockstepHas(part.operation)) {
+      if (!etcd && !LockstepSupports(part.operation)) {
         return Invalid(
             absl::StrCat("--op: ", mix.is_kubernetes ? "kubernetes" : NameOf(part.operation),
                          " requires --api etcd"));
@@ -140,11 +140,11 @@ absl::StatusOr<Command> MakeRun(const RunArguments& a) {
   if (!command.all_endpoints && a.to != "leader") {
     return Invalid(absl::StrCat("--to: '", a.to, "' is neither leader nor all"));
   }
-  const std::string standard = command.etcd ? "127.0.0.1:2379" : "127.0.0.1:7201";
+  const std::string default_endpoint = command.etcd ? "127.0.0.1:2379" : "127.0.0.1:7201";
   absl::Status status =
-      TakeEndpoints(a.endpoints.empty() ? standard : a.endpoints, &command.endpoints);
-  status.Update(TakeServers(a.pids, &command.servers));
-  status.Update(CheckHas(command.etcd, command.series.mixes));
+      ParseEndpoints(a.endpoints.empty() ? default_endpoint : a.endpoints, &command.endpoints);
+  status.Update(ParseServers(a.pids, &command.servers));
+  status.Update(CheckSupported(command.etcd, command.series.mixes));
   status.Update(CheckWrites(a.to, command.etcd, command.series));
   status.Update(CheckApiFlags(command.etcd, command.series));
   if (!status.ok()) {
@@ -164,7 +164,7 @@ struct CompareArguments {
   std::string against_flags;
   std::string rounds = "4";
   std::string nodes = "3";
-  std::string folder = "/var/tmp";
+  std::string directory = "/var/tmp";
   std::string html;
   std::vector<std::string> scenarios;
   bool tls = false;
@@ -203,13 +203,13 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
     app.add_flag_callback(
         absl::StrCat("--", scenario.name),
         [a, &scenario] { a->scenarios.emplace_back(scenario.name); },
-        absl::StrCat("Also measure the ", scenario.unit, " ", scenario.meaning, "."));
+        absl::StrCat("Also measure the ", scenario.unit, " ", scenario.description, "."));
   }
   app.add_flag("--tls", a->tls, "Use TLS for clients and peers, with generated certificates.");
   AddSeriesFlags(app, &a->series);
-  app.add_option("--dir", a->folder, "Directory for the nodes' temporary data.")
+  app.add_option("--dir", a->directory, "Directory for the nodes' temporary data.")
       ->type_name("PATH")
-      ->default_str(a->folder);
+      ->default_str(a->directory);
   app.add_option("--html", a->html, "Path of an HTML report with plots to write.")
       ->type_name("FILE");
   app.footer(
@@ -229,54 +229,54 @@ absl::Status CheckComparedNode(const std::string& to, std::size_t nodes, bool et
                    : CheckWrites(to, etcd, series);
 }
 
-absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_load) {
+absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool has_op_flag) {
   absl::StatusOr<Series> series = MakeSeries(a.series);
   if (!series.ok()) {
     return series.status();
   }
   CompareCommand command{.series = *std::move(series),
                          .scenarios = a.scenarios,
-                         .folder = a.folder,
+                         .directory = a.directory,
                          .html = a.html,
                          .to_follower = a.to == "follower",
                          .tls = a.tls};
-  if (!asks_for_load && !a.scenarios.empty()) {
+  if (!has_op_flag && !a.scenarios.empty()) {
     command.series.mixes.clear();
   }
-  const absl::StatusOr<bool> speaks_etcd = ParseApi(a.api);
-  if (!speaks_etcd.ok()) {
-    return speaks_etcd.status();
+  const absl::StatusOr<bool> uses_etcd_api = ParseApi(a.api);
+  if (!uses_etcd_api.ok()) {
+    return uses_etcd_api.status();
   }
   const bool etcd = a.against.empty();
-  const std::string beside =
+  const std::string sibling =
       std::filesystem::read_symlink("/proc/self/exe").parent_path() / "lockstepd";
-  command.contenders = {
-      Contender{.name = "lockstep",
-                .speaks_etcd = *speaks_etcd,
-                .program = a.lockstepd.empty() ? beside : a.lockstepd,
-                .flags = absl::StrSplit(a.lockstepd_flags, ' ', absl::SkipEmpty())},
-      Contender{.name = etcd ? "etcd" : "other",
-                .etcd = etcd,
-                .speaks_etcd = etcd || *speaks_etcd,
-                .program = etcd ? a.etcd : a.against,
-                .flags = absl::StrSplit(a.against_flags, ' ', absl::SkipEmpty())}};
+  command.clusters = {
+      ClusterConfig{.name = "lockstep",
+                    .uses_etcd_api = *uses_etcd_api,
+                    .program = a.lockstepd.empty() ? sibling : a.lockstepd,
+                    .flags = absl::StrSplit(a.lockstepd_flags, ' ', absl::SkipEmpty())},
+      ClusterConfig{.name = etcd ? "etcd" : "other",
+                    .etcd = etcd,
+                    .uses_etcd_api = etcd || *uses_etcd_api,
+                    .program = etcd ? a.etcd : a.against,
+                    .flags = absl::StrSplit(a.against_flags, ' ', absl::SkipEmpty())}};
   absl::Status status = Take(ParseNumber("--rounds", a.rounds, 1, 1000), &command.rounds);
   std::size_t nodes = 0;
   status.Update(Take(ParseNumber<std::size_t>("--nodes", a.nodes, 1, 9), &nodes));
   for (const Scenario& scenario : kScenarios) {
-    const bool is_asked_for =
+    const bool is_selected =
         std::find(a.scenarios.begin(), a.scenarios.end(), scenario.name) != a.scenarios.end();
-    if (status.ok() && is_asked_for && nodes < scenario.nodes_min) {
+    if (status.ok() && is_selected && nodes < scenario.nodes_min) {
       status = Invalid(absl::StrCat("--", scenario.name, " requires at least three --nodes"));
     }
   }
-  status.Update(CheckApiFlags(*speaks_etcd, command.series));
-  status.Update(CheckComparedNode(a.to, nodes, *speaks_etcd, command.series));
-  for (Contender& contender : command.contenders) {
-    contender.nodes = nodes;
-    contender.max_age = command.series.max_age;
-    status.Update(Take(FindProgram(contender.program), &contender.program));
-    status.Update(CheckHas(contender.speaks_etcd, command.series.mixes));
+  status.Update(CheckApiFlags(*uses_etcd_api, command.series));
+  status.Update(CheckComparedNode(a.to, nodes, *uses_etcd_api, command.series));
+  for (ClusterConfig& config : command.clusters) {
+    config.nodes = nodes;
+    config.max_age = command.series.max_age;
+    status.Update(Take(FindProgram(config.program), &config.program));
+    status.Update(CheckSupported(config.uses_etcd_api, command.series.mixes));
   }
   if (!status.ok()) {
     return Invalid(std::string(status.message()));

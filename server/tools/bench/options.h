@@ -1,4 +1,4 @@
-// What lockstep-bench is asked to do.
+// The command line of lockstep-bench.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_OPTIONS_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_OPTIONS_H_
@@ -18,7 +18,6 @@
 
 namespace lockstep::server::bench {
 
-// How lockstep-bench ends.
 enum class ExitCode : int {
   kOk = 0,
   kFailed = 1,  // requests failed, or nothing could be measured
@@ -29,33 +28,33 @@ struct RunCommand {
   Series series;
   bool etcd = false;
   std::vector<Address> endpoints;
-  bool all_endpoints = false;  // instead of the leader
+  bool all_endpoints = false;  // send the load to all endpoints, not only the leader
   bool fill = false;
   std::vector<ServerProcess> servers;
   net::TlsFiles tls;
 };
 
-// The first store is the lockstepd that is asked about, the second one what it is held against.
+// The first store is the lockstepd under test, and the second is the baseline.
 struct CompareCommand {
   Series series;
-  std::array<Contender, 2> contenders;
+  std::array<ClusterConfig, 2> clusters;
   int rounds = 0;
   std::vector<std::string> scenarios;  // names of kScenarios
-  std::string folder;
-  std::string html;          // empty: no page
-  bool to_follower = false;  // the load goes to one, and not to the leader
-  bool tls = false;          // with certificates that are made for it
+  std::string directory;
+  std::string html;          // the report's path; empty: none
+  bool to_follower = false;  // send the load to a follower
+  bool tls = false;          // with generated certificates
 };
 
 using Command = std::variant<RunCommand, CompareCommand>;
 
 struct Invocation {
-  std::optional<std::string> print;  // set: print it and end with success (--help, --version)
+  std::optional<std::string> print;  // --help, --version: the text to print before exiting
   bool json = false;
   Command command;
 };
 
-// `arguments` without the program's name. InvalidArgument is one line for standard error.
+// `arguments` excludes the program's name. Errors are InvalidArgument with a one-line message.
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments);
 
 }  // namespace lockstep::server::bench

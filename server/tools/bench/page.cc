@@ -11,7 +11,7 @@
 namespace lockstep::server::bench {
 namespace {
 
-constexpr char kHead[] = R"(<!doctype html>
+constexpr char kHtmlHead[] = R"(<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
@@ -50,7 +50,7 @@ th { color: var(--faint); font-weight: 400; }
 </style>
 )";
 
-// Where a plot draws.
+// The bounds of the plot area.
 constexpr double kLeft = 48;
 constexpr double kRight = 456;
 constexpr double kTop = 12;
@@ -61,23 +61,23 @@ struct Point {
   double rate;
   Pair<double> latency;  // p50 and p99, in ms
 };
-constexpr Pair<double> kParts = {0.5, 0.99};
-constexpr Pair<const char*> kPartNames = {"p50", "p99"};
+constexpr Pair<double> kQuantiles = {0.5, 0.99};
+constexpr Pair<const char*> kQuantileNames = {"p50", "p99"};
 
 Point PointOf(const ComparedLoad& load, std::size_t store) {
   Point point{.concurrency = load.first().concurrency,
               .rate = load.Of(store, [](const Measurement& m) { return m.result.rate(); }).median,
               .latency = {}};
-  for (std::size_t part = 0; part < 2; ++part) {
-    const auto latency = [part](const Measurement& m) {
-      return static_cast<double>(m.result.AllLatencies().Quantile(kParts.at(part))) * 1e-6;
+  for (std::size_t quantile = 0; quantile < 2; ++quantile) {
+    const auto latency = [quantile](const Measurement& m) {
+      return static_cast<double>(m.result.AllLatencies().Quantile(kQuantiles.at(quantile))) * 1e-6;
     };
-    point.latency.at(part) = load.Of(store, latency).median;
+    point.latency.at(quantile) = load.Of(store, latency).median;
   }
   return point;
 }
 
-// Throughput to the right from 0, latency upwards by powers of ten.
+// Maps throughput to a linear x axis from 0, and latency to a logarithmic y axis.
 class Plot {
  public:
   explicit Plot(const Pair<std::vector<Point>>& stores) {
@@ -112,7 +112,7 @@ class Plot {
       const double x = X(step_ * i);
       absl::StrAppendFormat(&svg, R"(<path class="grid" d="M%.1f %.1fV%.1f"/>)", x, kTop, kBottom);
       absl::StrAppendFormat(&svg, R"(<text x="%.1f" y="%.1f" text-anchor="middle">%s</text>)", x,
-                            kBottom + 16, i == 0 ? "0" : Short(step_ * i));
+                            kBottom + 16, i == 0 ? "0" : FormatNumber(step_ * i));
     }
     for (int power = low_; power <= high_; ++power) {
       const double latency = std::pow(10, power);
@@ -135,55 +135,55 @@ class Plot {
   int high_ = 1;
 };
 
-std::string Line(const Plot& plot, const std::vector<Point>& points, std::size_t part,
-                 const std::string& name) {
+std::string Curve(const Plot& plot, const std::vector<Point>& points, std::size_t quantile,
+                  const std::string& name) {
   std::string line;
   std::string dots;
   for (const Point& point : points) {
     const double x = plot.X(point.rate);
-    const double y = plot.Y(point.latency.at(part));
+    const double y = plot.Y(point.latency.at(quantile));
     absl::StrAppendFormat(&line, "%.1f,%.1f ", x, y);
     absl::StrAppendFormat(
         &dots,
         R"(<circle cx="%.1f" cy="%.1f" r="4"><title>%s, %d at once: %s/s, %s %s ms</title></circle>)",
-        x, y, name, point.concurrency, Short(point.rate), kPartNames.at(part),
-        Short(point.latency.at(part)));
-    if (part == 0) {
+        x, y, name, point.concurrency, FormatNumber(point.rate), kQuantileNames.at(quantile),
+        FormatNumber(point.latency.at(quantile)));
+    if (quantile == 0) {
       absl::StrAppendFormat(&dots, R"(<text class="at" x="%.1f" y="%.1f">%d</text>)", x + 6, y + 14,
                             point.concurrency);
     }
   }
-  return absl::StrCat("<polyline class=\"", kPartNames.at(part), "\" points=\"", line, "\"/>",
-                      dots);
+  return absl::StrCat("<polyline class=\"", kQuantileNames.at(quantile), "\" points=\"", line,
+                      "\"/>", dots);
 }
 
-std::string Figure(const Comparison& comparison, const std::string& what) {
+std::string Figure(const Comparison& comparison, const std::string& workload) {
   Pair<std::vector<Point>> stores;
   for (const ComparedLoad& load : comparison.loads) {
-    for (std::size_t store = 0; load.first().what == what && store < 2; ++store) {
+    for (std::size_t store = 0; load.first().workload == workload && store < 2; ++store) {
       stores.at(store).push_back(PointOf(load, store));
     }
   }
   const Plot plot(stores);
   std::string svg = plot.Axes();
   for (std::size_t store = 0; store < 2; ++store) {
-    const std::string name = Escaped(comparison.names.at(store));
-    absl::StrAppend(&svg, "<g class=\"store", store, "\">", Line(plot, stores.at(store), 0, name),
-                    Line(plot, stores.at(store), 1, name), "</g>");
+    const std::string name = EscapeHtml(comparison.names.at(store));
+    absl::StrAppend(&svg, "<g class=\"store", store, "\">", Curve(plot, stores.at(store), 0, name),
+                    Curve(plot, stores.at(store), 1, name), "</g>");
   }
   return absl::StrCat(
-      "<figure><figcaption>", Escaped(what),
+      "<figure><figcaption>", EscapeHtml(workload),
       "</figcaption><svg viewBox=\"0 0 480 300\" role=\"img\" aria-label=\"latency of ",
-      Escaped(what), " by throughput\">", svg, "</svg></figure>\n");
+      EscapeHtml(workload), " by throughput\">", svg, "</svg></figure>\n");
 }
 
-std::string ToHtml(const Table& rows) {
+std::string HtmlTable(const Table& rows) {
   std::string html = "<div class=\"scroll\"><table>\n";
   for (const std::vector<std::string>& row : rows) {
     const char* const cell = &row == &rows.front() ? "th" : "td";
     html += "<tr>";
     for (const std::string& text : row) {
-      absl::StrAppend(&html, "<", cell, ">", Escaped(text), "</", cell, ">");
+      absl::StrAppend(&html, "<", cell, ">", EscapeHtml(text), "</", cell, ">");
     }
     html += "</tr>\n";
   }
@@ -192,7 +192,7 @@ std::string ToHtml(const Table& rows) {
 
 }  // namespace
 
-std::string Escaped(std::string_view text) {
+std::string EscapeHtml(std::string_view text) {
   std::string escaped;
   for (const char c : text) {
     switch (c) {
@@ -218,41 +218,41 @@ std::string Escaped(std::string_view text) {
   return escaped;
 }
 
-std::string ToPage(const Comparison& comparison) {
-  std::string page = absl::StrCat(kHead, "<h1>", Escaped(comparison.names[0]), " and ",
-                                  Escaped(comparison.names[1]), "</h1>\n<p>",
-                                  Escaped(comparison.Title()), "</p>\n");
+std::string ToHtml(const Comparison& comparison) {
+  std::string page = absl::StrCat(kHtmlHead, "<h1>", EscapeHtml(comparison.names[0]), " and ",
+                                  EscapeHtml(comparison.names[1]), "</h1>\n<p>",
+                                  EscapeHtml(comparison.Title()), "</p>\n");
   std::vector<std::string> operations;
   for (const ComparedLoad& load : comparison.loads) {
-    const std::string& what = load.first().what;
-    if (what != "fill" &&
-        std::find(operations.begin(), operations.end(), what) == operations.end()) {
-      operations.push_back(what);
+    const std::string& workload = load.first().workload;
+    if (workload != "fill" &&
+        std::find(operations.begin(), operations.end(), workload) == operations.end()) {
+      operations.push_back(workload);
     }
   }
   if (!operations.empty()) {
     page += "<h2>Throughput and latency</h2>\n<p>";
     for (std::size_t store = 0; store < 2; ++store) {
       absl::StrAppend(&page, "<span class=\"key store", store, "\"></span>",
-                      Escaped(comparison.names.at(store)));
+                      EscapeHtml(comparison.names.at(store)));
     }
     page +=
         ". Solid: p50; dashed: p99. The numbers say how many requests were outstanding.</p>\n"
         "<div class=\"plots\">\n";
-    for (const std::string& what : operations) {
-      page += Figure(comparison, what);
+    for (const std::string& workload : operations) {
+      page += Figure(comparison, workload);
     }
     page += "</div>\n";
   }
   if (!comparison.loads.empty()) {
-    page += "<h2>Load</h2>\n" + ToHtml(LoadTable(comparison)) + "<p>" + NoteOnLoad(comparison) +
-            "</p>\n<h2>" + Escaped(CostTitle(comparison)) + "</h2>\n" +
-            ToHtml(CostTable(comparison));
+    page += "<h2>Load</h2>\n" + HtmlTable(LoadTable(comparison)) + "<p>" + NoteOnLoad(comparison) +
+            "</p>\n<h2>" + EscapeHtml(CostTitle(comparison)) + "</h2>\n" +
+            HtmlTable(CostTable(comparison));
   }
   for (const auto& [unit, title] : {std::pair("seconds", "Until it serves again, in seconds"),
                                     std::pair("bytes", "Memory, in bytes")}) {
     if (const Table table = ScenarioTable(comparison, unit); !table.empty()) {
-      page += absl::StrCat("<h2>", title, "</h2>\n", ToHtml(table));
+      page += absl::StrCat("<h2>", title, "</h2>\n", HtmlTable(table));
     }
   }
   return page + "</html>\n";

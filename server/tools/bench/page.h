@@ -11,11 +11,11 @@
 namespace lockstep::server::bench {
 
 // `text` as HTML shows it, in elements and in attributes.
-std::string Escaped(std::string_view text);
+std::string EscapeHtml(std::string_view text);
 
 // For each operation a plot of throughput against latency, with a point for each concurrency; and
 // tables of all numbers.
-std::string ToPage(const Comparison& comparison);
+std::string ToHtml(const Comparison& comparison);
 
 }  // namespace lockstep::server::bench
 

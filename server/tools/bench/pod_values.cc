@@ -8,7 +8,7 @@ namespace lockstep::server::bench {
 namespace {
 
 // An identifier of 16 hexadecimal digits follows each.
-constexpr std::array<std::string_view, 8> kFields = {
+constexpr std::array<std::string_view, 8> kPodFields = {
     R"("},{"name":"SERVICE_ENDPOINT","value":")", R"("},{"secretKeyRef":{"key":")",
     R"("},{"mountPath":"/var/run/volume-)",       R"("},{"image":"registry.example/app@sha256:)",
     R"("},{"containerID":"containerd://)",        R"("},{"fieldsType":"FieldsV1","manager":")",
@@ -17,10 +17,10 @@ constexpr std::array<std::string_view, 8> kFields = {
 
 }  // namespace
 
-void DrawPod(std::size_t size, Random& random, std::string* value) {
+void GeneratePod(std::size_t size, Random& random, std::string* value) {
   value->assign(R"({"kind":"Pod","apiVersion":"v1","items":[{"a":")");
   while (value->size() < size) {
-    value->append(kFields[random.Below(kFields.size())]);
+    value->append(kPodFields[random.Below(kPodFields.size())]);
     std::array<char, 16> digits{};
     std::uint64_t bits = random.Next();
     for (char& digit : digits) {

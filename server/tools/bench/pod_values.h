@@ -12,7 +12,7 @@ namespace lockstep::server::bench {
 
 // Makes `value` a new object of exactly `size` bytes. From 4 kB on, it compresses about 4 to 1. Two objects share
 // nothing but field names, so that compressing many together gains little more.
-void DrawPod(std::size_t size, Random& random, std::string* value);
+void GeneratePod(std::size_t size, Random& random, std::string* value);
 
 }  // namespace lockstep::server::bench
 

@@ -7,12 +7,12 @@
 
 namespace lockstep::server::bench {
 
-Progress::Progress(std::string what)
-    : what_(std::move(what)), terminal_(isatty(STDERR_FILENO) == 1) {}
+Progress::Progress(std::string label)
+    : label_(std::move(label)), terminal_(isatty(STDERR_FILENO) == 1) {}
 
 void Progress::Show(int percent) {
   if (terminal_) {
-    std::cerr << "\r\x1b[K" << what_ << ": " << percent << " %" << std::flush;
+    std::cerr << "\r\x1b[K" << label_ << ": " << percent << " %" << std::flush;
     shown_ = true;
   }
 }

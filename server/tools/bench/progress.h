@@ -7,20 +7,19 @@
 
 namespace lockstep::server::bench {
 
-// Writes nothing if standard error is no terminal.
+// A progress line on standard error. Prints nothing unless that is a terminal.
 class Progress {
  public:
-  explicit Progress(std::string what);
+  explicit Progress(std::string label);
   ~Progress() { Clear(); }
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;
 
   void Show(int percent);
-  // Takes the line away.
   void Clear();
 
  private:
-  const std::string what_;
+  const std::string label_;
   const bool terminal_;
   bool shown_ = false;
 };

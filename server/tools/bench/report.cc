@@ -12,24 +12,25 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-double Milliseconds(double nanoseconds) { return nanoseconds * 1e-6; }
-double Milliseconds(std::uint64_t nanoseconds) {
-  return Milliseconds(static_cast<double>(nanoseconds));
+double ToMilliseconds(double nanoseconds) { return nanoseconds * 1e-6; }
+double ToMilliseconds(std::uint64_t nanoseconds) {
+  return ToMilliseconds(static_cast<double>(nanoseconds));
 }
 
-std::string Line(const std::string& name, const std::string& concurrency, double rate,
-                 const Histogram& latency, const char* mark) {
-  return absl::StrFormat("%-22s %7s %10s %8.2f %8.2f %8.2f %8.2f %8.2f %8.2f%s\n", name,
-                         concurrency, WithCommas(static_cast<std::uint64_t>(std::llround(rate))),
-                         Milliseconds(latency.Mean()), Milliseconds(latency.Quantile(0.5)),
-                         Milliseconds(latency.Quantile(0.9)), Milliseconds(latency.Quantile(0.99)),
-                         Milliseconds(latency.Quantile(0.999)), Milliseconds(latency.max()), mark);
+std::string TextRow(const std::string& name, const std::string& concurrency, double rate,
+                    const Histogram& latency, const char* mark) {
+  return absl::StrFormat(
+      "%-22s %7s %10s %8.2f %8.2f %8.2f %8.2f %8.2f %8.2f%s\n", name, concurrency,
+      WithCommas(static_cast<std::uint64_t>(std::llround(rate))), ToMilliseconds(latency.Mean()),
+      ToMilliseconds(latency.Quantile(0.5)), ToMilliseconds(latency.Quantile(0.9)),
+      ToMilliseconds(latency.Quantile(0.99)), ToMilliseconds(latency.Quantile(0.999)),
+      ToMilliseconds(latency.max()), mark);
 }
 
 Json LatencyJson(const Histogram& latency) {
   const auto microseconds = [](double ns) { return std::round(ns / 100) / 10; };
-  const auto quantile = [&](double part) {
-    return microseconds(static_cast<double>(latency.Quantile(part)));
+  const auto quantile = [&](double fraction) {
+    return microseconds(static_cast<double>(latency.Quantile(fraction)));
   };
   return {{"mean_us", microseconds(latency.Mean())},
           {"p50_us", quantile(0.5)},
@@ -43,7 +44,7 @@ double Each(const LoadResult& result, double sum) {
   return result.operations == 0 ? 0 : sum / static_cast<double>(result.operations);
 }
 
-// What an operation cost this program and each server, in the order of --pids.
+// Formats the cost per operation for the client and each server, in the order of --pids.
 std::string CostLine(const LoadResult& result) {
   std::string cpu;
   std::string written;
@@ -66,8 +67,8 @@ std::string CostLine(const LoadResult& result) {
 }  // namespace
 
 bool Measurement::disturbed() const {
-  // The system writes for the servers, too, and that is in nobody's account.
-  return result.usage.others() > (mix.Writes() ? 0.45 : 0.25);
+  // The kernel's writeback for the servers is not charged to their processes.
+  return result.usage.other_processors() > (mix.Writes() ? 0.45 : 0.25);
 }
 
 std::string WithCommas(std::uint64_t number) {
@@ -85,21 +86,21 @@ std::string DescribeValues(const KeySpace& space) {
                       is_range ? " to " + WithCommas(space.largest_value()) : "", " bytes");
 }
 
-std::string TableHead() {
+std::string TableHeader() {
   return absl::StrFormat("%-22s %7s %10s %8s %8s %8s %8s %8s %8s\n", "operation", "at once",
                          "ops/s", "mean ms", "p50", "p90", "p99", "p99.9", "max");
 }
 
-std::string TableLines(const Measurement& m) {
+std::string TableRows(const Measurement& m) {
   const LoadResult& result = m.result;
-  std::string text = Line(m.what, std::to_string(m.concurrency), result.rate(),
-                          result.AllLatencies(), m.disturbed() ? " *" : "");
+  std::string text = TextRow(m.workload, std::to_string(m.concurrency), result.rate(),
+                             result.AllLatencies(), m.disturbed() ? " *" : "");
   if (m.mix.parts.size() > 1) {
     for (const Mix::Part& part : m.mix.parts) {
       const auto operation = static_cast<std::size_t>(part.operation);
       absl::StrAppend(&text,
-                      Line(absl::StrCat("  ", NameOf(part.operation)), "",
-                           result.rate() * part.percent / 100, result.latencies[operation], ""));
+                      TextRow(absl::StrCat("  ", NameOf(part.operation)), "",
+                              result.rate() * part.percent / 100, result.latencies[operation], ""));
     }
   }
   if (!result.usage.servers.empty()) {
@@ -107,22 +108,23 @@ std::string TableLines(const Measurement& m) {
   }
   if (m.disturbed()) {
     absl::StrAppendFormat(&text, "  * other programs used %.2f processors meanwhile\n",
-                          result.usage.others());
+                          result.usage.other_processors());
   }
   return text;
 }
 
-std::string Complaints(const Measurement& m) {
+std::string DescribeFailures(const Measurement& m) {
   std::string text;
-  const std::string what = absl::StrCat(m.store, ", ", m.what, ", ", m.concurrency, " in flight: ");
+  const std::string prefix =
+      absl::StrCat(m.store, ", ", m.workload, ", ", m.concurrency, " in flight: ");
   for (const auto& [reason, times] : m.result.errors) {
-    absl::StrAppend(&text, what, WithCommas(times), " failed: ", reason, "\n");
+    absl::StrAppend(&text, prefix, WithCommas(times), " failed: ", reason, "\n");
   }
   if (m.result.operations == 0) {
-    absl::StrAppend(&text, what, "no request succeeded\n");
+    absl::StrAppend(&text, prefix, "no request succeeded\n");
   }
   if (m.result.unsent > 0) {
-    absl::StrAppend(&text, what,
+    absl::StrAppend(&text, prefix,
                     "the store did not keep up with --rate: ", WithCommas(m.result.unsent),
                     " requests were never sent\n");
   }
@@ -132,7 +134,7 @@ std::string Complaints(const Measurement& m) {
 std::string ToJson(const Measurement& m) {
   const LoadResult& result = m.result;
   Json json = {{"store", m.store},
-               {"op", m.what},
+               {"op", m.workload},
                {"concurrency", m.concurrency},
                {"seconds", result.seconds},
                {"operations", result.operations},
@@ -162,7 +164,7 @@ std::string ToJson(const Measurement& m) {
   json["machine_cpu_s"] = result.usage.machine_cpu_seconds;
   if (!result.usage.servers.empty()) {
     json["servers_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.servers_cpu_seconds());
-    json["others_processors"] = result.usage.others();
+    json["others_processors"] = result.usage.other_processors();
     json["disturbed"] = m.disturbed();
     for (const Usage::Process& server : result.usage.servers) {
       Json one = {{"name", server.name},

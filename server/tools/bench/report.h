@@ -1,4 +1,4 @@
-// Measurements as text for people, and as JSON for programs.
+// Formats a single measurement as text or JSON.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_REPORT_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_REPORT_H_
@@ -10,19 +10,19 @@
 
 namespace lockstep::server::bench {
 
-// One measurement, and of what.
+// The parameters and the result of one load.
 struct Measurement {
   std::string store;
-  std::string what;  // the mix's name, or "fill"
+  std::string workload;  // the mix's name, or "fill"
   Mix mix;
   int concurrency = 0;
-  double rate = 0;  // that was asked for; 0: none
+  double rate = 0;  // the target rate; 0: closed loop
   LoadResult result;
-  std::uint64_t disk_bytes = 0;  // that the files of all nodes take afterwards; 0: not known
+  std::uint64_t disk_bytes = 0;  // used by all nodes afterwards; 0: unknown
 
-  // Whether other programs used so much of the machine meanwhile that it says little.
+  // Whether other programs used enough CPU time to make the result unreliable.
   bool disturbed() const;
-  // Whether a request was not answered as it should, or none was.
+  // Whether any request failed, or none succeeded.
   bool failed() const { return !result.errors.empty() || result.operations == 0; }
 };
 
@@ -31,15 +31,15 @@ std::string WithCommas(std::uint64_t number);
 // "values of 256 bytes", "pods of 4,000 to 20,000 bytes".
 std::string DescribeValues(const KeySpace& space);
 
-// A table: its first line, and a line for each measurement. Mixes have one more for each operation,
-// and so have the servers' costs if they are known.
-std::string TableHead();
-std::string TableLines(const Measurement& measurement);
+// Return the table's header and a measurement's row. Further rows follow for each operation of a mix, and for the
+// servers' costs if they are known.
+std::string TableHeader();
+std::string TableRows(const Measurement& measurement);
 
-// What went wrong, a line for each reason; empty if nothing did.
-std::string Complaints(const Measurement& measurement);
+// Returns one line for each kind of failure, or "".
+std::string DescribeFailures(const Measurement& measurement);
 
-// One object on one line.
+// Returns one line of JSON.
 std::string ToJson(const Measurement& measurement);
 
 }  // namespace lockstep::server::bench

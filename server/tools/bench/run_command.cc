@@ -27,12 +27,12 @@ class Runner {
                           : MakeLockstepApi(command.series.max_age, std::move(tls))) {}
 
   absl::StatusOr<ExitCode> operator()() {
-    const absl::StatusOr<Address> leader = FindAddresses();
+    const absl::StatusOr<Address> leader = Begin();
     if (!leader.ok()) {
       return leader.status();
     }
     if (command_.fill) {
-      if (const absl::Status status = Measure(command_.series.FillAtOnce(), {*leader});
+      if (const absl::Status status = Measure(command_.series.BatchedFill(), {*leader});
           !status.ok()) {
         return status;
       }
@@ -51,8 +51,8 @@ class Runner {
   }
 
  private:
-  // The leader, unless nobody needs one.
-  absl::StatusOr<Address> FindAddresses() {
+  // Prints the heading. Returns the leader, or the first endpoint if no load needs the leader.
+  absl::StatusOr<Address> Begin() {
     const bool leader = !command_.all_endpoints || command_.fill;
     const Duration timeout = command_.series.load.timeout;
     const absl::StatusOr<Address> address =
@@ -70,7 +70,7 @@ class Runner {
                 << (command_.all_endpoints ? "all endpoints" : address->ToString()) << ", "
                 << WithCommas(space.keys) << " keys of " << space.key_size << " bytes, "
                 << DescribeValues(space) << "\n"
-                << TableHead() << std::flush;
+                << TableHeader() << std::flush;
     }
     return address;
   }
@@ -85,14 +85,14 @@ class Runner {
       return result.status();
     }
     const Measurement measurement{.store = api_->name(),
-                                  .what = name,
+                                  .workload = name,
                                   .mix = options.mix,
                                   .concurrency = options.concurrency,
                                   .rate = options.rate,
                                   .result = *std::move(result)};
-    std::cout << (json_ ? ToJson(measurement) : TableLines(measurement)) << std::flush;
-    const std::string complaints = Complaints(measurement);
-    std::cerr << complaints;
+    std::cout << (json_ ? ToJson(measurement) : TableRows(measurement)) << std::flush;
+    const std::string failures = DescribeFailures(measurement);
+    std::cerr << failures;
     failed_ = failed_ || measurement.failed();
     return std::cout ? absl::OkStatus() : absl::UnavailableError("cannot write to standard output");
   }

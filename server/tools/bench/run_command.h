@@ -7,7 +7,7 @@
 
 namespace lockstep::server::bench {
 
-// Writes to standard output what it measures, as it goes, and to standard error what fails.
+// Measures a running cluster, and prints each result as soon as it is known.
 ExitCode Run(const RunCommand& command, bool json);
 
 }  // namespace lockstep::server::bench

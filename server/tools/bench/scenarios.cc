@@ -15,54 +15,54 @@
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kPatience = Seconds(120);
-// A node without a leader may keep a request for seconds, and another one knows better by then.
-constexpr Duration kPatienceWithOne = Milliseconds(75);
-constexpr Duration kPause = Milliseconds(2);
+constexpr Duration kRecoveryTimeout = Seconds(120);
+// A node without a leader may hold a request for seconds, while a new request would already succeed.
+constexpr Duration kAttemptTimeout = Milliseconds(75);
+constexpr Duration kRetryDelay = Milliseconds(2);
 
-// Puts at one endpoint, over a new connection whenever the last one did not serve.
-class Attempt {
+// Retries a put at one endpoint, over a new connection after each failure.
+class PutProbe {
  public:
-  Attempt(Api& api, const Address& address) : api_(api), address_(address) {
+  PutProbe(Api& api, const Address& address) : api_(api), address_(address) {
     request_.key = "c-first-put";
     request_.value = "x";
   }
 
-  // Does what can be done without waiting, and tells whether a put was accepted.
-  bool GoOn(Instant now) {
+  // Advances without waiting for a response. Returns true once a put has succeeded.
+  bool Poll(Instant now) {
     if (connection_ == nullptr && now >= next_) {
       Begin(now);
     }
     if (connection_ != nullptr && (!connection_->Receive().ok() || !connection_->Flush().ok() ||
-                                   now - begun_ > kPatienceWithOne)) {
-      GiveUp(now);
+                                   now - begun_ > kAttemptTimeout)) {
+      ScheduleRetry(now);
     }
-    if (ended_ && !call_.error().empty()) {
-      GiveUp(now);
+    if (done_ && !call_.error().empty()) {
+      ScheduleRetry(now);
     }
-    return ended_;
+    return done_;
   }
 
  private:
   void Begin(Instant now) {
     begun_ = now;
     absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
-        address_, kPatienceWithOne, api_.tls(), [this](rpc::ClientCall&) { ended_ = true; });
+        address_, kAttemptTimeout, api_.tls(), [this](rpc::ClientCall&) { done_ = true; });
     if (!connection.ok()) {
-      next_ = now + kPause;
+      next_ = now + kRetryDelay;
       return;
     }
     connection_ = *std::move(connection);
     connection_->Begin(api_.Encode(request_, &call_), &call_);
   }
 
-  void GiveUp(Instant now) {
-    if (ended_ && call_.error().empty()) {
+  void ScheduleRetry(Instant now) {
+    if (done_ && call_.error().empty()) {
       return;  // the put was accepted, whatever the connection does then
     }
     connection_.reset();
-    ended_ = false;
-    next_ = now + kPause;
+    done_ = false;
+    next_ = now + kRetryDelay;
   }
 
   Api& api_;
@@ -72,7 +72,7 @@ class Attempt {
   std::unique_ptr<rpc::ClientConnection> connection_;
   Instant begun_;
   Instant next_;
-  bool ended_ = false;
+  bool done_ = false;
 };
 
 absl::Status WaitForAll(Cluster& cluster) {
@@ -93,7 +93,7 @@ absl::StatusOr<double> Failover(Cluster& cluster, const LoadOptions&) {
   others.erase(others.begin() + static_cast<std::ptrdiff_t>(*leader));
   const Instant begin = Now();
   cluster.Kill(*leader);
-  const absl::StatusOr<Duration> served = TimeToFirstPut(cluster.api(), others, kPatience);
+  const absl::StatusOr<Duration> served = TimeToFirstPut(cluster.api(), others, kRecoveryTimeout);
   const Duration taken = Now() - begin;
   absl::Status status = served.status();
   status.Update(cluster.StartNode(*leader));
@@ -110,7 +110,7 @@ absl::StatusOr<double> Restart(Cluster& cluster, const LoadOptions&) {
     }
   }
   const absl::StatusOr<Duration> served =
-      TimeToFirstPut(cluster.api(), cluster.endpoints(), kPatience);
+      TimeToFirstPut(cluster.api(), cluster.endpoints(), kRecoveryTimeout);
   const Duration taken = Now() - begin;
   absl::Status status = served.status();
   status.Update(status.ok() ? WaitForAll(cluster) : status);
@@ -122,14 +122,14 @@ absl::StatusOr<double> CatchUp(Cluster& cluster, const LoadOptions& fill) {
   if (!leader.ok()) {
     return leader.status();
   }
-  const std::size_t away = (*leader + 1) % cluster.size();
-  cluster.Kill(away);
+  const std::size_t follower = (*leader + 1) % cluster.size();
+  cluster.Kill(follower);
   const absl::StatusOr<LoadResult> filled =
       RunLoad(cluster.api(), {cluster.endpoints()[*leader]}, fill, {});
   const Instant begin = Now();
-  absl::Status status = cluster.StartNode(away);
+  absl::Status status = cluster.StartNode(follower);
   status.Update(filled.status());
-  status.Update(status.ok() ? cluster.WaitForCatchUp(away) : status);
+  status.Update(status.ok() ? cluster.WaitForCatchUp(follower) : status);
   return status.ok() ? absl::StatusOr<double>(ToSeconds(Now() - begin)) : status;
 }
 
@@ -149,13 +149,13 @@ const std::array<Scenario, 5> kScenarios = {{
 absl::StatusOr<Duration> TimeToFirstPut(Api& api, const std::vector<Address>& endpoints,
                                         Duration timeout) {
   const Instant begin = Now();
-  std::vector<std::unique_ptr<Attempt>> attempts;
+  std::vector<std::unique_ptr<PutProbe>> probes;
   for (const Address& endpoint : endpoints) {
-    attempts.push_back(std::make_unique<Attempt>(api, endpoint));
+    probes.push_back(std::make_unique<PutProbe>(api, endpoint));
   }
   for (Instant now = begin; now - begin < timeout; now = Now()) {
-    for (const std::unique_ptr<Attempt>& attempt : attempts) {
-      if (attempt->GoOn(now)) {
+    for (const std::unique_ptr<PutProbe>& probe : probes) {
+      if (probe->Poll(now)) {
         return Now() - begin;
       }
     }

@@ -1,5 +1,4 @@
-// What is measured of a cluster besides how it answers under load: how long it takes to serve again after
-// something has happened to its nodes, and what its clients' things cost it in memory.
+// Measurements other than load: recovery times after node failures, and the memory used by watches and leases.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_SCENARIOS_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_SCENARIOS_H_
@@ -15,11 +14,11 @@
 namespace lockstep::server::bench {
 
 struct Scenario {
-  const char* name;     // as the flag that asks for it
-  const char* unit;     // "seconds" or "bytes"
-  const char* meaning;  // of the number
+  const char* name;         // also the name of its flag
+  const char* unit;         // "seconds" or "bytes"
+  const char* description;  // follows the unit in help and reports
   std::size_t nodes_min;
-  // All nodes run and have caught up before and after it. `fill` puts each key once.
+  // All nodes are running and caught up before and after the call. `fill` puts each key once.
   absl::StatusOr<double> (*measure)(Cluster& cluster, const LoadOptions& fill);
 };
 extern const std::array<Scenario, 5> kScenarios;

@@ -21,13 +21,13 @@ LoadOptions Series::Fill() const {
   return options;
 }
 
-LoadOptions Series::FillAtOnce() const {
-  constexpr std::uint64_t kBytesAtOnce = 512 << 10;
-  constexpr int kConcurrency = 16;  // so that the store has no more than some megabytes to work on
+LoadOptions Series::BatchedFill() const {
+  constexpr std::uint64_t kBytesPerPut = 512 << 10;
+  constexpr int kConcurrency = 16;  // keeps the data in flight to a few megabytes
   LoadOptions options = Fill();
   const std::uint64_t pair = options.space.key_size + options.space.largest_value();
-  options.keys_at_once = std::clamp<std::uint64_t>(kBytesAtOnce / pair, 1,
-                                                   std::min(kKeysAtOnceMax, options.space.keys));
+  options.keys_per_put = std::clamp<std::uint64_t>(kBytesPerPut / pair, 1,
+                                                   std::min(kKeysPerPutMax, options.space.keys));
   options.concurrency = kConcurrency;
   return options;
 }

@@ -15,14 +15,14 @@ struct Series {
   std::vector<Mix> mixes;
   std::vector<int> concurrencies;
   std::optional<int> connections;
-  LoadOptions load;  // all but the three above
-  Duration max_age;  // of what kGetBounded reads
+  LoadOptions load;  // the options common to all measurements
+  Duration max_age;  // the staleness bound of kGetBounded
 
-  // Of one measurement. One connection is enough for few requests.
+  // Returns the options of one measurement. By default, a low concurrency uses one connection.
   LoadOptions LoadFor(const Mix& mix, int concurrency) const;
-  // Puts each key once: with a request for each, or with as many at once as a transaction may have.
+  // Both loads put each key once: Fill() with one request per key, BatchedFill() in large transactions.
   LoadOptions Fill() const;
-  LoadOptions FillAtOnce() const;
+  LoadOptions BatchedFill() const;
 };
 
 }  // namespace lockstep::server::bench

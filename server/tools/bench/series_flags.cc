@@ -17,12 +17,11 @@ constexpr std::uint64_t kKeysMax = 1'000'000'000'000;
 constexpr std::uint64_t kKeysOfTxnMax = 100'000'000;  // the revision of each is held in memory
 constexpr std::uint64_t kWatchersMax = 100'000;
 constexpr std::uint64_t kLeasesMax = 1'000'000;
-constexpr std::size_t kWatchedValueMin = 16;  // has room for who put it
+constexpr std::size_t kWatchedValueMin = 16;  // a value starts with the ID of its request
 
-// Unless flags say more.
-constexpr char kRangeKeys[] = "1,100,10000";
-constexpr char kWatchers[] = "1,100,1000";
-constexpr char kLeases[] = "10000";
+constexpr char kDefaultRangeKeys[] = "1,100,10000";
+constexpr char kDefaultWatchers[] = "1,100,1000";
+constexpr char kDefaultLeases[] = "10000";
 
 constexpr char kKubernetes[] = "kubernetes";
 
@@ -41,7 +40,7 @@ SeriesArguments WithDefaultsOfKubernetes(SeriesArguments a) {
   return a;
 }
 
-// "get:80+put:20", or one operation.
+// Parses one operation, or a mix such as "get:80+put:20".
 absl::StatusOr<Mix> ParseMix(const std::string& text) {
   if (text == kKubernetes) {
     return Mix::Kubernetes();
@@ -50,7 +49,7 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
   int sum = 0;
   for (const absl::string_view part : absl::StrSplit(text, '+')) {
     const std::pair<std::string, std::string> split = absl::StrSplit(part, absl::MaxSplits(':', 1));
-    const auto* const end = kOperationNames.begin() + kOperationsToAskFor;
+    const auto* const end = kOperationNames.begin() + kSelectableOperations;
     const auto* const name = std::find(kOperationNames.begin(), end, split.first);
     if (name == end) {
       return Invalid(absl::StrCat("--op: '", split.first, "' is not one of ",
@@ -86,7 +85,7 @@ absl::Status TakeNumbers(const std::string& flag, const std::string& text, std::
   return status;
 }
 
-// Whether there are keys, values and flags as the operations need them.
+// Checks that the key space and the flags suit the operations.
 absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
                         const std::vector<Mix>& mixes) {
   const auto has = [&mixes](Operation operation) {
@@ -121,12 +120,13 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
 }
 
 // Ranges are measured with each number of keys, and watches with each number of watchers.
-absl::Status TakeMixes(const SeriesArguments& a, const KeySpace& space, std::vector<Mix>* mixes) {
+absl::Status ParseMixes(const SeriesArguments& a, const KeySpace& space, std::vector<Mix>* mixes) {
   std::vector<std::uint64_t> range_keys;
   std::vector<std::uint64_t> watchers;
   absl::Status status =
-      TakeNumbers("--range-keys", a.range_keys.value_or(kRangeKeys), kKeysMax, &range_keys);
-  status.Update(TakeNumbers("--watchers", a.watchers.value_or(kWatchers), kWatchersMax, &watchers));
+      TakeNumbers("--range-keys", a.range_keys.value_or(kDefaultRangeKeys), kKeysMax, &range_keys);
+  status.Update(
+      TakeNumbers("--watchers", a.watchers.value_or(kDefaultWatchers), kWatchersMax, &watchers));
   for (const absl::string_view part : absl::StrSplit(a.operations, ',')) {
     Mix mix;
     status.Update(Take(ParseMix(std::string(part)), &mix));
@@ -146,7 +146,7 @@ absl::Status TakeMixes(const SeriesArguments& a, const KeySpace& space, std::vec
   return status;
 }
 
-absl::Status TakeKeySpace(const SeriesArguments& a, KeySpace* space) {
+absl::Status ParseKeySpace(const SeriesArguments& a, KeySpace* space) {
   absl::Status status =
       Take(ParseNumber<std::uint64_t>("--keys", a.keys, 1, kKeysMax), &space->keys);
   status.Update(Take(ParseNumber<std::size_t>("--key-size", a.key_size, kKeySizeMin, 65536),
@@ -177,11 +177,10 @@ absl::Status TakeKeySpace(const SeriesArguments& a, KeySpace* space) {
 
 }  // namespace
 
-absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text,
-                                   Duration least) {
+absl::StatusOr<Duration> ParseTime(const std::string& flag, const std::string& text, Duration min) {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
-  if (!time || *time < least || *time > Seconds(86'400)) {
-    return Invalid(absl::StrCat(what, ": '", text, "' is not a duration such as 500ms or 10s"));
+  if (!time || *time < min || *time > Seconds(86'400)) {
+    return Invalid(absl::StrCat(flag, ": '", text, "' is not a duration such as 500ms or 10s"));
   }
   return *time;
 }
@@ -206,16 +205,16 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
       ->type_name("N,...")
       ->each(note("--concurrency"))
       ->default_str(a->concurrency);
-  app.add_option(
-         "--range-keys", a->range_keys,
-         absl::StrCat("Numbers of keys in a range, measured in turn. Default: ", kRangeKeys, "."))
+  app.add_option("--range-keys", a->range_keys,
+                 absl::StrCat("Numbers of keys in a range, measured in turn. Default: ",
+                              kDefaultRangeKeys, "."))
       ->type_name("N,...");
   app.add_option("--watchers", a->watchers,
                  absl::StrCat("Numbers of watchers on all keys, measured in turn. Default: ",
-                              kWatchers, "."))
+                              kDefaultWatchers, "."))
       ->type_name("N,...");
   app.add_option("--leases", a->leases,
-                 absl::StrCat("Number of leases to keep alive. Default: ", kLeases, "."))
+                 absl::StrCat("Number of leases to keep alive. Default: ", kDefaultLeases, "."))
       ->type_name("N");
   app.add_option("--connections", a->connections,
                  "Number of connections. Default: 1 if --concurrency is below 16, else 10.")
@@ -276,8 +275,8 @@ absl::StatusOr<Series> MakeSeries(const SeriesArguments& arguments) {
       arguments.operations == kKubernetes ? WithDefaultsOfKubernetes(arguments) : arguments;
   Series series;
   LoadOptions& load = series.load;
-  absl::Status status = TakeKeySpace(a, &load.space);
-  status.Update(TakeMixes(a, load.space, &series.mixes));
+  absl::Status status = ParseKeySpace(a, &load.space);
+  status.Update(ParseMixes(a, load.space, &series.mixes));
   for (const absl::string_view part : absl::StrSplit(a.concurrency, ',')) {
     status.Update(Take(ParseNumber("--concurrency", std::string(part), 1, kConcurrencyMax),
                        &series.concurrencies.emplace_back()));
@@ -290,7 +289,7 @@ absl::StatusOr<Series> MakeSeries(const SeriesArguments& arguments) {
   status.Update(Take(ParseNumber("--rate", a.rate, 0, 100'000'000), &rate));
   load.rate = rate;
   status.Update(
-      Take(ParseNumber<std::uint64_t>("--leases", a.leases.value_or(kLeases), 1, kLeasesMax),
+      Take(ParseNumber<std::uint64_t>("--leases", a.leases.value_or(kDefaultLeases), 1, kLeasesMax),
            &load.leases));
   status.Update(Take(ParseTime("--warmup", a.warmup, Duration()), &load.warmup));
   status.Update(Take(ParseTime("--duration", a.duration, Milliseconds(1)), &load.duration));

@@ -23,22 +23,20 @@ namespace lockstep::server::bench {
 
 inline absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
 
-// `what` is named in the error.
 template <class Number>
-absl::StatusOr<Number> ParseNumber(const std::string& what, std::string_view text, Number low,
+absl::StatusOr<Number> ParseNumber(const std::string& flag, std::string_view text, Number low,
                                    Number high) {
   Number number{};
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc() || end != text.data() + text.size() || number < low || number > high) {
-    return Invalid(absl::StrCat(what, ": '", std::string(text), "' is not a whole number from ",
+    return Invalid(absl::StrCat(flag, ": '", std::string(text), "' is not a whole number from ",
                                 low, " to ", high));
   }
   return number;
 }
 
-// At least `least`, and at most a day.
-absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text,
-                                   Duration least);
+// At least `min`, and at most a day.
+absl::StatusOr<Duration> ParseTime(const std::string& flag, const std::string& text, Duration min);
 
 // Reads the text of a flag into `*into`.
 template <class T>
@@ -50,7 +48,7 @@ absl::Status Take(absl::StatusOr<T> parsed, T* into) {
   return absl::OkStatus();
 }
 
-// What CLI11 writes the flags of a series into.
+// The unparsed flags that both subcommands share.
 struct SeriesArguments {
   std::string operations = "put";
   std::string concurrency = "64";

@@ -37,7 +37,7 @@ std::optional<std::uint64_t> WrittenBytes(pid_t pid) {
   return std::nullopt;
 }
 
-// Of all processors since the start, without idle time and waiting for disks.
+// Returns the CPU time of all processors since boot, without idle time and I/O wait.
 double MachineSeconds() {
   std::ifstream file("/proc/stat");
   std::string name;
@@ -61,7 +61,7 @@ double Usage::servers_cpu_seconds() const {
   return sum;
 }
 
-double Usage::others() const {
+double Usage::other_processors() const {
   if (servers.empty() || seconds <= 0) {
     return 0;
   }

@@ -1,4 +1,4 @@
-// What processes and the machine used while a load ran, as /proc tells it.
+// Measures the CPU time, memory and disk writes of local processes during a load.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_USAGE_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_USAGE_H_
@@ -24,27 +24,26 @@ struct Usage {
     std::string name;
     double cpu_seconds = 0;
     std::uint64_t resident_bytes = 0;  // at the end
-    // To disks, as far as the system knows by now; nullopt if it does not let us see.
+    // write_bytes of /proc/PID/io; nullopt if that file is not readable.
     std::optional<std::uint64_t> written_bytes;
   };
   double seconds = 0;
   std::vector<Process> servers;
   double client_cpu_seconds = 0;
-  // Of all processors, by everything that runs on the machine; what neither the servers nor this
-  // process used disturbs the measurement.
+  // The CPU time of everything on the machine.
   double machine_cpu_seconds = 0;
 
   double servers_cpu_seconds() const;
-  // In processors. 0 if no servers are known, because theirs would be in it.
-  double others() const;
+  // Returns the average number of processors that other programs used; 0 if the servers' processes are unknown.
+  double other_processors() const;
 };
 
-// Reads the counters twice and gives the difference.
+// End() returns the usage since Begin().
 class UsageMeter {
  public:
   explicit UsageMeter(std::vector<ServerProcess> servers) : servers_(std::move(servers)) {}
 
-  // NotFound: a server does not run.
+  // Both return NotFound if a server is not running.
   absl::Status Begin();
   absl::StatusOr<Usage> End() const;
 

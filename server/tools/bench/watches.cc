@@ -20,8 +20,7 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-// The value that an event says was put; nullopt if it is no put. To make objects of them would cost this
-// program more than the server.
+// Returns the value of a PUT event, else nullopt. Fully parsing events would cost the client more than the server.
 std::optional<std::string_view> ValueOf(std::string_view event) {
   kv::CanonicalReader reader(event);
   if (reader.Number(mvccpb::Event::kTypeFieldNumber) != mvccpb::Event::PUT) {
@@ -42,10 +41,11 @@ struct Watches::Stream {
   Address address;
   rpc::ClientCall call;
   std::unique_ptr<rpc::ClientConnection> connection;
-  std::string ended;  // why; empty if it has not
+  std::string error;  // why the stream has closed; empty while it is open
 };
 
-Watches::Watches(Heard heard) : heard_(std::move(heard)), epoll_(epoll_create1(EPOLL_CLOEXEC)) {}
+Watches::Watches(PutHandler on_put)
+    : on_put_(std::move(on_put)), epoll_(epoll_create1(EPOLL_CLOEXEC)) {}
 
 Watches::~Watches() { close(epoll_); }
 
@@ -53,16 +53,17 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
                                                        const rpc::TlsClient* tls,
                                                        const std::vector<WatchedKeys>& keys,
                                                        std::size_t streams, Duration timeout,
-                                                       Heard heard) {
-  std::unique_ptr<Watches> watches(new Watches(std::move(heard)));
+                                                       PutHandler on_put) {
+  std::unique_ptr<Watches> watches(new Watches(std::move(on_put)));
   for (std::size_t i = 0; i < std::min(streams, keys.size()); ++i) {
     Stream& stream = *watches->streams_.emplace_back(std::make_unique<Stream>());
     stream.address = addresses[i % addresses.size()];
-    stream.call.Listen(
-        [all = watches.get(), &stream](std::string_view message) { all->Take(stream, message); });
+    stream.call.Listen([all = watches.get(), &stream](std::string_view message) {
+      all->OnResponse(stream, message);
+    });
     absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection =
         rpc::ClientConnection::Open(stream.address, timeout, tls, [&stream](rpc::ClientCall& call) {
-          stream.ended = call.error().empty() ? "the server closed the watch stream" : call.error();
+          stream.error = call.error().empty() ? "the server closed the watch stream" : call.error();
         });
     if (!connection.ok()) {
       return connection.status();
@@ -78,7 +79,7 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
     request.mutable_create_request()->set_prev_kv(keys[i].wants_previous);
     watches->streams_[i % watches->streams_.size()]->call.AddRequest(request);
   }
-  watches->missing_ = keys.size();
+  watches->unconfirmed_ = keys.size();
   for (const std::unique_ptr<Stream>& stream : watches->streams_) {
     stream->connection->Begin("/etcdserverpb.Watch/Watch", &stream->call);
   }
@@ -89,7 +90,7 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
 }
 
 absl::Status Watches::Wait(Duration timeout) {
-  for (const Instant deadline = Now() + timeout; missing_ > 0;) {
+  for (const Instant deadline = Now() + timeout; unconfirmed_ > 0;) {
     for (const std::unique_ptr<Stream>& stream : streams_) {
       if (absl::Status status = stream->connection->Flush(); !status.ok()) {
         return status;
@@ -100,8 +101,9 @@ absl::Status Watches::Wait(Duration timeout) {
     absl::Status status = Receive();
     status.Update(CheckInterrupted());
     if (status.ok() && Now() >= deadline) {
-      status = absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
-                                                   missing_, " watches were not created in time"));
+      status =
+          absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
+                                              unconfirmed_, " watches were not created in time"));
     }
     if (!status.ok()) {
       return status;
@@ -116,8 +118,8 @@ absl::Status Watches::Receive() {
   for (int i = 0; i < count; ++i) {
     Stream& stream = *static_cast<Stream*>(events[static_cast<std::size_t>(i)].data.ptr);
     absl::Status status = stream.connection->Receive();
-    if (!stream.ended.empty()) {
-      return absl::UnavailableError(absl::StrCat(stream.address.ToString(), ": ", stream.ended));
+    if (!stream.error.empty()) {
+      return absl::UnavailableError(absl::StrCat(stream.address.ToString(), ": ", stream.error));
     }
     status.Update(stream.connection->Flush());
     if (!status.ok()) {
@@ -127,7 +129,7 @@ absl::Status Watches::Receive() {
   return absl::OkStatus();
 }
 
-void Watches::Take(Stream& stream, std::string_view message) {
+void Watches::OnResponse(Stream& stream, std::string_view message) {
   kv::CanonicalReader reader(message);
   (void)reader.Present(pb::WatchResponse::kHeaderFieldNumber);
   (void)reader.Number(pb::WatchResponse::kWatchIdFieldNumber);
@@ -137,14 +139,14 @@ void Watches::Take(Stream& stream, std::string_view message) {
   std::string_view reason = reader.Bytes(pb::WatchResponse::kCancelReasonFieldNumber);
   reason = is_compacted ? "it fell behind the compaction" : reason;
   (void)reader.Number(pb::WatchResponse::kFragmentFieldNumber);
-  missing_ -= is_created && !is_canceled ? 1 : 0;
+  unconfirmed_ -= is_created && !is_canceled ? 1 : 0;
   while (const auto event = reader.Present(pb::WatchResponse::kEventsFieldNumber)) {
     if (const auto value = ValueOf(*event)) {
-      heard_(*value);
+      on_put_(*value);
     }
   }
   if (is_canceled || !reader.Done()) {
-    stream.ended = is_canceled ? absl::StrCat("a watch was canceled: ", std::string(reason))
+    stream.error = is_canceled ? absl::StrCat("a watch was canceled: ", std::string(reason))
                                : "malformed watch response";
   }
 }

@@ -1,4 +1,4 @@
-// Watches as etcd's clients have them: streams with many of them each, over connections of their own.
+// A set of watches on etcd's API, multiplexed over streams that each have their own connection.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_WATCHES_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_WATCHES_H_
@@ -19,46 +19,45 @@
 
 namespace lockstep::server::bench {
 
-// The keys from one to another.
 struct WatchedKeys {
   std::string key;
-  std::string range_end;  // empty: the one key
+  std::string range_end;  // exclusive; empty: only `key`
   bool wants_previous = false;
 };
 
 class Watches {
  public:
-  // Called with the value of each key that was put, once for each watch that tells it.
-  using Heard = std::function<void(std::string_view value)>;
+  // Receives the value of each put, once per matching watch.
+  using PutHandler = std::function<void(std::string_view value)>;
 
-  // Makes a watch for each of `keys`, dealt to so many streams, and waits until the server has them all.
-  // The connections go to `addresses` in turn. Unavailable: one was refused or lost, or it took longer than
-  // `timeout`. Cancelled: CheckInterrupted().
+  // Creates a watch for each of `keys`, round-robin over `streams` streams and over `addresses`, and waits until all
+  // are confirmed. Returns Unavailable if a connection is refused or lost or `timeout` passes, and Cancelled after an
+  // interrupt.
   static absl::StatusOr<std::unique_ptr<Watches>> Open(const std::vector<Address>& addresses,
                                                        const rpc::TlsClient* tls,
                                                        const std::vector<WatchedKeys>& keys,
                                                        std::size_t streams, Duration timeout,
-                                                       Heard heard);
+                                                       PutHandler on_put);
   ~Watches();
   Watches(const Watches&) = delete;
   Watches& operator=(const Watches&) = delete;
 
-  // Can be read when Receive() has something to do.
+  // Becomes readable when Receive() has work.
   int fd() const { return epoll_; }
-  // Takes what has arrived. Unavailable: a watch has ended.
+  // Processes the responses that have arrived. Returns Unavailable if a watch or its stream has closed.
   absl::Status Receive();
 
  private:
   struct Stream;
 
-  explicit Watches(Heard heard);
+  explicit Watches(PutHandler on_put);
   absl::Status Wait(Duration timeout);
-  void Take(Stream& stream, std::string_view message);
+  void OnResponse(Stream& stream, std::string_view message);
 
-  const Heard heard_;
+  const PutHandler on_put_;
   const int epoll_;
   std::vector<std::unique_ptr<Stream>> streams_;
-  std::size_t missing_ = 0;  // watches that the server does not have yet
+  std::size_t unconfirmed_ = 0;  // watches that the server has yet to create
 };
 
 }  // namespace lockstep::server::bench

@@ -13,25 +13,24 @@ namespace {
 
 constexpr double kExponent = 0.99;
 
-// The density that a rank's weight is cut out of, its integral, and the integral's inverse.
+// The hat function of rejection-inversion, its integral, and the integral's inverse.
 double Density(double x) { return std::pow(x, -kExponent); }
 double Integral(double x) { return (std::pow(x, 1 - kExponent) - 1) / (1 - kExponent); }
 double Inverse(double y) { return std::pow(1 + y * (1 - kExponent), 1 / (1 - kExponent)); }
 
-// The letters that numbers of 0 to 15 have in keys.
-constexpr char kLetters[] = "0123456789abcdef";
+constexpr char kHexDigits[] = "0123456789abcdef";
 
-// Of leases whose numbers are the client's choice: no server draws such.
+// The first of the client-chosen lease IDs. Servers generate none in this range.
 constexpr std::uint64_t kFirstLease = std::uint64_t{0x62656e6368} << 20;
 
 constexpr std::size_t kNodeLeaseBytes = 500;
 
-// `prefix`, then `number` with leading zeros up to the size.
+// Sets `key` to `prefix` and `number` in hexadecimal, zero-padded to `size` bytes.
 void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* key) {
   key->assign(size, '0');
   key->front() = prefix;
   for (std::size_t i = size; number != 0 && i > 1; number >>= 4) {
-    (*key)[--i] = kLetters[number & 15];
+    (*key)[--i] = kHexDigits[number & 15];
   }
 }
 
@@ -86,7 +85,7 @@ Zipf::Zipf(std::uint64_t count)
       to_(Integral(count_ + 0.5)),
       shortcut_(2 - Inverse(Integral(2.5) - Density(2))) {}
 
-std::uint64_t Zipf::Draw(Random& random) const {
+std::uint64_t Zipf::Sample(Random& random) const {
   for (;;) {
     const double part = static_cast<double>(random.Next() >> 11) * 0x1p-53;
     const double y = to_ + part * (from_ - to_);
@@ -106,8 +105,8 @@ std::uint64_t Workload::NextKey() {
     case Distribution::kSequential:
       return next_++ % space_.keys;
     case Distribution::kZipf:
-      // Ranks are spread over the keys, so that those asked for most are no neighbours.
-      return Random(zipf_.Draw(random_)).Below(space_.keys);
+      // Ranks are hashed, so that hot keys are not adjacent.
+      return Random(zipf_.Sample(random_)).Below(space_.keys);
     default:
       return random_.Below(space_.keys);
   }
@@ -131,34 +130,35 @@ void Workload::Next(std::uint64_t keys, Request* request) {
       return;
     case Operation::kRange:
       request->keys = mix_.range_keys;
-      request->number = NextKey() % (space_.keys - mix_.range_keys + 1);
-      SetKey('k', request->number, space_.key_size, &request->key);
-      SetKey('k', request->number + mix_.range_keys, space_.key_size, &request->range_end);
+      request->key_number = NextKey() % (space_.keys - mix_.range_keys + 1);
+      SetKey('k', request->key_number, space_.key_size, &request->key);
+      SetKey('k', request->key_number + mix_.range_keys, space_.key_size, &request->range_end);
       return;
     case Operation::kList:
       return NextPage(request);
-    case Operation::kCompareAndSet:  // the key is the caller's
+    case Operation::kCompareAndSet:  // the caller sets the key
       if (mix_.is_kubernetes) {
-        request->more.clear();
-        return DrawPod(kNodeLeaseBytes, random_, &request->value);
+        request->extra_puts.clear();
+        return GeneratePod(kNodeLeaseBytes, random_, &request->value);
       }
       break;
     default:
-      request->number = NextKey();
-      SetKey('k', request->number, space_.key_size, &request->key);
+      request->key_number = NextKey();
+      SetKey('k', request->key_number, space_.key_size, &request->key);
   }
   if (IsRead(request->operation)) {
     return;
   }
-  DrawValue(&request->value);
-  request->more.resize(request->operation == Operation::kPut ? keys - 1 : 0);
-  for (auto& [key, value] : request->more) {
+  GenerateValue(&request->value);
+  request->extra_puts.resize(request->operation == Operation::kPut ? keys - 1 : 0);
+  for (auto& [key, value] : request->extra_puts) {
     SetKey('k', NextKey(), space_.key_size, &key);
-    DrawValue(&value);
+    GenerateValue(&value);
   }
 }
 
-// All callers share one list. Its end is that of all keys, as in Kubernetes, so that the store counts the rest.
+// All clients share one list. As in Kubernetes, each page's range ends after the last key, so the store counts the
+// rest.
 void Workload::NextPage(Request* request) {
   if (list_key_ == 0) {
     list_revision_ = revision_;
@@ -177,11 +177,11 @@ bool Workload::NextCompaction(Request* request) {
   return request->revision > std::exchange(compacted_, request->revision);
 }
 
-void Workload::DrawValue(std::string* value) {
+void Workload::GenerateValue(std::string* value) {
   const std::size_t spread = space_.largest_value() - space_.value_size;
   const std::size_t size = space_.value_size + (spread == 0 ? 0 : random_.Below(spread + 1));
   if (space_.has_pods) {
-    return DrawPod(size, random_, value);
+    return GeneratePod(size, random_, value);
   }
   value->resize(size);
   for (std::size_t i = 0; i < value->size(); i += sizeof(std::uint64_t)) {
@@ -190,7 +190,7 @@ void Workload::DrawValue(std::string* value) {
   }
 }
 
-void Workload::SetOwnKey(std::uint64_t owner, Request* request) const {
+void Workload::SetPrivateKey(std::uint64_t owner, Request* request) const {
   SetKey('c', owner, space_.key_size, &request->key);
 }
 

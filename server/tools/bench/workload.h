@@ -1,4 +1,4 @@
-// What a benchmark asks for, one request after the other: equal seeds give equal requests.
+// Generates the requests of a benchmark, and checks the responses. Equal seeds give equal requests.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_WORKLOAD_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_WORKLOAD_H_
@@ -15,8 +15,8 @@ namespace lockstep::server::bench {
 
 enum class Distribution : std::uint8_t {
   kUniform,
-  kZipf,        // the key of rank k is asked for in proportion to 1 / k^0.99, as YCSB has it
-  kSequential,  // one after the other, and from the first again
+  kZipf,        // the key of rank k has the weight 1 / k^0.99, as in YCSB
+  kSequential,  // in order, wrapping around
 };
 
 struct KeySpace {
@@ -25,24 +25,24 @@ struct KeySpace {
   std::size_t value_size = 256;
   Distribution distribution = Distribution::kUniform;
   std::size_t value_size_max = 0;  // if more than value_size, sizes are uniform between the two
-  bool has_pods = false;           // as values, and not random bytes
+  bool has_pods = false;           // values resemble pods, not random bytes
 
   std::size_t largest_value() const { return std::max(value_size, value_size_max); }
 };
 inline constexpr std::size_t kKeySizeMin = 12;  // for up to 16^11 keys
-// That a transaction puts: neither store takes more.
-inline constexpr std::uint64_t kKeysAtOnceMax = 128;
+// Neither store accepts more puts in one transaction.
+inline constexpr std::uint64_t kKeysPerPutMax = 128;
 
-// Operations with the percentage of each; together 100.
+// Operations with percentages that add up to 100.
 struct Mix {
   struct Part {
     Operation operation;
     int percent;
   };
   std::vector<Part> parts;
-  std::uint64_t range_keys = 0;  // that each kRange reads
-  std::uint64_t watchers = 0;    // who hear of each kWatch
-  // It is Kubernetes(): kCompareAndSet puts node leases, and API servers watch all keys.
+  std::uint64_t range_keys = 0;  // keys per kRange
+  std::uint64_t watchers = 0;    // watchers per kWatch
+  // Set by Kubernetes(): kCompareAndSet puts node leases, and API servers watch all keys.
   bool is_kubernetes = false;
 
   static Mix Kubernetes();
@@ -55,14 +55,14 @@ struct Mix {
 // Keys in a page of kList.
 inline constexpr std::uint64_t kPageKeys = 100;
 
-// The key with this number, of size `size`. Keys come in the order of their numbers.
+// Returns the key with this number, `size` bytes long. Keys sort by their numbers.
 std::string KeyOf(std::uint64_t number, std::size_t size);
 
-// Ranks from 1 to `count`, by rejection-inversion (Hörmann and Derflinger 1996): without a table.
+// Samples ranks from 1 to `count` without a table, by rejection-inversion (Hörmann and Derflinger 1996).
 class Zipf {
  public:
   explicit Zipf(std::uint64_t count);
-  std::uint64_t Draw(Random& random) const;
+  std::uint64_t Sample(Random& random) const;
 
  private:
   const double count_;
@@ -73,27 +73,27 @@ class Zipf {
 
 class Workload {
  public:
-  // `leases`: LoadOptions::leases.
+  // kGrant and kKeepAlive use `leases` fixed IDs. With 0, kGrant lets the server choose.
   Workload(const KeySpace& space, Mix mix, std::uint64_t seed, std::uint64_t leases = 0);
 
-  // Draws the operation, the key and a value that was never there before. The key of kCompareAndSet and
-  // the lease of kLease are left to the caller.
+  // Generates the operation, the key and a new value. The caller sets the key of kCompareAndSet and the lease of
+  // kLease.
   void Next(Request* request) { Next(1, request); }
-  // A kPut is of so many keys at once, at most kKeysAtOnceMax.
+  // As above, but a kPut writes `keys` keys, at most kKeysPerPutMax.
   void Next(std::uint64_t keys, Request* request);
 
-  // The store has reached this revision.
+  // Records a revision that the store has reached.
   void SawRevision(std::uint64_t revision) { revision_ = std::max(revision_, revision); }
-  // As Kubernetes does, makes a kCompact up to the revision of the previous call. False if that would remove nothing.
+  // Generates a kCompact up to the revision at the previous call, like Kubernetes. False if it would remove nothing.
   bool NextCompaction(Request* request);
 
-  // A key that no other caller uses: `request` keeps it for itself.
-  void SetOwnKey(std::uint64_t owner, Request* request) const;
+  // Sets the key of `request` to one that only the client `owner` uses.
+  void SetPrivateKey(std::uint64_t owner, Request* request) const;
 
  private:
   std::uint64_t NextKey();
   void NextPage(Request* request);
-  void DrawValue(std::string* value);
+  void GenerateValue(std::string* value);
 
   const KeySpace space_;
   const Mix mix_;
@@ -103,10 +103,10 @@ class Workload {
   std::uint64_t next_ = 0;
   std::uint64_t next_lease_ = 0;
   std::uint64_t revision_ = 0;       // the highest seen
-  std::uint64_t to_compact_ = 0;     // next time
-  std::uint64_t compacted_ = 0;      // last time
-  std::uint64_t list_revision_ = 0;  // of the list that is in progress
-  std::uint64_t list_key_ = 0;       // its next page begins there
+  std::uint64_t to_compact_ = 0;     // the next compaction's revision
+  std::uint64_t compacted_ = 0;      // the last compaction's revision
+  std::uint64_t list_revision_ = 0;  // the revision of the list in progress
+  std::uint64_t list_key_ = 0;       // the first key of its next page
 };
 
 }  // namespace lockstep::server::bench

@@ -9,11 +9,11 @@
 namespace lockstep::server::bench {
 namespace {
 
-// Of `operations` a second, each answered in `ms`.
+// Returns a measurement of `operations` per second with a latency of `ms`.
 Measurement Measured(const std::string& store, int concurrency, std::uint64_t operations,
                      std::uint64_t ms) {
   Measurement measurement{.store = store,
-                          .what = "get",
+                          .workload = "get",
                           .mix = Mix{{{Operation::kGet, 100}}},
                           .concurrency = concurrency,
                           .result = {.seconds = 1, .operations = operations}};
@@ -28,14 +28,16 @@ Comparison Sample() {
                                {Measured("a", 64, 4000, 2), Measured("b", 64, 2000, 4)}}});
   comparison.scenarios.push_back({.name = "failover",
                                   .unit = "seconds",
-                                  .meaning = "from a test",
+                                  .description = "from a test",
                                   .numbers = {{1.5, 2}, {2.5, 2}}});
-  comparison.scenarios.push_back(
-      {.name = "watch-memory", .unit = "bytes", .meaning = "for each", .numbers = {{300, 900}}});
+  comparison.scenarios.push_back({.name = "watch-memory",
+                                  .unit = "bytes",
+                                  .description = "for each",
+                                  .numbers = {{300, 900}}});
   return comparison;
 }
 
-TEST(ComparisonTest, RatiosAreThoseWithinPairs) {
+TEST(ComparisonTest, ComputesRatiosPerRound) {
   const Comparison comparison = Sample();
   const ComparedLoad& load = comparison.loads.front();
   const Spread ratio = load.Ratio();
@@ -59,23 +61,23 @@ TEST(ComparisonTest, TextAndJsonHaveTheFigures) {
   EXPECT_NE(json.find(R"("bytes":{"median":300.0,)"), std::string::npos) << json;
 }
 
-TEST(ComparisonTest, ThePageHasNoTextThatIsMarkup) {
-  const std::string page = ToPage(Sample());
-  EXPECT_EQ(page.find("<b>"), std::string::npos);
-  EXPECT_NE(page.find("&lt;b&gt;&quot;theirs&quot;&lt;/b&gt;"), std::string::npos);
-  EXPECT_NE(page.find("1 &amp; 2"), std::string::npos);
-  EXPECT_EQ(page.find("http"), std::string::npos) << "the page must need no network";
-  EXPECT_NE(page.find("<polyline"), std::string::npos);
-  EXPECT_EQ(page.find("nan"), std::string::npos);
+TEST(ComparisonTest, HtmlIsEscapedAndSelfContained) {
+  const std::string html = ToHtml(Sample());
+  EXPECT_EQ(html.find("<b>"), std::string::npos);
+  EXPECT_NE(html.find("&lt;b&gt;&quot;theirs&quot;&lt;/b&gt;"), std::string::npos);
+  EXPECT_NE(html.find("1 &amp; 2"), std::string::npos);
+  EXPECT_EQ(html.find("http"), std::string::npos) << "the page must need no network";
+  EXPECT_NE(html.find("<polyline"), std::string::npos);
+  EXPECT_EQ(html.find("nan"), std::string::npos);
 }
 
-TEST(ComparisonTest, NothingMeasuredIsNoTrouble) {
+TEST(ComparisonTest, FormatsEmptyResults) {
   EXPECT_EQ(ToText({}), "");
   EXPECT_EQ(ToJson(Comparison()), "");
   Comparison silent{.names = {"a", "b"}, .versions = {}};
   silent.loads.push_back({{{Measured("a", 1, 0, 0), Measured("b", 1, 0, 0)}}});
-  EXPECT_EQ(ToPage(silent).find("nan"), std::string::npos);
-  EXPECT_EQ(ToPage(silent).find("inf"), std::string::npos);
+  EXPECT_EQ(ToHtml(silent).find("nan"), std::string::npos);
+  EXPECT_EQ(ToHtml(silent).find("inf"), std::string::npos);
 }
 
 }  // namespace

@@ -13,13 +13,13 @@
 namespace lockstep::server::bench {
 namespace {
 
-// Of every size, not only large ones.
+// Generates numbers of every magnitude.
 rc::Gen<std::uint64_t> Numbers() {
   return rc::gen::apply([](std::uint64_t number, int shift) { return number >> shift; },
                         rc::gen::arbitrary<std::uint64_t>(), rc::gen::inRange(0, 64));
 }
 
-RC_GTEST_PROP(HistogramProperty, QuantilesAreThoseOfTheSortedNumbers, ()) {
+RC_GTEST_PROP(HistogramProperty, QuantilesMatchSortedSamples, ()) {
   std::vector<std::uint64_t> numbers =
       *rc::gen::nonEmpty(rc::gen::container<std::vector<std::uint64_t>>(Numbers()));
   Histogram first;
@@ -31,13 +31,13 @@ RC_GTEST_PROP(HistogramProperty, QuantilesAreThoseOfTheSortedNumbers, ()) {
   std::sort(numbers.begin(), numbers.end());
   RC_ASSERT(first.count() == numbers.size());
   RC_ASSERT(first.max() == numbers.back());
-  for (const double part : {0.001, 0.25, 0.5, 0.9, 0.99, 0.999, 1.0}) {
+  for (const double fraction : {0.001, 0.25, 0.5, 0.9, 0.99, 0.999, 1.0}) {
     const auto rank =
-        static_cast<std::size_t>(std::ceil(part * static_cast<double>(numbers.size())));
+        static_cast<std::size_t>(std::ceil(fraction * static_cast<double>(numbers.size())));
     const std::uint64_t exact = numbers[rank - 1];
-    const std::uint64_t told = first.Quantile(part);
-    RC_ASSERT(told >= exact);
-    RC_ASSERT(told - exact <= exact / 256);
+    const std::uint64_t estimate = first.Quantile(fraction);
+    RC_ASSERT(estimate >= exact);
+    RC_ASSERT(estimate - exact <= exact / 256);
   }
 }
 

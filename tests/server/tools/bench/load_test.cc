@@ -1,4 +1,4 @@
-// What the load generator says on the wire, and what it makes of answers, right ones and wrong ones.
+// Tests the load generator's requests, and its handling of valid and invalid responses.
 
 #include "server/tools/bench/load.h"
 
@@ -25,10 +25,10 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-const std::map<std::string, std::uint64_t> kNone;
+const std::map<std::string, std::uint64_t> kNoErrors;
 
-// One connection, since the small server has no more at a time.
-LoadOptions Few(Operation operation, std::uint64_t requests) {
+// Uses one connection, because FakeServer serves one at a time.
+LoadOptions SmallLoad(Operation operation, std::uint64_t requests) {
   LoadOptions options;
   options.mix = Mix{{{operation, 100}}};
   options.space.keys = 10;
@@ -39,11 +39,11 @@ LoadOptions Few(Operation operation, std::uint64_t requests) {
   return options;
 }
 
-// A store in memory, in etcd's words and in Lockstep's.
+// An in-memory store with parts of etcd's and Lockstep's APIs.
 class Store {
  public:
   Reply operator()(const std::string& path, const std::string& message) {
-    ++asked[path];
+    ++calls[path];
     if (path == "/etcdserverpb.KV/Put") {
       pb::PutRequest request;
       EXPECT_TRUE(request.ParseFromString(message));
@@ -69,7 +69,7 @@ class Store {
       return {.message = Transact(message).SerializeAsString()};
     }
     if (path.find("/etcdserverpb.Lease/") == 0) {
-      return AskLeases(path, message);
+      return HandleLeaseCall(path, message);
     }
     if (path == "/lockstep.v1.Kv/Put") {
       v1::PutRequest request;
@@ -93,7 +93,7 @@ class Store {
     return {.grpc_status = "12", .grpc_message = "no%20such%20method"};
   }
 
-  // One that puts if the key's revision is as it says, else reads; or puts without a condition.
+  // Puts if there is no condition or the key's mod revision matches, else reads.
   pb::TxnResponse Transact(const std::string& message) {
     pb::TxnRequest request;
     EXPECT_TRUE(request.ParseFromString(message));
@@ -113,11 +113,11 @@ class Store {
       revisions[operation.request_put().key()] = revision;
       response.add_responses()->mutable_response_put();
     }
-    most_at_once = std::max(most_at_once, request.success_size());
+    largest_batch = std::max(largest_batch, request.success_size());
     return response;
   }
 
-  Reply AskLeases(const std::string& path, const std::string& message) {
+  Reply HandleLeaseCall(const std::string& path, const std::string& message) {
     if (path == "/etcdserverpb.Lease/LeaseGrant") {
       pb::LeaseGrantRequest request;
       EXPECT_TRUE(request.ParseFromString(message));
@@ -144,12 +144,12 @@ class Store {
   }
 
   std::map<std::string, std::string> values;
-  std::map<std::string, std::int64_t> revisions;  // that transactions have given
+  std::map<std::string, std::int64_t> revisions;  // only transactions set them
   std::int64_t revision = 1;
   std::set<std::int64_t> leases;
   int conflicts = 0;
-  int most_at_once = 0;
-  std::map<std::string, int> asked;
+  int largest_batch = 0;
+  std::map<std::string, int> calls;
   std::vector<std::uint64_t> sequences;
   std::vector<int> consistencies;
   int serializable = 0;
@@ -158,22 +158,22 @@ class Store {
 TEST(LoadTest, PutsAndGetsOnBothStores) {
   for (const bool etcd : {true, false}) {
     Store store;
-    SmallServer server(std::ref(store));
+    FakeServer server(std::ref(store));
     const std::unique_ptr<Api> api = etcd ? MakeEtcdApi() : MakeLockstepApi(Seconds(1));
-    LoadOptions fill = Few(Operation::kPut, 10);
+    LoadOptions fill = SmallLoad(Operation::kPut, 10);
     fill.space.distribution = Distribution::kSequential;
     const absl::StatusOr<LoadResult> filled = RunLoad(*api, {server.address()}, fill, {});
     ASSERT_TRUE(filled.ok()) << filled.status();
     EXPECT_EQ(filled->operations, 10u);
-    EXPECT_EQ(filled->errors, kNone);
+    EXPECT_EQ(filled->errors, kNoErrors);
     EXPECT_EQ(filled->AllLatencies().count(), 10u);
     EXPECT_EQ(store.values.size(), 10u);
     for (const Operation operation : {Operation::kGet, Operation::kGetSerializable}) {
       const absl::StatusOr<LoadResult> got =
-          RunLoad(*api, {server.address()}, Few(operation, 500), {});
+          RunLoad(*api, {server.address()}, SmallLoad(operation, 500), {});
       ASSERT_TRUE(got.ok()) << got.status();
       EXPECT_EQ(got->operations, 500u);
-      EXPECT_EQ(got->errors, kNone);
+      EXPECT_EQ(got->errors, kNoErrors);
     }
     EXPECT_EQ(store.serializable, etcd ? 500 : 0);
     EXPECT_EQ(std::count(store.consistencies.begin(), store.consistencies.end(),
@@ -182,32 +182,32 @@ TEST(LoadTest, PutsAndGetsOnBothStores) {
   }
 }
 
-TEST(LoadTest, ManyKeysArePutAtOnce) {
+TEST(LoadTest, BatchesPutsInTransactions) {
   Store store;
-  SmallServer server(std::ref(store));
-  LoadOptions fill = Few(Operation::kPut, 10);
+  FakeServer server(std::ref(store));
+  LoadOptions fill = SmallLoad(Operation::kPut, 10);
   fill.space.distribution = Distribution::kSequential;
-  fill.keys_at_once = 4;
+  fill.keys_per_put = 4;
   const absl::StatusOr<LoadResult> filled = RunLoad(*MakeEtcdApi(), {server.address()}, fill, {});
   ASSERT_TRUE(filled.ok()) << filled.status();
-  EXPECT_EQ(filled->errors, kNone);
+  EXPECT_EQ(filled->errors, kNoErrors);
   EXPECT_EQ(filled->operations, 10u) << "each key is one";
   EXPECT_EQ(store.values.size(), 10u);
-  EXPECT_EQ(store.most_at_once, 4);
-  EXPECT_EQ(store.asked["/etcdserverpb.KV/Txn"], 3);
+  EXPECT_EQ(store.largest_batch, 4);
+  EXPECT_EQ(store.calls["/etcdserverpb.KV/Txn"], 3);
 }
 
-TEST(LoadTest, RangesHaveAllTheirKeys) {
+TEST(LoadTest, RangeFailsIfAKeyIsMissing) {
   Store store;
-  SmallServer server(std::ref(store));
+  FakeServer server(std::ref(store));
   for (std::uint64_t i = 0; i < 10; ++i) {
     store.values[KeyOf(i, 20)] = "x";
   }
-  LoadOptions options = Few(Operation::kRange, 300);
+  LoadOptions options = SmallLoad(Operation::kRange, 300);
   options.mix.range_keys = 7;
   absl::StatusOr<LoadResult> got = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(got.ok()) << got.status();
-  EXPECT_EQ(got->errors, kNone);
+  EXPECT_EQ(got->errors, kNoErrors);
   EXPECT_EQ(got->operations, 300u);
   store.values.erase(KeyOf(5, 20));  // each range of seven has it
   got = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
@@ -215,18 +215,18 @@ TEST(LoadTest, RangesHaveAllTheirKeys) {
   EXPECT_EQ(got->operations, 0u);
 }
 
-TEST(LoadTest, TransactionsBeginWithTheRevisionsThatThereAre) {
+TEST(LoadTest, TransactionsStartFromListedRevisions) {
   Store store;
-  SmallServer server(std::ref(store));
+  FakeServer server(std::ref(store));
   for (std::uint64_t i = 0; i < 10; ++i) {
     store.values[KeyOf(i, 20)] = "x";
     store.revisions[KeyOf(i, 20)] = static_cast<std::int64_t>(100 + i);
   }
-  LoadOptions options = Few(Operation::kTxn, 300);
-  options.concurrency = 1;  // so that no two want the same key
+  LoadOptions options = SmallLoad(Operation::kTxn, 300);
+  options.concurrency = 1;  // avoids conflicts
   const absl::StatusOr<LoadResult> done = RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(done.ok()) << done.status();
-  EXPECT_EQ(done->errors, kNone);
+  EXPECT_EQ(done->errors, kNoErrors);
   EXPECT_EQ(store.conflicts, 0);
   store.values.erase(KeyOf(3, 20));
   EXPECT_EQ(RunLoad(*MakeEtcdApi(), {server.address()}, options, {}).status().code(),
@@ -235,30 +235,30 @@ TEST(LoadTest, TransactionsBeginWithTheRevisionsThatThereAre) {
 
 TEST(LoadTest, LeasesAreRevokedAndKeptAlive) {
   Store store;
-  SmallServer server(std::ref(store));
+  FakeServer server(std::ref(store));
   const absl::StatusOr<LoadResult> granted =
-      RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kLease, 100), {});
+      RunLoad(*MakeEtcdApi(), {server.address()}, SmallLoad(Operation::kLease, 100), {});
   ASSERT_TRUE(granted.ok()) << granted.status();
-  EXPECT_EQ(granted->errors, kNone);
+  EXPECT_EQ(granted->errors, kNoErrors);
   EXPECT_LE(store.leases.size(), 4u) << "each client has one at most";
   store.leases.clear();
-  LoadOptions options = Few(Operation::kKeepAlive, 100);
+  LoadOptions options = SmallLoad(Operation::kKeepAlive, 100);
   options.leases = 30;
-  for (int round = 0; round < 2; ++round) {  // with leases that are there, too
+  for (int round = 0; round < 2; ++round) {  // the leases already exist in the second round
     const absl::StatusOr<LoadResult> renewed =
         RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
     ASSERT_TRUE(renewed.ok()) << renewed.status();
-    EXPECT_EQ(renewed->errors, kNone);
+    EXPECT_EQ(renewed->errors, kNoErrors);
     EXPECT_EQ(renewed->operations, 100u);
     EXPECT_EQ(store.leases.size(), 30u);
   }
 }
 
-TEST(LoadTest, WhatIsNotThereIsAnError) {
+TEST(LoadTest, MissingKeyIsAnError) {
   Store store;
-  SmallServer server(std::ref(store));
+  FakeServer server(std::ref(store));
   const absl::StatusOr<LoadResult> got =
-      RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kGet, 7), {});
+      RunLoad(*MakeEtcdApi(), {server.address()}, SmallLoad(Operation::kGet, 7), {});
   ASSERT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(got->operations, 0u);
   ASSERT_EQ(got->errors.size(), 1u);
@@ -266,21 +266,21 @@ TEST(LoadTest, WhatIsNotThereIsAnError) {
   EXPECT_NE(got->errors.begin()->first.find("key not found"), std::string::npos);
 }
 
-// Each wrong answer is told in words, and the load goes on.
-TEST(LoadTest, WrongAnswersAreCountedByTheirReason) {
+TEST(LoadTest, CountsBadResponsesByReason) {
   const std::vector<std::pair<Reply, std::string>> cases = {
       {{.grpc_status = "14", .grpc_message = "no leader, 100%25 sure"},
        "UNAVAILABLE: no leader, 100% sure"},
       {{.grpc_status = "99"}, "status 99"},
       {{.grpc_status = ""}, "the response has no gRPC status"},
       {{.grpc_status = "", .http_status = "404"}, "HTTP status 404 instead of a gRPC response"},
-      {{.message = "12345", .cut_short = true}, "the response is truncated"},
+      {{.message = "12345", .truncated = true}, "the response is truncated"},
       {{.message = "\xff\xff\xff"}, "malformed response"},
   };
   for (const auto& [reply, reason] : cases) {
-    SmallServer server([answer = reply](const std::string&, const std::string&) { return answer; });
+    FakeServer server(
+        [response = reply](const std::string&, const std::string&) { return response; });
     const absl::StatusOr<LoadResult> result =
-        RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kPut, 20), {});
+        RunLoad(*MakeEtcdApi(), {server.address()}, SmallLoad(Operation::kPut, 20), {});
     ASSERT_TRUE(result.ok()) << result.status();
     const std::map<std::string, std::uint64_t> expected = {{reason, 20}};
     EXPECT_EQ(result->errors, expected);
@@ -288,10 +288,10 @@ TEST(LoadTest, WrongAnswersAreCountedByTheirReason) {
   }
 }
 
-TEST(LoadTest, SilenceEnds) {
-  SmallServer server(
+TEST(LoadTest, RequestsTimeOut) {
+  FakeServer server(
       [](const std::string&, const std::string&) { return Reply{.stay_silent = true}; });
-  LoadOptions options = Few(Operation::kPut, 4);
+  LoadOptions options = SmallLoad(Operation::kPut, 4);
   options.timeout = Milliseconds(200);
   const absl::StatusOr<LoadResult> result =
       RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
@@ -300,63 +300,63 @@ TEST(LoadTest, SilenceEnds) {
   EXPECT_EQ(result->errors, expected);
 }
 
-// A busy machine may need longer for an answer than is to be measured.
-TEST(LoadTest, AMeasurementHasAnAnswer) {
-  SmallServer server([](const std::string&, const std::string&) {
+// On a busy machine, one response may take longer than the whole duration.
+TEST(LoadTest, ExtendsDurationUntilFirstResponse) {
+  FakeServer server([](const std::string&, const std::string&) {
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     return Reply();
   });
-  LoadOptions options = Few(Operation::kPut, 0);
+  LoadOptions options = SmallLoad(Operation::kPut, 0);
   options.concurrency = 1;
   options.warmup = Duration();
   options.duration = Milliseconds(1);
   const absl::StatusOr<LoadResult> result =
       RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(result.ok()) << result.status();
-  EXPECT_EQ(result->errors, kNone);
+  EXPECT_EQ(result->errors, kNoErrors);
   EXPECT_EQ(result->operations, 1u);
   EXPECT_GE(result->seconds, 0.1);
 }
 
-TEST(LoadTest, LostAndRefusedConnectionsAreToldInWords) {
+TEST(LoadTest, ReportsLostAndRefusedConnections) {
   Address gone;
   {
-    SmallServer server(
+    FakeServer server(
         [](const std::string&, const std::string&) { return Reply{.hang_up = true}; });
     const absl::StatusOr<LoadResult> result =
-        RunLoad(*MakeEtcdApi(), {server.address()}, Few(Operation::kPut, 4), {});
+        RunLoad(*MakeEtcdApi(), {server.address()}, SmallLoad(Operation::kPut, 4), {});
     EXPECT_EQ(result.status().message(),
               server.address().ToString() + ": the server closed the connection");
     gone = server.address();
   }
   const absl::StatusOr<LoadResult> result =
-      RunLoad(*MakeEtcdApi(), {gone}, Few(Operation::kPut, 4), {});
+      RunLoad(*MakeEtcdApi(), {gone}, SmallLoad(Operation::kPut, 4), {});
   EXPECT_EQ(result.status().message(), gone.ToString() + ": Connection refused");
 }
 
 TEST(LoadTest, NoRequestIsSentBeforeItIsDue) {
   Store store;
-  SmallServer server(std::ref(store));
-  LoadOptions options = Few(Operation::kPut, 100);
+  FakeServer server(std::ref(store));
+  LoadOptions options = SmallLoad(Operation::kPut, 100);
   options.rate = 1000;
   const absl::StatusOr<LoadResult> result =
       RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(result.ok()) << result.status();
-  EXPECT_EQ(result->errors, kNone);
-  EXPECT_EQ(store.asked["/etcdserverpb.KV/Put"], 100);
+  EXPECT_EQ(result->errors, kNoErrors);
+  EXPECT_EQ(store.calls["/etcdserverpb.KV/Put"], 100);
   EXPECT_GE(result->seconds, 0.099);
 }
 
-// A server that stalls makes all wait that are due meanwhile, also those that nobody could send.
-TEST(LoadTest, WithARateLatencyCountsFromWhenARequestWasDue) {
+// Avoids coordinated omission: a stall also delays the requests that could not be sent during it.
+TEST(LoadTest, OpenLoopLatencyCountsFromDueTime) {
   bool stalled = false;
-  SmallServer server([&stalled](const std::string&, const std::string&) {
+  FakeServer server([&stalled](const std::string&, const std::string&) {
     if (!std::exchange(stalled, true)) {
       std::this_thread::sleep_for(std::chrono::milliseconds(200));
     }
     return Reply();
   });
-  LoadOptions options = Few(Operation::kPut, 200);
+  LoadOptions options = SmallLoad(Operation::kPut, 200);
   options.rate = 1000;
   options.concurrency = 1;
   const absl::StatusOr<LoadResult> result =

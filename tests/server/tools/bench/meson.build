@@ -1,4 +1,4 @@
-# The load generator against a small server in the test. Takes some seconds.
+# Tests the load generator against a fake server. Takes a few seconds.
 bench_test_src = files('comparison_test.cc', 'histogram_test.cc', 'load_test.cc', 'options_test.cc',
   'small_server.cc', 'workload_test.cc')
 bench_test = executable('bench_test', bench_test_src,

@@ -23,7 +23,7 @@ std::string ErrorOf(const Arguments& arguments) {
   return invocation.ok() ? "(no error)" : std::string(invocation.status().message());
 }
 
-TEST(BenchOptionsTest, Run) {
+TEST(BenchOptionsTest, ParsesRun) {
   const auto run = Parsed<RunCommand>({"run",
                                        "--api",
                                        "etcd",
@@ -87,7 +87,7 @@ TEST(BenchOptionsTest, Run) {
 }
 
 // Each number of keys, and each number of watchers, is a measurement of its own.
-TEST(BenchOptionsTest, WhatEtcdsClientsDo) {
+TEST(BenchOptionsTest, ExpandsRangeAndWatchMixes) {
   const auto run = Parsed<RunCommand>({"run", "--api", "etcd", "--op",
                                        "range,txn,watch,keep-alive,range:20+put:80", "--range-keys",
                                        "5,50", "--watchers", "3", "--leases", "7"});
@@ -100,37 +100,37 @@ TEST(BenchOptionsTest, WhatEtcdsClientsDo) {
   EXPECT_EQ(run.series.load.leases, 7u);
   const auto compare = Parsed<CompareCommand>({"compare", "--lockstepd", "/bin/true", "--etcd",
                                                "/bin/true", "--api", "etcd", "--op", "range"});
-  EXPECT_TRUE(compare.contenders[0].speaks_etcd);
-  EXPECT_FALSE(compare.contenders[0].etcd);
+  EXPECT_TRUE(compare.clusters[0].uses_etcd_api);
+  EXPECT_FALSE(compare.clusters[0].etcd);
   EXPECT_EQ(compare.series.mixes.size(), 3u);
 }
 
-TEST(BenchOptionsTest, KeysArePutAtOnceIfTheyAreSmall) {
+TEST(BenchOptionsTest, FillBatchesOnlySmallValues) {
   const auto run = Parsed<RunCommand>({"run", "--keys", "1000"});
-  EXPECT_EQ(run.series.FillAtOnce().keys_at_once, kKeysAtOnceMax);
-  EXPECT_EQ(run.series.FillAtOnce().requests, 1000u);
+  EXPECT_EQ(run.series.BatchedFill().keys_per_put, kKeysPerPutMax);
+  EXPECT_EQ(run.series.BatchedFill().requests, 1000u);
   const auto large = Parsed<RunCommand>({"run", "--value-size", "1000000"});
-  EXPECT_EQ(large.series.FillAtOnce().keys_at_once, 1u);
+  EXPECT_EQ(large.series.BatchedFill().keys_per_put, 1u);
 }
 
-TEST(BenchOptionsTest, Compare) {
+TEST(BenchOptionsTest, ParsesCompare) {
   const auto etcd =
       Parsed<CompareCommand>({"compare", "--lockstepd", "/bin/true", "--etcd", "/bin/false",
                               "--lockstepd-flags", "--lease-reads on", "--rounds", "2",
                               "--failover", "--dir", "/x", "--html", "y", "--max-age", "3s"});
-  EXPECT_EQ(etcd.contenders[0].max_age, Seconds(3));
-  EXPECT_EQ(etcd.contenders[0].program, "/bin/true");
-  EXPECT_EQ(etcd.contenders[0].flags, (Arguments{"--lease-reads", "on"}));
-  EXPECT_FALSE(etcd.contenders[0].etcd);
-  EXPECT_EQ(etcd.contenders[1].program, "/bin/false");
-  EXPECT_TRUE(etcd.contenders[1].etcd);
+  EXPECT_EQ(etcd.clusters[0].max_age, Seconds(3));
+  EXPECT_EQ(etcd.clusters[0].program, "/bin/true");
+  EXPECT_EQ(etcd.clusters[0].flags, (Arguments{"--lease-reads", "on"}));
+  EXPECT_FALSE(etcd.clusters[0].etcd);
+  EXPECT_EQ(etcd.clusters[1].program, "/bin/false");
+  EXPECT_TRUE(etcd.clusters[1].etcd);
   EXPECT_EQ(etcd.rounds, 2);
   EXPECT_EQ(etcd.scenarios, Arguments{"failover"});
   EXPECT_TRUE(etcd.series.mixes.empty()) << "a scenario alone needs no other load";
   const auto other =
       Parsed<CompareCommand>({"compare", "--lockstepd", "/bin/true", "--against", "/bin/false",
                               "--op", "get-lease", "--restart", "--catch-up"});
-  EXPECT_FALSE(other.contenders[1].etcd);
+  EXPECT_FALSE(other.clusters[1].etcd);
   EXPECT_EQ(other.series.mixes.size(), 1u);
   EXPECT_EQ(other.scenarios, (Arguments{"restart", "catch-up"}));
 }
@@ -147,7 +147,7 @@ TEST(BenchOptionsTest, KubernetesHasDefaultsOfItsOwn) {
   EXPECT_EQ(load.duration, Seconds(4));
 }
 
-TEST(BenchOptionsTest, WhatIsWrongIsNamed) {
+TEST(BenchOptionsTest, ErrorsNameTheInvalidArgument) {
   const std::vector<std::pair<Arguments, std::string>> cases = {
       {{}, "expected run or compare"},
       {{"run", "--op", "kubernetes"}, "kubernetes requires --api etcd"},
@@ -204,7 +204,7 @@ TEST(BenchOptionsTest, WhatIsWrongIsNamed) {
   }
 }
 
-TEST(BenchOptionsTest, HelpNamesEveryFlagOnce) {
+TEST(BenchOptionsTest, SubcommandHelpShowsUsageAndFlags) {
   const absl::StatusOr<Invocation> help = ParseCommandLine({"run", "--help"});
   ASSERT_TRUE(help.ok()) << help.status();
   ASSERT_TRUE(help->print.has_value());

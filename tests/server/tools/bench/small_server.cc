@@ -29,8 +29,8 @@ struct Stream {
   std::size_t sent = 0;
 };
 
-struct Client {
-  const SmallServer::Answer* answer = nullptr;
+struct ServerSession {
+  const FakeServer::Handler* handler = nullptr;
   std::map<std::int32_t, Stream> streams;
   bool hang_up = false;
 };
@@ -39,7 +39,7 @@ std::string Framed(const Reply& reply) {
   std::string body(rpc::Prefix::kBytes, '\0');
   rpc::Prefix{.length = static_cast<std::uint32_t>(reply.message.size())}.Write(body.data());
   body += reply.message;
-  if (reply.cut_short) {
+  if (reply.truncated) {
     body.pop_back();
   }
   return body;
@@ -74,7 +74,7 @@ int OnHeader(nghttp2_session*, const nghttp2_frame* frame, const std::uint8_t* n
              std::size_t name_size, const std::uint8_t* value, std::size_t value_size, std::uint8_t,
              void* user) {
   if (std::string(reinterpret_cast<const char*>(name), name_size) == ":path") {
-    static_cast<Client*>(user)->streams[frame->hd.stream_id].path.assign(
+    static_cast<ServerSession*>(user)->streams[frame->hd.stream_id].path.assign(
         reinterpret_cast<const char*>(value), value_size);
   }
   return 0;
@@ -82,18 +82,19 @@ int OnHeader(nghttp2_session*, const nghttp2_frame* frame, const std::uint8_t* n
 
 int OnData(nghttp2_session*, std::uint8_t, std::int32_t id, const std::uint8_t* data,
            std::size_t size, void* user) {
-  static_cast<Client*>(user)->streams[id].request.append(reinterpret_cast<const char*>(data), size);
+  static_cast<ServerSession*>(user)->streams[id].request.append(reinterpret_cast<const char*>(data),
+                                                                size);
   return 0;
 }
 
 int OnFrame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
-  Client& client = *static_cast<Client*>(user);
+  ServerSession& client = *static_cast<ServerSession*>(user);
   const bool whole = frame->hd.type == NGHTTP2_DATA && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM);
   if (!whole) {
     return 0;
   }
   Stream& stream = client.streams[frame->hd.stream_id];
-  stream.reply = (*client.answer)(stream.path, stream.request.substr(rpc::Prefix::kBytes));
+  stream.reply = (*client.handler)(stream.path, stream.request.substr(rpc::Prefix::kBytes));
   client.hang_up = client.hang_up || stream.reply.hang_up;
   if (stream.reply.stay_silent || stream.reply.hang_up) {
     return 0;
@@ -109,11 +110,11 @@ int OnFrame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
 }
 
 int OnClose(nghttp2_session*, std::int32_t id, std::uint32_t, void* user) {
-  static_cast<Client*>(user)->streams.erase(id);
+  static_cast<ServerSession*>(user)->streams.erase(id);
   return 0;
 }
 
-// Sends what the session has to say; false once the connection is gone.
+// Sends the session's pending output. Returns false if the connection is lost.
 bool Send(nghttp2_session* session, int fd) {
   const std::uint8_t* piece = nullptr;
   for (ssize_t size = 0; (size = nghttp2_session_mem_send(session, &piece)) > 0;) {
@@ -129,8 +130,9 @@ bool Send(nghttp2_session* session, int fd) {
   return true;
 }
 
-void Talk(int fd, const SmallServer::Answer& answer, const std::atomic<bool>& stopping) {
-  Client client{.answer = &answer, .streams = {}};
+void ServeConnection(int fd, const FakeServer::Handler& handler,
+                     const std::atomic<bool>& stopping) {
+  ServerSession client{.handler = &handler, .streams = {}};
   nghttp2_session_callbacks* callbacks = nullptr;
   nghttp2_session_callbacks_new(&callbacks);
   nghttp2_session_callbacks_set_on_header_callback(callbacks, &OnHeader);
@@ -159,7 +161,7 @@ void Talk(int fd, const SmallServer::Answer& answer, const std::atomic<bool>& st
 
 }  // namespace
 
-SmallServer::SmallServer(Answer answer) : answer_(std::move(answer)) {
+FakeServer::FakeServer(Handler handler) : handler_(std::move(handler)) {
   listener_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
@@ -174,20 +176,20 @@ SmallServer::SmallServer(Answer answer) : answer_(std::move(answer)) {
   thread_ = std::thread([this] { Serve(); });
 }
 
-SmallServer::~SmallServer() {
+FakeServer::~FakeServer() {
   stopping_ = true;
   thread_.join();
   close(listener_);
 }
 
-void SmallServer::Serve() {
+void FakeServer::Serve() {
   while (!stopping_) {
     pollfd ready{listener_, POLLIN, 0};
     if (poll(&ready, 1, 10) > 0) {
       const int fd = accept(listener_, nullptr, nullptr);
       const int yes = 1;
       setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
-      Talk(fd, answer_, stopping_);
+      ServeConnection(fd, handler_, stopping_);
     }
   }
 }

@@ -1,4 +1,4 @@
-// A gRPC server of a few lines that answers as a test wants, also wrongly.
+// A minimal gRPC server whose responses, including invalid ones, come from the test.
 
 #ifndef LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_SMALL_SERVER_H_
 #define LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_SMALL_SERVER_H_
@@ -14,32 +14,32 @@
 namespace lockstep::server::bench {
 
 struct Reply {
-  std::string message;            // protobuf's bytes
+  std::string message;            // serialized
   std::string grpc_status = "0";  // empty: none
   std::string grpc_message;
   std::string http_status = "200";
-  bool cut_short = false;    // the last byte of the message is missing
+  bool truncated = false;    // the last byte of the message is missing
   bool hang_up = false;      // closes the connection instead
-  bool stay_silent = false;  // never answers
+  bool stay_silent = false;  // never responds
 };
 
 // Serves one connection at a time in a thread of its own, on a free port of 127.0.0.1.
-class SmallServer {
+class FakeServer {
  public:
-  // `answer` is told the method's path and the request's message, in the server's thread.
-  using Answer = std::function<Reply(const std::string& path, const std::string& message)>;
+  // Called on the server's thread with the method's path and the serialized request.
+  using Handler = std::function<Reply(const std::string& path, const std::string& message)>;
 
-  explicit SmallServer(Answer answer);
-  ~SmallServer();
-  SmallServer(const SmallServer&) = delete;
-  SmallServer& operator=(const SmallServer&) = delete;
+  explicit FakeServer(Handler handler);
+  ~FakeServer();
+  FakeServer(const FakeServer&) = delete;
+  FakeServer& operator=(const FakeServer&) = delete;
 
   Address address() const { return address_; }
 
  private:
   void Serve();
 
-  const Answer answer_;
+  const Handler handler_;
   int listener_ = -1;
   Address address_;
   std::atomic<bool> stopping_ = false;

@@ -12,7 +12,7 @@ namespace {
 
 const Mix kPuts{{{Operation::kPut, 100}}};
 
-TEST(WorkloadTest, SequentialKeysAreAllOfThem) {
+TEST(WorkloadTest, SequentialCoversAllKeys) {
   Workload workload({.keys = 300, .key_size = 12, .distribution = Distribution::kSequential}, kPuts,
                     1);
   std::set<std::string> keys;
@@ -29,7 +29,7 @@ TEST(WorkloadTest, SequentialKeysAreAllOfThem) {
   EXPECT_EQ(values.size(), 600u) << "a value must change with each put";
 }
 
-TEST(WorkloadTest, EveryDistributionAsksForKeysThatWereFilled) {
+TEST(WorkloadTest, DistributionsUseOnlyFilledKeys) {
   const KeySpace space{.keys = 1000, .distribution = Distribution::kSequential};
   std::set<std::string> filled;
   Workload fill(space, kPuts, 1);
@@ -49,7 +49,7 @@ TEST(WorkloadTest, EveryDistributionAsksForKeysThatWereFilled) {
   }
 }
 
-TEST(WorkloadTest, SeedsRepeat) {
+TEST(WorkloadTest, EqualSeedsGiveEqualRequests) {
   const Mix mix{{{Operation::kGet, 70}, {Operation::kPut, 30}}};
   Workload one({}, mix, 5);
   Workload same({}, mix, 5);
@@ -72,28 +72,27 @@ TEST(WorkloadTest, SeedsRepeat) {
   EXPECT_GT(different, 9900);
 }
 
-// The weights themselves, summed up, are the truth that the draws are held against.
-TEST(WorkloadTest, ZipfIsZipf) {
+TEST(WorkloadTest, ZipfMatchesExactWeights) {
   constexpr int kCount = 1000;
-  constexpr int kDraws = 1'000'000;
+  constexpr int kSamples = 1'000'000;
   const Zipf zipf(kCount);
   Random random(1);
-  std::vector<int> drawn(kCount + 1);
-  for (int i = 0; i < kDraws; ++i) {
-    ++drawn.at(zipf.Draw(random));
+  std::vector<int> counts(kCount + 1);
+  for (int i = 0; i < kSamples; ++i) {
+    ++counts.at(zipf.Sample(random));
   }
   double sum = 0;
   for (int rank = 1; rank <= kCount; ++rank) {
     sum += std::pow(rank, -0.99);
   }
-  EXPECT_EQ(drawn[0], 0);
+  EXPECT_EQ(counts[0], 0);
   for (const int rank : {1, 2, 3, 10, 100, 1000}) {
-    const double expected = kDraws * std::pow(rank, -0.99) / sum;
-    EXPECT_NEAR(drawn[static_cast<std::size_t>(rank)], expected, 5 * std::sqrt(expected)) << rank;
+    const double expected = kSamples * std::pow(rank, -0.99) / sum;
+    EXPECT_NEAR(counts[static_cast<std::size_t>(rank)], expected, 5 * std::sqrt(expected)) << rank;
   }
 }
 
-TEST(WorkloadTest, OneKeyIsEnough) {
+TEST(WorkloadTest, SupportsASingleKey) {
   for (const Distribution distribution :
        {Distribution::kUniform, Distribution::kZipf, Distribution::kSequential}) {
     Workload workload({.keys = 1, .value_size = 1, .distribution = distribution}, kPuts, 1);
