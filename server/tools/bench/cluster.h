@@ -77,6 +77,10 @@ class Cluster {
   std::vector<std::unique_ptr<Child>> nodes_;
 };
 
+// Polls `endpoints` until one is the leader, and returns it. After `timeout`, returns Unavailable with their responses.
+absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoints,
+                                   Duration timeout);
+
 }  // namespace lockstep::server::bench
 
 #endif  // LOCKSTEP_SERVER_TOOLS_BENCH_CLUSTER_H_

@@ -75,6 +75,8 @@ Table ScenarioTable(const Comparison& comparison, const std::string& unit);
 std::string NoteOnLoad(const Comparison& comparison);
 
 std::string ToText(const Comparison& comparison);
+// Returns a self-contained page without scripts: the tables, and for each mix a plot of latency against throughput.
+std::string ToHtml(const Comparison& comparison);
 // Returns one line of JSON for each load and each scenario.
 std::string ToJson(const Comparison& comparison);
 

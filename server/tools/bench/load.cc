@@ -11,16 +11,17 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "net/client/session.h"
+#include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
-#include "server/tools/bench/client.h"
 #include "server/tools/bench/clock.h"
-#include "server/tools/bench/key_revisions.h"
 #include "server/tools/bench/watches.h"
+#include "server/tools/bench/workload.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -61,6 +62,47 @@ struct Channel {
   std::deque<Slot*> held_back;  // writes that wait for the session's capacity
   bool polls_writable = false;
 };
+
+// Returns the mod revision of each key, listed through etcd's API as by a starting Kubernetes API server. `timeout`
+// applies to each page. Returns NotFound if a key is missing.
+absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
+                                                         const KeySpace& space, Duration timeout,
+                                                         const rpc::TlsClient* tls) {
+  constexpr std::int64_t kPage = 10'000;
+  std::vector<std::uint64_t> revisions;
+  revisions.reserve(space.keys);
+  etcdserverpb::RangeRequest request;
+  request.set_range_end(KeyOf(space.keys, space.key_size));
+  request.set_limit(kPage);
+  request.set_keys_only(true);
+  while (revisions.size() < space.keys) {
+    request.set_key(KeyOf(revisions.size(), space.key_size));
+    const absl::StatusOr<std::string> response =
+        rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
+    absl::Status status = response.status();
+    status.Update(CheckInterrupted());
+    if (!status.ok()) {
+      return status;
+    }
+    etcdserverpb::RangeResponse page;
+    if (!page.ParseFromString(*response)) {
+      return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
+    }
+    const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
+    for (const mvccpb::KeyValue& found : page.kvs()) {
+      if (found.key() != KeyOf(revisions.size(), space.key_size)) {
+        break;
+      }
+      revisions.push_back(static_cast<std::uint64_t>(found.mod_revision()));
+    }
+    if (revisions.size() != end) {
+      return absl::NotFoundError(absl::StrCat(address.ToString(), ": there is no key ",
+                                              KeyOf(revisions.size(), space.key_size),
+                                              ": use --fill"));
+    }
+  }
+  return revisions;
+}
 
 class Load {
  public:

@@ -7,9 +7,8 @@
 #include <vector>
 
 #include "server/shell/os/interrupt.h"
-#include "server/tools/bench/compare_command.h"
+#include "server/tools/bench/commands.h"
 #include "server/tools/bench/options.h"
-#include "server/tools/bench/run_command.h"
 
 namespace lockstep::server::bench {
 namespace {

@@ -1,12 +1,15 @@
 #include "server/tools/bench/workload.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
+#include <cstdint>
 #include <cstring>
+#include <optional>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/bench/pod_values.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -32,6 +35,31 @@ void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* ke
   for (std::size_t i = size; number != 0 && i > 1; number >>= 4) {
     (*key)[--i] = kHexDigits[number & 15];
   }
+}
+
+// An identifier of 16 hexadecimal digits follows each.
+constexpr std::array<std::string_view, 8> kPodFields = {
+    R"("},{"name":"SERVICE_ENDPOINT","value":")", R"("},{"secretKeyRef":{"key":")",
+    R"("},{"mountPath":"/var/run/volume-)",       R"("},{"image":"registry.example/app@sha256:)",
+    R"("},{"containerID":"containerd://)",        R"("},{"fieldsType":"FieldsV1","manager":")",
+    R"("},{"kind":"ReplicaSet","uid":")",         R"("},{"labels":{"pod-template-hash":")",
+};
+
+// Generates `size` bytes that resemble a Kubernetes pod. From 4 kB on, they compress about 4 to 1. Pods share only
+// field names, so compressing many together gains little more.
+void GeneratePod(std::size_t size, Random& random, std::string* value) {
+  value->assign(R"({"kind":"Pod","apiVersion":"v1","items":[{"a":")");
+  while (value->size() < size) {
+    value->append(kPodFields[random.Below(kPodFields.size())]);
+    std::array<char, 16> digits{};
+    std::uint64_t bits = random.Next();
+    for (char& digit : digits) {
+      digit = "0123456789abcdef"[bits & 15];
+      bits >>= 4;
+    }
+    value->append(digits.data(), digits.size());
+  }
+  value->resize(size);
 }
 
 }  // namespace
@@ -192,6 +220,61 @@ void Workload::GenerateValue(std::string* value) {
 
 void Workload::SetPrivateKey(std::uint64_t owner, Request* request) const {
   SetKey('c', owner, space_.key_size, &request->key);
+}
+
+void Client::Next(std::uint64_t keys, Request* request) {
+  workload_.Next(keys, request);
+  switch (request->operation) {
+    case Operation::kCompareAndSet:
+      workload_.SetPrivateKey(number_, request);
+      request->mod_revision = revision_;
+      break;
+    case Operation::kTxn:
+      request->mod_revision = revisions_[request->key_number];
+      break;
+    case Operation::kLease:
+      request->lease = lease_;
+      break;
+    default:
+      break;
+  }
+}
+
+std::string Client::CheckCall(const Request& request, const rpc::ClientCall& call, Api& api) {
+  if (!call.error().empty()) {
+    knows_revision_ = false;
+    lease_ = 0;
+    // An earlier measurement may have granted the lease.
+    const bool exists = request.operation == Operation::kGrant &&
+                        call.error().find("lease already exists") != std::string::npos;
+    return exists ? "" : call.error();
+  }
+  const std::optional<Response> response = api.Decode(request, call.response());
+  return response ? CheckResponse(request, *response) : "malformed response";
+}
+
+std::string Client::CheckResponse(const Request& request, const Response& response) {
+  workload_.SawRevision(response.revision);
+  switch (request.operation) {
+    case Operation::kRange:
+    case Operation::kList:
+      return response.found == request.keys ? "" : "keys of the range are missing: use --fill";
+    case Operation::kCompareAndSet: {
+      const bool is_conflict = !response.succeeded && std::exchange(knows_revision_, true);
+      revision_ = response.mod_revision;
+      return is_conflict ? "another client changed a key reserved for this one" : "";
+    }
+    case Operation::kTxn:
+      revisions_[request.key_number] = response.mod_revision;
+      return "";
+    case Operation::kLease:
+      lease_ = response.lease;
+      return "";
+    case Operation::kKeepAlive:
+      return response.lease != 0 ? "" : "the lease has expired";
+    default:
+      return !IsRead(request.operation) || response.found == 1 ? "" : "key not found: use --fill";
+  }
 }
 
 }  // namespace lockstep::server::bench

@@ -4,8 +4,6 @@
 
 #include <string>
 
-#include "server/tools/bench/page.h"
-
 namespace lockstep::server::bench {
 namespace {
 

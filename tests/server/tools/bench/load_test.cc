@@ -18,7 +18,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
-#include "tests/server/tools/bench/small_server.h"
+#include "tests/server/tools/bench/fake_server.h"
 
 namespace lockstep::server::bench {
 namespace {

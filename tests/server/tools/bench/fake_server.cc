@@ -1,4 +1,4 @@
-#include "tests/server/tools/bench/small_server.h"
+#include "tests/server/tools/bench/fake_server.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

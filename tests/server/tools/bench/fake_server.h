@@ -1,7 +1,7 @@
 // A minimal gRPC server whose responses, including invalid ones, come from the test.
 
-#ifndef LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_SMALL_SERVER_H_
-#define LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_SMALL_SERVER_H_
+#ifndef LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_FAKE_SERVER_H_
+#define LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_FAKE_SERVER_H_
 
 #include <atomic>
 #include <functional>
@@ -48,4 +48,4 @@ class FakeServer {
 
 }  // namespace lockstep::server::bench
 
-#endif  // LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_SMALL_SERVER_H_
+#endif  // LOCKSTEP_TESTS_SERVER_TOOLS_BENCH_FAKE_SERVER_H_

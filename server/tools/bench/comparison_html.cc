@@ -1,5 +1,3 @@
-#include "server/tools/bench/page.h"
-
 #include <algorithm>
 #include <cmath>
 #include <utility>
@@ -7,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "server/tools/bench/comparison.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -49,6 +48,32 @@ th:first-child, td:first-child { text-align: left; }
 th { color: var(--faint); font-weight: 400; }
 </style>
 )";
+
+std::string EscapeHtml(std::string_view text) {
+  std::string escaped;
+  for (const char c : text) {
+    switch (c) {
+      case '&':
+        escaped += "&amp;";
+        break;
+      case '<':
+        escaped += "&lt;";
+        break;
+      case '>':
+        escaped += "&gt;";
+        break;
+      case '"':
+        escaped += "&quot;";
+        break;
+      case '\'':
+        escaped += "&#39;";
+        break;
+      default:
+        escaped += c;
+    }
+  }
+  return escaped;
+}
 
 // The bounds of the plot area.
 constexpr double kLeft = 48;
@@ -191,32 +216,6 @@ std::string HtmlTable(const Table& rows) {
 }
 
 }  // namespace
-
-std::string EscapeHtml(std::string_view text) {
-  std::string escaped;
-  for (const char c : text) {
-    switch (c) {
-      case '&':
-        escaped += "&amp;";
-        break;
-      case '<':
-        escaped += "&lt;";
-        break;
-      case '>':
-        escaped += "&gt;";
-        break;
-      case '"':
-        escaped += "&quot;";
-        break;
-      case '\'':
-        escaped += "&#39;";
-        break;
-      default:
-        escaped += c;
-    }
-  }
-  return escaped;
-}
 
 std::string ToHtml(const Comparison& comparison) {
   std::string page = absl::StrCat(kHtmlHead, "<h1>", EscapeHtml(comparison.names[0]), " and ",
