@@ -119,7 +119,7 @@ absl::StatusOr<std::string> FindProgram(const std::string& name) {
       return file;
     }
   }
-  return absl::NotFoundError(absl::StrCat("program not found: ", name));
+  return absl::InvalidArgumentError(absl::StrCat("program not found: ", name));
 }
 
 }  // namespace lockstep::server::bench

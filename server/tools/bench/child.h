@@ -57,7 +57,7 @@ class Child {
   bool exited_ = false;
 };
 
-// Returns the path of an executable, or NotFound. Searches PATH unless `name` has a slash.
+// Returns the path of an executable, or InvalidArgument. Searches PATH unless `name` has a slash.
 absl::StatusOr<std::string> FindProgram(const std::string& name);
 
 }  // namespace lockstep::server::bench

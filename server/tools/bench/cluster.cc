@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
 #include "server/tools/bench/clock.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -75,28 +76,27 @@ Cluster::Cluster(ClusterConfig config, std::filesystem::path directory,
 
 absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const ClusterConfig& config,
                                                         const std::filesystem::path& directory) {
-  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(config.tls);
-  if (!tls.ok()) {
-    return tls.status();
-  }
-  std::unique_ptr<Cluster> cluster(new Cluster(config, directory, *std::move(tls)));
+  LOCKSTEP_ASSIGN_OR_RETURN(auto tls, rpc::TlsClient::Load(config.tls));
+  std::unique_ptr<Cluster> cluster(new Cluster(config, directory, std::move(tls)));
   std::filesystem::create_directory(directory);
-  for (std::size_t node = 0; node < cluster->size(); ++node) {
-    if (const absl::Status status = cluster->StartNode(node); !status.ok()) {
-      return status;
-    }
-  }
-  if (const absl::StatusOr<std::size_t> leader = cluster->Leader(); !leader.ok()) {
-    return leader.status();
-  }
+  LOCKSTEP_RETURN_IF_ERROR(cluster->StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(cluster->Leader().status());
   return cluster;
+}
+
+absl::Status Cluster::StartAll() {
+  for (std::size_t node = 0; node < size(); ++node) {
+    LOCKSTEP_RETURN_IF_ERROR(StartNode(node));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> Cluster::Version() {
   const std::unique_ptr<Api> native =
       config_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_);
-  const absl::StatusOr<NodeStatus> status = native->Status(endpoints_.front(), Seconds(10));
-  return status.ok() ? absl::StatusOr<std::string>(status->version) : status.status();
+  LOCKSTEP_ASSIGN_OR_RETURN(const NodeStatus status,
+                            native->Status(endpoints_.front(), Seconds(10)));
+  return status.version;
 }
 
 std::uint64_t Cluster::DiskBytes() const {
@@ -146,12 +146,8 @@ std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
 }
 
 absl::Status Cluster::StartNode(std::size_t node) {
-  absl::StatusOr<std::unique_ptr<Child>> child =
-      Child::Start(CommandOf(node), directory_ / absl::StrCat(node + 1, ".log"));
-  if (!child.ok()) {
-    return child.status();
-  }
-  nodes_[node] = *std::move(child);
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      nodes_[node], Child::Start(CommandOf(node), directory_ / absl::StrCat(node + 1, ".log")));
   return absl::OkStatus();
 }
 
@@ -181,10 +177,9 @@ absl::StatusOr<std::size_t> Cluster::Leader() {
       return static_cast<std::size_t>(std::find(endpoints_.begin(), endpoints_.end(), *leader) -
                                       endpoints_.begin());
     }
-    absl::Status status = CheckRunning();
-    status.Update(Now() < deadline ? absl::OkStatus() : leader.status());
-    if (!status.ok()) {
-      return status;
+    LOCKSTEP_RETURN_IF_ERROR(CheckRunning());
+    if (Now() >= deadline) {
+      return leader.status();
     }
   }
 }
@@ -196,22 +191,14 @@ void Cluster::TerminateAll() {
 }
 
 absl::Status Cluster::WaitForCatchUp(std::size_t node) {
-  const absl::StatusOr<std::size_t> leader = Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
-  const absl::StatusOr<NodeStatus> wanted = api_->Status(endpoints_[*leader], Seconds(10));
-  if (!wanted.ok()) {
-    return wanted.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, Leader());
+  LOCKSTEP_ASSIGN_OR_RETURN(const NodeStatus wanted, api_->Status(endpoints_[leader], Seconds(10)));
   for (const Instant deadline = Now() + kStartupTimeout; Now() < deadline;) {
     const absl::StatusOr<NodeStatus> reached = api_->Status(endpoints_[node], Seconds(1));
-    if (reached.ok() && reached->applied_index >= wanted->applied_index) {
+    if (reached.ok() && reached->applied_index >= wanted.applied_index) {
       return absl::OkStatus();
     }
-    if (const absl::Status status = CheckRunning(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckRunning());
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
   return absl::UnavailableError(absl::StrCat(config_.name, ": a node did not catch up in ",
@@ -232,9 +219,7 @@ absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoin
                       status.ok() ? endpoint.ToString() + " is not the leader"
                                   : std::string(status.status().message()));
     }
-    if (absl::Status status = CheckInterrupted(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
     if (Now() >= deadline) {
       return absl::UnavailableError("no endpoint is the leader: " + responses);
     }

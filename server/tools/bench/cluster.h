@@ -55,6 +55,7 @@ class Cluster {
   absl::StatusOr<std::size_t> Leader();
   void Kill(std::size_t node) { nodes_[node]->Kill(); }
   void TerminateAll();
+  absl::Status StartAll();
   // Starts a stopped node, without waiting for it to serve.
   absl::Status StartNode(std::size_t node);
   // Waits until `node` reaches the applied index that the leader has now.

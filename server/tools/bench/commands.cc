@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/tools/bench/certificates.h"
 #include "server/tools/bench/child.h"
@@ -19,146 +20,111 @@
 #include "server/tools/bench/comparison.h"
 #include "server/tools/bench/report.h"
 #include "server/tools/bench/scenarios.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
 
-// A progress line on standard error. Prints nothing unless that is a terminal.
+// A progress line on standard error, which the destructor erases. Prints nothing unless that is a terminal.
 class Progress {
  public:
-  explicit Progress(std::string label);
-  ~Progress() { Clear(); }
+  explicit Progress(std::string label) : label_(std::move(label)) {}
+  ~Progress() { std::cerr << (shown_ ? "\r\x1b[K" : "") << std::flush; }
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;
 
-  void Show(int percent);
-  void Clear();
+  void Show(int percent) {
+    if (terminal_) {
+      std::cerr << "\r\x1b[K" << label_ << ": " << percent << " %" << std::flush;
+      shown_ = true;
+    }
+  }
 
  private:
   const std::string label_;
-  const bool terminal_;
+  const bool terminal_ = isatty(STDERR_FILENO) == 1;
   bool shown_ = false;
 };
 
-Progress::Progress(std::string label)
-    : label_(std::move(label)), terminal_(isatty(STDERR_FILENO) == 1) {}
+absl::Status Print(const std::string& text) {
+  std::cout << text << std::flush;
+  return std::cout ? absl::OkStatus() : absl::UnavailableError("cannot write to standard output");
+}
 
-void Progress::Show(int percent) {
-  if (terminal_) {
-    std::cerr << "\r\x1b[K" << label_ << ": " << percent << " %" << std::flush;
-    shown_ = true;
+void PrintIfError(const absl::Status& status) {
+  if (!status.ok()) {
+    std::cerr << "lockstep-bench: " << status.message() << "\n";
   }
 }
 
-void Progress::Clear() {
-  if (std::exchange(shown_, false)) {
-    std::cerr << "\r\x1b[K" << std::flush;
-  }
+std::string WorkloadName(const LoadOptions& options) {
+  return options.requests != 0 ? "fill" : options.mix.ToString();
 }
 
-ExitCode Fail(const absl::Status& status) {
-  std::cerr << "lockstep-bench: " << std::string(status.message()) << "\n";
-  return ExitCode::kFailed;
+// Runs one load, with a progress line that starts with `label`.
+absl::StatusOr<Measurement> MeasureLoad(const std::string& label, Api& api,
+                                        const std::vector<Address>& addresses, LoadOptions options,
+                                        const std::vector<ServerProcess>& servers) {
+  Progress progress(absl::StrCat(label, ", ", options.concurrency, " in flight"));
+  options.progress = [&progress](int percent) { progress.Show(percent); };
+  LOCKSTEP_ASSIGN_OR_RETURN(LoadResult result, RunLoad(api, addresses, options, servers));
+  return Measurement{.store = api.name(),
+                     .workload = WorkloadName(options),
+                     .mix = options.mix,
+                     .concurrency = options.concurrency,
+                     .rate = options.rate,
+                     .result = std::move(result)};
 }
 
-class Runner {
- public:
-  Runner(const RunCommand& command, bool json, std::shared_ptr<const rpc::TlsClient> tls)
-      : command_(command),
-        json_(json),
-        api_(command.etcd ? MakeEtcdApi(std::move(tls))
-                          : MakeLockstepApi(command.series.max_age, std::move(tls))) {}
-
-  absl::StatusOr<ExitCode> operator()() {
-    const absl::StatusOr<Address> leader = Begin();
-    if (!leader.ok()) {
-      return leader.status();
-    }
-    if (command_.fill) {
-      if (const absl::Status status = Measure(command_.series.BatchedFill(), {*leader});
-          !status.ok()) {
-        return status;
-      }
-    }
-    for (const Mix& mix : command_.series.mixes) {
-      for (const int concurrency : command_.series.concurrencies) {
-        const absl::Status status =
-            Measure(command_.series.LoadFor(mix, concurrency),
-                    command_.all_endpoints ? command_.endpoints : std::vector<Address>{*leader});
-        if (!status.ok()) {
-          return status;
-        }
-      }
-    }
-    return failed_ ? ExitCode::kFailed : ExitCode::kOk;
+absl::StatusOr<ExitCode> RunSeries(const RunCommand& command, bool json) {
+  const Series& series = command.series;
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto tls, rpc::TlsClient::Load(command.tls));
+  const std::unique_ptr<Api> api =
+      command.etcd ? MakeEtcdApi(tls) : MakeLockstepApi(series.max_age, tls);
+  Address target = command.endpoints.front();
+  if (!command.all_endpoints || command.fill) {
+    LOCKSTEP_ASSIGN_OR_RETURN(target, FindLeader(*api, command.endpoints, series.load.timeout));
   }
-
- private:
-  // Prints the heading. Returns the leader, or the first endpoint if no load needs the leader.
-  absl::StatusOr<Address> Begin() {
-    const bool leader = !command_.all_endpoints || command_.fill;
-    const Duration timeout = command_.series.load.timeout;
-    const absl::StatusOr<Address> address =
-        leader ? FindLeader(*api_, command_.endpoints, timeout) : command_.endpoints.front();
-    if (!address.ok()) {
-      return address.status();
-    }
-    const absl::StatusOr<NodeStatus> status = api_->Status(*address, timeout);
-    if (!status.ok()) {
-      return status.status();
-    }
-    if (!json_) {
-      const KeySpace& space = command_.series.load.space;
-      std::cout << api_->name() << " " << status->version << " at "
-                << (command_.all_endpoints ? "all endpoints" : address->ToString()) << ", "
-                << WithCommas(space.keys) << " keys of " << space.key_size << " bytes, "
-                << DescribeValues(space) << "\n"
-                << TableHeader() << std::flush;
-    }
-    return address;
+  LOCKSTEP_ASSIGN_OR_RETURN(const NodeStatus node, api->Status(target, series.load.timeout));
+  if (!json) {
+    std::cout << api->name() << " " << node.version << " at "
+              << (command.all_endpoints ? "all endpoints" : target.ToString()) << ", "
+              << DescribeKeySpace(series.load.space) << "\n"
+              << TableHeader() << std::flush;
   }
-
-  absl::Status Measure(LoadOptions options, const std::vector<Address>& addresses) {
-    const std::string name = options.requests != 0 ? "fill" : options.mix.ToString();
-    Progress progress(absl::StrCat(name, ", ", options.concurrency, " in flight"));
-    options.progress = [&progress](int percent) { progress.Show(percent); };
-    absl::StatusOr<LoadResult> result = RunLoad(*api_, addresses, options, command_.servers);
-    progress.Clear();
-    if (!result.ok()) {
-      return result.status();
-    }
-    const Measurement measurement{.store = api_->name(),
-                                  .workload = name,
-                                  .mix = options.mix,
-                                  .concurrency = options.concurrency,
-                                  .rate = options.rate,
-                                  .result = *std::move(result)};
-    std::cout << (json_ ? ToJson(measurement) : TableRows(measurement)) << std::flush;
-    const std::string failures = DescribeFailures(measurement);
-    std::cerr << failures;
-    failed_ = failed_ || measurement.failed();
-    return std::cout ? absl::OkStatus() : absl::UnavailableError("cannot write to standard output");
+  bool failed = false;
+  const auto measure = [&](const LoadOptions& options,
+                           const std::vector<Address>& addresses) -> absl::Status {
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const Measurement measurement,
+        MeasureLoad(WorkloadName(options), *api, addresses, options, command.servers));
+    absl::Status printed = Print(json ? ToJson(measurement) : TableRows(measurement));
+    std::cerr << DescribeFailures(measurement);
+    failed = failed || measurement.failed();
+    return printed;
+  };
+  if (command.fill) {
+    LOCKSTEP_RETURN_IF_ERROR(measure(series.BatchedFill(), {target}));
   }
-
-  const RunCommand& command_;
-  const bool json_;
-  const std::unique_ptr<Api> api_;
-  bool failed_ = false;
-};
+  const auto targets = command.all_endpoints ? command.endpoints : std::vector<Address>{target};
+  for (const Mix& mix : series.mixes) {
+    for (const int concurrency : series.concurrencies) {
+      LOCKSTEP_RETURN_IF_ERROR(measure(series.LoadFor(mix, concurrency), targets));
+    }
+  }
+  return failed ? ExitCode::kFailed : ExitCode::kOk;
+}
 
 class Comparer {
  public:
   Comparer(const CompareCommand& command, bool json) : command_(command), json_(json) {}
 
   absl::Status Run() {
-    absl::Status status = StartBoth();
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(StartBoth());
     if (!json_) {
       std::cout << comparison_.Title() << "\n" << std::flush;
     }
-    status.Update(CompareLoad(command_.series.BatchedFill()));
+    absl::Status status = CompareLoad(command_.series.BatchedFill());
     for (int round = 0; round < command_.rounds; ++round) {
       for (std::size_t i = 0; status.ok() && i < command_.series.mixes.size(); ++i) {
         for (const int concurrency : command_.series.concurrencies) {
@@ -168,19 +134,16 @@ class Comparer {
       }
     }
     for (const Scenario& scenario : kScenarios) {
-      const bool wanted = std::find(command_.scenarios.begin(), command_.scenarios.end(),
-                                    scenario.name) != command_.scenarios.end();
-      status.Update(wanted && status.ok() ? CompareScenario(scenario) : status);
+      if (status.ok() && absl::c_linear_search(command_.scenarios, scenario.name)) {
+        status = CompareScenario(scenario);
+      }
     }
     return status;
   }
 
   // Writes the results, which are partial after a failure.
   absl::Status WriteReports() const {
-    std::cout << (json_ ? ToJson(comparison_) : ToText(comparison_)) << std::flush;
-    if (!std::cout) {
-      return absl::UnavailableError("cannot write to standard output");
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Print(json_ ? ToJson(comparison_) : ToText(comparison_)));
     if (command_.html.empty()) {
       return absl::OkStatus();
     }
@@ -196,36 +159,21 @@ class Comparer {
 
  private:
   absl::Status StartBoth() {
-    absl::StatusOr<std::unique_ptr<TempDirectory>> directory =
-        TempDirectory::Make(command_.directory);
-    if (!directory.ok()) {
-      return directory.status();
-    }
-    directory_ = *std::move(directory);
+    LOCKSTEP_ASSIGN_OR_RETURN(directory_, TempDirectory::Make(command_.directory));
     if (directory_->in_memory()) {
       std::cerr
           << "lockstep-bench: " << command_.directory
           << " is in memory, so no write waits for a disk: choose another directory with --dir\n";
     }
-    const absl::StatusOr<net::TlsFiles> tls = MakeCertificates();
-    if (!tls.ok()) {
-      return tls.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const net::TlsFiles tls, MakeCertificates());
     for (std::size_t store = 0; store < 2; ++store) {
       ClusterConfig config = command_.clusters.at(store);
-      config.tls = *tls;
-      absl::StatusOr<std::unique_ptr<Cluster>> cluster =
-          Cluster::Start(config, directory_->path() / std::to_string(store));
-      if (!cluster.ok()) {
-        return cluster.status();
-      }
-      clusters_.at(store) = *std::move(cluster);
-      const absl::StatusOr<std::string> version = clusters_.at(store)->Version();
-      if (!version.ok()) {
-        return version.status();
-      }
+      config.tls = tls;
+      LOCKSTEP_ASSIGN_OR_RETURN(clusters_.at(store),
+                                Cluster::Start(config, directory_->path() / std::to_string(store)));
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string version, clusters_.at(store)->Version());
       comparison_.names.at(store) = config.name;
-      comparison_.versions.at(store) = *version;
+      comparison_.versions.at(store) = version;
     }
     comparison_.space = command_.series.load.space;
     comparison_.to_follower = command_.to_follower;
@@ -255,11 +203,7 @@ class Comparer {
   absl::Status CompareLoad(const LoadOptions& options) {
     Pair<Measurement> pair;
     for (std::size_t store = 0; store < 2; ++store) {
-      absl::StatusOr<Measurement> measurement = Measure(*clusters_.at(store), options);
-      if (!measurement.ok()) {
-        return measurement.status();
-      }
-      pair.at(store) = *std::move(measurement);
+      LOCKSTEP_ASSIGN_OR_RETURN(pair.at(store), Measure(*clusters_.at(store), options));
     }
     const auto same = std::find_if(comparison_.loads.begin(), comparison_.loads.end(),
                                    [&pair](const ComparedLoad& load) {
@@ -272,37 +216,26 @@ class Comparer {
   }
 
   absl::StatusOr<Measurement> Measure(Cluster& cluster, LoadOptions options) {
-    const absl::StatusOr<std::size_t> leader = cluster.Leader();
-    if (!leader.ok()) {
-      return leader.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, cluster.Leader());
     const std::string& name = cluster.config().name;
     const bool fills = options.requests != 0;
-    const std::string workload = fills ? "fill" : options.mix.ToString();
-    Progress progress(absl::StrCat(name, ", ", workload, ", ", options.concurrency, " in flight"));
-    options.progress = [&progress](int percent) { progress.Show(percent); };
+    const std::string label = absl::StrCat(name, ", ", WorkloadName(options));
     options.sessions = options.sessions && !cluster.config().uses_etcd_api;
     const std::size_t target =
-        command_.to_follower && !fills ? (*leader + 1) % cluster.size() : *leader;
-    absl::StatusOr<LoadResult> result =
-        RunLoad(cluster.api(), {cluster.endpoints()[target]}, options, cluster.servers());
-    progress.Clear();
-    if (!result.ok()) {
-      return absl::Status(result.status().code(),
-                          absl::StrCat(name, ", ", workload, ": ", result.status().message()));
+        command_.to_follower && !fills ? (leader + 1) % cluster.size() : leader;
+    absl::StatusOr<Measurement> measurement = MeasureLoad(
+        label, cluster.api(), {cluster.endpoints()[target]}, options, cluster.servers());
+    if (!measurement.ok()) {
+      return absl::Status(measurement.status().code(),
+                          absl::StrCat(label, ": ", measurement.status().message()));
     }
-    Measurement measurement{.store = name,
-                            .workload = workload,
-                            .mix = options.mix,
-                            .concurrency = options.concurrency,
-                            .rate = options.rate,
-                            .result = *std::move(result),
-                            .disk_bytes = cluster.DiskBytes()};
+    measurement->store = name;
+    measurement->disk_bytes = cluster.DiskBytes();
     if (json_) {
-      std::cout << ToJson(measurement) << std::flush;
+      std::cout << ToJson(*measurement) << std::flush;
     }
-    std::cerr << DescribeFailures(measurement);
-    failed_ = failed_ || measurement.failed();
+    std::cerr << DescribeFailures(*measurement);
+    failed_ = failed_ || measurement->failed();
     return measurement;
   }
 
@@ -314,12 +247,8 @@ class Comparer {
       for (std::size_t store = 0; store < 2; ++store) {
         Progress progress(absl::StrCat(command_.clusters.at(store).name, ", ", scenario.name));
         progress.Show(100 * round / command_.rounds);
-        const absl::StatusOr<double> number =
-            scenario.measure(*clusters_.at(store), command_.series.Fill());
-        if (!number.ok()) {
-          return number.status();
-        }
-        numbers.at(store) = *number;
+        LOCKSTEP_ASSIGN_OR_RETURN(numbers.at(store),
+                                  scenario.measure(*clusters_.at(store), command_.series.Fill()));
       }
       compared.numbers.push_back(numbers);
     }
@@ -341,21 +270,15 @@ ExitCode Compare(const CompareCommand& command, bool json) {
   Comparer comparer(command, json);
   absl::Status status = comparer.Run();
   const absl::Status written = comparer.WriteReports();
-  for (const absl::Status& one : {status, written}) {
-    if (!one.ok()) {
-      std::cerr << "lockstep-bench: " << std::string(one.message()) << "\n";
-    }
-  }
+  PrintIfError(status);
+  PrintIfError(written);
   return status.ok() && written.ok() && !comparer.failed() ? ExitCode::kOk : ExitCode::kFailed;
 }
 
 ExitCode Run(const RunCommand& command, bool json) {
-  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(command.tls);
-  if (!tls.ok()) {
-    return Fail(tls.status());
-  }
-  const absl::StatusOr<ExitCode> code = Runner(command, json, *std::move(tls))();
-  return code.ok() ? *code : Fail(code.status());
+  const absl::StatusOr<ExitCode> code = RunSeries(command, json);
+  PrintIfError(code.status());
+  return code.value_or(ExitCode::kFailed);
 }
 
 }  // namespace lockstep::server::bench

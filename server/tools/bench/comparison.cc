@@ -11,20 +11,12 @@
 namespace lockstep::server::bench {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
-double Rate(const Measurement& m) { return m.result.rate(); }
-
-double Each(const Measurement& m, double sum) {
-  return m.result.operations == 0 ? 0 : sum / static_cast<double>(m.result.operations);
-}
-
 double ServersMicroseconds(const Measurement& m) {
-  return Each(m, 1e6 * m.result.usage.servers_cpu_seconds());
+  return m.result.PerOperation(1e6 * m.result.usage.servers_cpu_seconds());
 }
 
 double ClientMicroseconds(const Measurement& m) {
-  return Each(m, 1e6 * m.result.usage.client_cpu_seconds);
+  return m.result.PerOperation(1e6 * m.result.usage.client_cpu_seconds);
 }
 
 double WrittenBytesPerOperation(const Measurement& m) {
@@ -32,30 +24,19 @@ double WrittenBytesPerOperation(const Measurement& m) {
   for (const Usage::Process& server : m.result.usage.servers) {
     sum += static_cast<double>(server.written_bytes.value_or(0));
   }
-  return Each(m, sum);
+  return m.result.PerOperation(sum);
 }
 
 double MemoryMebibytes(const Measurement& m) {
-  double sum = 0;
-  for (const Usage::Process& server : m.result.usage.servers) {
-    sum += static_cast<double>(server.resident_bytes);
-  }
-  return sum / (1 << 20);
+  return m.result.usage.servers_resident_bytes() / (1 << 20);
 }
 
 double DiskMebibytes(const Measurement& m) { return static_cast<double>(m.disk_bytes) / (1 << 20); }
 
-std::function<double(const Measurement&)> LatencyMilliseconds(double fraction) {
-  return [fraction](const Measurement& m) {
-    return static_cast<double>(m.result.AllLatencies().Quantile(fraction)) * 1e-6;
-  };
-}
-
 // Formats the medians of both stores.
-std::string BothMedians(const ComparedLoad& load,
-                        const std::function<double(const Measurement&)>& number) {
-  return absl::StrCat(FormatNumber(load.Of(0, number).median), " / ",
-                      FormatNumber(load.Of(1, number).median));
+std::string BothMedians(const ComparedLoad& load, const Metric& metric) {
+  return absl::StrCat(FormatNumber(load.Of(0, metric).median), " / ",
+                      FormatNumber(load.Of(1, metric).median));
 }
 
 std::string FormatSpread(const Spread& spread) {
@@ -87,11 +68,15 @@ std::string TextTable(const Table& table) {
   return text;
 }
 
-std::string Dump(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
-}
-
 }  // namespace
+
+double Rate(const Measurement& m) { return m.result.rate(); }
+
+Metric LatencyMilliseconds(double fraction) {
+  return [fraction](const Measurement& m) {
+    return static_cast<double>(m.result.AllLatencies().Quantile(fraction)) * 1e-6;
+  };
+}
 
 Spread SpreadOf(std::vector<double> numbers) {
   if (numbers.empty()) {
@@ -104,11 +89,10 @@ Spread SpreadOf(std::vector<double> numbers) {
   return {median, numbers.front(), numbers.back()};
 }
 
-Spread ComparedLoad::Of(std::size_t store,
-                        const std::function<double(const Measurement&)>& number) const {
+Spread ComparedLoad::Of(std::size_t store, const Metric& metric) const {
   std::vector<double> numbers;
   for (const Pair<Measurement>& pair : pairs) {
-    numbers.push_back(number(pair.at(store)));
+    numbers.push_back(metric(pair.at(store)));
   }
   return SpreadOf(numbers);
 }
@@ -138,11 +122,11 @@ Spread ComparedScenario::Of(std::size_t store) const {
 }
 
 std::string Comparison::Title() const {
-  return absl::StrCat(
-      names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
-      nodes == 1 ? " node" : " nodes", " each on this machine, ", WithCommas(space.keys),
-      " keys of ", space.key_size, " bytes, ", DescribeValues(space), tls ? ", over TLS" : "",
-      uses_etcd_api ? ", through etcd's API" : "", to_follower ? ", at a follower" : "");
+  return absl::StrCat(names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
+                      nodes == 1 ? " node" : " nodes", " each on this machine, ",
+                      DescribeKeySpace(space), tls ? ", over TLS" : "",
+                      uses_etcd_api ? ", through etcd's API" : "",
+                      to_follower ? ", at a follower" : "");
 }
 
 std::string FormatNumber(double number) {
@@ -237,7 +221,7 @@ std::string ToJson(const Comparison& comparison) {
            {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))},
            {"disk_mib", ToJson(load.Of(store, &DiskMebibytes))}});
     }
-    text += Dump(json);
+    text += JsonLine(json);
   }
   for (const ComparedScenario& scenario : comparison.scenarios) {
     Json json = {{"compared", scenario.name}, {"rounds", scenario.numbers.size()}};
@@ -246,7 +230,7 @@ std::string ToJson(const Comparison& comparison) {
                                 {"version", comparison.versions.at(store)},
                                 {scenario.unit, ToJson(scenario.Of(store))}});
     }
-    text += Dump(json);
+    text += JsonLine(json);
   }
   return text;
 }

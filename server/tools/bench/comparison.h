@@ -20,6 +20,11 @@ struct Spread {
 };
 Spread SpreadOf(std::vector<double> numbers);
 
+// Extracts one figure from a measurement.
+using Metric = std::function<double(const Measurement&)>;
+double Rate(const Measurement& measurement);
+Metric LatencyMilliseconds(double fraction);
+
 // One value for each of the two stores.
 template <class T>
 using Pair = std::array<T, 2>;
@@ -30,7 +35,7 @@ struct ComparedLoad {
 
   const Measurement& first() const { return pairs.front()[0]; }
   // Summarizes a metric of one store over all rounds.
-  Spread Of(std::size_t store, const std::function<double(const Measurement&)>& number) const;
+  Spread Of(std::size_t store, const Metric& metric) const;
   // Summarizes the first store's throughput divided by the second's in the same round.
   Spread Ratio() const;
   bool disturbed() const;
@@ -66,12 +71,12 @@ std::string FormatNumber(double number);
 // Rows of cells; the first row is the header. Cells show medians, some with the minimum and maximum of all rounds.
 using Table = std::vector<std::vector<std::string>>;
 Table LoadTable(const Comparison& comparison);
-// What an operation cost: medians of the first store and of the second one.
+// The resources used per operation by the first and the second store.
 std::string CostTitle(const Comparison& comparison);
 Table CostTable(const Comparison& comparison);
-// Of those with this unit; empty if there are none.
+// Lists the scenarios with this unit; empty if there are none.
 Table ScenarioTable(const Comparison& comparison, const std::string& unit);
-// What the star in some rows of the load means; empty if there is none.
+// Returns the footnote for the starred rows of LoadTable(), or "" if it has none.
 std::string NoteOnLoad(const Comparison& comparison);
 
 std::string ToText(const Comparison& comparison);

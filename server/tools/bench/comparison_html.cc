@@ -3,8 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "server/tools/bench/comparison.h"
 
 namespace lockstep::server::bench {
@@ -49,30 +51,9 @@ th { color: var(--faint); font-weight: 400; }
 </style>
 )";
 
-std::string EscapeHtml(std::string_view text) {
-  std::string escaped;
-  for (const char c : text) {
-    switch (c) {
-      case '&':
-        escaped += "&amp;";
-        break;
-      case '<':
-        escaped += "&lt;";
-        break;
-      case '>':
-        escaped += "&gt;";
-        break;
-      case '"':
-        escaped += "&quot;";
-        break;
-      case '\'':
-        escaped += "&#39;";
-        break;
-      default:
-        escaped += c;
-    }
-  }
-  return escaped;
+std::string EscapeHtml(const std::string& text) {
+  return absl::StrReplaceAll(
+      text, {{"&", "&amp;"}, {"<", "&lt;"}, {">", "&gt;"}, {"\"", "&quot;"}, {"'", "&#39;"}});
 }
 
 // The bounds of the plot area.
@@ -86,20 +67,13 @@ struct Point {
   double rate;
   Pair<double> latency;  // p50 and p99, in ms
 };
-constexpr Pair<double> kQuantiles = {0.5, 0.99};
 constexpr Pair<const char*> kQuantileNames = {"p50", "p99"};
 
 Point PointOf(const ComparedLoad& load, std::size_t store) {
-  Point point{.concurrency = load.first().concurrency,
-              .rate = load.Of(store, [](const Measurement& m) { return m.result.rate(); }).median,
-              .latency = {}};
-  for (std::size_t quantile = 0; quantile < 2; ++quantile) {
-    const auto latency = [quantile](const Measurement& m) {
-      return static_cast<double>(m.result.AllLatencies().Quantile(kQuantiles.at(quantile))) * 1e-6;
-    };
-    point.latency.at(quantile) = load.Of(store, latency).median;
-  }
-  return point;
+  return {.concurrency = load.first().concurrency,
+          .rate = load.Of(store, &Rate).median,
+          .latency = {load.Of(store, LatencyMilliseconds(0.5)).median,
+                      load.Of(store, LatencyMilliseconds(0.99)).median}};
 }
 
 // Maps throughput to a linear x axis from 0, and latency to a logarithmic y axis.
@@ -224,8 +198,7 @@ std::string ToHtml(const Comparison& comparison) {
   std::vector<std::string> operations;
   for (const ComparedLoad& load : comparison.loads) {
     const std::string& workload = load.first().workload;
-    if (workload != "fill" &&
-        std::find(operations.begin(), operations.end(), workload) == operations.end()) {
+    if (workload != "fill" && !absl::c_linear_search(operations, workload)) {
       operations.push_back(workload);
     }
   }

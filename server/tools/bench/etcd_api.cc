@@ -1,6 +1,7 @@
 #include "core/kv/format/canonical_reader.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/tools/bench/api.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -106,13 +107,11 @@ class EtcdApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    const absl::StatusOr<std::string> response =
-        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
-    if (!response.ok()) {
-      return response.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls()));
     pb::StatusResponse status;
-    if (!status.ParseFromString(*response)) {
+    if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not an etcd status response");
     }
     return NodeStatus{

@@ -22,6 +22,7 @@
 #include "server/tools/bench/clock.h"
 #include "server/tools/bench/watches.h"
 #include "server/tools/bench/workload.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -77,15 +78,11 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
   request.set_keys_only(true);
   while (revisions.size() < space.keys) {
     request.set_key(KeyOf(revisions.size(), space.key_size));
-    const absl::StatusOr<std::string> response =
-        rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
-    absl::Status status = response.status();
-    status.Update(CheckInterrupted());
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
+                              rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
     etcdserverpb::RangeResponse page;
-    if (!page.ParseFromString(*response)) {
+    if (!page.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
     }
     const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
@@ -186,29 +183,21 @@ class Load {
 
 absl::Status Load::Connect(const std::vector<Address>& addresses) {
   if (options_.mix.Has(Operation::kTxn)) {
-    absl::StatusOr<std::vector<std::uint64_t>> revisions =
-        ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls());
-    if (!revisions.ok()) {
-      return revisions.status();
-    }
-    revisions_ = *std::move(revisions);
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        revisions_, ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls()));
   }
   for (int i = 0; i < options_.connections; ++i) {
     auto channel = std::make_unique<Channel>();
     channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
-    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
-        channel->address, options_.timeout, api_.tls(),
-        [this](rpc::ClientCall& call) { OnCallDone(static_cast<Slot*>(&call)); });
-    if (!connection.ok()) {
-      return connection.status();
-    }
-    channel->connection = *std::move(connection);
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        channel->connection, rpc::ClientConnection::Open(channel->address, options_.timeout,
+                                                         api_.tls(), [this](rpc::ClientCall& call) {
+                                                           OnCallDone(static_cast<Slot*>(&call));
+                                                         }));
     if (options_.sessions && options_.mix.Writes()) {
-      const absl::StatusOr<SessionId> id = api_.OpenSession(channel->address, options_.timeout);
-      if (!id.ok()) {
-        return id.status();
-      }
-      channel->session = std::make_unique<net::ClientSession>(*id);
+      LOCKSTEP_ASSIGN_OR_RETURN(const SessionId id,
+                                api_.OpenSession(channel->address, options_.timeout));
+      channel->session = std::make_unique<net::ClientSession>(id);
     }
     epoll_event event{.events = EPOLLIN, .data = {.ptr = channel.get()}};
     epoll_ctl(epoll_, EPOLL_CTL_ADD, channel->connection->fd(), &event);
@@ -227,13 +216,10 @@ absl::Status Load::Watch(const std::vector<Address>& addresses) {
   const std::vector<WatchedKeys> all(
       is_kubernetes ? kApiServers : options_.mix.watchers,
       {KeyOf(0, size), KeyOf(options_.space.keys, size), is_kubernetes});
-  absl::StatusOr<std::unique_ptr<Watches>> watches =
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      watches_,
       Watches::Open(addresses, api_.tls(), all, static_cast<std::size_t>(options_.connections),
-                    options_.timeout, [this](std::string_view value) { OnEvent(value); });
-  if (!watches.ok()) {
-    return watches.status();
-  }
-  watches_ = *std::move(watches);
+                    options_.timeout, [this](std::string_view value) { OnEvent(value); }));
   epoll_event event{.events = EPOLLIN, .data = {.ptr = watches_.get()}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, watches_->fd(), &event);
   return absl::OkStatus();
@@ -389,11 +375,7 @@ absl::Status Load::Stop() {
   if (open_loop() && idle_.empty() && next_due_ < until_) {
     result_.unsent = static_cast<std::uint64_t>(ToSeconds(until_ - next_due_) * options_.rate);
   }
-  absl::StatusOr<Usage> usage = meter_.End();
-  if (!usage.ok()) {
-    return usage.status();
-  }
-  result_.usage = *std::move(usage);
+  LOCKSTEP_ASSIGN_OR_RETURN(result_.usage, meter_.End());
   return absl::OkStatus();
 }
 
@@ -431,9 +413,7 @@ absl::Status Load::Tick() {
 
 absl::Status Load::FlushAll() {
   for (const std::unique_ptr<Channel>& channel : channels_) {
-    if (absl::Status status = Flush(channel.get()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Flush(channel.get()));
   }
   return absl::OkStatus();
 }
@@ -465,20 +445,13 @@ absl::Status Load::WaitAndReceive() {
     }
     if (ready == watches_.get()) {
       // A slot that receives its last event begins a request on another connection.
-      absl::Status status = watches_->Receive();
-      status.Update(FlushAll());
-      if (!status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(watches_->Receive());
+      LOCKSTEP_RETURN_IF_ERROR(FlushAll());
       continue;
     }
     auto* const channel = static_cast<Channel*>(ready);
-    if (absl::Status status = channel->connection->Receive(); !status.ok()) {
-      return status;
-    }
-    if (absl::Status status = Flush(channel); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(channel->connection->Receive());
+    LOCKSTEP_RETURN_IF_ERROR(Flush(channel));
   }
   now_ = Now();
   return absl::OkStatus();
@@ -489,9 +462,7 @@ absl::StatusOr<LoadResult> Load::Run() {
   from_ = now_ + options_.warmup;
   until_ = from_ + options_.duration;
   if (options_.requests != 0) {
-    if (const absl::Status status = StartMeasuring(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(StartMeasuring());
     until_ = Instant::Never();
     now_ = Now();
   }
@@ -509,33 +480,25 @@ absl::StatusOr<LoadResult> Load::Run() {
     }
   }
   while (!done_sending() || in_flight_ > 0) {
-    absl::Status status;
     if (!measuring_ && now_ >= from_) {
-      status = StartMeasuring();
+      LOCKSTEP_RETURN_IF_ERROR(StartMeasuring());
     } else if (!stopped_ && time_is_up()) {
-      status = Stop();
+      LOCKSTEP_RETURN_IF_ERROR(Stop());
     }
     const bool ticks = now_ >= next_tick_;
-    if (status.ok() && ticks) {
-      status = Tick();
+    if (ticks) {
+      LOCKSTEP_RETURN_IF_ERROR(Tick());
     }
-    if (status.ok() && open_loop() && !stopped_) {
+    if (open_loop() && !stopped_) {
       SendDue();
     }
-    if (status.ok() && (ticks || open_loop())) {
-      status = FlushAll();
+    if (ticks || open_loop()) {
+      LOCKSTEP_RETURN_IF_ERROR(FlushAll());
     }
-    if (status.ok()) {
-      status = WaitAndReceive();
-    }
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(WaitAndReceive());
   }
   if (!stopped_) {
-    if (const absl::Status status = Stop(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Stop());
   }
   return std::move(result_);
 }
@@ -556,14 +519,10 @@ absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& address
   if (options.mix.Has(Operation::kKeepAlive)) {
     LoadOptions leases = options;
     leases.requests = options.leases;
-    if (absl::Status status = GrantLeases(api, addresses, std::move(leases)); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(GrantLeases(api, addresses, std::move(leases)));
   }
   Load load(api, options, servers);
-  if (const absl::Status status = load.Connect(addresses); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(load.Connect(addresses));
   return load.Run();
 }
 
@@ -573,11 +532,10 @@ absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOp
   options.rate = 0;
   options.compact_every = {};
   options.progress = nullptr;
-  const absl::StatusOr<LoadResult> granted = RunLoad(api, addresses, options, {});
-  return !granted.ok() ? granted.status()
-         : granted->errors.empty()
+  LOCKSTEP_ASSIGN_OR_RETURN(const LoadResult granted, RunLoad(api, addresses, options, {}));
+  return granted.errors.empty()
              ? absl::OkStatus()
-             : absl::UnavailableError("a lease was not granted: " + granted->errors.begin()->first);
+             : absl::UnavailableError("a lease was not granted: " + granted.errors.begin()->first);
 }
 
 }  // namespace lockstep::server::bench

@@ -59,6 +59,9 @@ struct LoadResult {
   Usage usage;
 
   double rate() const { return seconds > 0 ? static_cast<double>(operations) / seconds : 0; }
+  double PerOperation(double total) const {
+    return operations == 0 ? 0 : total / static_cast<double>(operations);
+  }
   Histogram AllLatencies() const;
 };
 

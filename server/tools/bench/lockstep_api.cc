@@ -1,6 +1,7 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/kv.pb.h"
 #include "server/tools/bench/api.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -70,13 +71,11 @@ class LockstepApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    const absl::StatusOr<std::string> response =
-        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
-    if (!response.ok()) {
-      return response.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls()));
     v1::StatusResponse status;
-    if (!status.ParseFromString(*response)) {
+    if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not a Lockstep status response");
     }
     return NodeStatus{.is_leader = status.role() == v1::LEADER,
@@ -88,13 +87,11 @@ class LockstepApi : public Api {
     v1::OpenSessionRequest request;
     request.set_time_to_live_ms(60'000);
     request.set_owner("lockstep-bench");
-    const absl::StatusOr<std::string> response =
-        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
-    if (!response.ok()) {
-      return response.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls()));
     v1::OpenSessionResponse opened;
-    if (!opened.ParseFromString(*response) || opened.session_id() == 0) {
+    if (!opened.ParseFromString(response) || opened.session_id() == 0) {
       return absl::UnavailableError(address.ToString() + ": cannot open a session");
     }
     return SessionId{opened.session_id()};

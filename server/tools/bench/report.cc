@@ -10,8 +10,6 @@
 namespace lockstep::server::bench {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 double ToMilliseconds(double nanoseconds) { return nanoseconds * 1e-6; }
 double ToMilliseconds(std::uint64_t nanoseconds) {
   return ToMilliseconds(static_cast<double>(nanoseconds));
@@ -40,10 +38,6 @@ Json LatencyJson(const Histogram& latency) {
           {"max_us", microseconds(static_cast<double>(latency.max()))}};
 }
 
-double Each(const LoadResult& result, double sum) {
-  return result.operations == 0 ? 0 : sum / static_cast<double>(result.operations);
-}
-
 // Formats the cost per operation for the client and each server, in the order of --pids.
 std::string CostLine(const LoadResult& result) {
   std::string cpu;
@@ -52,16 +46,16 @@ std::string CostLine(const LoadResult& result) {
   for (const Usage::Process& server : result.usage.servers) {
     const char* const comma = cpu.empty() ? "" : ", ";
     absl::StrAppendFormat(&cpu, "%s%s %.1f", comma, server.name,
-                          1e6 * Each(result, server.cpu_seconds));
-    const double bytes = Each(result, static_cast<double>(server.written_bytes.value_or(0)));
+                          1e6 * result.PerOperation(server.cpu_seconds));
+    const double bytes = result.PerOperation(static_cast<double>(server.written_bytes.value_or(0)));
     absl::StrAppend(&written, comma,
                     server.written_bytes ? WithCommas(static_cast<std::uint64_t>(bytes)) : "?");
     absl::StrAppend(&memory, comma, WithCommas(server.resident_bytes >> 20));
   }
   return absl::StrFormat(
       "  each: processor us: client %.1f, servers %.1f (%s); bytes written: %s; memory, MiB: %s\n",
-      1e6 * Each(result, result.usage.client_cpu_seconds),
-      1e6 * Each(result, result.usage.servers_cpu_seconds()), cpu, written, memory);
+      1e6 * result.PerOperation(result.usage.client_cpu_seconds),
+      1e6 * result.PerOperation(result.usage.servers_cpu_seconds()), cpu, written, memory);
 }
 
 }  // namespace
@@ -69,6 +63,10 @@ std::string CostLine(const LoadResult& result) {
 bool Measurement::disturbed() const {
   // The kernel's writeback for the servers is not charged to their processes.
   return result.usage.other_processors() > (mix.Writes() ? 0.45 : 0.25);
+}
+
+std::string JsonLine(const Json& json) {
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
 std::string WithCommas(std::uint64_t number) {
@@ -80,9 +78,10 @@ std::string WithCommas(std::uint64_t number) {
   return text;
 }
 
-std::string DescribeValues(const KeySpace& space) {
+std::string DescribeKeySpace(const KeySpace& space) {
   const bool is_range = space.largest_value() > space.value_size;
-  return absl::StrCat(space.has_pods ? "pods" : "values", " of ", WithCommas(space.value_size),
+  return absl::StrCat(WithCommas(space.keys), " keys of ", space.key_size, " bytes, ",
+                      space.has_pods ? "pods" : "values", " of ", WithCommas(space.value_size),
                       is_range ? " to " + WithCommas(space.largest_value()) : "", " bytes");
 }
 
@@ -160,23 +159,24 @@ std::string ToJson(const Measurement& m) {
     json["disk_bytes"] = m.disk_bytes;
   }
   json["errors"] = result.errors;
-  json["client_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.client_cpu_seconds);
+  json["client_cpu_ms_per_op"] = 1e3 * result.PerOperation(result.usage.client_cpu_seconds);
   json["machine_cpu_s"] = result.usage.machine_cpu_seconds;
   if (!result.usage.servers.empty()) {
-    json["servers_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.servers_cpu_seconds());
+    json["servers_cpu_ms_per_op"] = 1e3 * result.PerOperation(result.usage.servers_cpu_seconds());
     json["others_processors"] = result.usage.other_processors();
     json["disturbed"] = m.disturbed();
     for (const Usage::Process& server : result.usage.servers) {
       Json one = {{"name", server.name},
-                  {"cpu_ms_per_op", 1e3 * Each(result, server.cpu_seconds)},
+                  {"cpu_ms_per_op", 1e3 * result.PerOperation(server.cpu_seconds)},
                   {"resident_bytes", server.resident_bytes}};
       if (server.written_bytes) {
-        one["written_bytes_per_op"] = Each(result, static_cast<double>(*server.written_bytes));
+        one["written_bytes_per_op"] =
+            result.PerOperation(static_cast<double>(*server.written_bytes));
       }
       json["servers"].push_back(one);
     }
   }
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+  return JsonLine(json);
 }
 
 }  // namespace lockstep::server::bench

@@ -4,6 +4,7 @@
 #define LOCKSTEP_SERVER_TOOLS_BENCH_REPORT_H_
 
 #include <cstdint>
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 
 #include "server/tools/bench/load.h"
@@ -26,10 +27,14 @@ struct Measurement {
   bool failed() const { return !result.errors.empty() || result.operations == 0; }
 };
 
+using Json = nlohmann::ordered_json;
+// Serializes `json` as one line, replacing invalid UTF-8.
+std::string JsonLine(const Json& json);
+
 // "12,345".
 std::string WithCommas(std::uint64_t number);
-// "values of 256 bytes", "pods of 4,000 to 20,000 bytes".
-std::string DescribeValues(const KeySpace& space);
+// "1,000 keys of 20 bytes, pods of 4,000 to 20,000 bytes".
+std::string DescribeKeySpace(const KeySpace& space);
 
 // Return the table's header and a measurement's row. Further rows follow for each operation of a mix, and for the
 // servers' costs if they are known.

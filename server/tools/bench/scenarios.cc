@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <string_view>
 #include <utility>
@@ -15,6 +16,7 @@
 #include "server/tools/bench/clock.h"
 #include "server/tools/bench/usage.h"
 #include "server/tools/bench/watches.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -79,148 +81,107 @@ class PutProbe {
   bool done_ = false;
 };
 
+// Retries a put at all endpoints until one accepts it.
+absl::Status WaitForFirstPut(Api& api, const std::vector<Address>& endpoints) {
+  const Instant begin = Now();
+  std::deque<PutProbe> probes;
+  for (const Address& endpoint : endpoints) {
+    probes.emplace_back(api, endpoint);
+  }
+  for (Instant now = begin; now - begin < kRecoveryTimeout; now = Now()) {
+    for (PutProbe& probe : probes) {
+      if (probe.Poll(now)) {
+        return absl::OkStatus();
+      }
+    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    poll(nullptr, 0, 1);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no endpoint accepted a put in ", ToSeconds(kRecoveryTimeout), " s"));
+}
+
 absl::Status WaitForAll(Cluster& cluster) {
   for (std::size_t node = 0; node < cluster.size(); ++node) {
-    if (absl::Status status = cluster.WaitForCatchUp(node); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(cluster.WaitForCatchUp(node));
   }
   return absl::OkStatus();
 }
 
 absl::StatusOr<double> Failover(Cluster& cluster, const LoadOptions&) {
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, cluster.Leader());
   std::vector<Address> others = cluster.endpoints();
-  others.erase(others.begin() + static_cast<std::ptrdiff_t>(*leader));
+  others.erase(others.begin() + static_cast<std::ptrdiff_t>(leader));
   const Instant begin = Now();
-  cluster.Kill(*leader);
-  const absl::StatusOr<Duration> served = TimeToFirstPut(cluster.api(), others, kRecoveryTimeout);
-  const Duration taken = Now() - begin;
-  absl::Status status = served.status();
-  status.Update(cluster.StartNode(*leader));
-  status.Update(status.ok() ? WaitForAll(cluster) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(taken)) : status;
+  cluster.Kill(leader);
+  LOCKSTEP_RETURN_IF_ERROR(WaitForFirstPut(cluster.api(), others));
+  const Duration elapsed = Now() - begin;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartNode(leader));
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return ToSeconds(elapsed);
 }
 
 absl::StatusOr<double> Restart(Cluster& cluster, const LoadOptions&) {
   cluster.TerminateAll();
   const Instant begin = Now();
-  for (std::size_t node = 0; node < cluster.size(); ++node) {
-    if (const absl::Status status = cluster.StartNode(node); !status.ok()) {
-      return status;
-    }
-  }
-  const absl::StatusOr<Duration> served =
-      TimeToFirstPut(cluster.api(), cluster.endpoints(), kRecoveryTimeout);
-  const Duration taken = Now() - begin;
-  absl::Status status = served.status();
-  status.Update(status.ok() ? WaitForAll(cluster) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(taken)) : status;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(WaitForFirstPut(cluster.api(), cluster.endpoints()));
+  const Duration elapsed = Now() - begin;
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return ToSeconds(elapsed);
 }
 
 absl::StatusOr<double> CatchUp(Cluster& cluster, const LoadOptions& fill) {
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
-  const std::size_t follower = (*leader + 1) % cluster.size();
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, cluster.Leader());
+  const std::size_t follower = (leader + 1) % cluster.size();
   cluster.Kill(follower);
-  const absl::StatusOr<LoadResult> filled =
-      RunLoad(cluster.api(), {cluster.endpoints()[*leader]}, fill, {});
+  LOCKSTEP_RETURN_IF_ERROR(
+      RunLoad(cluster.api(), {cluster.endpoints()[leader]}, fill, {}).status());
   const Instant begin = Now();
-  absl::Status status = cluster.StartNode(follower);
-  status.Update(filled.status());
-  status.Update(status.ok() ? cluster.WaitForCatchUp(follower) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(Now() - begin)) : status;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartNode(follower));
+  LOCKSTEP_RETURN_IF_ERROR(cluster.WaitForCatchUp(follower));
+  return ToSeconds(Now() - begin);
 }
 
-constexpr std::uint64_t kThings = 100'000;
+// The number of watches or leases whose memory is measured.
+constexpr std::uint64_t kObjects = 100'000;
 
-absl::Status Restart(Cluster& cluster) {
+// Memory is measured after a restart, because a process does not always release memory that it has used.
+absl::StatusOr<std::size_t> RestartAndFindLeader(Cluster& cluster) {
   cluster.TerminateAll();
-  absl::Status status;
-  for (std::size_t node = 0; node < cluster.size(); ++node) {
-    status.Update(cluster.StartNode(node));
-  }
-  for (std::size_t node = 0; status.ok() && node < cluster.size(); ++node) {
-    status = cluster.WaitForCatchUp(node);
-  }
-  return status;
-}
-
-// Of all these processes together.
-absl::StatusOr<double> ResidentBytes(const std::vector<ServerProcess>& servers) {
-  UsageMeter meter(servers);
-  absl::Status status = meter.Begin();
-  const absl::StatusOr<Usage> usage = meter.End();
-  status.Update(usage.status());
-  if (!status.ok()) {
-    return status;
-  }
-  double bytes = 0;
-  for (const Usage::Process& server : usage->servers) {
-    bytes += static_cast<double>(server.resident_bytes);
-  }
-  return bytes;
-}
-
-absl::Status StatusOf(const absl::Status& status) { return status; }
-template <class T>
-absl::Status StatusOf(const absl::StatusOr<T>& made) {
-  return made.status();
-}
-
-// How much more these processes hold once `make` has made the things.
-template <class Make>
-absl::StatusOr<double> GrowthForEach(const std::vector<ServerProcess>& servers, const Make& make) {
-  const absl::StatusOr<double> before = ResidentBytes(servers);
-  absl::Status status = before.status();
-  const auto made = make();  // and kept until the end
-  status.Update(StatusOf(made));
-  const absl::StatusOr<double> after = ResidentBytes(servers);
-  status.Update(after.status());
-  return status.ok() ? absl::StatusOr<double>((*after - *before) / kThings) : status;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return cluster.Leader();
 }
 
 absl::StatusOr<double> MemoryOfWatch(Cluster& cluster, const LoadOptions& load) {
-  if (absl::Status status = Restart(cluster); !status.ok()) {
-    return status;
-  }
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
   std::vector<WatchedKeys> keys;
-  for (std::uint64_t i = 0; i < kThings; ++i) {
+  for (std::uint64_t i = 0; i < kObjects; ++i) {
     keys.push_back({KeyOf(i, load.space.key_size), ""});
   }
-  return GrowthForEach({cluster.servers()[*leader]}, [&] {
-    return Watches::Open({cluster.endpoints()[*leader]}, cluster.tls().get(), keys,
-                         static_cast<std::size_t>(load.connections), load.timeout,
-                         [](std::string_view) {});
-  });
+  const UsageMeter meter({cluster.servers()[leader]});
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<Watches> watches,
+                            Watches::Open({cluster.endpoints()[leader]}, cluster.tls().get(), keys,
+                                          static_cast<std::size_t>(load.connections), load.timeout,
+                                          [](std::string_view) {}));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
+  return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects;
 }
 
 absl::StatusOr<double> MemoryOfLease(Cluster& cluster, const LoadOptions& load) {
-  if (absl::Status status = Restart(cluster); !status.ok()) {
-    return status;
-  }
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
-  const absl::StatusOr<double> growth = GrowthForEach(cluster.servers(), [&] {
-    LoadOptions leases = load;
-    leases.requests = kThings;
-    leases.leases = 0;
-    return GrantLeases(*MakeEtcdApi(cluster.tls()), {cluster.endpoints()[*leader]},
-                       std::move(leases));
-  });
-  return growth.ok() ? absl::StatusOr<double>(*growth / static_cast<double>(cluster.size()))
-                     : growth;
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
+  LoadOptions grants = load;
+  grants.requests = kObjects;
+  grants.leases = 0;
+  const UsageMeter meter(cluster.servers());
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
+  LOCKSTEP_RETURN_IF_ERROR(
+      GrantLeases(*MakeEtcdApi(cluster.tls()), {cluster.endpoints()[leader]}, std::move(grants)));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
+  return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects /
+         static_cast<double>(cluster.size());
 }
 
 }  // namespace
@@ -235,27 +196,5 @@ const std::array<Scenario, 5> kScenarios = {{
     {"lease-memory", "bytes", "of additional memory on each node for each of 100,000 leases", 1,
      &MemoryOfLease},
 }};
-
-absl::StatusOr<Duration> TimeToFirstPut(Api& api, const std::vector<Address>& endpoints,
-                                        Duration timeout) {
-  const Instant begin = Now();
-  std::vector<std::unique_ptr<PutProbe>> probes;
-  for (const Address& endpoint : endpoints) {
-    probes.push_back(std::make_unique<PutProbe>(api, endpoint));
-  }
-  for (Instant now = begin; now - begin < timeout; now = Now()) {
-    for (const std::unique_ptr<PutProbe>& probe : probes) {
-      if (probe->Poll(now)) {
-        return Now() - begin;
-      }
-    }
-    if (absl::Status status = CheckInterrupted(); !status.ok()) {
-      return status;
-    }
-    poll(nullptr, 0, 1);
-  }
-  return absl::UnavailableError(
-      absl::StrCat("no endpoint accepted a put in ", ToSeconds(timeout), " s"));
-}
 
 }  // namespace lockstep::server::bench

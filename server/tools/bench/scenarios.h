@@ -4,10 +4,9 @@
 #define LOCKSTEP_SERVER_TOOLS_BENCH_SCENARIOS_H_
 
 #include <array>
-#include <vector>
+#include <cstddef>
 
 #include "absl/status/statusor.h"
-#include "core/types.h"
 #include "server/tools/bench/cluster.h"
 #include "server/tools/bench/load.h"
 
@@ -22,11 +21,6 @@ struct Scenario {
   absl::StatusOr<double> (*measure)(Cluster& cluster, const LoadOptions& fill);
 };
 extern const std::array<Scenario, 5> kScenarios;
-
-// Puts a key at all endpoints, again and again, until one of them accepts it: the time until then.
-// Unavailable after `timeout`.
-absl::StatusOr<Duration> TimeToFirstPut(Api& api, const std::vector<Address>& endpoints,
-                                        Duration timeout);
 
 }  // namespace lockstep::server::bench
 

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/tools/bench/clock.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -61,6 +62,14 @@ double Usage::servers_cpu_seconds() const {
   return sum;
 }
 
+double Usage::servers_resident_bytes() const {
+  double sum = 0;
+  for (const Process& server : servers) {
+    sum += static_cast<double>(server.resident_bytes);
+  }
+  return sum;
+}
+
 double Usage::other_processors() const {
   if (servers.empty() || seconds <= 0) {
     return 0;
@@ -69,24 +78,17 @@ double Usage::other_processors() const {
 }
 
 absl::Status UsageMeter::Begin() {
-  absl::StatusOr<Usage> usage = Read();
-  if (!usage.ok()) {
-    return usage.status();
-  }
-  begin_ = *std::move(usage);
+  LOCKSTEP_ASSIGN_OR_RETURN(begin_, Read());
   return absl::OkStatus();
 }
 
 absl::StatusOr<Usage> UsageMeter::End() const {
-  absl::StatusOr<Usage> usage = Read();
-  if (!usage.ok()) {
-    return usage.status();
-  }
-  usage->seconds -= begin_.seconds;
-  usage->client_cpu_seconds -= begin_.client_cpu_seconds;
-  usage->machine_cpu_seconds -= begin_.machine_cpu_seconds;
+  LOCKSTEP_ASSIGN_OR_RETURN(Usage usage, Read());
+  usage.seconds -= begin_.seconds;
+  usage.client_cpu_seconds -= begin_.client_cpu_seconds;
+  usage.machine_cpu_seconds -= begin_.machine_cpu_seconds;
   for (std::size_t i = 0; i < servers_.size(); ++i) {
-    Usage::Process& server = usage->servers[i];
+    Usage::Process& server = usage.servers[i];
     server.cpu_seconds -= begin_.servers[i].cpu_seconds;
     if (server.written_bytes && begin_.servers[i].written_bytes) {
       *server.written_bytes -= *begin_.servers[i].written_bytes;

@@ -34,22 +34,23 @@ struct Usage {
   double machine_cpu_seconds = 0;
 
   double servers_cpu_seconds() const;
+  double servers_resident_bytes() const;
   // Returns the average number of processors that other programs used; 0 if the servers' processes are unknown.
   double other_processors() const;
 };
 
-// End() returns the usage since Begin().
+// All functions return NotFound if a server is not running.
 class UsageMeter {
  public:
   explicit UsageMeter(std::vector<ServerProcess> servers) : servers_(std::move(servers)) {}
 
-  // Both return NotFound if a server is not running.
+  // Returns the current values of the counters.
+  absl::StatusOr<Usage> Read() const;
   absl::Status Begin();
+  // Returns the usage since Begin().
   absl::StatusOr<Usage> End() const;
 
  private:
-  absl::StatusOr<Usage> Read() const;
-
   const std::vector<ServerProcess> servers_;
   Usage begin_;
 };

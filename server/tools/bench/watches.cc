@@ -14,6 +14,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
 #include "server/tools/bench/clock.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -61,14 +62,11 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
     stream.call.Listen([all = watches.get(), &stream](std::string_view message) {
       all->OnResponse(stream, message);
     });
-    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection =
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        stream.connection,
         rpc::ClientConnection::Open(stream.address, timeout, tls, [&stream](rpc::ClientCall& call) {
           stream.error = call.error().empty() ? "the server closed the watch stream" : call.error();
-        });
-    if (!connection.ok()) {
-      return connection.status();
-    }
-    stream.connection = *std::move(connection);
+        }));
     epoll_event event{.events = EPOLLIN, .data = {.ptr = &stream}};
     epoll_ctl(watches->epoll_, EPOLL_CTL_ADD, stream.connection->fd(), &event);
   }
@@ -83,30 +81,23 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
   for (const std::unique_ptr<Stream>& stream : watches->streams_) {
     stream->connection->Begin("/etcdserverpb.Watch/Watch", &stream->call);
   }
-  if (absl::Status status = watches->Wait(timeout); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(watches->Wait(timeout));
   return watches;
 }
 
 absl::Status Watches::Wait(Duration timeout) {
   for (const Instant deadline = Now() + timeout; unconfirmed_ > 0;) {
     for (const std::unique_ptr<Stream>& stream : streams_) {
-      if (absl::Status status = stream->connection->Flush(); !status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(stream->connection->Flush());
     }
     std::array<epoll_event, 1> event;
     epoll_wait(epoll_, event.data(), 1, 10);  // there may be more to send by then
-    absl::Status status = Receive();
-    status.Update(CheckInterrupted());
-    if (status.ok() && Now() >= deadline) {
-      status =
-          absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
-                                              unconfirmed_, " watches were not created in time"));
-    }
-    if (!status.ok()) {
-      return status;
+    LOCKSTEP_RETURN_IF_ERROR(Receive());
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    if (Now() >= deadline) {
+      return absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
+                                                 unconfirmed_,
+                                                 " watches were not created in time"));
     }
   }
   return absl::OkStatus();
@@ -121,10 +112,8 @@ absl::Status Watches::Receive() {
     if (!stream.error.empty()) {
       return absl::UnavailableError(absl::StrCat(stream.address.ToString(), ": ", stream.error));
     }
-    status.Update(stream.connection->Flush());
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(status);
+    LOCKSTEP_RETURN_IF_ERROR(stream.connection->Flush());
   }
   return absl::OkStatus();
 }

@@ -54,7 +54,7 @@ void GeneratePod(std::size_t size, Random& random, std::string* value) {
     std::array<char, 16> digits{};
     std::uint64_t bits = random.Next();
     for (char& digit : digits) {
-      digit = "0123456789abcdef"[bits & 15];
+      digit = kHexDigits[bits & 15];
       bits >>= 4;
     }
     value->append(digits.data(), digits.size());
