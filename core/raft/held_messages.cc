@@ -19,7 +19,7 @@ void HeldMessages::Release(WriteId persisted, Term current, std::vector<Message>
   }
 }
 
-void HeldMessages::TellState(WriteId persisted, StateSink& sink) const {
+void HeldMessages::Serialize(WriteId persisted, StateSink& sink) const {
   for (const Held& held : held_) {
     sink.Section(held.message.to);
     sink.Number(held.until > persisted ? held.until.value - persisted.value : 0);

@@ -1,4 +1,4 @@
-// Messages that promise a term or a vote, held back until that is durable.
+// Holds back outgoing messages until the term or vote that they promise is durable.
 
 #ifndef LOCKSTEP_CORE_RAFT_HELD_MESSAGES_H_
 #define LOCKSTEP_CORE_RAFT_HELD_MESSAGES_H_
@@ -19,16 +19,14 @@ class HeldMessages {
 
   std::size_t size() const { return held_.size(); }
 
-  // Holds `message` until the write with this id is durable. Writes come in their order. A disk
-  // that stalls while peers go on asking must not fill the memory: of more than `max` messages the
-  // oldest is lost, as any message may be.
+  // Holds `message` until the write `until` is durable; `until` must not decrease. To bound memory during a disk stall,
+  // the oldest message beyond `max` is dropped, as the network might drop it.
   void Hold(WriteId until, Message message);
 
-  // Everything up to `persisted` is durable: adds to `to` what was held for that. What a term
-  // before `current` had to say is of no use any more and goes nowhere.
+  // Appends to `to` the messages that waited for writes up to `persisted`. Drops those from terms before `current`.
   void Release(WriteId persisted, Term current, std::vector<Message>& to);
 
-  void TellState(WriteId persisted, StateSink& sink) const;
+  void Serialize(WriteId persisted, StateSink& sink) const;
 
  private:
   struct Held {

@@ -26,8 +26,8 @@ class LogRetention {
 
   struct Decision {
     Index compact_to;  // may be compacted already
-    bool closes_view =
-        false;  // the entries after the snapshot are not kept, which makes it useless
+    // Set if the entries after the snapshot are not kept, which makes it useless.
+    bool closes_view = false;
   };
   // `view` is the snapshot that `node` sends to followers, if it is open.
   Decision Decide(const Node& node, const SnapshotView& view);

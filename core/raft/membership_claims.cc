@@ -7,12 +7,11 @@
 namespace lockstep::raft {
 namespace {
 
-// An operator is told of a stranger that stays so often.
 constexpr Duration kReportEvery = Seconds(60);
-constexpr Duration kOfLate = Seconds(60);
+constexpr Duration kRecentlySeen = Seconds(60);
 
 template <class Value>
-void Bound(std::map<NodeId, Value>& kept) {
+void LimitToMembersMax(std::map<NodeId, Value>& kept) {
   if (kept.size() > kMembersMax) {
     kept.erase(kept.begin());
   }
@@ -22,7 +21,7 @@ void Bound(std::map<NodeId, Value>& kept) {
 
 void MembershipClaims::ToldRules(NodeId peer, Term term, std::uint32_t rules) {
   rules_[peer] = {term, rules};
-  Bound(rules_);
+  LimitToMembersMax(rules_);
 }
 
 std::optional<std::uint32_t> MembershipClaims::RulesOf(NodeId peer, Term term) const {
@@ -39,7 +38,7 @@ bool MembershipClaims::Met(NodeId peer, Stranger stranger, Instant now) {
                       now >= last->second.at + kReportEvery;
   if (report) {
     last_reports_[peer] = {stranger.incarnation, now};
-    Bound(last_reports_);
+    LimitToMembersMax(last_reports_);
   }
   stranger.met = now;
   if (known != nullptr) {
@@ -50,7 +49,7 @@ bool MembershipClaims::Met(NodeId peer, Stranger stranger, Instant now) {
     stranger.lasts |= known->lasts;
   }
   strangers_[peer] = std::move(stranger);
-  Bound(strangers_);
+  LimitToMembersMax(strangers_);
   return report;
 }
 
@@ -62,9 +61,9 @@ const MembershipClaims::Stranger* MembershipClaims::Find(NodeId peer,
 }
 
 std::map<NodeId, MembershipClaims::Stranger> MembershipClaims::StrangersOfLate(Instant now) const {
-  std::map<NodeId, Stranger> late = strangers_;
-  std::erase_if(late, [now](const auto& each) { return now >= each.second.met + kOfLate; });
-  return late;
+  std::map<NodeId, Stranger> recent = strangers_;
+  std::erase_if(recent, [now](const auto& each) { return now >= each.second.met + kRecentlySeen; });
+  return recent;
 }
 
 void MembershipClaims::Heard(NodeId peer, Incarnation incarnation) {

@@ -1,5 +1,5 @@
-// What others have said to this node, in this life, of the clusters that they belong to and of what
-// they can read. Nothing that must outlast a restart rests on it.
+// Records what peers have reported since this node started: their cluster, and the highest cluster version (`rules`)
+// that they support. Nothing here survives a restart. An incarnation is the random ID of a node's data directory.
 
 #ifndef LOCKSTEP_CORE_RAFT_MEMBERSHIP_CLAIMS_H_
 #define LOCKSTEP_CORE_RAFT_MEMBERSHIP_CLAIMS_H_
@@ -15,30 +15,29 @@ namespace lockstep::raft {
 
 class MembershipClaims {
  public:
-  // Somebody who uses a member's number and belongs to another cluster.
+  // A node of another cluster that uses a member's node ID.
   struct Stranger {
     Incarnation incarnation;
-    Origin origin;         // of its cluster; 0: that has none, or it was not told
-    std::string why;       // that is known
-    bool says_so = false;  // it refuses this node for the same reason
-    bool lasts = false;    // it is refused whatever it says: not every message shows what it is
-    Instant met;           // last
+    Origin origin;         // its cluster's UUID; 0 if absent or unknown
+    std::string why;       // the evidence, for the operator
+    bool says_so = false;  // it also refuses this node as foreign
+    bool lasts = false;    // all its messages are refused, even those without evidence
+    Instant met;           // when it was last seen
   };
 
-  // `peer` has said in `term`, while this node led, that it can apply commands by `rules`.
+  // Records that `peer` reported support for the version `rules` to this node, the leader of `term`.
   void ToldRules(NodeId peer, Term term, std::uint32_t rules);
-  // Nullopt if it has said nothing in `term`.
+  // Returns the version that `peer` reported in `term`, if any.
   std::optional<std::uint32_t> RulesOf(NodeId peer, Term term) const;
 
-  // Keeps what is known of a stranger. True if the operator is to be told: it is a new one, or that
-  // was long ago.
+  // Records a foreign node. Returns true if a warning is due: for a new incarnation, and then once a minute.
   bool Met(NodeId peer, Stranger stranger, Instant now);
-  // Null if whoever has the files of `incarnation` was not found to be one.
+  // Returns null unless this incarnation of `peer` is recorded as foreign.
   const Stranger* Find(NodeId peer, Incarnation incarnation) const;
-  // Another one uses the number: what was known of the one before is worth nothing.
+  // Notes a message that is not foreign, and erases the record of any other incarnation of `peer`.
   void Heard(NodeId peer, Incarnation incarnation);
   const std::map<NodeId, Stranger>& strangers() const { return strangers_; }
-  // Those that were met within the last minute: who is gone troubles nobody.
+  // Returns the foreign nodes seen within the last minute.
   std::map<NodeId, Stranger> StrangersOfLate(Instant now) const;
 
  private:
@@ -51,9 +50,9 @@ class MembershipClaims {
     Instant at;
   };
   std::map<NodeId, Rules> rules_;
-  // Not erased by Heard(): a member and a stranger with its ID may send in turns.
+  // Heard() does not erase these: a member and a foreign node with its ID may send alternately.
   std::map<NodeId, Report> last_reports_;
-  std::map<NodeId, Stranger> strangers_;  // not without end
+  std::map<NodeId, Stranger> strangers_;  // at most kMembersMax
 };
 
 }  // namespace lockstep::raft

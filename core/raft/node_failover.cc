@@ -1,8 +1,8 @@
-// Node: elections that do not wait for the election timeout.
+// Node: elections that do not wait for the election timeout, after a refused connection or a restart.
 //
-// Both begin with a pre-vote, which voters ignore while they hear a leader. A refused connection alone changes no
-// vote: the leader must also have missed a heartbeat, and its next message cancels the suspicion. A node with
-// lease_reads has promised the whole timeout, and keeps it.
+// Both begin with a pre-vote, which voters ignore while they hear a leader. A refused connection alone changes no vote:
+// the leader must also have missed a heartbeat, and its next message cancels the suspicion. A node with lease_reads has
+// promised to wait for the whole timeout, and does.
 
 #include <algorithm>
 #include <cstdint>
@@ -12,7 +12,7 @@
 namespace lockstep::raft {
 namespace {
 
-// One heartbeat is missing, and is not just a little late.
+// After this time a heartbeat is missing, not just late.
 Duration SuspiciousSilence(const Config& config) { return config.heartbeat_interval * 3 / 2; }
 
 }  // namespace
@@ -32,8 +32,8 @@ void Node::ConnectionRefused(NodeId peer, Instant now) {
 void Node::CampaignEarly() {
   if (config_.early_election && !config_.lease_reads && current_term() != Term()) {
     early_pre_votes_until_ = now_ + config_.election_timeout;
-    ScheduleEarlyPreVote(now_ +
-                         config_.heartbeat_interval);  // a leader that is alive connects first
+    // The delay lets a live leader connect first.
+    ScheduleEarlyPreVote(now_ + config_.heartbeat_interval);
   }
 }
 
@@ -42,7 +42,7 @@ bool Node::HearsLeader() const {
                                                         : config_.election_timeout);
 }
 
-// All voters notice the same thing at the same time. They take turns by ID, so that votes are not split.
+// All voters notice a failure at the same time. They take turns by ID, so that votes are not split.
 void Node::ScheduleEarlyPreVote(Instant from) {
   if (early_pre_votes_until_ <= from || !IsVoter() || expelled_) {
     return;

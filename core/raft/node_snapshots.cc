@@ -106,7 +106,7 @@ void Node::PartRead(NodeId peer, std::uint64_t view, SnapshotPart part, Instant 
     progress.Lost();  // the log does not reach back to it any more
     return;
   }
-  if (view_.PartRead(part)) {
+  if (view_.ChunkRead(part)) {
     CompactLog();
   }
   leader->next_part = std::max(leader->next_part, now_) +
@@ -120,7 +120,7 @@ void Node::PartRead(NodeId peer, std::uint64_t view, SnapshotPart part, Instant 
   if (part.next == 0) {
     emit(Event::Kind::kSnapshotSent);
   }
-  view_.PartSent(part);
+  view_.ChunkSent(part);
   progress.PartSent(part, now_);
   SendNow(peer, current_term(), InstallSnapshot{.part = std::move(part), .round = leader->round});
 }

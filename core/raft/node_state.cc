@@ -37,13 +37,13 @@ void Node::TellState(StateSink& sink) const {
   sink.Number(static_cast<std::uint64_t>(space_.shortage()));
   durability_.TellState(sink);
   sink.Number(commit_index_.value);
-  receiver_.TellState(current_term(), sink);
+  receiver_.Serialize(current_term(), sink);
   sink.Number(retention_.covered().value);
   sink.Number(retention_.saves_space() ? 1 : 0);
-  view_.TellState(now_, config_.snapshot_kept, sink);
+  view_.Serialize(now_, config_.snapshot_kept, sink);
   sink.Number(told_relative(last_write_));
   sink.Number(told_relative(hard_state_write_));
-  held_.TellState(durability_.persisted(), sink);
+  held_.Serialize(durability_.persisted(), sink);
   sink.Number(now_ >= election_deadline_ ? 1 : 0);
   const bool listens = HearsLeader();
   sink.Number(listens ? 1 : 0);

@@ -136,7 +136,7 @@ void Progress::PartAnswered(const InstallSnapshotReply& reply, const Config& con
   if (state_ != State::kSnapshot) {
     return;
   }
-  switch (parts_.Answered(reply, window_.Aim(config), now)) {
+  switch (parts_.Answered(reply, window_.TargetLatency(config), now)) {
     case SnapshotWindow::Response::kStale:
       return;
     case SnapshotWindow::Response::kElsewhere:
@@ -242,7 +242,7 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
   sink.Number(match_.value);
   sink.Number(next_.value);
   sink.Number(std::max(sent_up_to_, match_).value);
-  window_.TellState(config, sink);
+  window_.Serialize(config, sink);
   sink.Number(window_.appends().size());
   if (window_.empty() && next_ <= sent_up_to_) {
     ago(window_.lost_since(), config.election_timeout);
@@ -250,8 +250,8 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
   for (const Window::Append& append : window_.appends()) {
     sink.Number(append.last.value);
     sink.Number(append.bytes);
-    sink.Number(append.again ? 1 : 0);
-    if (append.again) {
+    sink.Number(append.retransmitted ? 1 : 0);
+    if (append.retransmitted) {
       ago(append.sent_before, config.election_timeout);
     }
     ago(std::max(append.sent, acknowledged_at_), PatienceFor(append, config));
@@ -267,7 +267,7 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
   sink.Number(promised_until_ > now ? static_cast<std::uint64_t>((promised_until_ - now).ns) : 0);
   if (state_ == State::kSnapshot) {
     sink.Number(reading_ ? *reading_ + 1 : 0);
-    parts_.TellState(window_.Aim(config), now, sink);
+    parts_.Serialize(window_.TargetLatency(config), now, sink);
     Tell(sent_.last_included, sink);
     sink.Number(sent_.offset);
     sink.Number(sent_.next);

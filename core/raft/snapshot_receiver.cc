@@ -7,38 +7,38 @@
 
 namespace lockstep::raft {
 
-SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& part, Term term) {
-  if (part.last_included != received_.last_included && received_in_ == term &&
-      part.last_included.index < received_.last_included.index) {
-    return Use::kIgnore;  // late: this leader has gone on to a newer snapshot
+SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& chunk, Term term) {
+  if (chunk.last_included != received_.last_included && received_in_ == term &&
+      chunk.last_included.index < received_.last_included.index) {
+    return Use::kIgnore;  // stale: this leader has begun a newer snapshot
   }
-  if (part.offset != NextAfter(part.last_included)) {
-    // Sent again, after a gap, or by a leader that does not know what is here. A response reports
-    // only what is durable.
+  if (chunk.offset != NextAfter(chunk.last_included)) {
+    // The chunk is a duplicate, follows a gap, or comes from a leader that does not know this node's offset. A response
+    // reports only durable chunks.
     const bool is_storing = std::any_of(
         storing_.begin(), storing_.end(),
-        [&](const SnapshotPart& each) { return each.last_included == part.last_included; });
-    return is_storing ? RefuseLater(part) : Use::kAnswer;
+        [&](const SnapshotPart& each) { return each.last_included == chunk.last_included; });
+    return is_storing ? RefuseLater(chunk) : Use::kAnswer;
   }
-  if (part.next == 0) {
-    installing_ = part.last_included;
+  if (chunk.next == 0) {
+    installing_ = chunk.last_included;
     refused_.clear();
     return Use::kStore;
   }
   if (storing_.size() == kStoringMax) {
-    return RefuseLater(part);
+    return RefuseLater(chunk);
   }
-  received_ = {part.last_included, part.next};
+  received_ = {chunk.last_included, chunk.next};
   received_in_ = term;
-  storing_.push_back({part.last_included, part.offset, part.next, {}});
+  storing_.push_back({chunk.last_included, chunk.offset, chunk.next, {}});
   return Use::kStore;
 }
 
-SnapshotReceiver::Use SnapshotReceiver::RefuseLater(const SnapshotPart& part) {
+SnapshotReceiver::Use SnapshotReceiver::RefuseLater(const SnapshotPart& chunk) {
   if (refused_.size() == kStoringMax) {
     refused_.erase(refused_.begin());
   }
-  refused_.push_back({part.last_included, part.offset, part.next, {}});
+  refused_.push_back({chunk.last_included, chunk.offset, chunk.next, {}});
   return Use::kIgnore;
 }
 
@@ -52,14 +52,14 @@ std::uint64_t SnapshotReceiver::NextAfter(LogPosition last_included) const {
 
 SnapshotPart SnapshotReceiver::Stored() {
   CORE_ASSERT(!storing_.empty());
-  SnapshotPart part = std::move(storing_.front());
+  SnapshotPart chunk = std::move(storing_.front());
   storing_.pop_front();
-  return part;
+  return chunk;
 }
 
 LogPosition SnapshotReceiver::Rejected() {
   refused_.clear();
-  // They are reported in the order in which they were taken, the last of a snapshot last.
+  // Storage reports on chunks in the order of their acceptance, so the installation comes last.
   if (!storing_.empty()) {
     return Stored().last_included;
   }
@@ -74,7 +74,7 @@ void SnapshotReceiver::Installed() {
 
 bool SnapshotReceiver::Forget() { return std::exchange(received_, {}) != ReceivedParts(); }
 
-void SnapshotReceiver::TellState(Term current, StateSink& sink) const {
+void SnapshotReceiver::Serialize(Term current, StateSink& sink) const {
   sink.Number(installing_.has_value() ? 1 : 0);
   if (installing_) {
     Tell(*installing_, sink);
@@ -83,15 +83,15 @@ void SnapshotReceiver::TellState(Term current, StateSink& sink) const {
   sink.Number(received_.next);
   sink.Number(received_in_ == current ? 1 : 0);
   sink.Number(storing_.size());
-  for (const SnapshotPart& part : storing_) {
-    Tell(part.last_included, sink);
-    sink.Number(part.offset);
-    sink.Number(part.next);
+  for (const SnapshotPart& chunk : storing_) {
+    Tell(chunk.last_included, sink);
+    sink.Number(chunk.offset);
+    sink.Number(chunk.next);
   }
   sink.Number(refused_.size());
-  for (const SnapshotPart& part : refused_) {
-    Tell(part.last_included, sink);
-    sink.Number(part.offset);
+  for (const SnapshotPart& chunk : refused_) {
+    Tell(chunk.last_included, sink);
+    sink.Number(chunk.offset);
   }
 }
 

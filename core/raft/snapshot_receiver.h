@@ -1,5 +1,5 @@
-// The snapshot that a follower receives: which of its parts are here, which are being stored, and
-// whether it is whole and being installed.
+// Tracks the snapshot that a follower receives: which chunks (SnapshotPart) have arrived, which are being written, and
+// whether the snapshot is complete and being installed.
 
 #ifndef LOCKSTEP_CORE_RAFT_SNAPSHOT_RECEIVER_H_
 #define LOCKSTEP_CORE_RAFT_SNAPSHOT_RECEIVER_H_
@@ -19,53 +19,52 @@ namespace lockstep::raft {
 
 class SnapshotReceiver {
  public:
-  // `durable`: the parts that were stored before this node started.
+  // `durable` describes the chunks that were stored before this node started.
   explicit SnapshotReceiver(ReceivedParts durable) : received_(durable) {}
 
-  // Whether a snapshot is whole and its installation under way. No other part is taken meanwhile.
+  // Whether a complete snapshot is being installed. No chunk is accepted meanwhile.
   bool installing() const { return installing_.has_value(); }
   std::optional<LogPosition> installation() const { return installing_; }
-  // What is here or on its way to the disk. Index 0: nothing.
+  // The accepted chunks, durable or not. Index 0 means none.
   const ReceivedParts& received() const { return received_; }
-  // Parts that were taken and are not stored yet.
+  // The number of accepted chunks that are not yet durable.
   std::size_t storing() const { return storing_.size(); }
 
   enum class Use : std::uint8_t {
-    kStore = 1,  // the part is the next one: it is to be stored
-    kAnswer,     // it is not: the leader is to be told NextAfter() what is here
-    kIgnore,     // it is late, or its response has to wait for the disk (TakeRefused())
+    kStore = 1,  // this is the next chunk: store it
+    kAnswer,     // the chunk is out of order: respond with NextAfter()
+    kIgnore,     // the chunk is stale, or its response waits for the disk (TakeRefused())
   };
-  // Takes or refuses a part that the leader of `term` sends. REQUIRES: installing() is false.
-  Use Offer(const SnapshotPart& part, Term term);
-  // The offset of the part that is needed next of this snapshot.
+  // Accepts or refuses a chunk from the leader of `term`. REQUIRES: installing() is false.
+  Use Offer(const SnapshotPart& chunk, Term term);
+  // Returns the offset of the next chunk needed of this snapshot.
   std::uint64_t NextAfter(LogPosition last_included) const;
 
-  // The oldest part that is being stored is durable, and returned without its data. That is not
-  // told of the last part of a snapshot: it ends with Installed().
+  // Marks the oldest pending chunk as durable, and returns it without its data. For the last chunk of a snapshot, call
+  // Installed() instead.
   SnapshotPart Stored();
-  // Once all that was taken is durable: the latest parts that were refused meanwhile, without their
-  // data. Each is to be answered as for kAnswer, so that the leader need not wait for a timeout.
+  // Once all accepted chunks are durable, returns the latest chunks that were refused meanwhile, without their data.
+  // The caller responds to each as for kRespond, so that the leader need not wait for a timeout.
   std::vector<SnapshotPart> TakeRefused();
-  // The oldest part that is being stored is worth nothing, or if there is none the installation
-  // has failed. Returns which snapshot that was.
+  // Records the failure of the oldest pending chunk, or of the installation if none is pending. Returns its snapshot.
   LogPosition Rejected();
   void Installed();
 
-  // Gives up the parts that are here. False if there are none.
+  // Discards the received chunks. Returns false if there are none.
   bool Forget();
 
-  void TellState(Term current, StateSink& sink) const;
+  void Serialize(Term current, StateSink& sink) const;
 
  private:
-  static constexpr std::size_t kStoringMax = SnapshotWindow::kPartsMax;
+  static constexpr std::size_t kStoringMax = SnapshotWindow::kChunksMax;
 
-  Use RefuseLater(const SnapshotPart& part);
+  Use RefuseLater(const SnapshotPart& chunk);
 
   std::optional<LogPosition> installing_;
   ReceivedParts received_;
-  Term received_in_;  // the term of the leader that sent the last of them; 0: in an earlier life
+  Term received_in_;  // the term in which the last chunk arrived; 0: before a restart
   std::deque<SnapshotPart> storing_;   // without their data
-  std::vector<SnapshotPart> refused_;  // the same; at most kStoringMax
+  std::vector<SnapshotPart> refused_;  // without their data; at most kStoringMax
 };
 
 }  // namespace lockstep::raft

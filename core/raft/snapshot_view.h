@@ -1,6 +1,5 @@
-// What a leader reads snapshots from: a view of its owner's durable state, which all followers that
-// need a snapshot share. While it is open, the log that follows it is kept, so that there is never
-// a hole between the two.
+// Tracks the read view of the durable state from which a leader sends snapshot chunks (SnapshotPart). All followers
+// share one view. While it is open, the log after it is kept, so that there is no gap between snapshot and log.
 
 #ifndef LOCKSTEP_CORE_RAFT_SNAPSHOT_VIEW_H_
 #define LOCKSTEP_CORE_RAFT_SNAPSHOT_VIEW_H_
@@ -18,31 +17,31 @@ class SnapshotView {
  public:
   bool is_open() const { return view_.has_value(); }
 
-  // Opens a new one. Whatever is read of it first covers everything up to `covered`, or more.
+  // Opens a new view. Its snapshot will include at least the entries up to `covered`.
   void Open(Index covered);
   void Close() { view_.reset(); }
 
-  // All below but bytes_sent() and TellState(): REQUIRES: is_open().
+  // All functions below require is_open(), except bytes_sent() and Serialize().
 
   std::uint64_t number() const { return view_->number; }
-  // The snapshot's, once a part was read.
+  // The snapshot's last included entry, known once a chunk has been read.
   const std::optional<LogPosition>& position() const { return view_->position; }
-  // The entries after this one are to stay in the log.
+  // The entries after this index must stay in the log.
   Index keeps_log_after() const { return view_->keeps_log_after; }
 
-  // When somebody last used it, or is to use it next. It is closed some time after that.
+  // The time of the last use, or of the next scheduled one. The view expires some time later.
   Instant used() const { return view_->used; }
   void UsedAt(Instant when) { view_->used = when; }
 
-  // `part` was read. True if it is the first, which tells what the log is to be kept for.
-  bool PartRead(const SnapshotPart& part);
-  void PartSent(const SnapshotPart& part);
+  // Returns true for the first chunk read, which sets position() and keeps_log_after().
+  bool ChunkRead(const SnapshotPart& chunk);
+  void ChunkSent(const SnapshotPart& chunk);
 
-  // In the parts that went out, each counted once however often it was sent; 0 if none is open.
+  // The size of the chunks sent, each counted once; 0 if no view is open.
   std::uint64_t bytes_sent() const { return view_ ? view_->bytes_sent : 0; }
 
-  // `kept`: for how long it stays open after its last use.
-  void TellState(Instant now, Duration kept, StateSink& sink) const;
+  // Writes the state for the model checker. A view stays open for `kept` after its last use.
+  void Serialize(Instant now, Duration kept, StateSink& sink) const;
 
  private:
   struct View {
@@ -51,7 +50,7 @@ class SnapshotView {
     Index keeps_log_after;
     Instant used;
     std::uint64_t bytes_sent = 0;
-    std::uint64_t sent_to = 0;  // the offset that follows the parts that went out
+    std::uint64_t sent_to = 0;  // the offset after the chunks sent
   };
   std::optional<View> view_;
   std::uint64_t last_number_ = 0;

@@ -5,76 +5,76 @@
 namespace lockstep::raft {
 namespace {
 
-// How many parts are carried in `aim`, if `parts` took `took`.
-std::size_t PartsWithin(Duration aim, std::size_t parts, Duration took) {
+// Returns the number of chunks carried in `target` at a rate of `chunks` per `took`.
+std::size_t ChunksWithin(Duration target, std::size_t chunks, Duration took) {
   const std::int64_t fit =
-      aim.ns * static_cast<std::int64_t>(parts) / std::max<std::int64_t>(took.ns, 1);
-  return std::clamp<std::size_t>(static_cast<std::size_t>(fit), 1, SnapshotWindow::kPartsMax);
+      target.ns * static_cast<std::int64_t>(chunks) / std::max<std::int64_t>(took.ns, 1);
+  return std::clamp<std::size_t>(static_cast<std::size_t>(fit), 1, SnapshotWindow::kChunksMax);
 }
 
 }  // namespace
 
 bool SnapshotWindow::HasRoom() const {
   std::uint64_t bytes = 0;
-  for (const Part& part : parts_) {
-    bytes += part.bytes;
+  for (const Chunk& chunk : chunks_) {
+    bytes += chunk.bytes;
   }
-  return empty() || (next_ != 0 && parts_.size() < parts_max_ && bytes < kBytesMax);
+  return empty() || (next_ != 0 && chunks_.size() < chunks_max_ && bytes < kBytesMax);
 }
 
 std::optional<std::uint64_t> SnapshotWindow::NextIn(LogPosition last_included) const {
   return !empty() && last_included == last_included_ ? std::optional(next_) : std::nullopt;
 }
 
-void SnapshotWindow::Sent(const SnapshotPart& part, Instant now) {
-  if (part.offset == 0 || part.offset != next_ || part.last_included != last_included_) {
+void SnapshotWindow::Sent(const SnapshotPart& chunk, Instant now) {
+  if (chunk.offset == 0 || chunk.offset != next_ || chunk.last_included != last_included_) {
     Clear();
   }
-  last_included_ = part.last_included;
-  next_ = part.next;
-  parts_.push_back({.offset = part.offset,
-                    .next = part.next,
-                    .bytes = part.data.size(),
-                    .sent = now,
-                    .with_it = parts_.size() + 1});
+  last_included_ = chunk.last_included;
+  next_ = chunk.next;
+  chunks_.push_back({.offset = chunk.offset,
+                     .next = chunk.next,
+                     .bytes = chunk.data.size(),
+                     .sent = now,
+                     .in_flight = chunks_.size() + 1});
 }
 
-SnapshotWindow::Response SnapshotWindow::Answered(const InstallSnapshotReply& reply, Duration aim,
-                                                  Instant now) {
-  const auto answered = std::find_if(parts_.begin(), parts_.end(),
-                                     [&](const Part& part) { return part.offset == reply.offset; });
-  if (reply.last_included != last_included_ || answered == parts_.end()) {
+SnapshotWindow::Response SnapshotWindow::Answered(const InstallSnapshotReply& reply,
+                                                  Duration target, Instant now) {
+  const auto acked = std::find_if(chunks_.begin(), chunks_.end(),
+                                  [&](const Chunk& chunk) { return chunk.offset == reply.offset; });
+  if (reply.last_included != last_included_ || acked == chunks_.end()) {
     return Response::kStale;
   }
-  if (answered != parts_.begin() && reply.next < parts_.front().offset) {
-    // To an earlier copy. If the follower has lost parts, its response to the first one says so.
+  if (acked != chunks_.begin() && reply.next < chunks_.front().offset) {
+    // This responds to an earlier transmission. A follower that has lost chunks reports that for the first one.
     return Response::kStale;
   }
-  const auto stored = std::find_if(answered, parts_.end(),
-                                   [&](const Part& part) { return part.next == reply.next; });
-  if (reply.next == 0 || stored == parts_.end()) {
+  const auto stored = std::find_if(acked, chunks_.end(),
+                                   [&](const Chunk& chunk) { return chunk.next == reply.next; });
+  if (reply.next == 0 || stored == chunks_.end()) {
     Clear();
     return Response::kElsewhere;
   }
-  parts_max_ = PartsWithin(aim, stored->with_it, now - stored->sent);
-  parts_.erase(parts_.begin(), stored + 1);
+  chunks_max_ = ChunksWithin(target, stored->in_flight, now - stored->sent);
+  chunks_.erase(chunks_.begin(), stored + 1);
   return Response::kStored;
 }
 
 void SnapshotWindow::Clear() {
-  parts_.clear();
-  parts_max_ = 1;
+  chunks_.clear();
+  chunks_max_ = 1;
 }
 
-void SnapshotWindow::TellState(Duration aim, Instant now, StateSink& sink) const {
-  sink.Number(parts_max_);
-  sink.Number(parts_.size());
-  for (const Part& part : parts_) {
-    sink.Number(part.offset);
-    sink.Number(part.bytes);
-    if (part.next != 0) {  // the last part measures nothing
-      sink.Number(part.with_it);
-      sink.Number(static_cast<std::uint64_t>(std::min(now - part.sent, aim * kPartsMax).ns));
+void SnapshotWindow::Serialize(Duration target, Instant now, StateSink& sink) const {
+  sink.Number(chunks_max_);
+  sink.Number(chunks_.size());
+  for (const Chunk& chunk : chunks_) {
+    sink.Number(chunk.offset);
+    sink.Number(chunk.bytes);
+    if (chunk.next != 0) {  // the last chunk gives no latency sample
+      sink.Number(chunk.in_flight);
+      sink.Number(static_cast<std::uint64_t>(std::min(now - chunk.sent, target * kChunksMax).ns));
     }
   }
 }

@@ -1,10 +1,9 @@
-// The parts of a snapshot that are in flight to one follower. With several in flight, the leader's
-// read, the link and the follower's disk overlap.
+// Flow control for the snapshot chunks (SnapshotPart) sent to one follower. With several in flight, the leader's read,
+// the link and the follower's disk overlap.
 //
-// The window opens with one part, because the follower may have more or less than the leader
-// assumes. Then it holds as many as were carried in the time that appends aim at
-// (core/raft/window.h), so a slow link or disk keeps it at one. Responses are cumulative. One that
-// reports a gap empties the window, and the transfer continues where the follower says.
+// The window opens with one chunk, because the follower may have more or less than the leader assumes. Then it holds as
+// many as are carried in the target latency of appends (core/raft/window.h), so a slow link or disk keeps it at one.
+// Responses are cumulative. One that reports a gap empties the window, and the transfer resumes at its offset.
 
 #ifndef LOCKSTEP_CORE_RAFT_SNAPSHOT_WINDOW_H_
 #define LOCKSTEP_CORE_RAFT_SNAPSHOT_WINDOW_H_
@@ -22,48 +21,48 @@ namespace lockstep::raft {
 
 class SnapshotWindow {
  public:
-  // Followers of all releases queue this number of parts for their disk, and drop further ones.
-  static constexpr std::size_t kPartsMax = 4;
-  // No further part is read while the bytes in flight reach this limit.
+  // Followers of all releases queue this number of chunks for their disk, and drop further ones.
+  static constexpr std::size_t kChunksMax = 4;
+  // No further chunk is read while the bytes in flight reach this limit.
   static constexpr std::uint64_t kBytesMax = 16 << 20;
 
-  struct Part {
+  struct Chunk {
     std::uint64_t offset = 0;
     std::uint64_t next = 0;
     std::uint64_t bytes = 0;
     Instant sent;
-    std::size_t with_it = 0;  // in flight when it was sent, itself included
+    std::size_t in_flight = 0;  // chunks in flight when it was sent, including itself
   };
 
-  // In the order in which they were sent. Each continues the one before it.
-  const std::vector<Part>& parts() const { return parts_; }
-  bool empty() const { return parts_.empty(); }
+  // The chunks in flight, contiguous and oldest first.
+  const std::vector<Chunk>& parts() const { return chunks_; }
+  bool empty() const { return chunks_.empty(); }
   bool HasRoom() const;
 
-  // The offset that follows the parts in flight, if they are of this snapshot.
+  // Returns the offset after the chunks in flight, if they belong to this snapshot.
   std::optional<std::uint64_t> NextIn(LogPosition last_included) const;
 
-  // A part that does not continue the last one takes the place of all that are in flight.
-  void Sent(const SnapshotPart& part, Instant now);
+  // A chunk that does not continue the last one replaces all chunks in flight.
+  void Sent(const SnapshotPart& chunk, Instant now);
 
   enum class Response : std::uint8_t {
     kStale = 1,  // nothing has changed
-    kStored,     // parts in flight have arrived, and left the window
-    kElsewhere,  // the follower needs another part than the next: the window is empty
+    kStored,     // chunks have arrived, and left the window
+    kElsewhere,  // the follower needs a different offset; the window is now empty
   };
-  // `aim`: the time within which a part should be acknowledged.
-  Response Answered(const InstallSnapshotReply& reply, Duration aim, Instant now);
+  // `target` is the time within which a chunk should be acknowledged.
+  Response Answered(const InstallSnapshotReply& reply, Duration target, Instant now);
 
-  // Nothing is in flight any more, and the next part goes alone.
+  // Treats all chunks in flight as lost, and shrinks the window to one.
   void Clear();
 
-  void TellState(Duration aim, Instant now, StateSink& sink) const;
+  void Serialize(Duration target, Instant now, StateSink& sink) const;
 
  private:
-  LogPosition last_included_;  // of the last part that was sent
-  std::uint64_t next_ = 0;     // after it
-  std::vector<Part> parts_;
-  std::size_t parts_max_ = 1;
+  LogPosition last_included_;  // the snapshot of the last chunk sent
+  std::uint64_t next_ = 0;     // the offset after that chunk
+  std::vector<Chunk> chunks_;
+  std::size_t chunks_max_ = 1;
 };
 
 }  // namespace lockstep::raft

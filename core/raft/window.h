@@ -1,12 +1,9 @@
-// How much may be under way to one follower: as much as its link, and its disk, carry in a short
-// time, and never less than an append. What is sent beyond that would only wait somewhere on the
-// way, and all that comes later behind it.
+// Flow control for AppendEntries to one follower. The window holds as many bytes as the follower's link and disk carry
+// in a target latency, and at least one append. More would only queue up, and delay all later messages.
 //
-// The aim is a time: an append is to be answered within a quarter of an election timeout, or within
-// twice the time that the fastest one took, if that is longer. What was under way when an append
-// left was carried until it was answered; from that follows how much fits in the time aimed at. If
-// that becomes much less, the way may have become longer: then one append goes alone, to measure
-// it.
+// The target is a quarter of an election timeout, or twice the minimum round-trip time (RTT) if that is longer. Each
+// acknowledgement gives a throughput sample: the bytes in flight when the append was sent, divided by its latency.
+// After many late acknowledgements the RTT may have grown, so one append is sent alone to measure it.
 
 #ifndef LOCKSTEP_CORE_RAFT_WINDOW_H_
 #define LOCKSTEP_CORE_RAFT_WINDOW_H_
@@ -23,69 +20,63 @@ namespace lockstep::raft {
 class Window {
  public:
   struct Append {
-    Index last;  // of its entries
+    Index last;  // the index of its last entry
     Instant sent;
-    std::uint64_t bytes = 0;    // of its entries' payloads
-    std::uint64_t with_it = 0;  // under way when it left, itself included
-    // Its entries had left before: an answer may be one to that, and does not measure the way.
-    bool again = false;
-    Instant sent_before;  // what an answer may be one to, if so
+    std::uint64_t bytes = 0;      // payload only
+    std::uint64_t in_flight = 0;  // bytes in flight when it was sent, including its own
+    // If set, an acknowledgement may belong to the earlier transmission, and is no RTT sample.
+    bool retransmitted = false;
+    Instant sent_before;  // the time of that earlier transmission
   };
 
   explicit Window(std::uint64_t bytes_min = Config().window_bytes_min);
 
-  // The appends under way, in the order in which they left.
+  // The appends in flight, oldest first.
   const std::deque<Append>& appends() const { return appends_; }
   bool empty() const { return appends_.empty(); }
 
-  // Whether another append may leave.
   bool HasRoom(const Config& config) const {
-    return empty() || (!measures_ && appends_.size() < config.appends_in_flight_max &&
-                       under_way_ < bytes_max_);
+    return empty() || (!probes_rtt_ && appends_.size() < config.appends_in_flight_max &&
+                       bytes_in_flight_ < bytes_max_);
   }
-  // What its entries may have, but for a single one that has more: several fit in the window.
+  // Returns the payload limit of one append, such that several fit in the window. A single entry may exceed it.
   std::uint64_t AppendBytesMax(const Config& config) const;
 
-  void Sent(Index last, std::uint64_t bytes, bool again, Instant now);
+  void Sent(Index last, std::uint64_t bytes, bool retransmitted, Instant now);
 
-  // Everything up to `match` is answered. How long the last of that took. REQUIRES: the first
-  // append ends by then.
+  // Removes the appends up to `match`, and returns the latency of the last one. REQUIRES: `match` covers the first.
   Duration Answered(Index match, const Config& config, Instant now);
 
-  // Nothing is under way any more.
+  // Treats all appends in flight as lost. Halves the window if they filled more than half of it.
   void Clear();
 
   std::uint64_t bytes_max() const { return bytes_max_; }
-  // The time aimed at.
-  Duration Aim(const Config& config) const;
-  // Whether the next append is to go alone.
-  bool measures() const { return measures_; }
+  Duration TargetLatency(const Config& config) const;
 
-  // How long an answer may be missing before what it answers can be lost:
-  // config.retransmit_timeout, or twice what the fastest took, if that is longer. After an answer
-  // to what went twice, twice the longest that this one may have taken, until another measures the
-  // way: else all would go twice on a way that takes longer than the timeout.
+  // Returns the time after which an append may be lost: config.retransmit_timeout, or twice the minimum RTT if that is
+  // longer. From the acknowledgement of a retransmission to the next sample, its longest possible RTT counts too.
+  // Otherwise a link whose RTT exceeds the timeout would get every append twice.
   Duration LossTimeout(const Config& config) const;
 
-  // What `bytes` take if the link is much slower than it was, or than the first guess.
+  // Returns how long `bytes` take on a link that is four times slower than estimated.
   Duration LongestFor(std::uint64_t bytes, const Config& config) const;
 
-  // Without the appends: what is told of them is for who knows when they count as lost.
-  void TellState(const Config& config, StateSink& sink) const;
+  // Writes the state for the model checker, except the appends: only the caller knows their timeouts.
+  void Serialize(const Config& config, StateSink& sink) const;
   Instant lost_since() const { return lost_since_; }
 
  private:
-  void Learn(const Append& answered, Duration took, const Config& config);
+  void AddSample(const Append& acked, Duration took, const Config& config);
 
   std::deque<Append> appends_;
-  std::uint64_t under_way_ = 0;  // bytes of appends_
+  std::uint64_t bytes_in_flight_ = 0;  // bytes of appends_
   std::uint64_t bytes_min_;
-  std::uint64_t bytes_max_;            // a guess, until something was answered
-  std::uint64_t late_until_measured_;  // answers, before one append goes alone
-  bool measures_ = false;              // the next append that goes alone does
-  Duration fastest_;                   // of the answered
-  Duration doubtful_;                  // 0: the last answer has measured the way
-  Instant lost_since_;                 // the first of what was last given up had left then
+  std::uint64_t bytes_max_;              // a guess until the first acknowledgement
+  std::uint64_t late_acks_until_probe_;  // counts down late acknowledgements
+  bool probes_rtt_ = false;              // the window drains, to send one append alone
+  Duration min_rtt_;
+  Duration ambiguous_rtt_;  // the RTT bound of an acknowledged retransmission, or 0
+  Instant lost_since_;      // when the oldest append of the last Clear() was sent
 };
 
 }  // namespace lockstep::raft
