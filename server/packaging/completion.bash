@@ -1,9 +1,9 @@
-# bash completion for lockstepd, lockstep-bench and lockstep-sim: it offers what --help tells.
+# bash completion for lockstepd, lockstep-bench and lockstep-sim, derived from their --help.
 
 _lockstep() {
   local current=${COMP_WORDS[COMP_CWORD]} words=("${COMP_WORDS[0]}") word
   for word in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
-    # Subcommands are plain words. A value after an option would be one, too, and is no subcommand.
+    # An option's value can look like a subcommand, so accept only words that --help lists.
     [[ $word =~ ^[a-z][a-z-]*$ && $("${words[@]}" --help 2>/dev/null) =~ $'\n  '"$word"[\ ,] ]] &&
       words+=("$word")
   done
@@ -11,7 +11,7 @@ _lockstep() {
   offered=$("${words[@]}" --help 2>/dev/null |
     sed -nE -e 's/^  (-[a-z],)?(--[a-z][a-z-]*).*/\2/p' -e '/ubcommands:/,$ s/^  ([a-z][a-z-]*)[ ,].*/\1/p')
   mapfile -t COMPREPLY < <(compgen -W "$offered" -- "$current")
-  # A path, as the value of an option.
+  # Fall back to file names, for the values of options.
   ((${#COMPREPLY[@]} > 0)) || mapfile -t COMPREPLY < <(compgen -f -- "$current")
 }
 complete -o filenames -F _lockstep lockstepd lockstep-bench lockstep-sim

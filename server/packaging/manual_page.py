@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints a program's manual page, which is what its --help tells, and that of its subcommands.
+"""Prints a program's manual page, generated from the --help of the program and its subcommands.
 
 usage: manual_page.py PROGRAM VERSION
 """
@@ -12,24 +12,24 @@ import textwrap
 
 
 def help_of(command: list[str]) -> str:
-    """What the command prints with --help."""
+    """Returns the output of the command with --help."""
     return subprocess.run([*command, '--help'], check=True, capture_output=True, text=True).stdout
 
 
 def subcommands_of(text: str) -> list[str]:
-    """The names that a help text lists below 'Subcommands:'."""
+    """Returns the names that a help text lists below 'Subcommands:'."""
     _, _, listed = text.partition('Subcommands:\n')
     return re.findall(r'^  ([a-z][a-z-]*)[ ,]', listed.partition('\n\n')[0], re.MULTILINE)
 
 
 def wrapped(line: str) -> list[str]:
-    """The line in lines that fit a terminal, all as far in as it is."""
+    """Wraps the line to fit a terminal, keeping its indentation."""
     indent = line[:len(line) - len(line.lstrip())]
     return textwrap.wrap(line, 100, subsequent_indent=indent, break_on_hyphens=False) or ['']
 
 
 def verbatim(text: str) -> str:
-    """Lines that roff shows as they are."""
+    """Escapes the text so that roff shows it verbatim."""
     lines = [part for line in text.splitlines() for part in wrapped(line)]
     escaped = (line.replace('\\', '\\e').replace('-', '\\-') for line in lines)
     safe = ('\\&' + line if line[:1] in ('.', "'") else line for line in escaped)

@@ -1,5 +1,5 @@
-# What is installed beside a program: its manual page, made of its --help, and the completion of its
-# command line. lockstepctl writes its own; for the others a script asks --help.
+# Installs each program's manual page, generated from its --help, and its shell completion. lockstepctl generates its
+# own completion; the others share a script that reads --help.
 programs = [['lockstep-sim', lockstep_sim, 'tools']]
 if with_grpc
   programs += [['lockstepd', lockstepd, 'server'], ['lockstepctl', lockstepctl, 'tools'],
@@ -16,7 +16,7 @@ foreach program : programs
   endif
 endforeach
 if with_grpc
-  # Debian's zsh reads what packages install from a folder of their own.
+  # Debian's zsh has a separate directory for completions from packages.
   zsh_folder = get_option('prefix') == '/usr' ? 'zsh/vendor-completions' : 'zsh/site-functions'
   foreach shell : [['bash', 'lockstepctl.bash', 'bash-completion/completions'],
       ['zsh', '_lockstepctl', zsh_folder], ['fish', 'lockstepctl.fish', 'fish/vendor_completions.d']]

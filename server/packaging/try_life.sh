@@ -1,9 +1,8 @@
 #!/bin/bash
-# Installs the packages that are given, lets the server serve as its unit would, compiles a program
-# with the client library, upgrades, removes and purges all, and looks each time whether what should be
-# there is, and nothing else. For a system that may be thrown away: scripts/try-clean-roots makes one.
+# Tests the packages' life cycle: installs them, runs the server, upgrades, compiles a program with the client library,
+# removes and purges, and checks each step. Run it only on a disposable system, as scripts/try-clean-roots does.
 #
-# usage: try_life.sh FOLDER   with the packages that scripts/package has made, and nothing else
+# usage: try_life.sh DIRECTORY   which holds only the packages from scripts/package
 
 set -euo pipefail
 packages=$(realpath -- "$1")
@@ -17,7 +16,7 @@ fail() {
   exit 1
 }
 
-# As lockstepd.service starts it.
+# Starts the node as lockstepd.service does.
 serve() {
   ready=$(mktemp -u)
   mkfifo "$ready"
