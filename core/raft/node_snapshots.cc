@@ -162,12 +162,12 @@ void Node::Handle(NodeId from, const InstallSnapshot& request, Term) {
     return;
   }
   switch (receiver_.Offer(part, current_term())) {
-    case SnapshotReceiver::Use::kIgnore:
+    case SnapshotReceiver::Action::kIgnore:
       return;
-    case SnapshotReceiver::Use::kAnswer:
+    case SnapshotReceiver::Action::kRespond:
       AnswerPart(part.last_included, part.offset, receiver_.NextAfter(part.last_included));
       return;
-    case SnapshotReceiver::Use::kStore:
+    case SnapshotReceiver::Action::kStore:
       break;
   }
   if (part.offset == 0) {
@@ -195,7 +195,7 @@ void Node::AnswerPart(LogPosition last_included, std::uint64_t offset, std::uint
 
 // The parts of a snapshot that are stored take room, and will not be followed by others.
 void Node::ForgetReceived() {
-  if (receiver_.Forget()) {
+  if (receiver_.Discard()) {
     effects_.received_unused = true;
   }
 }

@@ -23,7 +23,7 @@ bool Progress::MaySend(const Config& config) const {
     case State::kProbe:
       return window_.empty();
     case State::kReplicate:
-      return window_.HasRoom(config);
+      return window_.CanSend(config);
     case State::kSnapshot:
       return false;
   }
@@ -52,7 +52,7 @@ void Progress::Acknowledged(Index match, std::uint64_t round, const Config& conf
   const bool answers_probe =
       state_ == State::kProbe && !window_.empty() && match >= window_.appends().front().last;
   if (!window_.empty() && window_.appends().front().last <= match) {
-    replication_time_ = window_.Answered(match, config, now);
+    replication_time_ = window_.Acknowledged(match, config, now);
     acknowledged_at_ = now;
     timeouts_ = 0;
     told_lost_ = false;
@@ -126,7 +126,7 @@ void Progress::PartSent(const SnapshotPart& part, Instant now) {
   reading_.reset();
   parts_.Sent(part, now);
   sent_ = {part.last_included, part.offset, part.next, {}};
-  if (parts_.parts().size() == 1) {
+  if (parts_.chunks().size() == 1) {
     part_since_ = now;
     told_lost_ = false;
   }
@@ -136,10 +136,10 @@ void Progress::PartAnswered(const InstallSnapshotReply& reply, const Config& con
   if (state_ != State::kSnapshot) {
     return;
   }
-  switch (parts_.Answered(reply, window_.TargetLatency(config), now)) {
+  switch (parts_.Acknowledged(reply, window_.TargetLatency(config), now)) {
     case SnapshotWindow::Response::kStale:
       return;
-    case SnapshotWindow::Response::kElsewhere:
+    case SnapshotWindow::Response::kOffsetMismatch:
       reading_.reset();
       break;
     case SnapshotWindow::Response::kStored:
@@ -167,7 +167,7 @@ Instant Progress::LossDeadline(const Config& config) const {
     if (!parts_.empty()) {
       patience = told_lost_ ? config.heartbeat_interval
                             : Patience(config.snapshot_timeout, part_timeouts_,
-                                       LongestForPart(parts_.parts().front().bytes));
+                                       LongestForPart(parts_.chunks().front().bytes));
     }
     return std::min(part_since_ + patience, gone);
   }
@@ -183,7 +183,7 @@ Instant Progress::LossDeadline(const Config& config) const {
 Duration Progress::PatienceFor(const Window::Append& append, const Config& config) const {
   return Patience(window_.LossTimeout(config),
                   append.bytes > config.window_bytes_min ? timeouts_ : 0,
-                  window_.LongestFor(append.bytes, config));
+                  window_.MaxTransferTime(append.bytes, config));
 }
 
 void Progress::Lost() { BecomeProbe(); }
@@ -271,7 +271,7 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
     Tell(sent_.last_included, sink);
     sink.Number(sent_.offset);
     sink.Number(sent_.next);
-    const std::uint64_t bytes = parts_.empty() ? 0 : parts_.parts().front().bytes;
+    const std::uint64_t bytes = parts_.empty() ? 0 : parts_.chunks().front().bytes;
     ago(part_since_,
         std::max(Patience(config.snapshot_timeout, part_timeouts_, LongestForPart(bytes)),
                  config.election_timeout));

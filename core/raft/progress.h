@@ -94,7 +94,7 @@ class Progress {
   // Nothing changes if that answers no part in flight.
   void PartAnswered(const InstallSnapshotReply& reply, const Config& config, Instant now);
   bool may_read_part() const {
-    return state_ == State::kSnapshot && !reading_ && !told_lost_ && parts_.HasRoom();
+    return state_ == State::kSnapshot && !reading_ && !told_lost_ && parts_.CanSend();
   }
   // Whether it is being sent a snapshot, and no part has timed out since its last response to one.
   bool receives_snapshot() const { return state_ == State::kSnapshot && part_timeouts_ == 0; }

@@ -7,10 +7,10 @@
 
 namespace lockstep::raft {
 
-SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& chunk, Term term) {
+SnapshotReceiver::Action SnapshotReceiver::Offer(const SnapshotPart& chunk, Term term) {
   if (chunk.last_included != received_.last_included && received_in_ == term &&
       chunk.last_included.index < received_.last_included.index) {
-    return Use::kIgnore;  // stale: this leader has begun a newer snapshot
+    return Action::kIgnore;  // stale: this leader has begun a newer snapshot
   }
   if (chunk.offset != NextAfter(chunk.last_included)) {
     // The chunk is a duplicate, follows a gap, or comes from a leader that does not know this node's offset. A response
@@ -18,12 +18,12 @@ SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& chunk, Term te
     const bool is_storing = std::any_of(
         storing_.begin(), storing_.end(),
         [&](const SnapshotPart& each) { return each.last_included == chunk.last_included; });
-    return is_storing ? RefuseLater(chunk) : Use::kAnswer;
+    return is_storing ? RefuseLater(chunk) : Action::kRespond;
   }
   if (chunk.next == 0) {
     installing_ = chunk.last_included;
     refused_.clear();
-    return Use::kStore;
+    return Action::kStore;
   }
   if (storing_.size() == kStoringMax) {
     return RefuseLater(chunk);
@@ -31,15 +31,15 @@ SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& chunk, Term te
   received_ = {chunk.last_included, chunk.next};
   received_in_ = term;
   storing_.push_back({chunk.last_included, chunk.offset, chunk.next, {}});
-  return Use::kStore;
+  return Action::kStore;
 }
 
-SnapshotReceiver::Use SnapshotReceiver::RefuseLater(const SnapshotPart& chunk) {
+SnapshotReceiver::Action SnapshotReceiver::RefuseLater(const SnapshotPart& chunk) {
   if (refused_.size() == kStoringMax) {
     refused_.erase(refused_.begin());
   }
   refused_.push_back({chunk.last_included, chunk.offset, chunk.next, {}});
-  return Use::kIgnore;
+  return Action::kIgnore;
 }
 
 std::vector<SnapshotPart> SnapshotReceiver::TakeRefused() {
@@ -72,7 +72,7 @@ void SnapshotReceiver::Installed() {
   received_ = {};
 }
 
-bool SnapshotReceiver::Forget() { return std::exchange(received_, {}) != ReceivedParts(); }
+bool SnapshotReceiver::Discard() { return std::exchange(received_, {}) != ReceivedParts(); }
 
 void SnapshotReceiver::Serialize(Term current, StateSink& sink) const {
   sink.Number(installing_.has_value() ? 1 : 0);

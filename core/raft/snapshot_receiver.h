@@ -30,13 +30,13 @@ class SnapshotReceiver {
   // The number of accepted chunks that are not yet durable.
   std::size_t storing() const { return storing_.size(); }
 
-  enum class Use : std::uint8_t {
+  enum class Action : std::uint8_t {
     kStore = 1,  // this is the next chunk: store it
-    kAnswer,     // the chunk is out of order: respond with NextAfter()
+    kRespond,    // the chunk is out of order: respond with NextAfter()
     kIgnore,     // the chunk is stale, or its response waits for the disk (TakeRefused())
   };
   // Accepts or refuses a chunk from the leader of `term`. REQUIRES: installing() is false.
-  Use Offer(const SnapshotPart& chunk, Term term);
+  Action Offer(const SnapshotPart& chunk, Term term);
   // Returns the offset of the next chunk needed of this snapshot.
   std::uint64_t NextAfter(LogPosition last_included) const;
 
@@ -51,14 +51,14 @@ class SnapshotReceiver {
   void Installed();
 
   // Discards the received chunks. Returns false if there are none.
-  bool Forget();
+  bool Discard();
 
   void Serialize(Term current, StateSink& sink) const;
 
  private:
   static constexpr std::size_t kStoringMax = SnapshotWindow::kChunksMax;
 
-  Use RefuseLater(const SnapshotPart& chunk);
+  Action RefuseLater(const SnapshotPart& chunk);
 
   std::optional<LogPosition> installing_;
   ReceivedParts received_;

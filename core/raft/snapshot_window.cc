@@ -14,7 +14,7 @@ std::size_t ChunksWithin(Duration target, std::size_t chunks, Duration took) {
 
 }  // namespace
 
-bool SnapshotWindow::HasRoom() const {
+bool SnapshotWindow::CanSend() const {
   std::uint64_t bytes = 0;
   for (const Chunk& chunk : chunks_) {
     bytes += chunk.bytes;
@@ -39,8 +39,8 @@ void SnapshotWindow::Sent(const SnapshotPart& chunk, Instant now) {
                      .in_flight = chunks_.size() + 1});
 }
 
-SnapshotWindow::Response SnapshotWindow::Answered(const InstallSnapshotReply& reply,
-                                                  Duration target, Instant now) {
+SnapshotWindow::Response SnapshotWindow::Acknowledged(const InstallSnapshotReply& reply,
+                                                      Duration target, Instant now) {
   const auto acked = std::find_if(chunks_.begin(), chunks_.end(),
                                   [&](const Chunk& chunk) { return chunk.offset == reply.offset; });
   if (reply.last_included != last_included_ || acked == chunks_.end()) {
@@ -54,7 +54,7 @@ SnapshotWindow::Response SnapshotWindow::Answered(const InstallSnapshotReply& re
                                    [&](const Chunk& chunk) { return chunk.next == reply.next; });
   if (reply.next == 0 || stored == chunks_.end()) {
     Clear();
-    return Response::kElsewhere;
+    return Response::kOffsetMismatch;
   }
   chunks_max_ = ChunksWithin(target, stored->in_flight, now - stored->sent);
   chunks_.erase(chunks_.begin(), stored + 1);

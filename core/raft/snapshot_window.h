@@ -35,9 +35,9 @@ class SnapshotWindow {
   };
 
   // The chunks in flight, contiguous and oldest first.
-  const std::vector<Chunk>& parts() const { return chunks_; }
+  const std::vector<Chunk>& chunks() const { return chunks_; }
   bool empty() const { return chunks_.empty(); }
-  bool HasRoom() const;
+  bool CanSend() const;
 
   // Returns the offset after the chunks in flight, if they belong to this snapshot.
   std::optional<std::uint64_t> NextIn(LogPosition last_included) const;
@@ -46,12 +46,12 @@ class SnapshotWindow {
   void Sent(const SnapshotPart& chunk, Instant now);
 
   enum class Response : std::uint8_t {
-    kStale = 1,  // nothing has changed
-    kStored,     // chunks have arrived, and left the window
-    kElsewhere,  // the follower needs a different offset; the window is now empty
+    kStale = 1,       // nothing has changed
+    kStored,          // chunks have arrived, and left the window
+    kOffsetMismatch,  // the follower needs a different offset; the window is now empty
   };
   // `target` is the time within which a chunk should be acknowledged.
-  Response Answered(const InstallSnapshotReply& reply, Duration target, Instant now);
+  Response Acknowledged(const InstallSnapshotReply& reply, Duration target, Instant now);
 
   // Treats all chunks in flight as lost, and shrinks the window to one.
   void Clear();

@@ -49,7 +49,7 @@ void Window::Sent(Index last, std::uint64_t bytes, bool retransmitted, Instant n
                       .sent_before = retransmitted ? lost_since_ : now});
 }
 
-Duration Window::Answered(Index match, const Config& config, Instant now) {
+Duration Window::Acknowledged(Index match, const Config& config, Instant now) {
   Duration took;
   while (!appends_.empty() && appends_.front().last <= match) {
     const Append acked = appends_.front();
@@ -117,7 +117,7 @@ Duration Window::LossTimeout(const Config& config) const {
   return std::max(config.retransmit_timeout, std::max(known, ambiguous_rtt_) * 2);
 }
 
-Duration Window::LongestFor(std::uint64_t bytes, const Config& config) const {
+Duration Window::MaxTransferTime(std::uint64_t bytes, const Config& config) const {
   // A lower minimum does not mean a slower link: a lost append would wait for minutes.
   const std::uint64_t window = std::max(bytes_max_, Config().window_bytes_min);
   const std::uint64_t micros = static_cast<std::uint64_t>(TargetLatency(config).ns / 1000) *

@@ -35,7 +35,7 @@ class Window {
   const std::deque<Append>& appends() const { return appends_; }
   bool empty() const { return appends_.empty(); }
 
-  bool HasRoom(const Config& config) const {
+  bool CanSend(const Config& config) const {
     return empty() || (!probes_rtt_ && appends_.size() < config.appends_in_flight_max &&
                        bytes_in_flight_ < bytes_max_);
   }
@@ -45,7 +45,7 @@ class Window {
   void Sent(Index last, std::uint64_t bytes, bool retransmitted, Instant now);
 
   // Removes the appends up to `match`, and returns the latency of the last one. REQUIRES: `match` covers the first.
-  Duration Answered(Index match, const Config& config, Instant now);
+  Duration Acknowledged(Index match, const Config& config, Instant now);
 
   // Treats all appends in flight as lost. Halves the window if they filled more than half of it.
   void Clear();
@@ -59,7 +59,7 @@ class Window {
   Duration LossTimeout(const Config& config) const;
 
   // Returns how long `bytes` take on a link that is four times slower than estimated.
-  Duration LongestFor(std::uint64_t bytes, const Config& config) const;
+  Duration MaxTransferTime(std::uint64_t bytes, const Config& config) const;
 
   // Writes the state for the model checker, except the appends: only the caller knows their timeouts.
   void Serialize(const Config& config, StateSink& sink) const;

@@ -107,9 +107,9 @@ class EtcdApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::string response,
-        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls()));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
+                              rpc::CallUnary(address, "/etcdserverpb.Maintenance/Status",
+                                             pb::StatusRequest(), timeout, tls()));
     pb::StatusResponse status;
     if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not an etcd status response");

@@ -78,8 +78,9 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
   request.set_keys_only(true);
   while (revisions.size() < space.keys) {
     request.set_key(KeyOf(revisions.size(), space.key_size));
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
-                              rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
     LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
     etcdserverpb::RangeResponse page;
     if (!page.ParseFromString(response)) {

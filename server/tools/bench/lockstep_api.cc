@@ -71,9 +71,9 @@ class LockstepApi : public Api {
   }
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::string response,
-        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls()));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string response,
+                              rpc::CallUnary(address, "/lockstep.v1.Cluster/Status",
+                                             v1::StatusRequest(), timeout, tls()));
     v1::StatusResponse status;
     if (!status.ParseFromString(response)) {
       return absl::UnavailableError(address.ToString() + ": not a Lockstep status response");
@@ -89,7 +89,7 @@ class LockstepApi : public Api {
     request.set_owner("lockstep-bench");
     LOCKSTEP_ASSIGN_OR_RETURN(
         const std::string response,
-        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls()));
+        rpc::CallUnary(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls()));
     v1::OpenSessionResponse opened;
     if (!opened.ParseFromString(response) || opened.session_id() == 0) {
       return absl::UnavailableError(address.ToString() + ": cannot open a session");

@@ -3,9 +3,6 @@
 bench_src = files('certificates.cc', 'child.cc', 'cluster.cc', 'commands.cc', 'comparison.cc',
   'comparison_html.cc', 'etcd_api.cc', 'histogram.cc', 'load.cc', 'lockstep_api.cc', 'options.cc',
   'report.cc', 'scenarios.cc', 'usage.cc', 'watches.cc', 'workload.cc')
-if grouped
-  bench_src = custom_target('bench_groups', input : bench_src, kwargs : few_in_groups)
-endif
 bench_deps = [rpc_dep, nghttp2_dep, protobuf_dep, cli11_dep, net_client_dep, core_dep, absl_dep,
   etcd_proto_dep, dependency('nlohmann_json')]
 bench_lib = static_library('bench', bench_src,

@@ -177,7 +177,7 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
   progress_.Heard(1, At(30'000));
   progress_.TimedOut();
   const std::uint64_t large = config_.window_bytes_min + 1;
-  const Duration transfer = progress_.window().LongestFor(large, config_);
+  const Duration transfer = progress_.window().MaxTransferTime(large, config_);
   progress_.Sent(Index{2}, large, At(9000));
   EXPECT_EQ(progress_.LossDeadline(config_), At(10'000) + transfer);
   for (int i = 0; i < 5; ++i) {
@@ -185,7 +185,7 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
     progress_.Sent(Index{2}, large, At(20'000));
   }
   EXPECT_EQ(progress_.LossDeadline(config_),
-            At(22'000) + progress_.window().LongestFor(large, config_))
+            At(22'000) + progress_.window().MaxTransferTime(large, config_))
       << "but not for ever";
   progress_.Acknowledged(Index{2}, 1, config_, At(20'100));
   progress_.Sent(Index{3}, 0, At(20'200));
@@ -194,7 +194,7 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
 
 TEST(WindowTest, ALowMinimumDoesNotDelayRetransmission) {
   const Config config;
-  EXPECT_LE(Window(50).LongestFor(40'000, config), config.election_timeout);
+  EXPECT_LE(Window(50).MaxTransferTime(40'000, config), config.election_timeout);
 }
 
 TEST_F(ProgressTest, APartOfASnapshotHasTheTimeThatItsBytesNeed) {

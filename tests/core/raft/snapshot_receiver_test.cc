@@ -5,7 +5,7 @@
 namespace lockstep::raft {
 namespace {
 
-using Use = SnapshotReceiver::Use;
+using Action = SnapshotReceiver::Action;
 
 constexpr LogPosition kOld{Index{5}, Term{1}};
 constexpr LogPosition kNew{Index{9}, Term{2}};
@@ -16,42 +16,43 @@ SnapshotPart Part(LogPosition last_included, std::uint64_t offset, std::uint64_t
 
 TEST(SnapshotReceiverTest, TakesThePartsInTheirOrderAndThenInstalls) {
   SnapshotReceiver receiver{{}};
-  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 20), Term{2}), Use::kAnswer) << "the first is missing";
-  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kStore);
-  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kIgnore)
+  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 20), Term{2}), Action::kRespond)
+      << "the first is missing";
+  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Action::kStore);
+  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Action::kIgnore)
       << "it is answered when the first one is durable";
   EXPECT_EQ(receiver.Stored().next, 10u);
-  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kAnswer);
+  EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Action::kRespond);
   EXPECT_EQ(receiver.NextAfter(kNew), 10u);
-  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 0), Term{2}), Use::kStore);
+  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 0), Term{2}), Action::kStore);
   EXPECT_EQ(receiver.installation(), kNew);
   receiver.Installed();
   EXPECT_FALSE(receiver.installing());
-  EXPECT_FALSE(receiver.Forget()) << "nothing is kept of what is installed";
+  EXPECT_FALSE(receiver.Discard()) << "nothing is kept of what is installed";
 }
 
 TEST(SnapshotReceiverTest, GoesOnWithWhatWasStoredBeforeARestart) {
   SnapshotReceiver receiver({kNew, 10});
-  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 20), Term{3}), Use::kStore);
-  EXPECT_TRUE(receiver.Forget());
+  EXPECT_EQ(receiver.Offer(Part(kNew, 10, 20), Term{3}), Action::kStore);
+  EXPECT_TRUE(receiver.Discard());
   EXPECT_EQ(receiver.NextAfter(kNew), 0u);
 }
 
 TEST(SnapshotReceiverTest, IgnoresALateSnapshotOfTheSameLeaderOnly) {
   SnapshotReceiver receiver{{}};
-  ASSERT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kStore);
-  EXPECT_EQ(receiver.Offer(Part(kOld, 0, 10), Term{2}), Use::kIgnore);
-  EXPECT_EQ(receiver.Offer(Part(kOld, 0, 10), Term{3}), Use::kStore);
+  ASSERT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Action::kStore);
+  EXPECT_EQ(receiver.Offer(Part(kOld, 0, 10), Term{2}), Action::kIgnore);
+  EXPECT_EQ(receiver.Offer(Part(kOld, 0, 10), Term{3}), Action::kStore);
   EXPECT_EQ(receiver.Rejected(), kNew) << "they are reported in the order in which they came";
   EXPECT_EQ(receiver.Rejected(), kOld);
 }
 
 TEST(SnapshotReceiverTest, ReportsAGapOnceThePartsBeforeItAreDurable) {
   SnapshotReceiver receiver{{}};
-  ASSERT_EQ(receiver.Offer(Part(kNew, 0, 1), Term{2}), Use::kStore);
-  ASSERT_EQ(receiver.Offer(Part(kNew, 1, 2), Term{2}), Use::kStore);
+  ASSERT_EQ(receiver.Offer(Part(kNew, 0, 1), Term{2}), Action::kStore);
+  ASSERT_EQ(receiver.Offer(Part(kNew, 1, 2), Term{2}), Action::kStore);
   for (std::uint64_t part = 3; part < 10; ++part) {
-    EXPECT_EQ(receiver.Offer(Part(kNew, part, part + 1), Term{2}), Use::kIgnore);
+    EXPECT_EQ(receiver.Offer(Part(kNew, part, part + 1), Term{2}), Action::kIgnore);
   }
   receiver.Stored();
   EXPECT_TRUE(receiver.TakeRefused().empty());
@@ -65,9 +66,9 @@ TEST(SnapshotReceiverTest, ReportsAGapOnceThePartsBeforeItAreDurable) {
 TEST(SnapshotReceiverTest, LetsNoMoreThanFourPartsWaitForTheDisk) {
   SnapshotReceiver receiver{{}};
   for (std::uint64_t part = 0; part < 4; ++part) {
-    EXPECT_EQ(receiver.Offer(Part(kNew, part, part + 1), Term{2}), Use::kStore);
+    EXPECT_EQ(receiver.Offer(Part(kNew, part, part + 1), Term{2}), Action::kStore);
   }
-  EXPECT_EQ(receiver.Offer(Part(kNew, 4, 5), Term{2}), Use::kIgnore);
+  EXPECT_EQ(receiver.Offer(Part(kNew, 4, 5), Term{2}), Action::kIgnore);
   EXPECT_EQ(receiver.storing(), 4u);
 }
 

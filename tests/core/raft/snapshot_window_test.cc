@@ -26,13 +26,13 @@ class SnapshotWindowTest : public testing::Test {
   // Sends parts from `offset` on while there is room, and returns their number.
   std::uint64_t Fill(std::uint64_t offset, std::int64_t ms, std::size_t bytes = 1) {
     std::uint64_t sent = 0;
-    for (; sent < 100 && window_.HasRoom(); ++sent) {
+    for (; sent < 100 && window_.CanSend(); ++sent) {
       window_.Sent(PartAt(offset + sent, bytes), Ms(ms));
     }
     return sent;
   }
   Response Answer(std::uint64_t offset, std::uint64_t next, std::int64_t ms) {
-    return window_.Answered(ResponseTo(offset, next), Milliseconds(250), Ms(ms));
+    return window_.Acknowledged(ResponseTo(offset, next), Milliseconds(250), Ms(ms));
   }
   // The first part is acknowledged after `ms`.
   void Open(std::int64_t ms) {
@@ -70,8 +70,8 @@ TEST_F(SnapshotWindowTest, BoundsTheBytesOfLargeParts) {
 TEST_F(SnapshotWindowTest, NothingFollowsTheLastPart) {
   Open(1);
   window_.Sent({kSnapshot, 1, 0, {}}, Ms(1));
-  EXPECT_FALSE(window_.HasRoom());
-  EXPECT_EQ(Answer(1, 0, 2), Response::kElsewhere) << "the follower has lost the first part";
+  EXPECT_FALSE(window_.CanSend());
+  EXPECT_EQ(Answer(1, 0, 2), Response::kOffsetMismatch) << "the follower has lost the first part";
 }
 
 TEST_F(SnapshotWindowTest, AResponseMakesUpForEarlierOnesThatAreLostOrLate) {
@@ -79,14 +79,15 @@ TEST_F(SnapshotWindowTest, AResponseMakesUpForEarlierOnesThatAreLostOrLate) {
   Fill(1, 1);
   EXPECT_EQ(Answer(3, 4, 2), Response::kStored);
   EXPECT_EQ(Answer(2, 3, 2), Response::kStale);
-  EXPECT_EQ(Answer(4, 2, 2), Response::kElsewhere) << "of the first in flight, any is believed";
+  EXPECT_EQ(Answer(4, 2, 2), Response::kOffsetMismatch)
+      << "of the first in flight, any is believed";
 }
 
 TEST_F(SnapshotWindowTest, AfterAGapOnePartGoesAlone) {
   Open(1);
   Fill(1, 1);
   EXPECT_EQ(Answer(3, 0, 2), Response::kStale);
-  EXPECT_EQ(Answer(3, 2, 2), Response::kElsewhere);
+  EXPECT_EQ(Answer(3, 2, 2), Response::kOffsetMismatch);
   EXPECT_EQ(Fill(2, 2), 1u);
   EXPECT_EQ(Answer(4, 2, 2), Response::kStale) << "the same gap";
 }
@@ -95,8 +96,8 @@ TEST_F(SnapshotWindowTest, AnotherSnapshotTakesThePlaceOfThePartsInFlight) {
   Open(1);
   window_.Sent(PartAt(1), Ms(1));
   window_.Sent({{Index{20}, Term{2}}, 0, 1, {}}, Ms(1));
-  EXPECT_EQ(window_.parts().size(), 1u);
-  EXPECT_FALSE(window_.HasRoom());
+  EXPECT_EQ(window_.chunks().size(), 1u);
+  EXPECT_FALSE(window_.CanSend());
   EXPECT_EQ(Answer(0, 1, 2), Response::kStale);
 }
 

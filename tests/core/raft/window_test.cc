@@ -21,7 +21,7 @@ class Link {
   Duration Carry(int appends, std::int64_t bytes_per_second) {
     Duration took;
     for (int i = 0; i < appends; ++i) {
-      while (window_.HasRoom(config_)) {
+      while (window_.CanSend(config_)) {
         const std::uint64_t bytes = window_.AppendBytesMax(config_);
         last_ = last_.Next();
         window_.Sent(last_, bytes, false, now_);
@@ -32,7 +32,7 @@ class Link {
       now_ = arrivals_.front();
       arrivals_.pop_front();
       answered_ = answered_.Next();
-      took = window_.Answered(answered_, config_, now_);
+      took = window_.Acknowledged(answered_, config_, now_);
     }
     return took;
   }
