@@ -156,6 +156,16 @@ absl::StatusOr<NodeStore> NodeStore::Open(const std::string& folder, const std::
   return Open(std::move(files), first);
 }
 
+absl::StatusOr<NodeStore> NodeStore::Reopen(const std::string& folder, const std::string& vfs,
+                                            const Identity& identity, Expect expect, Data data) {
+  LOCKSTEP_ASSIGN_OR_RETURN(NodeFiles files,
+                            LockNodeFiles(folder, vfs, identity, expect, kPageBytesDefault, data));
+  if (files.state.is_new()) {
+    return absl::NotFoundError(folder + "/state.db: empty: the first start was interrupted");
+  }
+  return Open(std::move(files), {});
+}
+
 absl::StatusOr<NodeStore> NodeStore::Open(NodeFiles files, const FirstStart& first) {
   if (files.state.is_new()) {
     files.stored.image.membership.membership = first.membership;

@@ -76,6 +76,9 @@ class NodeStore {
                                         Data data = Data::kRows);
   // The same for files that are locked already.
   static absl::StatusOr<NodeStore> Open(NodeFiles files, const FirstStart& first);
+  // Like Open(), for a caller that has no FirstStart. Returns NotFound if state.db has yet to be filled.
+  static absl::StatusOr<NodeStore> Reopen(const std::string& folder, const std::string& vfs,
+                                          const Identity& identity, Expect expect, Data data);
 
   // Of the files: FirstStart's, of when they were made.
   Incarnation incarnation() const { return log_.incarnation(); }

@@ -143,9 +143,9 @@ class Joiner {
     if (!members || members->cluster != settings_.cluster_id()) {
       return DataFailure(why);
     }
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        directory_.string(), files_.vfs(), {members->cluster, members->node}, {},
-        storage::Expect::kFiles, storage::kPageBytesDefault, storage::Data::kIndexIfLarge);
+    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Reopen(
+        directory_.string(), files_.vfs(), {members->cluster, members->node},
+        storage::Expect::kFiles, storage::Data::kIndexIfLarge);
     if (!store.ok()) {
       return DataFailure(absl::StrCat(why, ", and ", std::string(store.status().message())));
     }

@@ -42,13 +42,15 @@ bool HasOtherVoters(const Settings& settings, const std::optional<MemberFile>& k
 
 // Repeats all checks that a start performs on the files.
 absl::Status VerifyFiles(const Host& host, const Settings& settings) {
-  // If state.db exists, Open() creates no file, whatever else is missing.
+  // If state.db exists, Reopen() creates no file, whatever else is missing.
   const bool has_state =
       MayExist(host.files, std::filesystem::path(settings.data_dir) / "state.db");
-  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-      settings.data_dir, host.files.vfs(), {settings.cluster_id(), settings.node_id}, {},
-      has_state ? storage::Expect::kFilesOrNone : storage::Expect::kFiles,
-      storage::kPageBytesDefault, storage::Data::kMachine);
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Reopen(
+      settings.data_dir, host.files.vfs(), {settings.cluster_id(), settings.node_id},
+      has_state ? storage::Expect::kFilesOrNone : storage::Expect::kFiles, storage::Data::kMachine);
+  if (absl::IsNotFound(store.status())) {
+    return absl::OkStatus();  // the next start fills the files
+  }
   if (!store.ok()) {
     return store.status();
   }
