@@ -461,6 +461,10 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
     AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
   }
   AddScenarios(parent, plan);
+  if (HasAction(plan, ClientAction::kLargeRevision)) {
+    // A small limit means small pages, and the model counts all keys for each page.
+    plan.settings.reply_bytes_max = Settings().reply_bytes_max;
+  }
   if (application != nullptr) {
     AdaptToApplication(*application, parent.Child(kApplication), plan);
   } else if (!plan.is_benchmark) {
