@@ -52,8 +52,7 @@ struct ReplicaConfig {
   // (core/replica/digest_watch.h), and when they are idle. The same on all nodes, or they compare at common multiples
   // only. Not 0.
   std::uint64_t digest_interval = 256;
-  // Of the history of keys (core/kv/mvcc/history.h), what is older than this, or beyond so many bytes,
-  // is forgotten: 0 sets no such bound. The leader's count.
+  // History is compacted beyond this age or size; 0 means unlimited. The leader's values apply.
   Duration history_age = Seconds(24 * 3600);
   std::uint64_t history_bytes = 0;
   // Watches that ask for it are told after so long without a change how far the data has come.
@@ -97,6 +96,10 @@ struct ReplicaConfig {
   std::uint64_t exclusive_read_bytes = 0;
   // Such a read is refused if it and the index together take more memory than this. 0: no limit.
   std::uint64_t read_and_index_bytes_max = 0;
+
+  // Once in each interval, history is compacted to this number of revisions. 0: no limit.
+  std::uint64_t history_revisions = 0;
+  Duration history_revisions_interval = Seconds(60);
 };
 
 using raft::Event;

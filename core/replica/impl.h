@@ -50,7 +50,7 @@ class Replica::Impl {
                &loads_),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
-        retention_(config.history_age, config.history_bytes, config.index_bytes_max),
+        retention_(config),
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits,

@@ -21,9 +21,16 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
       marks_.push_back({now, machine.revision()});
     }
     while (!marks_.empty() && now - marks_.front().at >= age_) {
-      expired_ = marks_.front().revision;
+      expired_ = std::max(expired_, marks_.front().revision);
       marks_.pop_front();
     }
+  }
+  if (!counted_at_) {
+    counted_at_ = now;
+  } else if (revisions_ != 0 && now - *counted_at_ >= count_interval_) {
+    counted_at_ = now;
+    const std::uint64_t newest = machine.revision().value;
+    expired_ = std::max(expired_, Revision{newest - std::min(newest, revisions_)});
   }
   Revision due = expired_;
   // During a sweep, past_bytes() still includes compacted versions.

@@ -10,22 +10,27 @@
 #include <optional>
 
 #include "core/kv/machine/machine.h"
+#include "core/replica.h"
 #include "core/types.h"
 
 namespace lockstep {
 
 class Retention {
  public:
-  // History is compacted beyond `age` or `bytes`, and when the index nears `index_bytes` of memory. 0 means unlimited.
-  Retention(Duration age, std::uint64_t bytes, std::uint64_t index_bytes = 0)
-      : age_(age), bytes_(bytes), index_bytes_(index_bytes) {}
+  // History is compacted beyond the configured age, size or number of revisions, and when the index nears its limit.
+  explicit Retention(const ReplicaConfig& config)
+      : age_(config.history_age),
+        bytes_(config.history_bytes),
+        index_bytes_(config.index_bytes_max),
+        revisions_(config.history_revisions),
+        count_interval_(config.history_revisions_interval) {}
 
   // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
   // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
   // next leader knows the age of revisions.
   std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t free_bytes, Instant now);
 
-  // Returns true if lack of space, rather than age, made Due() return this revision.
+  // Returns true if lack of space, rather than age or count, made Due() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
 
   std::size_t size() const { return marks_.size(); }
@@ -39,9 +44,12 @@ class Retention {
   Duration age_;
   std::uint64_t bytes_;
   std::uint64_t index_bytes_;
+  std::uint64_t revisions_;
+  Duration count_interval_;
+  std::optional<Instant> counted_at_;
   // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;
-  Revision expired_;   // by age; it stays due until a leader has compacted it
+  Revision expired_;   // by age or count; it stays due until a leader has compacted it
   Revision proposed_;  // the last result of Due()
   Instant proposed_at_;
 };

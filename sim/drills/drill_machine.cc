@@ -273,6 +273,7 @@ StandaloneNode DrillMachine::RunAsLeader(Started node, const Settings& settings)
   config.raft.cluster = node.settings.cluster_id();
   config.history_age = {};
   config.history_bytes = 0;
+  config.history_revisions = 0;
   return {config, std::move(node.files.store), Random(random_.Next()), failure_,
           std::move(node.files.stored)};
 }

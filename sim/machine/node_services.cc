@@ -32,7 +32,6 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   thresholds.request_timeout = election * 7;
   thresholds.default_lock_ttl = election * 8;
   thresholds.health_interval = election / 2;
-  thresholds.compaction_interval = election * 4;
   limits.hash_time = election / 20;
   limits.uses_jwt = settings.jwt != 0;
   limits.verifies_peers = settings.auth == 1;

@@ -20,7 +20,6 @@ server::Settings CommonSettings(const Settings& settings, NodeId id) {
   server.data_dir = "/";
   server.repair = settings.repair != 0;
   server.core = ReplicaConfigOf(settings, id);
-  server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
   if (settings.backup_interval_us != 0) {
     server.backup_dir = "/backups";
     server.backup_interval = Microseconds(settings.backup_interval_us);

@@ -22,6 +22,7 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   config.raft.early_election = settings.early_election != 0;
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
+  config.history_revisions_interval = config.raft.election_timeout * 4;
   config.digest_interval = 8;       // runs are short
   config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
   return config;

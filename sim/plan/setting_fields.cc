@@ -127,7 +127,7 @@ const std::vector<SettingField>& SettingFields() {
        "limits.",
        &Settings::tiny_thresholds, 0, 2},
       {"history_revisions_max", "Revisions that auto-compaction retains; 0: it is off.",
-       &Settings::history_revisions_max, 0, kMany},
+       &Settings::history_revisions_max, 0, kMany, &Set<&C::history_revisions>},
       {"backup_interval_us",
        "Interval of scheduled backups, which need `node_tasks`; 0: they are off.",
        &Settings::backup_interval_us, 0, kMany},

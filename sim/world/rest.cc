@@ -70,6 +70,11 @@ void World::CheckRetention() {
         machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {
       return "";
     }
+    const std::uint64_t kept = newest.value - history.compacted().value;
+    if (settings.history_revisions_max != 0 &&
+        std::cmp_greater(kept, settings.history_revisions_max)) {
+      return absl::StrCat(kept, " revisions, and the limit is ", settings.history_revisions_max);
+    }
     return expires ? absl::StrCat("revisions older than ", settings.history_age_us / 1000, " ms")
            : bytes_max != 0 && history.past_bytes() > bytes_max
                ? absl::StrCat(history.past_bytes(), " bytes, and the limit is ", bytes_max)

@@ -110,9 +110,6 @@ void Services::StartTasks(EventLog* log) {
               [this](bool stalled) {
                 run_([this, stalled] { leader_guard_.SetStalled(stalled); });
               }});
-  if (context_.settings->history_revisions_max != 0) {
-    auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
-  }
   address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
   claim_monitor_ = std::make_unique<ClaimMonitor>(
       &context_, [this] { run_([this] { client_guard_.EndStreams(); }); });
@@ -123,7 +120,6 @@ void Services::StopTasks() {
   backups_.Stop();
   claim_monitor_.reset();
   address_keeper_.reset();
-  auto_compaction_.reset();
   if (health_monitor_ != nullptr) {
     health_monitor_.reset();
     run_([this] { health_.SetAll(false); });

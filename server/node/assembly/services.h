@@ -12,7 +12,6 @@
 #include "server/node/auth/password_queue.h"
 #include "server/node/backup/backup_scheduler.h"
 #include "server/node/base/event_log.h"
-#include "server/node/etcd/auto_compaction.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/leader_guard.h"
 #include "server/node/etcd/lease_service.h"
@@ -88,7 +87,6 @@ class Services {
   AccessGuard peer_guard_;
 
   std::unique_ptr<HealthMonitor> health_monitor_;
-  std::unique_ptr<etcd::AutoCompaction> auto_compaction_;
   std::unique_ptr<AddressKeeper> address_keeper_;
   std::unique_ptr<ClaimMonitor> claim_monitor_;
 };

@@ -165,8 +165,6 @@ struct Settings {
   std::vector<std::string> cors_origins;  // "*" allows all origins
   // The hosts that plaintext HTTP requests may name. Empty, or with "*": all.
   std::vector<std::string> allowed_hosts;
-  // History is periodically compacted to this many revisions; 0 disables that.
-  std::uint64_t history_revisions_max = 0;
 
   // Whether the node joins a running cluster.
   bool joins() const { return !bootstraps() && (!join.empty() || !discovery_srv.empty()); }

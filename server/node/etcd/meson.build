@@ -1,6 +1,5 @@
 node_etcd_src = files(
   'auth_service.cc',
-  'auto_compaction.cc',
   'call.cc',
   'election_service.cc',
   'errors.cc',

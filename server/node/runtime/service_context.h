@@ -54,8 +54,6 @@ struct ServiceThresholds {
   std::size_t snapshot_message_bytes = 32 << 10;
   // How often readiness and free disk space are checked.
   Duration health_interval = Milliseconds(100);
-  // How often history is compacted to Settings::history_revisions_max.
-  Duration compaction_interval = Seconds(60);
   // The number of concurrent password hashes, and the capacity of their queue.
   std::size_t password_tasks = 1;
   std::size_t queued_passwords_max = 10'000;

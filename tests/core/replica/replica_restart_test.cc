@@ -171,13 +171,28 @@ TEST(ClusterTimeTest, ALeaseSurvivesAnOutage) {
 TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
   Replicas replicas(1, WithIncarnations);
   const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
-  Retention retention(Seconds(1000), 0);
+  Retention retention({.history_age = Seconds(1000)});
   const auto due = [&](std::int64_t second) {
     return retention.Due(replicas.replica(1).machine(), 1U << 30U, Instant{} + Seconds(second));
   };
   EXPECT_EQ(due(0), std::nullopt);
   EXPECT_EQ(due(1000), revision);
   EXPECT_EQ(due(1001), revision);
+}
+
+TEST(ClusterTimeTest, HistoryIsCompactedToItsNumberOfRevisionsOncePerInterval) {
+  Replicas replicas(1, WithIncarnations);
+  const Revision oldest = replicas.Put(replicas.Leader(), "k", "1").revision;
+  replicas.Put(replicas.Leader(), "k", "2");
+  replicas.Put(replicas.Leader(), "k", "3");
+  Retention retention({.history_revisions = 2});
+  const auto due = [&](std::int64_t second) {
+    return retention.Due(replicas.replica(1).machine(), 1U << 30U, Instant{} + Seconds(second));
+  };
+  EXPECT_EQ(due(0), std::nullopt);
+  EXPECT_EQ(due(59), std::nullopt);
+  EXPECT_EQ(due(60), oldest);
+  EXPECT_FALSE(retention.IsEarly(oldest));
 }
 
 // Restarts a member from the checkpoint of another cluster, which has executed these puts.

@@ -137,7 +137,7 @@ TEST(EtcdFlagsTest, LimitsAndTimesAreThoseOfTheCore) {
   EXPECT_EQ(Parsed({"--auto-compaction-retention=30m"}).core.history_age, Seconds(1800));
   const Settings counted =
       Parsed({"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"});
-  EXPECT_EQ(counted.history_revisions_max, 1000u);
+  EXPECT_EQ(counted.core.history_revisions, 1000u);
 }
 
 TEST(EtcdVariablesTest, CountWhereThereIsNoFlag) {

@@ -117,7 +117,8 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
        slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine,
-       exclusive_read_bytes, read_and_index_bytes_max)
+       exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
+       history_revisions_interval)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)

@@ -602,7 +602,7 @@ class Translation {
         const Duration kept,
         DurationOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600)));
     if (mode == "revision") {
-      settings_.history_revisions_max = static_cast<std::uint64_t>(kept.ns);
+      settings_.core.history_revisions = static_cast<std::uint64_t>(kept.ns);
       return absl::OkStatus();
     }
     return kept == Duration()
