@@ -19,7 +19,7 @@ namespace {
 namespace pb = etcdserverpb;
 using Names = std::vector<std::string>;
 
-// Gives the scripted results in their order, and notes the names of the methods.
+// Returns the scripted results in order, and records the names of the called methods.
 class ScriptedTransport final : public StreamingTransport {
  public:
   CallResult Call(const std::string&, std::string_view method, std::string_view,

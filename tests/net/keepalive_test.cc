@@ -17,7 +17,7 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-// Creates watches and sends no events. Ends connections on which pings come sooner than every five seconds.
+// Creates watches and sends no events. Closes a connection that pings more often than every five seconds.
 class StrictServer final : public pb::Watch::Service {
  public:
   StrictServer() {

@@ -5,42 +5,42 @@
 namespace lockstep::net {
 namespace {
 
-constexpr Idempotency kAll[] = {Idempotency::kReadOnly, Idempotency::kDeduplicated,
-                                Idempotency::kIdempotent, Idempotency::kNotIdempotent};
+constexpr Idempotency kIdempotencies[] = {Idempotency::kReadOnly, Idempotency::kDeduplicated,
+                                          Idempotency::kIdempotent, Idempotency::kNotIdempotent};
 
-RetryAction After(Idempotency repeated, ErrorKind kind, bool maybe_done) {
-  return ChooseRetryAction(repeated, {.kind = kind}, maybe_done);
+RetryAction After(Idempotency idempotency, ErrorKind kind, bool maybe_done) {
+  return ChooseRetryAction(idempotency, {.kind = kind}, maybe_done);
 }
 
-TEST(RetryTest, AnInvalidRequestIsNeverSentAgain) {
-  for (const Idempotency repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kInvalid, false), RetryAction::kFail);
+TEST(RetryTest, AnInvalidRequestIsNeverRetried) {
+  for (const Idempotency idempotency : kIdempotencies) {
+    EXPECT_EQ(After(idempotency, ErrorKind::kInvalid, false), RetryAction::kFail);
   }
 }
 
-TEST(RetryTest, WhatWasCertainlyNotDoneIsTriedElsewhere) {
-  for (const Idempotency repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kNotLeader, false), RetryAction::kRetryElsewhere);
-    EXPECT_EQ(After(repeated, ErrorKind::kUnreachable, false), RetryAction::kRetryElsewhere);
+TEST(RetryTest, AnUnexecutedRequestIsRetriedElsewhere) {
+  for (const Idempotency idempotency : kIdempotencies) {
+    EXPECT_EQ(After(idempotency, ErrorKind::kNotLeader, false), RetryAction::kRetryElsewhere);
+    EXPECT_EQ(After(idempotency, ErrorKind::kUnreachable, false), RetryAction::kRetryElsewhere);
   }
 }
 
-TEST(RetryTest, OnlyWhatWouldActAgainEndsOnceItMayHaveBeenDone) {
-  for (const Idempotency repeated : kAll) {
-    EXPECT_EQ(After(repeated, ErrorKind::kUnknown, true), repeated == Idempotency::kNotIdempotent
-                                                              ? RetryAction::kFail
-                                                              : RetryAction::kRetryElsewhere);
+TEST(RetryTest, AnUnknownOutcomeFailsOnlyNonIdempotentRequests) {
+  for (const Idempotency idempotency : kIdempotencies) {
+    EXPECT_EQ(After(idempotency, ErrorKind::kUnknown, true),
+              idempotency == Idempotency::kNotIdempotent ? RetryAction::kFail
+                                                         : RetryAction::kRetryElsewhere);
   }
 }
 
-TEST(RetryTest, AWriteWithoutItsSessionIsSentAgainOnlyIfItCannotHaveBeenDone) {
+TEST(RetryTest, AWriteThatLostItsSessionIsRetriedOnlyIfUnexecuted) {
   EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kUnknownSession, false),
             RetryAction::kRetry);
   EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kUnknownSession, true),
             RetryAction::kFail);
 }
 
-TEST(RetryTest, AWriteThatNoNodeCanTakeEnds) {
+TEST(RetryTest, AWriteThatNoNodeCanAcceptFails) {
   EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kNoSpace, false), RetryAction::kFail);
   EXPECT_EQ(After(Idempotency::kDeduplicated, ErrorKind::kAcknowledged, true), RetryAction::kFail);
 }

@@ -22,7 +22,7 @@ const std::map<std::string, std::string> kDatabase = {{"log.db", ""}};
 
 using Batches = std::map<std::uint64_t, std::string>;
 
-absl::StatusOr<Batches> Read(const std::string& path, std::uint64_t owner = 7) {
+absl::StatusOr<Batches> ReadBatches(const std::string& path, std::uint64_t owner = 7) {
   const absl::StatusOr<BatchFile> file = BatchFile::Open(path, "", owner);
   if (!file.ok()) {
     return file.status();
@@ -42,12 +42,12 @@ BatchFile Reopen(const std::string& path) {
   return *std::move(file);
 }
 
-// Adds batches of any size, and reads after each what is needed.
-RC_GTEST_PROP(BatchFileTest, HoldsWhatIsNeeded, (std::uint64_t seed)) {
+// Adds batches of random sizes and frees old ones. After each step, exactly the needed batches are read.
+RC_GTEST_PROP(BatchFileTest, KeepsExactlyTheNeededBatches, (std::uint64_t seed)) {
   Random random(seed);
-  const TemporaryFolder folder;
-  folder.Restore(kDatabase);
-  const std::string path = folder / "log.db-entries";
+  const TemporaryFolder directory;
+  directory.Restore(kDatabase);
+  const std::string path = directory / "log.db-entries";
   Batches needed;
   std::optional<BatchFile> file(*BatchFile::Create(path, "", 7));
   for (int i = 0; i < 30; ++i) {
@@ -60,8 +60,7 @@ RC_GTEST_PROP(BatchFileTest, HoldsWhatIsNeeded, (std::uint64_t seed)) {
     needed[number] = content;
     RC_ASSERT(file->Add(content, first) == absl::OkStatus());
     needed.erase(needed.begin(), needed.lower_bound(first));
-    // What was freed need not be told from what is needed, but all that is needed is there.
-    const Batches found = *Read(path);
+    const Batches found = *ReadBatches(path);
     RC_ASSERT(found == needed);
     if (random.Chance(1, 5)) {
       file.reset();
@@ -71,9 +70,9 @@ RC_GTEST_PROP(BatchFileTest, HoldsWhatIsNeeded, (std::uint64_t seed)) {
 }
 
 TEST(BatchFileTest, StopsGrowing) {
-  const TemporaryFolder folder;
-  folder.Restore(kDatabase);
-  BatchFile file = *BatchFile::Create(folder / "log.db-entries", "", 7);
+  const TemporaryFolder directory;
+  directory.Restore(kDatabase);
+  BatchFile file = *BatchFile::Create(directory / "log.db-entries", "", 7);
   std::uint64_t early = 0;
   for (std::uint64_t i = 1; i <= 2000; ++i) {
     ASSERT_TRUE(file.Add(std::string(3000, 'x'), i < 50 ? 1 : i - 49).ok());
@@ -83,35 +82,34 @@ TEST(BatchFileTest, StopsGrowing) {
   EXPECT_LT(early, 3000 * 50 * 3 / 2);
 }
 
-class DamagedBatchTest : public testing::Test {
+class CorruptBatchTest : public testing::Test {
  protected:
-  DamagedBatchTest() {
-    folder_.Restore(kDatabase);
+  CorruptBatchTest() {
+    directory_.Restore(kDatabase);
     BatchFile file = *BatchFile::Create(path_, "", 7);
     for (int i = 1; i <= 5; ++i) {
       EXPECT_TRUE(file.Add(std::string(700, static_cast<char>('0' + i)), i < 4 ? 1 : 3).ok());
     }
-    bytes_ = folder_.Contents().at("log.db-entries");
+    bytes_ = directory_.Contents().at("log.db-entries");
   }
 
-  // What is read when each block of the batch that is filled with `letter` is missing, one at a time: it holds
-  // what unused space holds.
+  // Reads the file once for each block of the batch filled with `letter`, with that block reverted to unused space.
   std::vector<absl::StatusOr<Batches>> ReadWithout(char letter) {
     std::vector<absl::StatusOr<Batches>> outcomes;
     for (std::size_t block = 0; block < bytes_.size(); block += 512) {
       if (bytes_[block + 100] == letter) {
-        std::string damaged = bytes_;
-        damaged.replace(block, 512, bytes_, 0, 512);
-        folder_.Restore({{"log.db", ""}, {"log.db-entries", damaged}});
-        outcomes.push_back(Read(path_));
+        std::string torn = bytes_;
+        torn.replace(block, 512, bytes_, 0, 512);
+        directory_.Restore({{"log.db", ""}, {"log.db-entries", torn}});
+        outcomes.push_back(ReadBatches(path_));
       }
     }
     EXPECT_EQ(outcomes.size(), 2U);
     return outcomes;
   }
 
-  void Put(const std::string& bytes) {
-    folder_.Restore({{"log.db", ""}, {"log.db-entries", bytes}});
+  void WriteFile(const std::string& bytes) {
+    directory_.Restore({{"log.db", ""}, {"log.db-entries", bytes}});
   }
 
   void ExpectCorruptionIsFoundInEveryBlock(const std::string& bytes) {
@@ -120,18 +118,18 @@ class DamagedBatchTest : public testing::Test {
       flipped[block + 30] ^= 1;
       for (const std::string& corrupt : {flipped, std::string(bytes).replace(block, 512, 512, '\0'),
                                          bytes.substr(0, block), bytes.substr(0, block + 511)}) {
-        Put(corrupt);
-        EXPECT_TRUE(absl::IsDataLoss(Read(path_).status())) << "at byte " << block;
+        WriteFile(corrupt);
+        EXPECT_TRUE(absl::IsDataLoss(ReadBatches(path_).status())) << "at byte " << block;
       }
     }
   }
 
-  TemporaryFolder folder_;
-  const std::string path_ = folder_ / "log.db-entries";
+  TemporaryFolder directory_;
+  const std::string path_ = directory_ / "log.db-entries";
   std::string bytes_;
 };
 
-TEST_F(DamagedBatchTest, TheLastOneCountsAsNeverFinished) {
+TEST_F(CorruptBatchTest, AnIncompleteLastBatchIsATornWrite) {
   for (const auto& outcome : ReadWithout('5')) {
     ASSERT_TRUE(outcome.ok()) << outcome.status();
     EXPECT_EQ(outcome->size(), 2U);
@@ -139,7 +137,7 @@ TEST_F(DamagedBatchTest, TheLastOneCountsAsNeverFinished) {
   }
 }
 
-TEST_F(DamagedBatchTest, AnEarlierOneIsDamageIfItIsNeeded) {
+TEST_F(CorruptBatchTest, AnIncompleteEarlierBatchIsCorruptionIfNeeded) {
   for (const auto& outcome : ReadWithout('4')) {
     EXPECT_TRUE(absl::IsDataLoss(outcome.status())) << outcome.status();
     EXPECT_NE(outcome.status().message().find("batch 4 is corrupt"), std::string::npos);
@@ -149,34 +147,34 @@ TEST_F(DamagedBatchTest, AnEarlierOneIsDamageIfItIsNeeded) {
   }
 }
 
-// Of a save that the power has cut short some blocks may lie beyond, with its number.
-TEST_F(DamagedBatchTest, ANumberIsNotUsedTwice) {
+// A write torn by a power failure may have left blocks with its batch number in the file.
+TEST_F(CorruptBatchTest, ABatchNumberIsNotReused) {
   ReadWithout('5');
   {
     BatchFile file = Reopen(path_);
     EXPECT_EQ(file.next_number(), 6U);
     ASSERT_TRUE(file.Add("more", 4).ok());
   }
-  const Batches found = *Read(path_);
+  const Batches found = *ReadBatches(path_);
   EXPECT_EQ(found.size(), 2U);
   EXPECT_EQ(found.at(6), "more");
 }
 
-TEST_F(DamagedBatchTest, CorruptionIsNeverATornWrite) {
+TEST_F(CorruptBatchTest, CorruptionIsNeverATornWrite) {
   ExpectCorruptionIsFoundInEveryBlock(bytes_);
 }
 
-TEST_F(DamagedBatchTest, ZerosAfterTheRecordedSizeAreATornWrite) {
-  const Batches before = *Read(path_);
-  Put(bytes_ + std::string(4096, '\0'));
+TEST_F(CorruptBatchTest, ZerosAfterTheRecordedSizeAreATornWrite) {
+  const Batches before = *ReadBatches(path_);
+  WriteFile(bytes_ + std::string(4096, '\0'));
   Reopen(path_);
-  EXPECT_EQ(*Read(path_), before);
-  ExpectCorruptionIsFoundInEveryBlock(folder_.Contents().at("log.db-entries"));
+  EXPECT_EQ(*ReadBatches(path_), before);
+  ExpectCorruptionIsFoundInEveryBlock(directory_.Contents().at("log.db-entries"));
 }
 
-// As release 0.2 wrote it: no size blocks, and a batch that is needed in block 0.
-TEST_F(DamagedBatchTest, AFileWithoutARecordedSizeGetsOne) {
-  const Batches before = *Read(path_);
+// Builds the file as release 0.2 wrote it: without size blocks, and with a needed batch in block 0.
+TEST_F(CorruptBatchTest, AFileWithoutARecordedSizeGetsOne) {
+  const Batches before = *ReadBatches(path_);
   std::string old;
   for (std::size_t block = 0; block < bytes_.size(); block += 512) {
     const char* batch = &bytes_[block + 4];
@@ -185,21 +183,21 @@ TEST_F(DamagedBatchTest, AFileWithoutARecordedSizeGetsOne) {
     }
   }
   for (const std::size_t unused_bytes : {0, 2048}) {
-    Put(old + std::string(unused_bytes, '\0'));
+    WriteFile(old + std::string(unused_bytes, '\0'));
     {
       BatchFile file = Reopen(path_);
-      EXPECT_EQ(*Read(path_), before);
+      EXPECT_EQ(*ReadBatches(path_), before);
       ASSERT_TRUE(file.Add("six", 3).ok());
       ASSERT_TRUE(file.Add("seven", 6).ok());
     }
-    EXPECT_EQ(*Read(path_), (Batches{{6, "six"}, {7, "seven"}}));
-    ExpectCorruptionIsFoundInEveryBlock(folder_.Contents().at("log.db-entries"));
+    EXPECT_EQ(*ReadBatches(path_), (Batches{{6, "six"}, {7, "seven"}}));
+    ExpectCorruptionIsFoundInEveryBlock(directory_.Contents().at("log.db-entries"));
   }
 }
 
-TEST_F(DamagedBatchTest, AFileOfSomebodyElseIsDamaged) {
-  EXPECT_TRUE(absl::IsDataLoss(Read(path_, 8).status()));
-  EXPECT_TRUE(absl::IsDataLoss(Read(folder_ / "log.db-none").status()));
+TEST_F(CorruptBatchTest, AForeignOrMissingFileIsDataLoss) {
+  EXPECT_TRUE(absl::IsDataLoss(ReadBatches(path_, 8).status()));
+  EXPECT_TRUE(absl::IsDataLoss(ReadBatches(directory_ / "log.db-none").status()));
 }
 
 }  // namespace

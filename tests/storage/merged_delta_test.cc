@@ -1,3 +1,5 @@
+#include "storage/state/merged_delta.h"
+
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -6,13 +8,12 @@
 #include <vector>
 
 #include "core/random.h"
-#include "storage/state/merged_delta.h"
 #include "tests/storage/models.h"
 
 namespace lockstep::storage {
 namespace {
 
-RC_GTEST_PROP(JoinedDeltaTest, LeadsWhereAllLeadOneAfterTheOther,
+RC_GTEST_PROP(MergedDeltaTest, EqualsApplyingTheDeltasInOrder,
               (std::uint64_t seed, std::uint8_t count)) {
   Random random(seed);
   StateModel before;
@@ -29,7 +30,7 @@ RC_GTEST_PROP(JoinedDeltaTest, LeadsWhereAllLeadOneAfterTheOther,
   RC_ASSERT(before.image() == after.image());
 }
 
-TEST(JoinedDeltaTest, KnowsNothingOfRowsThatCameAndWent) {
+TEST(MergedDeltaTest, OmitsRowsThatWereAddedAndRemoved) {
   const kv::Row old = {1, "old"};
   const kv::Row late = {3, "later"};
   std::vector<kv::Delta> deltas(3);

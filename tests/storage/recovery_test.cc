@@ -17,7 +17,7 @@ namespace {
 constexpr Identity kOld = {{7}, {2}};
 constexpr NodeId kNode = kOld.node;
 
-kv::KeyRow Row(std::uint64_t revision, const std::string& key, std::uint64_t created) {
+kv::KeyRow MakeKeyRow(std::uint64_t revision, const std::string& key, std::uint64_t created) {
   return {.id = {{revision}, 0},
           .key_value = {.key = key,
                         .value = "v" + key,
@@ -26,8 +26,8 @@ kv::KeyRow Row(std::uint64_t revision, const std::string& key, std::uint64_t cre
                         .version = 1 + revision - created}};
 }
 
-// A node that had applied up to revision 5 for certain, and has revisions up to 8.
-LastState Old() {
+// Returns the state of a node that has revisions up to 8, of which those up to 5 are known to be committed.
+LastState OldState() {
   LastState old{.members = {},
                 .hard_state = {{3}, {1}},
                 .last = {{20}, {3}},
@@ -36,7 +36,7 @@ LastState Old() {
                 .image = {}};
   kv::OpenImage image;
   image.summary = {.applied_index = {20}, .applied_term = {3}, .revision = {8}};
-  image.keys = {Row(4, "certain", 4), Row(7, "changed", 2), Row(8, "made", 8)};
+  image.keys = {MakeKeyRow(4, "certain", 4), MakeKeyRow(7, "changed", 2), MakeKeyRow(8, "made", 8)};
   image.sessions = {{.id = {9}, .time_to_live = Seconds(60)}};
   image.membership.membership.next_id = {6};
   old.image = kv::ClosedWithDigest(image);
@@ -44,15 +44,15 @@ LastState Old() {
   return old;
 }
 
-TEST(RecoveryTest, NoNumberOfTheOldClusterStandsForAnythingElse) {
-  const kv::Image closed = BeginningOf(Old(), kNode, {.incarnation = {77}});
-  const kv::OpenImage image = kv::Opened(closed);
+TEST(RecoveryTest, ReusesNoIndexOrRevisionOfTheOldCluster) {
+  const kv::Image recovered = BeginningOf(OldState(), kNode, {.incarnation = {77}});
+  const kv::OpenImage image = kv::Opened(recovered);
   EXPECT_TRUE(image.sessions.empty());
   EXPECT_EQ(image.summary.applied_index, Index{20 + kNumbersSkipped});
   EXPECT_EQ(image.summary.revision, Revision{8 + kNumbersSkipped});
-  const std::vector<kv::KeyRow> expected = {Row(4, "certain", 4),
-                                            Row(7 + kNumbersSkipped, "changed", 2),
-                                            Row(8 + kNumbersSkipped, "made", 8 + kNumbersSkipped)};
+  const std::vector<kv::KeyRow> expected = {
+      MakeKeyRow(4, "certain", 4), MakeKeyRow(7 + kNumbersSkipped, "changed", 2),
+      MakeKeyRow(8 + kNumbersSkipped, "made", 8 + kNumbersSkipped)};
   ASSERT_EQ(image.keys.size(), expected.size());
   for (std::size_t i = 0; i < expected.size(); ++i) {
     EXPECT_EQ(image.keys[i].id, expected[i].id);
@@ -62,12 +62,12 @@ TEST(RecoveryTest, NoNumberOfTheOldClusterStandsForAnythingElse) {
   EXPECT_EQ(image.membership.membership.origin, Origin{77});
   EXPECT_EQ(image.membership.membership.rules, raft::kRulesKnown);
   std::string error;
-  EXPECT_TRUE(kv::Machine::FromImage(closed, &error).has_value()) << error;
+  EXPECT_TRUE(kv::Machine::FromImage(recovered, &error).has_value()) << error;
 }
 
-// However often it is done: revisions have 47 bits.
-TEST(RecoveryTest, NumbersDoNotRunOut) {
-  LastState old = Old();
+// Each recovery skips revisions, which have only 47 bits.
+TEST(RecoveryTest, RepeatedRecoveriesDoNotOverflowRevisions) {
+  LastState old = OldState();
   for (int i = 0; i < 1000; ++i) {
     const kv::Image image = BeginningOf(old, kNode, {.incarnation = {77}});
     ASSERT_GT(image.summary.revision, old.image.summary.revision) << "recovery " << i;
@@ -87,14 +87,14 @@ TEST(RecoveryTest, NumbersDoNotRunOut) {
   }
 }
 
-// A disk that lies about syncs may keep the data of a term, and lose that the node was ever in it.
-TEST(RecoveryTest, FilesOfWhichOneIsOlderThanItWasMakeACluster) {
-  LastState old = Old();
+// A disk that ignores syncs may keep the data of a term, but lose the hard state that records the term.
+TEST(RecoveryTest, SucceedsWithAStaleHardState) {
+  LastState old = OldState();
   old.hard_state = {};
-  const TemporaryFolder folder;
+  const TemporaryFolder directory;
   const Identity fresh = {{8}, kNode};
-  ASSERT_TRUE(MakeFilesOf(old, fresh, {.incarnation = {77}}, folder.path(), "").ok());
-  auto store = NodeStore::Open(folder.path(), "", fresh);
+  ASSERT_TRUE(MakeFilesOf(old, fresh, {.incarnation = {77}}, directory.path(), "").ok());
+  auto store = NodeStore::Open(directory.path(), "", fresh);
   ASSERT_TRUE(store.ok()) << store.status();
   const StoredState stored = store->TakeStored();
   EXPECT_EQ(stored.log.hard_state.current_term, Term{3});
@@ -103,31 +103,31 @@ TEST(RecoveryTest, FilesOfWhichOneIsOlderThanItWasMakeACluster) {
 
 // The node has installed a snapshot of term 3, and stopped before it reset its log of term 2.
 TEST(RecoveryTest, ALogThatASnapshotHasSupersededIsNotApplied) {
-  const TemporaryFolder folder;
-  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kOld).ok());
-  auto files = LockNodeFiles(folder.path(), "", kOld);
+  const TemporaryFolder directory;
+  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kOld).ok());
+  auto files = LockNodeFiles(directory.path(), "", kOld);
   ASSERT_TRUE(files.ok()) << files.status();
-  files->stored.image = Old().image;
+  files->stored.image = OldState().image;
   for (std::uint64_t index = 1; index <= 25; ++index) {
     files->stored.log.entries.push_back({{index}, {2}, {}, raft::EntryKind::kNoOp, {}});
   }
-  const auto old = ReadLastState(&*files, folder.path());
+  const auto old = ReadLastState(&*files, directory.path());
   ASSERT_TRUE(old.ok()) << old.status();
-  EXPECT_EQ(old->last, Old().last);
-  EXPECT_EQ(old->image, Old().image);
+  EXPECT_EQ(old->last, OldState().last);
+  EXPECT_EQ(old->image, OldState().image);
 }
 
-TEST(RecoveryTest, LookingAtFilesChangesNothingAndKeepsOthersOut) {
-  const TemporaryFolder folder;
-  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kOld).ok());
-  const auto before = folder.Contents();
+TEST(RecoveryTest, InspectionLocksTheFilesAndChangesNothing) {
+  const TemporaryFolder directory;
+  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kOld).ok());
+  const auto before = directory.Contents();
   {
-    auto files = LockNodeFiles(folder.path(), "", kOld);
+    auto files = LockNodeFiles(directory.path(), "", kOld);
     ASSERT_TRUE(files.ok()) << files.status();
-    EXPECT_TRUE(ReadLastState(&*files, folder.path()).ok());
-    EXPECT_TRUE(absl::IsUnavailable(NodeStore::Open(folder.path(), "", kOld).status()));
+    EXPECT_TRUE(ReadLastState(&*files, directory.path()).ok());
+    EXPECT_TRUE(absl::IsUnavailable(NodeStore::Open(directory.path(), "", kOld).status()));
   }
-  EXPECT_EQ(folder.Contents(), before);
+  EXPECT_EQ(directory.Contents(), before);
 }
 
 }  // namespace

@@ -27,7 +27,7 @@ class SalvageTest : public testing::Test {
   static constexpr Identity kBefore = {{7}, {1}};
   static constexpr Identity kAfter = {{8}, {1}};
 
-  SalvageTest() : store_(NodeStore::Open(folder_.path(), "", kBefore).value()) {
+  SalvageTest() : store_(NodeStore::Open(directory_.path(), "", kBefore).value()) {
     Append(log_.NextRules(raft::kRulesKnown));
   }
 
@@ -43,7 +43,7 @@ class SalvageTest : public testing::Test {
   void Transact(kv::Transaction transaction) {
     Append(log_.Next(kv::Transact{.transaction = std::move(transaction)}));
   }
-  // The value has a block of its own.
+  // Puts a value that is large enough for a block of its own, and returns it.
   std::string PutLarge(const std::string& key, LeaseId lease = {}) {
     std::string value = DrawBytes(random_, 40'000);
     Transact({{}, {kv::Put{.key = key, .value = value, .lease = lease}}, {}});
@@ -51,26 +51,26 @@ class SalvageTest : public testing::Test {
   }
   void Checkpoint() { ASSERT_EQ(store_->state().Apply(intact_.TakeDelta()), absl::OkStatus()); }
 
-  // Edits state.db where it has `bytes`, and closes the files.
+  // Closes the files, and calls `edit` with the contents of state.db and the offset of `bytes`.
   template <class Edit>
   void Corrupt(const std::string& bytes, const Edit& edit) {
     store_.reset();
-    std::string file = folder_.Contents().at("state.db");
+    std::string file = directory_.Contents().at("state.db");
     const std::size_t at = file.find(bytes);
     ASSERT_NE(at, std::string::npos);
     edit(file, at);
-    std::ofstream(folder_ / "state.db", std::ios::binary) << file;
+    std::ofstream(directory_ / "state.db", std::ios::binary) << file;
   }
   void FlipBitOf(const std::string& value) {
     Corrupt(value.substr(0, 16), [](std::string& file, std::size_t at) { file[at] ^= 1; });
   }
 
-  // Also checks that all other keys are intact in the new files.
+  // Recovers into new files, and checks that every key not reported as lost or uncertain is intact.
   absl::StatusOr<Losses> Recover() {
-    absl::StatusOr<NodeFiles> files =
-        LockNodeFiles(folder_.path(), "", kBefore, Expect::kFiles, kPageBytesDefault, Data::kIndex);
+    absl::StatusOr<NodeFiles> files = LockNodeFiles(directory_.path(), "", kBefore, Expect::kFiles,
+                                                    kPageBytesDefault, Data::kIndex);
     const absl::StatusOr<LastState> old =
-        files.ok() ? ReadLastState(&*files, folder_.path()) : files.status();
+        files.ok() ? ReadLastState(&*files, directory_.path()) : files.status();
     if (!old.ok()) return old.status();
     const TemporaryFolder fresh;
     EXPECT_EQ(MakeFilesOf(*old, kAfter, {.incarnation = {77}}, fresh.path(), ""), absl::OkStatus());
@@ -98,7 +98,7 @@ class SalvageTest : public testing::Test {
     return old->losses;
   }
 
-  TemporaryFolder folder_;
+  TemporaryFolder directory_;
   std::optional<NodeStore> store_;
   kv::Log log_;
   kv::Machine intact_;
@@ -106,7 +106,7 @@ class SalvageTest : public testing::Test {
   Random random_{1};
 };
 
-TEST_F(SalvageTest, ValuesThatAreDiscardedAnywayCostNothing) {
+TEST_F(SalvageTest, CorruptObsoleteValuesLoseNoKey) {
   PutLarge("history");
   std::vector<std::string> old = {PutLarge("history")};
   PutLarge("history");
@@ -159,7 +159,7 @@ TEST_F(SalvageTest, TheDigestDecidesComparisonsForEquality) {
   EXPECT_EQ(salvaged_->Find("key").value().value.view(), "right");
 }
 
-TEST_F(SalvageTest, WhatDependsOnAnUndecidableComparisonIsUncertain) {
+TEST_F(SalvageTest, KeysThatDependOnAnUndecidableComparisonAreUncertain) {
   const std::string value = PutLarge("key");
   Transact(kv::PutTransaction("range/1", "v"));
   Checkpoint();

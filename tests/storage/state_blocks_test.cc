@@ -20,30 +20,30 @@ namespace {
 
 constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
 
-void Check(const absl::Status& status) { ASSERT_TRUE(status.ok()) << status; }
+void AssertOk(const absl::Status& status) { ASSERT_TRUE(status.ok()) << status; }
 
-// A file with the tables of one side, and what they should hold.
+// A database with the state tables, and a std::map as the model of their rows.
 class BlocksTest : public testing::Test {
  protected:
   BlocksTest() {
-    connection_ = *Connection::Open(folder_ / "blocks", "", Connection::Mode::kCreate);
-    Check(connection_->SetPragma("journal_mode", "WAL", "wal"));
+    connection_ = *Connection::Open(directory_ / "blocks", "", Connection::Mode::kCreate);
+    AssertOk(connection_->SetPragma("journal_mode", "WAL", "wal"));
     for (const Format::Table& table : StateFormat().tables) {
-      Check(connection_->Execute(table.sql));
+      AssertOk(connection_->Execute(table.sql));
     }
     connection_->CountWalPages();
     writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
   }
 
-  // Returns the pages that were written to the database.
+  // Returns the number of pages written to the database.
   std::uint64_t Apply(const kv::Delta& delta) {
     for (const std::uint64_t id : delta.removed) rows_.erase(id);
     for (const kv::Row& row : delta.changed) rows_[row.id] = row.content;
     for (const kv::Row& row : delta.added) rows_[row.id] = row.content;
-    Check(connection_->CheckpointWal());
-    Check(connection_->Execute("BEGIN"));
-    Check(writer_->Apply(delta));
-    Check(connection_->Execute("COMMIT"));
+    AssertOk(connection_->CheckpointWal());
+    AssertOk(connection_->Execute("BEGIN"));
+    AssertOk(writer_->Apply(delta));
+    AssertOk(connection_->Execute("COMMIT"));
     return static_cast<std::uint64_t>(connection_->wal_pages());
   }
 
@@ -57,7 +57,7 @@ class BlocksTest : public testing::Test {
 
   absl::StatusOr<StoredRows> Read() { return ReadRows(*connection_, Side::kA, rows_.size()); }
 
-  void ExpectAllThere() {
+  void ExpectRowsMatchModel() {
     const absl::StatusOr<StoredRows> stored = Read();
     ASSERT_TRUE(stored.ok()) << stored.status();
     std::vector<kv::Row> expected;
@@ -65,8 +65,8 @@ class BlocksTest : public testing::Test {
     EXPECT_EQ(stored->rows, expected);
   }
 
-  // What the blocks take for each byte of the rows that are there.
-  double BytesForEachInUse() {
+  // Returns the bytes of all blocks per byte of live rows.
+  double SpaceAmplification() {
     std::size_t bytes = 0;
     std::size_t in_use = 0;
     const StateBlockMap blocks = Read()->blocks;
@@ -77,13 +77,13 @@ class BlocksTest : public testing::Test {
     return static_cast<double>(bytes) / static_cast<double>(in_use);
   }
 
-  TemporaryFolder folder_;
+  TemporaryFolder directory_;
   std::unique_ptr<Connection> connection_;
   std::unique_ptr<BlockWriter> writer_;
   std::map<std::uint64_t, std::string> rows_;
 };
 
-TEST_F(BlocksTest, HoldWhatAMapWouldThroughChangesOfAllKinds) {
+TEST_F(BlocksTest, MatchAMapUnderRandomChanges) {
   Random random(1);
   std::uint64_t next = 1;
   for (int round = 0; round < 150; ++round) {
@@ -103,15 +103,15 @@ TEST_F(BlocksTest, HoldWhatAMapWouldThroughChangesOfAllKinds) {
       }
     }
     Apply(delta);
-    if (round % 10 == 0) {  // as after a start
+    if (round % 10 == 0) {  // simulates a restart
       absl::StatusOr<StoredRows> stored = Read();
       ASSERT_TRUE(stored.ok()) << stored.status();
       writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
       writer_->Resume(std::move(stored->blocks));
-      ExpectAllThere();
+      ExpectRowsMatchModel();
     }
   }
-  ExpectAllThere();
+  ExpectRowsMatchModel();
   ASSERT_GT(rows_.size(), 100U);
 
   RowReader reader(*connection_, Side::kA);
@@ -126,17 +126,17 @@ TEST_F(BlocksTest, HoldWhatAMapWouldThroughChangesOfAllKinds) {
   }
 }
 
-TEST_F(BlocksTest, RemovingARowOfEachWritesNoneAnew) {
+TEST_F(BlocksTest, ScatteredRemovalsRewriteNoBlock) {
   const std::uint64_t all = Add(1, 10'000, 300);
   kv::Delta delta;
   for (std::uint64_t id = 1; id <= 10'000; id += 110) {
     delta.removed.push_back(id);
   }
   EXPECT_LT(Apply(delta), all / 50);
-  ExpectAllThere();
+  ExpectRowsMatchModel();
 }
 
-TEST_F(BlocksTest, GiveBackTheRoomOfWhatIsGone) {
+TEST_F(BlocksTest, ReclaimTheSpaceOfRemovedRows) {
   Add(1, 5'000, 300);
   Random random(1);
   while (rows_.size() > 300) {
@@ -145,13 +145,13 @@ TEST_F(BlocksTest, GiveBackTheRoomOfWhatIsGone) {
       if (random.Chance(1, 6)) delta.removed.push_back(id);
     }
     Apply(delta);
-    EXPECT_LE(BytesForEachInUse(), 3.5);
+    EXPECT_LE(SpaceAmplification(), 3.5);
   }
-  ExpectAllThere();
+  ExpectRowsMatchModel();
 }
 
-// The large ones count by their size and not by their number.
-TEST_F(BlocksTest, GiveBackTheRoomOfLargeRowsBetweenSmallOnes) {
+// Removed rows count by their size, not by their number.
+TEST_F(BlocksTest, ReclaimTheSpaceOfLargeRowsBetweenSmallOnes) {
   kv::Delta delta;
   kv::Delta later;
   for (std::uint64_t id = 1; id <= 1'000; ++id) {
@@ -160,32 +160,32 @@ TEST_F(BlocksTest, GiveBackTheRoomOfLargeRowsBetweenSmallOnes) {
   }
   Apply(delta);
   Apply(later);
-  EXPECT_LE(BytesForEachInUse(), 4);
-  ExpectAllThere();
+  EXPECT_LE(SpaceAmplification(), 4);
+  ExpectRowsMatchModel();
 }
 
 TEST_F(BlocksTest, ManySmallCheckpointsLeaveFewBlocks) {
   for (std::uint64_t id = 1; id <= 3'000; ++id) Add(id, 1, 100);
   EXPECT_LE(Read()->blocks.size(), 3'000 * 116 / (32 << 10) + 10);
-  ExpectAllThere();
+  ExpectRowsMatchModel();
 }
 
-TEST_F(BlocksTest, DamageIsToldWithItsTable) {
+TEST_F(BlocksTest, ACorruptionErrorNamesTheTable) {
   Add(1, 200, 300);
   kv::Delta delta;
   delta.removed = {5, 7};
   Apply(delta);
   for (const char* change : {"UPDATE gone_a SET rows = x'00'", "UPDATE gone_a SET rows = x''",
                              "UPDATE gone_a SET checksum = checksum + 1"}) {
-    Check(connection_->Execute("BEGIN"));
-    Check(connection_->Execute(change));
+    AssertOk(connection_->Execute("BEGIN"));
+    AssertOk(connection_->Execute(change));
     EXPECT_EQ(Read().status().code(), absl::StatusCode::kDataLoss) << change;
     EXPECT_NE(Read().status().message().find("table gone_a"), std::string::npos) << Read().status();
-    Check(connection_->Execute("ROLLBACK"));
+    AssertOk(connection_->Execute("ROLLBACK"));
   }
-  Check(connection_->Execute("DELETE FROM gone_a"));
+  AssertOk(connection_->Execute("DELETE FROM gone_a"));
   EXPECT_EQ(Read().status().code(), absl::StatusCode::kDataLoss);
-  EXPECT_FALSE(writer_->Apply(delta).ok()) << "they are gone already";
+  EXPECT_FALSE(writer_->Apply(delta).ok()) << "the rows are already removed";
 }
 
 }  // namespace

@@ -5,7 +5,7 @@
 namespace lockstep::storage {
 namespace {
 
-TEST(StateJobsTest, ComeInTheOrderInWhichTheReplicaWantsThem) {
+TEST(StateJobsTest, KeepTheOrderOfTheEffects) {
   Effects effects;
   effects.state_writes.emplace_back(DiscardParts{});
   effects.state_writes.emplace_back(ReceivedPart{});
@@ -15,7 +15,7 @@ TEST(StateJobsTest, ComeInTheOrderInWhichTheReplicaWantsThem) {
   ASSERT_EQ(jobs.size(), 4u);
   EXPECT_TRUE(std::holds_alternative<DiscardParts>(std::get<StateWrite>(jobs[0])));
   EXPECT_TRUE(std::holds_alternative<ReceivedPart>(std::get<StateWrite>(jobs[1])));
-  // The old view ends before parts are read of the new one.
+  // The old view is closed before chunks of the new one are read.
   EXPECT_TRUE(std::holds_alternative<CloseView>(jobs[2]));
   EXPECT_EQ(std::get<raft::PartWanted>(jobs[3]).peer, NodeId{3});
   EXPECT_TRUE(TakeStateJobs(effects).empty()) << "each is taken once";

@@ -1,4 +1,4 @@
-// Values in state.db: loading, compression, the scrub, and the space that is given back.
+// Values in state.db: loading, compression, scrubbing and space reclamation.
 
 #include <gtest/gtest.h>
 
@@ -27,13 +27,13 @@ class StateValuesTest : public testing::Test {
   absl::Status Open(Data data) {
     store_.reset();
     absl::StatusOr<NodeStore> store = NodeStore::Open(
-        folder_.path(), "", {{7}, {2}}, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
+        directory_.path(), "", {{7}, {2}}, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
     if (!store.ok()) return store.status();
     store_.emplace(*std::move(store));
     return absl::OkStatus();
   }
 
-  // Returns the row.
+  // Returns the row ID.
   std::uint64_t Put(const std::string& key, const std::string& value) {
     logged_.Transact(kv::PutTransaction(key, value));
     return logged_.machine.store().history().Find(key)->row_id();
@@ -42,20 +42,20 @@ class StateValuesTest : public testing::Test {
 
   void ExecuteOnClosedFile(const char* sql) {
     store_.reset();
-    auto connection = Connection::Open(folder_ / "state.db", "", Connection::Mode::kExisting);
+    auto connection = Connection::Open(directory_ / "state.db", "", Connection::Mode::kExisting);
     ASSERT_EQ((*connection)->Execute(sql), absl::OkStatus());
   }
 
   StateStore& state() { return store_->state(); }
-  std::uint64_t FileBytes() const { return std::filesystem::file_size(folder_ / "state.db"); }
+  std::uint64_t FileBytes() const { return std::filesystem::file_size(directory_ / "state.db"); }
 
-  TemporaryFolder folder_;
+  TemporaryFolder directory_;
   kv::LoggedMachine logged_;
   Random random_{1};
   std::optional<NodeStore> store_;
 };
 
-TEST_F(StateValuesTest, AreLoadedByRowAndEmptyIfTheRowIsNotThere) {
+TEST_F(StateValuesTest, AreLoadedByRowIdAndEmptyForMissingRows) {
   std::vector<std::uint64_t> rows = {1};
   std::vector<Bytes> values = {{}};
   for (int i = 0; i < 200; ++i) {
@@ -77,7 +77,7 @@ TEST_F(StateValuesTest, AreCompressed) {
   EXPECT_LT(FileBytes(), 500 * 10'000 / 20);
 }
 
-TEST_F(StateValuesTest, CorruptionPassesAStartFromTheIndexAndNothingElse) {
+TEST_F(StateValuesTest, OnlyAnIndexOnlyStartMissesCorruption) {
   std::uint64_t last = 0;
   for (int i = 0; i < 50; ++i) last = Put(std::to_string(i), DrawBytes(random_, 10'000));
   Checkpoint();
@@ -94,11 +94,11 @@ TEST_F(StateValuesTest, CorruptionPassesAStartFromTheIndexAndNothingElse) {
   int steps = 1;
   absl::Status scrub;
   while (steps < 20 && (scrub = state().Maintain({.scrub_bytes = 100'000})).ok()) ++steps;
-  EXPECT_EQ(steps, 5) << "each step goes on where the last has ended";
+  EXPECT_EQ(steps, 5) << "each step resumes after the previous one";
   EXPECT_NE(scrub.message().find("table values_a"), std::string::npos) << scrub;
 }
 
-TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
+TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
   const auto fill = [&](std::size_t bytes) {
     for (int i = 0; i < 1000; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
     Checkpoint();
@@ -110,7 +110,7 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
   EXPECT_LT(FileBytes(), full + full / 10);
   fill(10);
   for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
-  EXPECT_EQ(std::filesystem::file_size(folder_ / "state.db-wal"), 0U);
+  EXPECT_EQ(std::filesystem::file_size(directory_ / "state.db-wal"), 0U);
   EXPECT_LT(FileBytes(), full / 10);
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
 }
@@ -136,7 +136,7 @@ TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
   ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
   EXPECT_EQ(state().Space().value().pending_bytes, 0U);
 
-  auto reader = StateReader::Open(folder_ / "state.db", "").value();
+  auto reader = StateReader::Open(directory_ / "state.db", "").value();
   for (int i = 0; i < 100; ++i) Put(std::to_string(i), "");
   Checkpoint();
   const std::uint64_t pinned = state().size_bytes();
@@ -154,7 +154,7 @@ TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
   for (int i = 0; i < 2000; ++i) Put(std::to_string(i), DrawBytes(random_, 2000));
   Checkpoint();
   ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
-  const auto wal_bytes = [&] { return std::filesystem::file_size(folder_ / "state.db-wal"); };
+  const auto wal_bytes = [&] { return std::filesystem::file_size(directory_ / "state.db-wal"); };
   for (int i = 0; i < 2000; ++i) {
     if (i % 5 != 0) logged_.Transact(kv::DeleteTransaction(std::to_string(i)));
   }
@@ -162,7 +162,7 @@ TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
   Checkpoint();
   EXPECT_LT(wal_bytes(), kDiskFreeBytes);
 
-  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());  // a restart does not forget the rest
+  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());  // reclamation resumes after a restart
   state().SetDiskFreeBytes(kDiskFreeBytes);
   for (int step = 0; FileBytes() > 2'000'000; ++step) {
     ASSERT_LT(step, 100);
@@ -175,15 +175,15 @@ TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
 
 TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
   std::uint64_t view = 0;
-  for (const std::uint32_t rules : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
-    logged_.SetRules(rules);
+  for (const std::uint32_t version : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
+    logged_.SetRules(version);
     Put("key", std::string(100'000, 'v'));
     Checkpoint();
-    const raft::SnapshotPart part =
+    const raft::SnapshotPart chunk =
         state().ReadPart({.peer = {1}, .view = ++view, .offset = 0, .bytes_max = 1 << 20}).value();
-    EXPECT_EQ(part.data.size() < 1000, rules == raft::kRulesKnown);
+    EXPECT_EQ(chunk.data.size() < 1000, version == raft::kRulesKnown);
     std::string error;
-    EXPECT_EQ(UnpackChunk(part, &error), logged_.machine.ToImage()) << error;
+    EXPECT_EQ(UnpackChunk(chunk, &error), logged_.machine.ToImage()) << error;
   }
 }
 
@@ -191,23 +191,23 @@ TEST_F(StateValuesTest, ASnapshotChunkOfSmallRowsStaysWithinItsLimit) {
   logged_.SetRules(raft::kRulesOfRelease02);  // uncompressed
   for (int i = 0; i < 2000; ++i) Put(std::to_string(i), "");
   Checkpoint();
-  const raft::SnapshotPart part =
+  const raft::SnapshotPart chunk =
       state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 10'000}).value();
-  EXPECT_NEAR(static_cast<double>(part.data.size()), 10'000, 500);
+  EXPECT_NEAR(static_cast<double>(chunk.data.size()), 10'000, 500);
 }
 
-TEST(CompressionTest, RefusesWhatIsTruncatedOrTooLarge) {
+TEST(CompressionTest, RejectsTruncatedOrOversizedFrames) {
   const std::string bytes(1000, 'v');
   std::string frame;
   Compress(bytes, &frame);
   EXPECT_TRUE(IsCompressed(frame));
   EXPECT_FALSE(IsCompressed(bytes));
-  std::string back;
-  ASSERT_TRUE(Decompress(frame, 1000, &back));
-  EXPECT_EQ(back, bytes);
-  EXPECT_FALSE(Decompress(frame, 999, &back));
-  EXPECT_FALSE(Decompress(frame.substr(0, frame.size() - 1), 1000, &back));
-  EXPECT_FALSE(Decompress("", 1000, &back));
+  std::string decompressed;
+  ASSERT_TRUE(Decompress(frame, 1000, &decompressed));
+  EXPECT_EQ(decompressed, bytes);
+  EXPECT_FALSE(Decompress(frame, 999, &decompressed));
+  EXPECT_FALSE(Decompress(frame.substr(0, frame.size() - 1), 1000, &decompressed));
+  EXPECT_FALSE(Decompress("", 1000, &decompressed));
 }
 
 }  // namespace

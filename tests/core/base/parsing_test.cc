@@ -1,17 +1,17 @@
-// Times, sizes, switches and encodings as people write them.
+// Parsing of durations, sizes, booleans and text encodings.
+
+#include "core/base/parsing.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
-
-#include "core/base/parsing.h"
 
 namespace lockstep {
 namespace {
 
 using std::nullopt;
 
-TEST(ParseDurationTest, TakesWhatPeopleWrite) {
+TEST(ParseDurationTest, AcceptsCommonForms) {
   const struct {
     const char* text;
     Duration duration;
@@ -34,14 +34,14 @@ TEST(ParseDurationTest, TakesWhatPeopleWrite) {
   EXPECT_EQ(ParseDuration("5", Milliseconds(1)), Milliseconds(5));
 }
 
-TEST(ParseDurationTest, RefusesTheRest) {
+TEST(ParseDurationTest, RejectsMalformedInput) {
   for (const char* text : {"", "s", "-5s", "5x", "5 5", "1h30", "1.s", ".5s", "1e3s", "5s ms", "+5",
                            "9223372037s", "99999999999999999999", "1,5s", "0x10"}) {
     EXPECT_EQ(ParseDuration(text, Seconds(1)), nullopt) << text;
   }
 }
 
-TEST(ParseBytesTest, TakesWhatPeopleWrite) {
+TEST(ParseBytesTest, AcceptsCommonForms) {
   const struct {
     const char* text;
     std::uint64_t bytes;
@@ -58,17 +58,17 @@ TEST(ParseBytesTest, TakesWhatPeopleWrite) {
     EXPECT_EQ(ParseBytes(text), bytes) << text;
   }
   EXPECT_EQ(ParseBytes("3", 1 << 20), 3u << 20);
-  EXPECT_EQ(ParseBytes("1GiB", 1 << 20), 1u << 30) << "a unit that is written counts";
+  EXPECT_EQ(ParseBytes("1GiB", 1 << 20), 1u << 30) << "an explicit unit overrides the default";
 }
 
-TEST(ParseBytesTest, RefusesTheRest) {
+TEST(ParseBytesTest, RejectsMalformedInput) {
   for (const char* text : {"", "MiB", "-1", "1M", "1G", "1MiB2", "1.MiB", "9223372036854775808",
                            "9000000TiB", "1e6"}) {
     EXPECT_EQ(ParseBytes(text), nullopt) << text;
   }
 }
 
-TEST(ParseSwitchTest, KnowsYesFromNo) {
+TEST(ParseSwitchTest, AcceptsOnlyBooleanWords) {
   for (const char* text : {"on", "true", "yes", "1", "True", "ON"}) {
     EXPECT_EQ(ParseSwitch(text), true) << text;
   }
@@ -83,7 +83,7 @@ TEST(ParseSwitchTest, KnowsYesFromNo) {
 // "a", "ä", "€" and U+1F600.
 constexpr char kUtf8[] = "a\xC3\xA4\xE2\x82\xAC\xF0\x9F\x98\x80\n";
 
-TEST(DecodeTextTest, GivesUtf8WithoutAMark) {
+TEST(DecodeTextTest, ReturnsUtf8WithoutAByteOrderMark) {
   EXPECT_EQ(DecodeText(kUtf8), kUtf8);
   EXPECT_EQ(DecodeText(std::string("\xEF\xBB\xBF") + kUtf8), kUtf8);
   EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
@@ -95,21 +95,21 @@ TEST(DecodeTextTest, GivesUtf8WithoutAMark) {
                                    14)),
             kUtf8);
   EXPECT_EQ(DecodeText(""), "");
-  EXPECT_EQ(DecodeText("\xFF"), "\xFF") << "no mark";
+  EXPECT_EQ(DecodeText("\xFF"), "\xFF") << "not a byte order mark";
 }
 
 TEST(DecodeTextTest, LinesMayEndWithCrAlone) {
   EXPECT_EQ(DecodeText("# a remark\rthen get k\r"), "# a remark\nthen get k\n");
-  EXPECT_EQ(DecodeText("a\r\nb\rc\n"), "a\r\nb\rc\n") << "LF ends them";
+  EXPECT_EQ(DecodeText("a\r\nb\rc\n"), "a\r\nb\rc\n") << "text with LF is unchanged";
 }
 
-TEST(DecodeTextTest, MarksWhatIsNoUtf16) {
+TEST(DecodeTextTest, ReplacesInvalidUtf16) {
   constexpr char kReplacement[] = "\xEF\xBF\xBD";
   EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
                                    "\x3D\xD8",
                                    4)),
             kReplacement)
-      << "half a pair";
+      << "a lone high surrogate";
   EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
                                    "\x3D\xD8"
                                    "a\0",
@@ -119,12 +119,12 @@ TEST(DecodeTextTest, MarksWhatIsNoUtf16) {
                                    "\x00\xDE",
                                    4)),
             kReplacement)
-      << "the other half";
+      << "a lone low surrogate";
   EXPECT_EQ(DecodeText(std::string("\xFF\xFE"
                                    "a",
                                    3)),
             kReplacement)
-      << "half a unit";
+      << "a truncated code unit";
 }
 
 }  // namespace

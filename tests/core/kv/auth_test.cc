@@ -1,4 +1,4 @@
-// Permissions, tokens and alarms in the state machine, and what a replica does about them.
+// Permissions, tokens and alarms in the state machine, and their enforcement by replicas.
 
 #include <gtest/gtest.h>
 
@@ -38,7 +38,7 @@ AuthChange PermissionOfAlice(Action action) {
 }
 
 // Alice and Bob may read and write a/, and read r.
-std::vector<AuthChange> Enabling() {
+std::vector<AuthChange> EnableAuthCommands() {
   return {{.action = Action::kAddUser, .user = kRoot},
           {.action = Action::kGrantRole, .user = kRoot, .role = kRoot},
           {.action = Action::kAddRole, .role = "a"},
@@ -69,15 +69,15 @@ TEST(KeySetTest, CoversARangeIfItHasEachOfItsKeys) {
   };
   for (int round = 0; round < 5000; ++round) {
     const std::vector<KeyRange> granted = {draw(), draw(), draw()};
-    const KeyRange asked = draw();
+    const KeyRange requested = draw();
     bool is_covered = true;
     for (char first = 'a'; first <= 'g'; ++first) {
       for (const std::string& key : {std::string{first}, std::string{first, 'x'}}) {
-        is_covered = is_covered && (!has(asked, key) || has(granted[0], key) ||
+        is_covered = is_covered && (!has(requested, key) || has(granted[0], key) ||
                                     has(granted[1], key) || has(granted[2], key));
       }
     }
-    ASSERT_EQ(KeySet(granted).Covers(asked.key, asked.end), is_covered) << round;
+    ASSERT_EQ(KeySet(granted).Covers(requested.key, requested.end), is_covered) << round;
   }
 }
 
@@ -85,7 +85,7 @@ class AuthTest : public testing::Test {
  protected:
   AuthTest() {
     m_.SetRules(raft::kRulesWithAuth);
-    for (const AuthChange& change : Enabling()) {
+    for (const AuthChange& change : EnableAuthCommands()) {
       EXPECT_EQ(Try({}, change), kDone);
     }
   }
@@ -109,7 +109,7 @@ class AuthTest : public testing::Test {
   std::vector<AuditRecord> audit_;
 };
 
-TEST_F(AuthTest, ATransactionNeedsThePermissionsOfBothBranchesAndOfWhatIsNested) {
+TEST_F(AuthTest, ATransactionNeedsPermissionsForBothBranchesAndNestedOperations) {
   const auto otherwise = [this](Operation operation) {
     return Try(As("alice"), Transact{.transaction = {{}, {Get{"a/1"}}, {std::move(operation)}}});
   };
@@ -161,7 +161,7 @@ TEST_F(AuthTest, ATokenExpiresUnlessItIsRenewed) {
   EXPECT_EQ(Try(token, PutCommand("a/1", "")), kInvalidToken);
 }
 
-TEST_F(AuthTest, ANewPasswordEndsTokensAndLoginsInFlight) {
+TEST_F(AuthTest, ANewPasswordInvalidatesTokensAndLoginsInFlight) {
   const Credentials token = LogInAlice();
   const Credentials jwt{Proof::kJwt, "alice", m_.machine.auth().state().revision};
   ASSERT_EQ(Try(jwt, GrantLease{LeaseId{1}, Seconds(60)}), kDone);
@@ -186,7 +186,7 @@ TEST_F(AuthTest, UsersTokensAndAlarmsSurviveARestart) {
   EXPECT_EQ(Try(token, Transact{.transaction = DeleteTransaction("r")}), kDenied);
 }
 
-TEST_F(AuthTest, TheAuditNamesWhoChangedWhichKey) {
+TEST_F(AuthTest, AuditRecordsNameTheUserAndTheKey) {
   audit_.clear();
   Try(LogInAlice(), PutCommand("a/1", "value"));
   Try(As("bob"), PutCommand("r", "denied"));
@@ -205,7 +205,7 @@ class AuthReplicasTest : public testing::Test {
  protected:
   AuthReplicasTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
     replicas_.Run(Seconds(2));  // until the cluster version is raised
-    for (const AuthChange& change : Enabling()) {
+    for (const AuthChange& change : EnableAuthCommands()) {
       EXPECT_EQ(Await(Send(leader_, {}, change)), kDone);
     }
     replicas_.Run(Seconds(1));
@@ -244,7 +244,7 @@ TEST_F(AuthReplicasTest, ARevocationStopsACommandThatIsBehindItInTheLog) {
 }
 
 TEST_F(AuthReplicasTest, AFollowerThatLagsHonoursANewToken) {
-  replicas_.Cut(follower_);
+  replicas_.Isolate(follower_);
   const RequestId login =
       Send(leader_, Credentials::Member(), LogIn{"alice", "hash", "digest", Seconds(60)});
   ASSERT_EQ(Await(login), kDone);
@@ -257,7 +257,7 @@ TEST_F(AuthReplicasTest, AFollowerThatLagsHonoursANewToken) {
 }
 
 TEST_F(AuthReplicasTest, ALoginSurvivesTheLossOfTheLeader) {
-  replicas_.Cut(leader_);
+  replicas_.Isolate(leader_);
   EXPECT_EQ(
       Await(Send(follower_, Credentials::Member(), LogIn{"alice", "hash", "digest", Seconds(60)})),
       kDone);
@@ -268,13 +268,13 @@ TEST_F(AuthReplicasTest, OnlyRootTransfersTheLeadership) {
   EXPECT_EQ(Await(Send(leader_, As(kRoot), TransferLeadership{{follower_}})), kDone);
 }
 
-TEST_F(AuthReplicasTest, AMemberRequiresCredentialsWhileItReplaysTheEnabling) {
+TEST_F(AuthReplicasTest, AMemberRequiresCredentialsWhileReplayingAuthEnable) {
   replicas_.Restart(follower_);
   ASSERT_FALSE(replicas_.replica(follower_).machine().auth().is_enabled());
   EXPECT_TRUE(replicas_.replica(follower_).may_require_auth());
 }
 
-TEST_F(AuthReplicasTest, ALeaderThatReplaysTheEnablingDeniesAnAnonymousTransfer) {
+TEST_F(AuthReplicasTest, ALeaderReplayingAuthEnableDeniesAnAnonymousTransfer) {
   for (std::uint64_t id = 1; id <= 3; ++id) {
     replicas_.RestartWith(id, [](ReplicaConfig& config) { config.slice_units = 1; });
   }
@@ -294,7 +294,7 @@ TEST_F(AuthReplicasTest, ALeaderThatReplaysTheEnablingDeniesAnAnonymousTransfer)
   EXPECT_EQ(Await(Send(leader, {}, TransferLeadership{})), CommandError::kNoCredentials);
 }
 
-TEST_F(AuthReplicasTest, AWatchEndsExactlyAtTheRevocation) {
+TEST_F(AuthReplicasTest, AWatchIsCanceledExactlyAtTheRevocation) {
   replicas_.replica(follower_).Watch(WatchStreamId{1},
                                      CreateWatch{.keys = {"a/", "a0"}, .credentials = As("alice")},
                                      replicas_.now());
@@ -302,13 +302,13 @@ TEST_F(AuthReplicasTest, AWatchEndsExactlyAtTheRevocation) {
   Send(leader_, As(kRoot), PermissionOfAlice(Action::kRevokePermission));
   Send(leader_, As(kRoot), PutCommand("a/after", ""));
   replicas_.Run(Seconds(1));
-  const std::vector<WatchResponse>& answers = replicas_.watch_answers();
-  ASSERT_EQ(answers.size(), 3U);
-  EXPECT_EQ(std::get<WatchEvents>(answers[1].said).events.size(), 1U);
-  EXPECT_EQ(std::get<WatchCanceled>(answers[2].said).denial, kDenied);
+  const std::vector<WatchResponse>& responses = replicas_.watch_responses();
+  ASSERT_EQ(responses.size(), 3U);
+  EXPECT_EQ(std::get<WatchEvents>(responses[1].said).events.size(), 1U);
+  EXPECT_EQ(std::get<WatchCanceled>(responses[2].said).denial, kDenied);
 }
 
-TEST(AuthReplayTest, AReplayWithoutAnEnablingRequiresNoCredentials) {
+TEST(AuthReplayTest, AReplayWithoutAuthEnableRequiresNoCredentials) {
   Replicas replicas(3);
   replicas.Put(replicas.Leader(), "k", "v");
   replicas.Restart(1);
@@ -319,7 +319,7 @@ TEST(AuthReplayTest, AReplayWithoutAnEnablingRequiresNoCredentials) {
 TEST(AuthVersionTest, NothingIsEnabledBeforeAllMembersCanEnforceIt) {
   LoggedMachine m;
   m.SetRules(raft::kRulesWithAuth - 1);
-  for (const AuthChange& change : Enabling()) {
+  for (const AuthChange& change : EnableAuthCommands()) {
     EXPECT_EQ(OutcomeOf(m.Apply(change)), CommandError::kUndecodable);
   }
   EXPECT_FALSE(m.machine.auth().is_enabled());

@@ -1,4 +1,4 @@
-// What cluster version 5 changes, and that entries before it keep their meaning.
+// Cluster version 5 changes how commands are applied. Earlier entries must keep their meaning.
 
 #include <gtest/gtest.h>
 
@@ -33,7 +33,7 @@ class ClusterVersionTest : public ::testing::Test, public LoggedMachine {
     return std::move(restarted).value_or(Machine());
   }
 
-  // Puts the key "k" so many thousand times in one transaction, and deletes it.
+  // Puts the key "k" `thousands` * 1000 times in one transaction, and deletes it.
   Revision PutThousands(std::size_t thousands) {
     Transaction inner;
     inner.then.assign(1000, Put{.key = "k", .value = "v", .without_previous = true});
@@ -73,7 +73,7 @@ TEST_F(ClusterVersionTest, LeaseIdsBecomeSigned) {
   EXPECT_TRUE(Transact(above_minus_one).succeeded);
 }
 
-TEST_F(ClusterVersionTest, ASortedRangeCountsWhatItReturns) {
+TEST_F(ClusterVersionTest, ASortedRangeCountsOnlyReturnedKeysTowardsTheReplyLimit) {
   Transact(PutTransaction("a", std::string(kReplyBytesMax / 100, 'v')));
   Transact(PutTransaction("b", "small"));
   const auto fits = [this](SortOrder order) {
@@ -93,7 +93,7 @@ TEST_F(ClusterVersionTest, ALargeTransactionIsSplitOnlyInOldLogs) {
   EXPECT_EQ(PutThousands(66), Revision{4});
   EXPECT_EQ(machine.TakeDelta().added.size(), 2 * 66'001U + 1);  // with the history's row
 
-  // Its last rows have IDs of revision 5.
+  // The last rows of revision 4 have IDs of revision 5.
   machine = Restarted();
   EXPECT_EQ(Transact(PutTransaction("next", "v")).revision, Revision{5});
   EXPECT_EQ(machine.TakeDelta().added.size(), 1U);

@@ -19,8 +19,8 @@
 
 namespace lockstep::kv {
 
-// What happens to a store, and what it is asked afterwards.
-struct Happening {
+// One step of a property test: an action on the store, followed by reads.
+struct StoreStep {
   enum class Kind {
     kTransaction,
     kCompact,
@@ -32,14 +32,14 @@ struct Happening {
   } kind = Kind::kTransaction;
   Transaction transaction;
   Revision revision;          // to compact
-  std::uint64_t number = 0;   // of versions to look at, or of a lease
+  std::uint64_t number = 0;   // the number of versions to sweep, or a lease ID
   std::vector<Range> ranges;  // to read
 };
 
-void showValue(const Happening& happening, std::ostream& os) {
-  os << "{kind " << static_cast<int>(happening.kind) << ", revision " << happening.revision.value
-     << ", number " << happening.number << ", " << happening.transaction.then.size()
-     << " operations, " << happening.ranges.size() << " ranges}";
+void showValue(const StoreStep& step, std::ostream& os) {
+  os << "{kind " << static_cast<int>(step.kind) << ", revision " << step.revision.value
+     << ", number " << step.number << ", " << step.transaction.then.size() << " operations, "
+     << step.ranges.size() << " ranges}";
 }
 
 namespace {
@@ -48,26 +48,26 @@ using sim::ModelStore;
 
 constexpr ClusterTime kNow{100};
 
-rc::Gen<Happening> AnyHappening() {
-  using Kind = Happening::Kind;
-  return rc::gen::build<Happening>(
-      rc::gen::set(&Happening::kind, rc::gen::weightedElement<Kind>({{16, Kind::kTransaction},
+rc::Gen<StoreStep> AnyStoreStep() {
+  using Kind = StoreStep::Kind;
+  return rc::gen::build<StoreStep>(
+      rc::gen::set(&StoreStep::kind, rc::gen::weightedElement<Kind>({{16, Kind::kTransaction},
                                                                      {2, Kind::kCompact},
                                                                      {4, Kind::kSweep},
                                                                      {2, Kind::kCheckpoint},
                                                                      {1, Kind::kRestart},
                                                                      {2, Kind::kGrant},
                                                                      {1, Kind::kRevoke}})),
-      rc::gen::set(&Happening::transaction, AnyNewTransaction()),
-      rc::gen::set(&Happening::revision, FewRevisions()),
-      rc::gen::set(&Happening::number, rc::gen::inRange<std::uint64_t>(1, 4)),
-      rc::gen::set(&Happening::ranges, Short(rc::gen::container<std::vector<Range>>(AnyRange()))));
+      rc::gen::set(&StoreStep::transaction, AnyNewTransaction()),
+      rc::gen::set(&StoreStep::revision, FewRevisions()),
+      rc::gen::set(&StoreStep::number, rc::gen::inRange<std::uint64_t>(1, 4)),
+      rc::gen::set(&StoreStep::ranges, Short(rc::gen::container<std::vector<Range>>(AnyRange()))));
 }
 
-// A store, and what state.db would hold of it.
-class StoredStore {
+// A store with an in-memory image of its state.db.
+class CheckpointedStore {
  public:
-  StoredStore() { store_.KeepHistory(); }
+  CheckpointedStore() { store_.KeepHistory(); }
   Store& store() { return store_; }
 
   void Checkpoint() {
@@ -122,27 +122,27 @@ class StoredStore {
   Image image_;
 };
 
-void DoAlike(const Happening& happening, StoredStore& stored, ModelStore& plain) {
-  using Kind = Happening::Kind;
+void ApplyToBoth(const StoreStep& step, CheckpointedStore& stored, ModelStore& model) {
+  using Kind = StoreStep::Kind;
   Store& store = stored.store();
-  const LeaseId lease{happening.number};
+  const LeaseId lease{step.number};
   Work work(store.history());
-  switch (happening.kind) {
+  switch (step.kind) {
     case Kind::kTransaction: {
       TransactionResult done;
       const std::optional<CommandError> error =
-          store.Execute(happening.transaction, {}, work, &done).Take();
+          store.Execute(step.transaction, {}, work, &done).Take();
       const CommandResult result = error.has_value() ? CommandResult(*error) : done;
-      RC_ASSERT(result == plain.Execute(happening.transaction));
+      RC_ASSERT(result == model.Execute(step.transaction));
       return;
     }
     case Kind::kCompact: {
-      const Compact compact{happening.revision};
-      RC_ASSERT(store.Execute(compact) == plain.Execute(compact));
+      const Compact compact{step.revision};
+      RC_ASSERT(store.Execute(compact) == model.Execute(compact));
       return;
     }
     case Kind::kSweep:
-      store.Sweep(happening.number);
+      store.Sweep(step.number);
       return;
     case Kind::kCheckpoint:
       stored.Checkpoint();
@@ -153,22 +153,22 @@ void DoAlike(const Happening& happening, StoredStore& stored, ModelStore& plain)
     case Kind::kGrant: {
       const GrantLease grant{lease, Seconds(1)};
       const Index index = stored.Next();
-      RC_ASSERT(store.Execute(grant, index, kNow) == plain.Execute(grant, index, kNow));
+      RC_ASSERT(store.Execute(grant, index, kNow) == model.Execute(grant, index, kNow));
       return;
     }
     case Kind::kRevoke: {
       const RevokeLease revoke{lease};
-      RC_ASSERT(store.Execute(revoke, work).Take() == plain.Execute(revoke));
+      RC_ASSERT(store.Execute(revoke, work).Take() == model.Execute(revoke));
       return;
     }
   }
 }
 
-// All that can still be followed.
-void CheckChanges(const Store& store, const ModelStore& plain) {
-  const Version* found = store.history().ChangeFrom({plain.compacted(), 0});
-  for (const ModelStore::Change& change : plain.changes()) {
-    if (change.id.revision < plain.compacted()) continue;
+// Checks every change that a watch can still read.
+void CheckChanges(const Store& store, const ModelStore& model) {
+  const Version* found = store.history().ChangeFrom({model.compacted(), 0});
+  for (const ModelStore::Change& change : model.changes()) {
+    if (change.id.revision < model.compacted()) continue;
     RC_ASSERT(found != nullptr);
     RC_ASSERT(found->id() == change.id);
     RC_ASSERT(found->is_delete() == !change.key_value.has_value());
@@ -176,8 +176,8 @@ void CheckChanges(const Store& store, const ModelStore& plain) {
     const Version* const before = store.history().Before(*found);
     const bool creates =
         change.key_value && change.key_value->create_revision == change.id.revision;
-    if (change.id.revision > plain.compacted() && !creates) {
-      const auto keys = plain.At(change.id.revision.Previous());
+    if (change.id.revision > model.compacted() && !creates) {
+      const auto keys = model.At(change.id.revision.Previous());
       const auto expected = keys.find(change.key);
       RC_ASSERT((before == nullptr) == (expected == keys.end()));
       if (before != nullptr) RC_ASSERT(before->ToKeyValue() == expected->second);
@@ -189,36 +189,36 @@ void CheckChanges(const Store& store, const ModelStore& plain) {
   RC_ASSERT(found == nullptr);
 }
 
-RC_GTEST_PROP(HistoryProperty, ShowsAllThatHappenedUntilItIsCompacted, ()) {
-  const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
-  StoredStore stored;
-  ModelStore plain;
-  plain.KeepHistory();
-  for (const Happening& happening : happenings) {
-    DoAlike(happening, stored, plain);
-    RC_ASSERT(stored.store().revision() == plain.revision());
-    RC_ASSERT(stored.store().size() == plain.keys().size());
-    for (const Range& range : happening.ranges) {
-      RC_ASSERT(stored.store().Read(range) == plain.Read(range));
+RC_GTEST_PROP(HistoryProperty, MatchesTheModel, ()) {
+  const auto steps = *rc::gen::container<std::vector<StoreStep>>(AnyStoreStep());
+  CheckpointedStore stored;
+  ModelStore model;
+  model.KeepHistory();
+  for (const StoreStep& step : steps) {
+    ApplyToBoth(step, stored, model);
+    RC_ASSERT(stored.store().revision() == model.revision());
+    RC_ASSERT(stored.store().size() == model.keys().size());
+    for (const Range& range : step.ranges) {
+      RC_ASSERT(stored.store().Read(range) == model.Read(range));
     }
-    CheckChanges(stored.store(), plain);
+    CheckChanges(stored.store(), model);
   }
 }
 
-// What is left is what can still be asked for, and no more.
-RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
-  const auto happenings = *rc::gen::container<std::vector<Happening>>(AnyHappening());
-  StoredStore stored;
-  ModelStore plain;
-  plain.KeepHistory();
-  for (const Happening& happening : happenings) DoAlike(happening, stored, plain);
+// Only the rows that a request can still read remain.
+RC_GTEST_PROP(HistoryProperty, DropsCompactedRows, ()) {
+  const auto steps = *rc::gen::container<std::vector<StoreStep>>(AnyStoreStep());
+  CheckpointedStore stored;
+  ModelStore model;
+  model.KeepHistory();
+  for (const StoreStep& step : steps) ApplyToBoth(step, stored, model);
   stored.store().Sweep(1'000'000);
   stored.Checkpoint();
 
   std::map<std::string, RowId> kept;  // the newest change of each key before the compacted revision
   std::size_t rows = 0;
-  for (const ModelStore::Change& change : plain.changes()) {
-    if (change.id.revision >= plain.compacted()) {
+  for (const ModelStore::Change& change : model.changes()) {
+    if (change.id.revision >= model.compacted()) {
       ++rows;
     } else if (change.key_value.has_value()) {
       kept[change.key] = change.id;
@@ -226,9 +226,9 @@ RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
       kept.erase(change.key);
     }
   }
-  // A change at the compacted revision takes the place of what was there.
-  for (const ModelStore::Change& change : plain.changes()) {
-    if (change.id.revision == plain.compacted()) kept.erase(change.key);
+  // A change at the compacted revision supersedes the key's older version.
+  for (const ModelStore::Change& change : model.changes()) {
+    if (change.id.revision == model.compacted()) kept.erase(change.key);
   }
   RC_ASSERT(ContentsOf(stored.image().rows).keys.size() == rows + kept.size());
   std::uint64_t digest = 0;
@@ -238,7 +238,7 @@ RC_GTEST_PROP(HistoryProperty, ForgetsWhatIsCompacted, ()) {
   RC_ASSERT(stored.store().digest() == digest + DigestOf(*contents.history));
 }
 
-TEST(HistoryTest, BeginsWhereTheRulesDo) {
+TEST(HistoryTest, BeginsWhenItIsEnabled) {
   Store store;
   store.Execute(PutTransaction("k", "1"));
   store.Execute(PutTransaction("k", "2"));
@@ -254,9 +254,9 @@ TEST(HistoryTest, BeginsWhereTheRulesDo) {
   EXPECT_EQ(value_at(4), "3");
 }
 
-// A compaction keeps the changes of its own revision, for who watches from there. The next one must come
-// back for them, however far the first has got.
-TEST(HistoryTest, ForgetsWhatACompactionUnderWayHasKept) {
+// A compaction keeps the changes of its own revision for watches that start there. The next compaction must remove
+// them, however far the first sweep has progressed.
+TEST(HistoryTest, DropsRowsKeptByAnUnfinishedCompaction) {
   Transaction changes;
   for (int i = 0; i < 10; ++i) changes.then.emplace_back(Put{"k", std::to_string(i)});
   changes.then.emplace_back(Delete{"gone"});
@@ -274,7 +274,7 @@ TEST(HistoryTest, ForgetsWhatACompactionUnderWayHasKept) {
   }
 }
 
-TEST(HistoryTest, ALittleDataCountsALittle) {
+TEST(HistoryTest, ASmallStoreHasASmallIndex) {
   Store store;
   store.KeepHistory();
   EXPECT_EQ(store.history().bytes(), 0u);
@@ -288,7 +288,7 @@ TEST(HistoryTest, ALittleDataCountsALittle) {
   EXPECT_LT(store.history().bytes(), 200u);
 }
 
-TEST(HistoryTest, GivesMemoryBack) {
+TEST(HistoryTest, CompactionReleasesMemory) {
   Store store;
   store.KeepHistory();
   constexpr int kKeys = 2000;
@@ -370,7 +370,7 @@ TEST(HistoryMemoryTest, ALargeRangeSharesItsValuesAndOutlivesThem) {
   for (const KeyValue& each : all.found) ASSERT_EQ(each.value.view(), value_of(each.key));
 }
 
-TEST(HistoryMemoryTest, EachChangeIsFoundInSegmentsOfMany) {
+TEST(HistoryMemoryTest, FindsEachChangeAcrossSegments) {
   Store store;
   store.KeepHistory();
   for (std::size_t i = 0; i < 2000; ++i) {

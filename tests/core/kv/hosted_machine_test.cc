@@ -1,4 +1,4 @@
-// A state machine of the user's on replicas: what it gets from the store, and what it cannot do to it.
+// A user's state machine on replicas: the guarantees that it gets, and its isolation from the store.
 
 #include <gtest/gtest.h>
 
@@ -63,24 +63,24 @@ class HostedMachineTest : public testing::Test {
   static kv::Transact CommandOf(const std::string& input) {
     return {.invocation = kv::Invocation{"journal", input}};
   }
-  static std::string Words(const kv::TransactionResult& result) {
+  static std::string Describe(const kv::TransactionResult& result) {
     return (result.succeeded ? "" : "failed: ") + std::string(*kv::OutputOf(result));
   }
 
   std::string Apply(kv::Transact command) {
-    return Words(std::get<kv::TransactionResult>(
-        std::get<kv::CommandResult>(cluster_.Ask(leader_, std::move(command)))));
+    return Describe(std::get<kv::TransactionResult>(
+        std::get<kv::CommandResult>(cluster_.Call(leader_, std::move(command)))));
   }
   std::string Apply(const std::string& input) { return Apply(CommandOf(input)); }
   std::string Query(std::uint64_t node, const std::string& input) {
-    return Words(
+    return Describe(
         std::get<ReadResult>(
-            cluster_.Ask(node, Read{.keys = {}, .query = kv::Invocation{"journal", input}}))
+            cluster_.Call(node, Read{.keys = {}, .query = kv::Invocation{"journal", input}}))
             .transaction);
   }
   kv::Transact InSession(const std::string& input) {
     kv::Transact command = CommandOf(input);
-    command.session = std::get<kv::SessionOpened>(std::get<kv::CommandResult>(cluster_.Ask(
+    command.session = std::get<kv::SessionOpened>(std::get<kv::CommandResult>(cluster_.Call(
                                                       leader_, kv::OpenSession{Seconds(600)})))
                           .session;
     command.sequence = 1;
@@ -110,7 +110,7 @@ TEST_F(HostedMachineTest, ACommandIsOneRevisionOfKeysOnEveryMember) {
   EXPECT_EQ(machine(leader_).revision(), before.Next());
   EXPECT_EQ(Apply("1-"), "deleted");
   EXPECT_EQ(Query(follower(), ""), "2");
-  const auto read = std::get<ReadResult>(cluster_.Ask(
+  const auto read = std::get<ReadResult>(cluster_.Call(
       follower(), Read{.keys = {"lockstep/machine/journal/0", "lockstep/machine/journal/1"}}));
   EXPECT_EQ(read.keys.at(0).value().value, "row");
   EXPECT_FALSE(read.keys.at(1).has_value());
@@ -133,7 +133,7 @@ TEST_F(HostedMachineTest, SeveralPagesAreLoadedOnceWhileQueriesAndCommandsCompet
   EXPECT_EQ(Apply("999+!"), "row!");
   cluster_.Run(Milliseconds(500));
   for (const RequestId id : {first, second}) {
-    EXPECT_EQ(Words(std::get<ReadResult>(cluster_.replies().at(id)).transaction), "2500");
+    EXPECT_EQ(Describe(std::get<ReadResult>(cluster_.replies().at(id)).transaction), "2500");
   }
   EXPECT_EQ(Query(leader_, "0"), "row");
 }
@@ -141,7 +141,7 @@ TEST_F(HostedMachineTest, SeveralPagesAreLoadedOnceWhileQueriesAndCommandsCompet
 TEST_F(HostedMachineTest, ASnapshotReplacesTheInstance) {
   Apply("a+x");
   EXPECT_EQ(Query(follower(), "a"), "x");
-  cluster_.Cut(follower());
+  cluster_.Isolate(follower());
   for (int i = 0; i < 5; ++i) {
     Apply("a+y");
     cluster_.Run(Seconds(1));
@@ -158,7 +158,7 @@ TEST_F(HostedMachineTest, AnExceptionOrAnOversizedRowFailsTheCommandWithoutEffec
   const Revision before = machine(leader_).revision();
   const kv::Transact command = InSession("a!y");
   EXPECT_EQ(Apply(command), "failed: no way");
-  EXPECT_EQ(Apply(command), "failed: ");  // the session keeps no text that builds could differ in
+  EXPECT_EQ(Apply(command), "failed: ");  // sessions omit the text, which may vary by build
   EXPECT_EQ(Apply("a*"), "failed: the value of a row has 8388610 bytes, and the limit is 8388608");
   EXPECT_EQ(machine(leader_).revision(), before);
   EXPECT_EQ(Query(leader_, "a"), "x");
@@ -168,7 +168,7 @@ TEST_F(HostedMachineTest, AnExceptionOrAnOversizedRowFailsTheCommandWithoutEffec
 TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
   const auto is_refused = [this](kv::Operation operation) {
     const auto reply =
-        cluster_.Ask(leader_, kv::Transact{.transaction = {{}, {}, {std::move(operation)}}});
+        cluster_.Call(leader_, kv::Transact{.transaction = {{}, {}, {std::move(operation)}}});
     const auto* refusal = std::get_if<Refusal>(&reply);
     return refusal != nullptr && refusal->kind == RefusalKind::kInvalid;
   };
@@ -192,18 +192,19 @@ TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
 TEST_F(HostedMachineTest, RequestsForAnotherStateMachineAreRefused) {
   const std::string text = R"(this cluster does not run the state machine "other")";
   EXPECT_EQ(
-      cluster_.AskForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"other", ""}}).text,
-      text);
-  EXPECT_EQ(
-      cluster_.AskForRefusal(follower(), Read{.keys = {}, .query = kv::Invocation{"other", ""}})
+      cluster_.CallForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"other", ""}})
           .text,
       text);
   EXPECT_EQ(
-      cluster_.AskForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"No\n", ""}}).kind,
+      cluster_.CallForRefusal(follower(), Read{.keys = {}, .query = kv::Invocation{"other", ""}})
+          .text,
+      text);
+  EXPECT_EQ(
+      cluster_.CallForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"No\n", ""}}).kind,
       RefusalKind::kInvalid);
 }
 
-TEST_F(HostedMachineTest, AMemberWithoutItStopsAtTheFirstCommandAndLosesNothing) {
+TEST_F(HostedMachineTest, AMemberWithoutTheMachineStopsAtTheFirstCommandAndLosesNothing) {
   cluster_.RestartWith(follower(), [](ReplicaConfig& config) { config.state_machine = nullptr; });
   Apply("a+x");
   cluster_.Run(Seconds(1));
@@ -217,7 +218,7 @@ TEST_F(HostedMachineTest, AMemberWithoutItStopsAtTheFirstCommandAndLosesNothing)
   EXPECT_EQ(Query(follower(), "a"), "x");
 }
 
-TEST_F(HostedMachineTest, AMemberWithoutItStopsIfItsDataHasRowsAndItsLogNoCommand) {
+TEST_F(HostedMachineTest, AMemberWithoutTheMachineStopsIfItsCheckpointHasRows) {
   Apply("a+x");
   cluster_.Run(Seconds(1));
   ASSERT_EQ(cluster_.files(follower()).image.summary.applied_index,
@@ -229,18 +230,18 @@ TEST_F(HostedMachineTest, AMemberWithoutItStopsIfItsDataHasRowsAndItsLogNoComman
                   .starts_with("the data is that of state machine \"journal\""));
 }
 
-TEST_F(HostedMachineTest, AWriteToARowThatALeaderWithoutItHasAcceptedReachesTheInstance) {
+TEST_F(HostedMachineTest, ARowWrittenByALeaderWithoutTheMachineReachesTheInstance) {
   EXPECT_EQ(Query(leader_, ""), "0");
   const std::uint64_t plain = follower();
   cluster_.RestartWith(plain, [](ReplicaConfig& config) { config.state_machine = nullptr; });
   cluster_.Run(Seconds(1));
-  cluster_.Ask(leader_, TransferLeadership{{plain}});
+  cluster_.Call(leader_, TransferLeadership{{plain}});
   ASSERT_EQ(cluster_.Leader(), plain);
   cluster_.Put(plain, "lockstep/machine/journal/a", "repaired");
   EXPECT_EQ(Query(leader_, "a"), "repaired");
 }
 
-TEST_F(HostedMachineTest, CommandsNeedToReadAndWriteAllRowsAndQueriesToReadThem) {
+TEST_F(HostedMachineTest, CommandsNeedReadWritePermissionAndQueriesNeedRead) {
   using Action = kv::AuthChange::Action;
   using Type = kv::Permission::Type;
   const auto change = [this](kv::AuthChange auth) {
@@ -271,7 +272,7 @@ TEST_F(HostedMachineTest, CommandsNeedToReadAndWriteAllRowsAndQueriesToReadThem)
   EXPECT_EQ(permits(Type::kReadWrite), std::pair(true, true));
 }
 
-TEST(InvocationCodecTest, ItSurvivesTheLogAndCannotComeWithOperations) {
+TEST(InvocationCodecTest, RoundTripsAndExcludesOperations) {
   kv::Transact command{
       .session = {3}, .sequence = 2, .invocation = kv::Invocation{"journal", {"\0x", 2}}};
   EXPECT_EQ(kv::DecodeCommand(kv::EncodeCommand(command).view()), kv::Command(command));

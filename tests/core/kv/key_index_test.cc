@@ -1,3 +1,5 @@
+#include "core/kv/mvcc/key_index.h"
+
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -6,12 +8,11 @@
 #include <string>
 
 #include "core/kv/format/digest.h"
-#include "core/kv/mvcc/key_index.h"
 
 namespace lockstep::kv {
 namespace {
 
-struct Row {
+struct IndexedRow {
   std::string name;
   std::string_view key() const { return name; }
 };
@@ -19,7 +20,7 @@ struct Row {
 struct GoodHash {
   std::uint64_t operator()(std::string_view key) const { return ChecksumOf(key); }
 };
-// Keys with the same first letter have the same hash, and those of all letters the last eight bits.
+// Keys with the same first letter collide, and all hashes share their low eight bits.
 struct BadHash {
   std::uint64_t operator()(std::string_view key) const {
     return std::uint64_t{static_cast<unsigned char>(key.front())} << 8;
@@ -27,9 +28,9 @@ struct BadHash {
 };
 
 template <class Hash>
-void FindsWhatIsThere(std::size_t keys_max, std::size_t changes) {
-  std::map<std::string, Row> rows;
-  KeyIndex<Row*, Hash> index;
+void CheckIndexAgainstMap(std::size_t keys_max, std::size_t changes) {
+  std::map<std::string, IndexedRow> rows;
+  KeyIndex<IndexedRow*, Hash> index;
   const auto name = [](std::size_t number) {
     return std::string(1, static_cast<char>('a' + number % 5)) + std::to_string(number);
   };
@@ -37,7 +38,7 @@ void FindsWhatIsThere(std::size_t keys_max, std::size_t changes) {
     const std::string key = name(*rc::gen::inRange<std::size_t>(0, keys_max));
     const auto found = rows.find(key);
     if (found == rows.end()) {
-      index.Insert(&(rows[key] = Row{key}));
+      index.Insert(&(rows[key] = IndexedRow{key}));
     } else if (*rc::gen::arbitrary<bool>()) {
       index.Erase(&found->second);
       rows.erase(found);
@@ -45,33 +46,33 @@ void FindsWhatIsThere(std::size_t keys_max, std::size_t changes) {
   }
   for (std::size_t number = 0; number < keys_max; ++number) {
     const auto row = rows.find(name(number));
-    Row* const expected = row == rows.end() ? nullptr : &row->second;
-    Row* const* const found = index.Find(name(number));
+    IndexedRow* const expected = row == rows.end() ? nullptr : &row->second;
+    IndexedRow* const* const found = index.Find(name(number));
     RC_ASSERT((found == nullptr ? nullptr : *found) == expected);
   }
 }
 
-RC_GTEST_PROP(KeyIndexProperty, FindsWhatIsThere, ()) {
-  FindsWhatIsThere<GoodHash>(*rc::gen::inRange<std::size_t>(1, 400), 500);
+RC_GTEST_PROP(KeyIndexProperty, MatchesAMap, ()) {
+  CheckIndexAgainstMap<GoodHash>(*rc::gen::inRange<std::size_t>(1, 400), 500);
 }
 
 RC_GTEST_PROP(KeyIndexProperty, FindsKeysWithEqualHashes, ()) {
-  FindsWhatIsThere<BadHash>(*rc::gen::inRange<std::size_t>(1, 400), 500);
+  CheckIndexAgainstMap<BadHash>(*rc::gen::inRange<std::size_t>(1, 400), 500);
 }
 
 TEST(KeyIndexTest, FindsEachOfManyKeys) {
-  std::vector<Row> rows(100'000);
+  std::vector<IndexedRow> rows(100'000);
   for (std::size_t i = 0; i < rows.size(); ++i) {
     rows[i].name = std::to_string(i);
   }
-  // With room for none of them, for some and for more.
+  // Reserves capacity for none, some, and more than all of the keys.
   for (const std::size_t reserved : {0UL, 30'000UL, 200'000UL}) {
-    KeyIndex<Row*, GoodHash> index;
+    KeyIndex<IndexedRow*, GoodHash> index;
     index.Reserve(reserved);
-    for (Row& row : rows) {
+    for (IndexedRow& row : rows) {
       index.Insert(&row);
     }
-    for (Row& row : rows) {
+    for (IndexedRow& row : rows) {
       ASSERT_NE(index.Find(row.name), nullptr);
       ASSERT_EQ(*index.Find(row.name), &row);
     }

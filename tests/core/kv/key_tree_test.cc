@@ -22,60 +22,60 @@
 namespace lockstep::kv {
 namespace {
 
-struct Entry {
+struct TreeEntry {
   std::string name;
-  bool is_here = true;
+  bool is_present = true;
 
   std::string_view key() const {
-    if (!is_here) throw std::logic_error("The key of an erased entry was read.");
+    if (!is_present) throw std::logic_error("The key of an erased entry was read.");
     return name;
   }
 };
-using Tree = KeyTree<Entry>;
+using Tree = KeyTree<TreeEntry>;
 static_assert(!std::is_copy_constructible_v<Tree> && std::is_nothrow_move_constructible_v<Tree>);
 
-// Keys of one kind: many of them are drawn again.
-using DrawKey = std::string (*)(Random&);
+// Generates keys from a set small enough that many repeat.
+using KeyGenerator = std::string (*)(Random&);
 
-std::string Resembling(Random& random) {
+std::string KubernetesKey(Random& random) {
   return "/registry/pods/namespace-" + std::to_string(random.Below(12)) + "/server-" +
          std::to_string(random.Below(700));
 }
-// Also empty ones, and ones that begin others.
-std::string OfFewBytes(Random& random) {
+// Includes the empty key, and keys that are prefixes of others.
+std::string ShortBinaryKey(Random& random) {
   std::string key(random.Below(7), '\0');
   for (char& byte : key) byte = std::string_view("\0\1a\x7f\x80\xff", 6)[random.Below(6)];
   return key;
 }
-// They differ around the last byte that KeyNode has numbers for, and behind it.
-std::string OfManyBytes(Random& random) {
-  return std::string(kBytesNumbered - 3, 'k') + OfFewBytes(random);
+// These keys differ just before and after byte kBytesNumbered, the last that a KeyBit can address.
+std::string LongKey(Random& random) {
+  return std::string(kBytesNumbered - 3, 'k') + ShortBinaryKey(random);
 }
 
-// A tree, and what should be in it.
-class Pair {
+// A tree, and a std::map as its model.
+class ModeledTree {
  public:
-  Pair(DrawKey draw, std::uint64_t seed) : draw_(draw), random_(seed) {}
+  ModeledTree(KeyGenerator generate, std::uint64_t seed) : generate_(generate), random_(seed) {}
 
-  // Inserts or erases, so often the first; or changes whether an entry lives.
+  // Inserts or erases an entry, or sets whether one is live. `inserts_in_ten` weights inserts against erases.
   void Change(std::uint64_t inserts_in_ten) {
-    const std::string key = draw_(random_);
+    const std::string key = generate_(random_);
     const auto found = expected_.find(key);
-    const bool lives = random_.Chance(1, 2);
+    const bool is_live = random_.Chance(1, 2);
     if (found != expected_.end() && random_.Chance(1, 3)) {
-      tree_.SetLive(key, lives);
-      found->second.second = lives;
+      tree_.SetLive(key, is_live);
+      found->second.second = is_live;
     } else if (found == expected_.end() && random_.Chance(inserts_in_ten, 10)) {
       entries_.push_back({key});
-      tree_.Insert(&entries_.back(), lives);
-      expected_[key] = {&entries_.back(), lives};
+      tree_.Insert(&entries_.back(), is_live);
+      expected_[key] = {&entries_.back(), is_live};
     } else if (!expected_.empty() && !random_.Chance(inserts_in_ten, 10)) {
-      // `key` itself is seldom here when there are few.
+      // A small tree seldom contains `key` itself.
       auto erased = expected_.lower_bound(key);
       if (erased == expected_.end()) erased = expected_.begin();
-      Entry* const entry = erased->second.first;
+      TreeEntry* const entry = erased->second.first;
       tree_.Erase(entry->key());
-      entry->is_here = false;
+      entry->is_present = false;
       expected_.erase(erased);
     }
   }
@@ -84,17 +84,17 @@ class Pair {
     while (!expected_.empty()) Change(0);
   }
 
-  // Asks for a range between any two keys.
+  // Checks a range between two random keys.
   void CheckRange() {
-    const std::string begin = draw_(random_);
+    const std::string begin = generate_(random_);
     std::optional<std::string> end;
-    if (random_.Chance(4, 5)) end = draw_(random_);
+    if (random_.Chance(4, 5)) end = generate_(random_);
     const auto first = expected_.lower_bound(begin);
     auto last = end.has_value() ? expected_.lower_bound(*end) : expected_.end();
     if (end.has_value() && *end < begin) last = first;
     RC_ASSERT(tree_.Count(begin, end) == static_cast<std::size_t>(std::distance(first, last)));
     RC_ASSERT(tree_.CountLive(begin, end) ==
-              static_cast<std::size_t>(std::count_if(first, last, Lives)));
+              static_cast<std::size_t>(std::count_if(first, last, IsLive)));
     const Tree::Cursor cursor = tree_.From(begin);
     RC_ASSERT(cursor.AtEnd() == (first == expected_.end()));
     if (!cursor.AtEnd()) RC_ASSERT(cursor.entry() == first->second.first);
@@ -103,26 +103,26 @@ class Pair {
   void CheckAll() const {
     RC_ASSERT(tree_.size() == expected_.size());
     RC_ASSERT(tree_.live_count() ==
-              static_cast<std::size_t>(std::count_if(expected_.begin(), expected_.end(), Lives)));
+              static_cast<std::size_t>(std::count_if(expected_.begin(), expected_.end(), IsLive)));
     Tree::Cursor cursor = tree_.From("");
-    Tree::Cursor living = cursor;
-    if (!living.AtEnd() && !living.is_live()) living.NextLive();
+    Tree::Cursor live_cursor = cursor;
+    if (!live_cursor.AtEnd() && !live_cursor.is_live()) live_cursor.NextLive();
     for (const auto& [key, entry] : expected_) {
       RC_ASSERT(!cursor.AtEnd());
       RC_ASSERT(cursor.entry() == entry.first);
       RC_ASSERT(cursor.is_live() == entry.second);
-      RC_ASSERT((cursor == living) == entry.second);
+      RC_ASSERT((cursor == live_cursor) == entry.second);
       RC_ASSERT(cursor == tree_.From(key));
-      if (entry.second) living.NextLive();
+      if (entry.second) live_cursor.NextLive();
       cursor.Next();
     }
     RC_ASSERT(cursor.AtEnd());
-    RC_ASSERT(living == cursor);
+    RC_ASSERT(live_cursor == cursor);
   }
 
-  // Has the same entries in a tree that was built at once, and goes on with that.
+  // Replaces the tree with one that is bulk-loaded from the same entries.
   void Rebuild() {
-    std::vector<std::pair<Entry*, bool>> entries;
+    std::vector<std::pair<TreeEntry*, bool>> entries;
     for (const auto& [key, entry] : expected_) entries.push_back(entry);
     Tree built;
     built.Build(entries);
@@ -132,44 +132,44 @@ class Pair {
   const Tree& tree() const { return tree_; }
 
  private:
-  static bool Lives(const std::pair<const std::string, std::pair<Entry*, bool>>& entry) {
+  static bool IsLive(const std::pair<const std::string, std::pair<TreeEntry*, bool>>& entry) {
     return entry.second.second;
   }
 
-  DrawKey draw_;
+  KeyGenerator generate_;
   Random random_;
-  std::deque<Entry> entries_;  // also those that were erased
-  std::map<std::string, std::pair<Entry*, bool>> expected_;
+  std::deque<TreeEntry> entries_;  // includes erased entries
+  std::map<std::string, std::pair<TreeEntry*, bool>> expected_;
   Tree tree_;
 };
 
-void AnswersAsAMapDoes(DrawKey draw, int changes) {
-  Pair pair(draw, *rc::gen::arbitrary<std::uint64_t>());
+void CheckTreeAgainstMap(KeyGenerator generate, int changes) {
+  ModeledTree modeled(generate, *rc::gen::arbitrary<std::uint64_t>());
   for (const std::uint64_t inserts_in_ten : {9U, 5U, 2U, 8U}) {
     for (int i = 0; i < changes; ++i) {
-      pair.Change(inserts_in_ten);
-      if (i % 16 == 0) pair.CheckRange();
+      modeled.Change(inserts_in_ten);
+      if (i % 16 == 0) modeled.CheckRange();
     }
-    pair.CheckAll();
-    if (*rc::gen::arbitrary<bool>()) pair.Rebuild();
+    modeled.CheckAll();
+    if (*rc::gen::arbitrary<bool>()) modeled.Rebuild();
   }
-  pair.EraseAll();
-  pair.CheckAll();
-  RC_ASSERT(pair.tree().bytes() == 0U);
-  for (int i = 0; i < 100; ++i) pair.Change(9);
-  pair.CheckAll();
+  modeled.EraseAll();
+  modeled.CheckAll();
+  RC_ASSERT(modeled.tree().bytes() == 0U);
+  for (int i = 0; i < 100; ++i) modeled.Change(9);
+  modeled.CheckAll();
 }
 
-RC_GTEST_PROP(KeyTreeProperty, AnswersAsAMapDoes, ()) {
-  AnswersAsAMapDoes(Resembling, *rc::gen::inRange(1, 4000));
+RC_GTEST_PROP(KeyTreeProperty, MatchesAMap, ()) {
+  CheckTreeAgainstMap(KubernetesKey, *rc::gen::inRange(1, 4000));
 }
 
-RC_GTEST_PROP(KeyTreeProperty, TakesAnyBytes, ()) {
-  AnswersAsAMapDoes(OfFewBytes, *rc::gen::inRange(1, 4000));
+RC_GTEST_PROP(KeyTreeProperty, AcceptsAnyBytes, ()) {
+  CheckTreeAgainstMap(ShortBinaryKey, *rc::gen::inRange(1, 4000));
 }
 
-RC_GTEST_PROP(KeyTreeProperty, TakesLongKeys, ()) {
-  AnswersAsAMapDoes(OfManyBytes, *rc::gen::inRange(1, 300));
+RC_GTEST_PROP(KeyTreeProperty, AcceptsLongKeys, ()) {
+  CheckTreeAgainstMap(LongKey, *rc::gen::inRange(1, 300));
 }
 
 // Enough entries for four levels.
@@ -183,25 +183,24 @@ class KeyTreeTest : public testing::Test {
     }
   }
 
-  // All of them, in another order.
-  std::vector<Entry*> Shuffled() {
+  std::vector<TreeEntry*> Shuffled() {
     Random random(1);
-    std::vector<Entry*> shuffled;
-    for (Entry& entry : entries_) {
+    std::vector<TreeEntry*> shuffled;
+    for (TreeEntry& entry : entries_) {
       shuffled.push_back(&entry);
       std::swap(shuffled.back(), shuffled[random.Below(shuffled.size())]);
     }
     return shuffled;
   }
 
-  std::vector<Entry> entries_;
+  std::vector<TreeEntry> entries_;
   Tree tree_;
 };
 
-TEST_F(KeyTreeTest, CountsAmongMany) {
-  const auto lives = [&](const Entry* entry) { return (entry - entries_.data()) % 4 == 0; };
-  const std::vector<Entry*> shuffled = Shuffled();
-  for (Entry* const entry : shuffled) tree_.Insert(entry, lives(entry));
+TEST_F(KeyTreeTest, CountsRangesInALargeTree) {
+  const auto is_live = [&](const TreeEntry* entry) { return (entry - entries_.data()) % 4 == 0; };
+  const std::vector<TreeEntry*> shuffled = Shuffled();
+  for (TreeEntry* const entry : shuffled) tree_.Insert(entry, is_live(entry));
   for (std::size_t i = 0; i < kEntries; i += 997) {
     const std::string_view key = entries_[i].key();
     EXPECT_EQ(tree_.Count("", key), i);
@@ -209,8 +208,8 @@ TEST_F(KeyTreeTest, CountsAmongMany) {
     EXPECT_EQ(tree_.CountLive("", key), (i + 3) / 4);
     EXPECT_EQ(tree_.From(key).entry(), &entries_[i]);
   }
-  for (Entry* const entry : shuffled) {
-    if (!lives(entry)) tree_.Erase(entry->key());
+  for (TreeEntry* const entry : shuffled) {
+    if (!is_live(entry)) tree_.Erase(entry->key());
   }
   for (std::size_t i = 0; i < kEntries; i += 997) {
     const std::string_view key = entries_[i].key();
@@ -220,30 +219,30 @@ TEST_F(KeyTreeTest, CountsAmongMany) {
 }
 
 TEST_F(KeyTreeTest, MemoryFollowsTheNumberOfEntries) {
-  const std::vector<Entry*> shuffled = Shuffled();
-  for (Entry* const entry : shuffled) tree_.Insert(entry, true);
+  const std::vector<TreeEntry*> shuffled = Shuffled();
+  for (TreeEntry* const entry : shuffled) tree_.Insert(entry, true);
   EXPECT_LT(tree_.bytes(), 15 * kEntries);
-  for (Entry* const entry : shuffled) {
+  for (TreeEntry* const entry : shuffled) {
     tree_.Erase(entry->key());
-    entry->is_here = false;
+    entry->is_present = false;
     // The last leaf may have a single entry.
     ASSERT_LT(tree_.bytes(), 30 * tree_.size() + 5000);
   }
   EXPECT_EQ(tree_.bytes(), 0U);
 }
 
-TEST_F(KeyTreeTest, RisingKeysLeaveFullLeaves) {
-  for (Entry& entry : entries_) tree_.Insert(&entry, true);
+TEST_F(KeyTreeTest, AscendingInsertsFillLeaves) {
+  for (TreeEntry& entry : entries_) tree_.Insert(&entry, true);
   Tree built;
-  std::vector<std::pair<Entry*, bool>> all;
-  for (Entry& entry : entries_) all.emplace_back(&entry, true);
+  std::vector<std::pair<TreeEntry*, bool>> all;
+  for (TreeEntry& entry : entries_) all.emplace_back(&entry, true);
   built.Build(all);
   EXPECT_LT(built.bytes(), 11 * kEntries + kEntries / 2);
   EXPECT_LT(tree_.bytes(), built.bytes() + built.bytes() / 40);
 }
 
-// As when keys of one kind are numbered, and other kinds come before and after.
-TEST_F(KeyTreeTest, RunsAmongOthersLeaveFewGaps) {
+// Models sequentially numbered keys between keys with other prefixes.
+TEST_F(KeyTreeTest, SequentialInsertsBetweenOtherKeysStayDense) {
   tree_.Insert(&entries_.front(), true);
   tree_.Insert(&entries_.back(), true);
   for (std::size_t i = 1; i < kEntries / 2; ++i) {

@@ -29,7 +29,7 @@ class LeaseMachine : public LoggedMachine {
 
 const CommandResult kNotFound = CommandError::kLeaseNotFound;
 
-TEST(LeaseTest, DeletesItsKeysInOneRevisionWhenItsTimeHasCome) {
+TEST(LeaseTest, ExpiryDeletesAllKeysInOneRevision) {
   LeaseMachine m;
   EXPECT_EQ(m.Apply(GrantLease{{7}, Seconds(5)}),
             CommandResult(LeaseGranted{{7}, Seconds(5), {1}}));
@@ -46,7 +46,7 @@ TEST(LeaseTest, DeletesItsKeysInOneRevisionWhenItsTimeHasCome) {
   EXPECT_EQ(m.Apply(RenewLease{{7}}), kNotFound);
 }
 
-TEST(LeaseTest, LivesOnWhenItIsRenewed) {
+TEST(LeaseTest, RenewalResetsTheTtl) {
   LeaseMachine m;
   m.Apply(GrantLease{{7}, Seconds(5)});
   m.Put("a", 7);
@@ -59,7 +59,7 @@ TEST(LeaseTest, LivesOnWhenItIsRenewed) {
   EXPECT_FALSE(m.Has("a"));
 }
 
-TEST(LeaseTest, AKeyHangsOnTheLeaseOfItsLastPut) {
+TEST(LeaseTest, AKeyIsAttachedToTheLeaseOfItsLastPut) {
   LeaseMachine m;
   for (std::uint64_t lease = 1; lease <= 2; ++lease) m.Apply(GrantLease{{lease}, Seconds(100)});
   m.Put("moved", 1);
@@ -92,14 +92,14 @@ TEST(LeaseTest, ChoosesAnIdThatIsFree) {
             CommandResult(CommandError::kLeaseExists));
 }
 
-TEST(LeaseTest, APutOnALeaseThatIsNotThereWritesNothing) {
+TEST(LeaseTest, APutWithAnUnknownLeaseWritesNothing) {
   LeaseMachine m;
   EXPECT_EQ(m.Put("a", 7), kNotFound);
   EXPECT_FALSE(m.Has("a"));
   EXPECT_EQ(m.machine.revision(), Revision{1});
 }
 
-TEST(LeaseTest, SurvivesARestartWithItsKeysAndItsTime) {
+TEST(LeaseTest, SurvivesARestartWithItsKeysAndExpiry) {
   LeaseMachine m;
   m.Apply(GrantLease{{7}, Seconds(5)});
   m.Put("a", 7);

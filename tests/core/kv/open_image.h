@@ -1,4 +1,4 @@
-// A state with its rows opened, as tests describe and compare it.
+// Lets tests build, inspect and compare an Image (the complete key-value state, as encoded rows) in parsed form.
 
 #ifndef LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_
 #define LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_
@@ -43,19 +43,19 @@ inline OpenImage Opened(const Image& image) {
           std::move(contents.leases)};
 }
 
-// With the digest that its summary tells, right or wrong.
+// Encodes the rows and keeps the summary's digest, even if it is wrong.
 inline Image Closed(const OpenImage& image) {
   return {image.summary, image.membership,
           ToRows({image.keys, image.sessions, image.history, image.leases})};
 }
 
-// With the right one.
+// Encodes the rows and computes their digest.
 inline Image ClosedWithDigest(const OpenImage& image) {
   return MakeImage(image.summary, image.membership,
                    {image.keys, image.sessions, image.history, image.leases});
 }
 
-// What state.db does with a delta, on an image in memory.
+// Applies a delta to an image in memory, as a checkpoint does to state.db.
 inline void Merge(const Delta& delta, Image* image) {
   std::map<std::uint64_t, Row> rows;
   for (Row& row : image->rows) rows.emplace(row.id, std::move(row));
@@ -66,7 +66,7 @@ inline void Merge(const Delta& delta, Image* image) {
   for (auto& [id, row] : rows) image->rows.push_back(std::move(row));
 }
 
-// As state.db loads them.
+// Returns the values of `rows` as state.db would: a missing row has an empty value.
 inline std::vector<Bytes> ValuesOf(const Image& image, const std::vector<std::uint64_t>& rows) {
   std::vector<Bytes> values(rows.size());
   for (std::size_t i = 0; i < rows.size(); ++i) {

@@ -21,7 +21,7 @@ struct Owner {
 };
 
 RC_GTEST_PROP(RangeIndexProperty, FindsTheRangesThatHoldAKeyAndNoOthers, ()) {
-  // A range to add, or one of those that are there to take away; and a key to look for.
+  // Each step inserts a range or erases an existing one, and then looks up a key.
   const auto steps =
       *rc::gen::container<std::vector<std::tuple<KeyRange, std::size_t, std::string>>>(
           rc::gen::tuple(AnyKeyRange(), rc::gen::inRange<std::size_t>(0, 12), AnyKey()));

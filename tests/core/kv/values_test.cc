@@ -19,7 +19,7 @@
 namespace lockstep::kv {
 namespace {
 
-constexpr std::uint64_t kNoBound = std::numeric_limits<std::uint64_t>::max();
+constexpr std::uint64_t kMaxRowId = std::numeric_limits<std::uint64_t>::max();
 
 void EvictAll(Machine& machine) {
   machine.TakeDelta();
@@ -66,7 +66,7 @@ class WarmAndCold {
   std::size_t loaded = 0;
 };
 
-RC_GTEST_PROP(ValuesProperty, NoResultDependsOnWhatIsCachedOrOnPauses, ()) {
+RC_GTEST_PROP(ValuesProperty, ResultsDoNotDependOnCachingOrPauses, ()) {
   WarmAndCold both;
   for (int step = 0; step < 12; ++step) {
     const LeaseId lease = *FewLeases();
@@ -108,7 +108,7 @@ TEST_F(ValuesTest, KubernetesUpdateLoadsNothingUnlessItConflicts) {
   EXPECT_EQ(LoadedBy(update(2), /*is_awaited=*/false), 0U);
 }
 
-TEST_F(ValuesTest, ARangeLoadsOnlyWhatItReturns) {
+TEST_F(ValuesTest, ARangeLoadsOnlyReturnedValues) {
   EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .limit = 2}}, {}}), 2U);
   EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .keys_only = true}}, {}}), 0U);
   EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .count_only = true}}, {}}), 0U);
@@ -153,14 +153,14 @@ TEST(ValueCacheTest, KeepsUpWithLargeBatches) {
   for (int number = 0; number < 40 * kBatch; ++number) {
     store.Execute(PutTransaction(key(number), "v"), /*wants_results=*/false);
     if (number % kBatch == 0) {
-      store.history().cache().Stored(kNoBound);
+      store.history().cache().Stored(kMaxRowId);
       store.history().cache().Trim(0);
     }
   }
   EXPECT_FALSE(store.history().Find(key(20 * kBatch))->has_value());
 }
 
-RC_GTEST_PROP(RowValuesProperty, JoinUndoesSplitAndNoticesAnotherValue, ()) {
+RC_GTEST_PROP(RowValuesProperty, JoinUndoesSplitAndDetectsAChangedValue, ()) {
   KeyRow key_row = *AnyKeyRow();
   key_row.id.revision = key_row.key_value.mod_revision = {7};
   const Row row = ToRow(key_row);

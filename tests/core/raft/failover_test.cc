@@ -25,7 +25,7 @@ class FailoverTest : public testing::TestWithParam<std::size_t> {
     config.raft.lease_reads = true;
   }
 
-  static void TellRefused(Replicas& replicas, std::uint64_t peer) {
+  static void ReportConnectionRefused(Replicas& replicas, std::uint64_t peer) {
     for (std::uint64_t id = 1; id <= GetParam(); ++id) {
       if (id != peer) {
         replicas.replica(id).ConnectionRefused({peer}, replicas.now());
@@ -33,7 +33,7 @@ class FailoverTest : public testing::TestWithParam<std::size_t> {
     }
   }
 
-  static Duration UntilALeaderOtherThan(Replicas& replicas, std::uint64_t other) {
+  static Duration TimeToLeaderOtherThan(Replicas& replicas, std::uint64_t other) {
     const Instant begin = replicas.now();
     while (replicas.now() < begin + Seconds(10)) {
       replicas.Run(Milliseconds(10));
@@ -50,9 +50,9 @@ class FailoverTest : public testing::TestWithParam<std::size_t> {
     Replicas replicas(GetParam(), adjust);
     const std::uint64_t leader = replicas.Leader();
     replicas.Put(leader, "k", "v");
-    replicas.Cut(leader);
-    TellRefused(replicas, leader);
-    return UntilALeaderOtherThan(replicas, leader);
+    replicas.Isolate(leader);
+    ReportConnectionRefused(replicas, leader);
+    return TimeToLeaderOtherThan(replicas, leader);
   }
 
   static Duration Restart(void (*adjust)(ReplicaConfig&)) {
@@ -61,7 +61,7 @@ class FailoverTest : public testing::TestWithParam<std::size_t> {
     for (std::uint64_t id = 1; id <= GetParam(); ++id) {
       replicas.Restart(id);
     }
-    return UntilALeaderOtherThan(replicas, 0);
+    return TimeToLeaderOtherThan(replicas, 0);
   }
 };
 
@@ -73,7 +73,7 @@ TEST_P(FailoverTest, ARestartedClusterElectsSoon) {
   EXPECT_LE(Restart(&Enable), Milliseconds(150));
 }
 
-TEST_P(FailoverTest, APreVoteThatFindsNobodyIsRepeatedSoon) {
+TEST_P(FailoverTest, APreVoteWithoutResponsesIsRetriedSoon) {
   raft::RaftCluster cluster(GetParam(), [](raft::Config& config) { config.early_election = true; });
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
@@ -92,8 +92,8 @@ TEST_P(FailoverTest, APreVoteThatFindsNobodyIsRepeatedSoon) {
 TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {
   Replicas replicas(GetParam(), &Enable);
   const std::uint64_t leader = replicas.Leader();
-  replicas.Cut(leader);
-  TellRefused(replicas, leader);
+  replicas.Isolate(leader);
+  ReportConnectionRefused(replicas, leader);
   const RequestId put = replicas.Submit(leader % GetParam() + 1,
                                         kv::Transact{.transaction = kv::PutTransaction("k", "v")},
                                         Seconds(5), /*forwards=*/true, /*waits_for_leader=*/true);
@@ -102,19 +102,19 @@ TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {
   EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.replies().at(put)));
 }
 
-TEST_P(FailoverTest, LeasesAndTheSettingsKeepTheTimeout) {
+TEST_P(FailoverTest, WaitsForTheTimeoutIfDisabledOrWithLeaseReads) {
   for (const auto adjust : {&EnableWithLeases, +[](ReplicaConfig&) {}}) {
     EXPECT_GE(Failover(adjust), Seconds(1));
     EXPECT_GE(Restart(adjust), Seconds(1));
   }
 }
 
-TEST_P(FailoverTest, FalseSignalsAtAllFollowersDeposeNobody) {
+TEST_P(FailoverTest, FalseSignalsAtAllFollowersDoNotDeposeTheLeader) {
   Replicas replicas(GetParam(), &Enable);
   const std::uint64_t leader = replicas.Leader();
   const Term term = replicas.replica(leader).node().current_term();
   for (int step = 0; step < 1000; ++step) {
-    TellRefused(replicas, leader);
+    ReportConnectionRefused(replicas, leader);
     replicas.Run(Milliseconds(10));
     for (std::uint64_t id = 1; id <= GetParam(); ++id) {
       ASSERT_EQ(replicas.replica(id).node().leader(), NodeId{leader});
@@ -123,7 +123,7 @@ TEST_P(FailoverTest, FalseSignalsAtAllFollowersDeposeNobody) {
   }
 }
 
-TEST_P(FailoverTest, ARestartedFollowerDeposesNobody) {
+TEST_P(FailoverTest, ARestartedFollowerDoesNotDeposeTheLeader) {
   Replicas replicas(GetParam(), &Enable);
   const std::uint64_t leader = replicas.Leader();
   const Term term = replicas.replica(leader).node().current_term();
@@ -135,15 +135,15 @@ TEST_P(FailoverTest, ARestartedFollowerDeposesNobody) {
   EXPECT_EQ(replicas.replica(leader).node().current_term(), term);
 }
 
-TEST_P(FailoverTest, AVoterWithAShorterLogDoesNotHoldUpTheOthers) {
+TEST_P(FailoverTest, AVoterWithAShorterLogDoesNotDelayTheElection) {
   Replicas replicas(GetParam(), &Enable);
   const std::uint64_t leader = replicas.Leader();
   const std::uint64_t first = leader == 1 ? 2 : 1;
-  replicas.Cut(first);
+  replicas.Isolate(first);
   replicas.Put(leader, "k", "v");
-  replicas.Cut(leader);
-  TellRefused(replicas, leader);
-  EXPECT_LE(UntilALeaderOtherThan(replicas, leader), Milliseconds(250));
+  replicas.Isolate(leader);
+  ReportConnectionRefused(replicas, leader);
+  EXPECT_LE(TimeToLeaderOtherThan(replicas, leader), Milliseconds(250));
 }
 
 INSTANTIATE_TEST_SUITE_P(Members, FailoverTest, testing::Values(3, 5));

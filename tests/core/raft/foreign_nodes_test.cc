@@ -1,4 +1,4 @@
-// Clusters that were founded apart must never take each other for one.
+// Clusters that were bootstrapped separately must never merge. `Origin` is the cluster UUID that distinguishes them.
 
 #include "core/raft/foreign_nodes.h"
 
@@ -15,15 +15,15 @@
 namespace lockstep::raft {
 namespace {
 
-std::uint64_t Met(RaftCluster& cluster, std::uint64_t id) {
+std::uint64_t ForeignNodeReports(RaftCluster& cluster, std::uint64_t id) {
   const auto& events = cluster.events(id);
   return static_cast<std::uint64_t>(
       std::count_if(events.begin(), events.end(),
                     [](const Event& event) { return event.kind == Event::Kind::kOtherCluster; }));
 }
 
-// Two clusters of one name on one network: what one sends to a number that has a machine in the
-// other arrives there.
+// Two clusters with the same name on one network. A message to a node ID that runs only in the other cluster is
+// delivered there.
 class TwoClusters {
  public:
   TwoClusters(RaftCluster& a, std::set<std::uint64_t> in_a, RaftCluster& b,
@@ -38,7 +38,7 @@ class TwoClusters {
     for (std::int64_t ms = 0; ms < duration.ns / 1'000'000; ms += 10) {
       for (std::size_t i = 0; i < 2; ++i) {
         sides_[i].cluster->Run(Milliseconds(10));
-        Cross(sides_[i], sides_[1 - i]);
+        DeliverAcross(sides_[i], sides_[1 - i]);
       }
     }
   }
@@ -50,7 +50,7 @@ class TwoClusters {
     std::size_t seen = 0;
   };
 
-  void Cross(Side& from, const Side& to) {
+  void DeliverAcross(Side& from, const Side& to) {
     for (; from.seen < from.cluster->sent().size(); ++from.seen) {
       const Message message = from.cluster->sent()[from.seen];
       if (from.machines.count(message.to.value) == 0 && to.machines.count(message.to.value) != 0) {
@@ -62,9 +62,9 @@ class TwoClusters {
   Side sides_[2];
 };
 
-// ---- How a cluster gets its origin
+// ---- Choosing the cluster UUID
 
-TEST(OriginTest, AClusterHasOneOriginAndTheLatestRulesFromItsBeginning) {
+TEST(ClusterUuidTest, BootstrapSetsOneUuidAndTheLatestClusterVersion) {
   RaftCluster cluster(3, WithFiles(100));
   cluster.Elect(2);
   cluster.Run(Milliseconds(300));
@@ -74,20 +74,20 @@ TEST(OriginTest, AClusterHasOneOriginAndTheLatestRulesFromItsBeginning) {
   }
   cluster.Elect(3);
   cluster.Run(Seconds(1));
-  EXPECT_EQ(OriginOf(cluster.node(1)), Origin{102}) << "for ever";
+  EXPECT_EQ(OriginOf(cluster.node(1)), Origin{102}) << "the UUID never changes";
 }
 
-TEST(OriginTest, AMemberThatDoesNotComeDelaysItByAnElectionTimeout) {
+TEST(ClusterUuidTest, AnAbsentMemberDelaysTheUuidByAnElectionTimeout) {
   RaftCluster cluster(3, WithFiles(100));
   cluster.Isolate(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
-  EXPECT_EQ(OriginOf(cluster.node(1)), Origin()) << "it may be unable to read it";
+  EXPECT_EQ(OriginOf(cluster.node(1)), Origin()) << "node 3 may run a release without UUIDs";
   cluster.Run(Seconds(2));
   EXPECT_EQ(OriginOf(cluster.node(1)), Origin{101});
 }
 
-TEST(OriginTest, NodesWithoutAnIncarnationWriteNone) {
+TEST(ClusterUuidTest, NodesWithoutAnIncarnationWriteNoUuid) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Seconds(3));
@@ -95,8 +95,8 @@ TEST(OriginTest, NodesWithoutAnIncarnationWriteNone) {
   EXPECT_EQ(cluster.node(1).log().last_index(), Index{1});
 }
 
-// Leaders come and go in the middle of it.
-RC_GTEST_PROP(OriginProperty, TheLogsOfAClusterNeverHaveTwoOrigins, ()) {
+// Leaders change while the UUID is being chosen.
+RC_GTEST_PROP(ClusterUuidProperty, AClusterNeverLogsTwoUuids, ()) {
   RaftCluster cluster(3, WithFiles(100));
   std::set<Origin> seen;
   const auto steps = *rc::gen::inRange(1, 12);
@@ -117,7 +117,7 @@ RC_GTEST_PROP(OriginProperty, TheLogsOfAClusterNeverHaveTwoOrigins, ()) {
     }
     for (std::uint64_t each = 1; each <= 3; ++each) {
       seen.insert(cluster.node(each).membership().membership.origin);
-      RC_ASSERT(Met(cluster, each) == 0u);
+      RC_ASSERT(ForeignNodeReports(cluster, each) == 0u);
     }
   }
   seen.erase(Origin());
@@ -127,12 +127,12 @@ RC_GTEST_PROP(OriginProperty, TheLogsOfAClusterNeverHaveTwoOrigins, ()) {
   for (std::uint64_t each = 1; each <= 3; ++each) {
     RC_ASSERT(OriginOf(cluster.node(each)) != Origin());
     RC_ASSERT(seen.empty() || OriginOf(cluster.node(each)) == *seen.begin());
-    RC_ASSERT(Met(cluster, each) == 0u);
+    RC_ASSERT(ForeignNodeReports(cluster, each) == 0u);
   }
 }
 
-// It has no log yet by which it could tell them apart.
-TEST(OriginTest, WhoJoinsAClusterTakesNoLeaderOfAnotherForItsOwn) {
+// A joining node has no log yet by which to distinguish the clusters.
+TEST(ClusterUuidTest, AJoiningNodeIgnoresAForeignLeader) {
   Config config;
   config.cluster = {1};
   config.id = {4};
@@ -142,7 +142,7 @@ TEST(OriginTest, WhoJoinsAClusterTakesNoLeaderOfAnotherForItsOwn) {
   std::string error;
   std::optional<Node> node = Node::Start(config, {}, applied, Random(1), Instant(), &error);
   ASSERT_TRUE(node.has_value()) << error;
-  const auto hear = [&node](std::uint64_t leader, Origin origin) {
+  const auto append_from = [&node](std::uint64_t leader, Origin origin) {
     node->Receive({.cluster = {1},
                    .from = {leader},
                    .to = {4},
@@ -154,72 +154,72 @@ TEST(OriginTest, WhoJoinsAClusterTakesNoLeaderOfAnotherForItsOwn) {
                    .rules_known = kRulesKnown},
                   Instant{1});
   };
-  hear(2, {77});
+  append_from(2, {77});
   EXPECT_EQ(node->leader(), NodeId());
-  hear(1, {7});
+  append_from(1, {7});
   EXPECT_EQ(node->leader(), NodeId{1});
 }
 
-// ---- Clusters that meet
+// ---- Two clusters on one network
 
-// Node 1 was tried alone and has data. Then it is started with a list of three.
-class TriedAloneTest : public testing::Test {
+// Node 1 ran as a single-node cluster and has data. Now it is listed as one of three initial peers.
+class StandaloneNodeTest : public testing::Test {
  protected:
-  TriedAloneTest() : alone_(1, WithFiles(100)), fresh_(3, WithFiles(200)) {
+  StandaloneNodeTest() : standalone_(1, WithFiles(100)), fresh_(3, WithFiles(200)) {
     fresh_.Stop(1);
-    alone_.Elect(1);
-    EXPECT_TRUE(alone_.Propose(1, "of old").has_value());
-    alone_.Run(Milliseconds(100));
+    standalone_.Elect(1);
+    EXPECT_TRUE(standalone_.Propose(1, "old data").has_value());
+    standalone_.Run(Milliseconds(100));
   }
 
-  void ExpectBothServeTheirOwn() {
-    EXPECT_EQ(alone_.Leader(), 1u);
-    EXPECT_TRUE(HasCommitted(alone_.node(1), "of old"));
-    EXPECT_GT(Met(alone_, 1), 0u);
-    EXPECT_FALSE(alone_.node(1).expelled());
+  void ExpectClustersStaySeparate() {
+    EXPECT_EQ(standalone_.Leader(), 1u);
+    EXPECT_TRUE(HasCommitted(standalone_.node(1), "old data"));
+    EXPECT_GT(ForeignNodeReports(standalone_, 1), 0u);
+    EXPECT_FALSE(standalone_.node(1).expelled());
     for (std::uint64_t id = 2; id <= 3; ++id) {
       EXPECT_FALSE(fresh_.node(id).expelled());
     }
   }
 
-  RaftCluster alone_;
+  RaftCluster standalone_;
   RaftCluster fresh_;
 };
 
-TEST_F(TriedAloneTest, NewNodesFoundNoOtherClusterBesideTheOneOfAMember) {
-  TwoClusters network(alone_, {1}, fresh_, {2, 3});
-  const Term term = alone_.node(1).current_term();
+TEST_F(StandaloneNodeTest, ItsPeersBootstrapNoSecondCluster) {
+  TwoClusters network(standalone_, {1}, fresh_, {2, 3});
+  const Term term = standalone_.node(1).current_term();
   network.Run(Seconds(20));
-  ExpectBothServeTheirOwn();
-  EXPECT_EQ(alone_.node(1).current_term(), term) << "nobody deposed it";
+  ExpectClustersStaySeparate();
+  EXPECT_EQ(standalone_.node(1).current_term(), term) << "the leader was not deposed";
   EXPECT_EQ(fresh_.Leader(), 0u);
-  EXPECT_GT(Met(fresh_, 2), 0u);
-  EXPECT_LT(Met(fresh_, 2), 3u) << "not again and again";
+  EXPECT_GT(ForeignNodeReports(fresh_, 2), 0u);
+  EXPECT_LT(ForeignNodeReports(fresh_, 2), 3u) << "reports are rate-limited";
   EXPECT_NE(fresh_.node(2).WhyItWaits(), "");
-  EXPECT_EQ(alone_.node(1).WhyItWaits(), "");
+  EXPECT_EQ(standalone_.node(1).WhyItWaits(), "");
 }
 
-// Its cluster has never had the lower numbers, and cannot tell them from those of removed members.
-TEST(MeetingTest, WhoWasTriedAloneEndsNobodyWithALowerNumber) {
+// The standalone cluster never used the lower IDs, and cannot distinguish them from those of removed members.
+TEST(TwoClustersTest, AStandaloneNodeDoesNotRemoveLowerIds) {
   RaftCluster fresh(3, WithFiles(200));
   fresh.Stop(3);
-  RaftCluster alone(3, WithFiles(100));
-  alone.Stop(1);
-  alone.Stop(2);
-  alone.StartAlone(3);
-  alone.Elect(3);
-  alone.Run(Milliseconds(100));
-  TwoClusters network(alone, {3}, fresh, {1, 2});
+  RaftCluster standalone(3, WithFiles(100));
+  standalone.Stop(1);
+  standalone.Stop(2);
+  standalone.StartAlone(3);
+  standalone.Elect(3);
+  standalone.Run(Milliseconds(100));
+  TwoClusters network(standalone, {3}, fresh, {1, 2});
   network.Run(Seconds(10));
-  EXPECT_EQ(alone.Leader(), 3u);
+  EXPECT_EQ(standalone.Leader(), 3u);
   for (const std::uint64_t id : {1, 2}) {
     EXPECT_FALSE(fresh.node(id).expelled());
     EXPECT_NE(fresh.node(id).WhyItWaits(), "");
   }
 }
 
-// After a restart a member of a founded cluster has its log, and does not know what of it counts.
-TEST(MeetingTest, NorAMemberThatHasJustStarted) {
+// A restarted member has its log, but does not know which entries are committed.
+TEST(TwoClustersTest, AForeignNodeDoesNotRemoveARestartedMember) {
   RaftCluster cluster(3, WithFiles(200));
   cluster.Stop(3);
   cluster.Elect(1);
@@ -242,9 +242,9 @@ TEST(MeetingTest, NorAMemberThatHasJustStarted) {
   EXPECT_EQ(cluster.node(2).WhyItWaits(), "");
 }
 
-// The other members have lost their data and bootstrapped again. One of them is no longer in the survivor's
-// latest configuration, and the survivor has no checkpoint to tell it what was committed.
-TEST(MeetingTest, ARestartedSurvivorKeepsItsLog) {
+// The other members have lost their data and bootstrapped again. One of them is no longer in the survivor's latest
+// configuration, and the survivor has no checkpoint that records its commit index.
+TEST(TwoClustersTest, ARestartedSurvivorKeepsItsLog) {
   RaftCluster cluster(3, WithFiles(200));
   cluster.Elect(2);
   cluster.Run(Seconds(1));
@@ -272,21 +272,23 @@ TEST(MeetingTest, ARestartedSurvivorKeepsItsLog) {
   EXPECT_EQ(cluster.node(2).leader(), NodeId());
 }
 
-TEST_F(TriedAloneTest, WhoHasGoneIsNoStrangerAnyMore) {
-  const auto strangers = [this] { return alone_.node(1).claims().StrangersOfLate(alone_.now()); };
+TEST_F(StandaloneNodeTest, ForeignNodeRecordsExpire) {
+  const auto foreign_nodes = [this] {
+    return standalone_.node(1).claims().StrangersOfLate(standalone_.now());
+  };
   {
-    TwoClusters network(alone_, {1}, fresh_, {2, 3});
+    TwoClusters network(standalone_, {1}, fresh_, {2, 3});
     network.Run(Seconds(5));
   }
-  EXPECT_EQ(strangers().count({2}), 1u);
-  EXPECT_EQ(strangers().count({3}), 1u);
-  alone_.Run(Seconds(61));
-  EXPECT_TRUE(strangers().empty());
+  EXPECT_EQ(foreign_nodes().count({2}), 1u);
+  EXPECT_EQ(foreign_nodes().count({3}), 1u);
+  standalone_.Run(Seconds(61));
+  EXPECT_TRUE(foreign_nodes().empty());
 }
 
-TEST_F(TriedAloneTest, TheyFoundOneOnceThatMemberIsMadeAnew) {
+TEST_F(StandaloneNodeTest, ItsPeersBootstrapOnceItsDataIsWiped) {
   {
-    TwoClusters network(alone_, {1}, fresh_, {2, 3});
+    TwoClusters network(standalone_, {1}, fresh_, {2, 3});
     network.Run(Seconds(5));
   }
   fresh_.Restart(1);
@@ -295,45 +297,45 @@ TEST_F(TriedAloneTest, TheyFoundOneOnceThatMemberIsMadeAnew) {
   EXPECT_NE(OriginOf(fresh_.node(1)), Origin());
 }
 
-TEST_F(TriedAloneTest, AClusterThatWasFoundedMeanwhileGoesItsOwnWay) {
+TEST_F(StandaloneNodeTest, AClusterBootstrappedMeanwhileStaysSeparate) {
   fresh_.Elect(2);
   fresh_.Run(Seconds(2));
-  EXPECT_TRUE(fresh_.Propose(2, "of new").has_value());
-  const Term terms[] = {alone_.node(1).current_term(), fresh_.node(2).current_term()};
-  TwoClusters network(alone_, {1}, fresh_, {2, 3});
+  EXPECT_TRUE(fresh_.Propose(2, "new data").has_value());
+  const Term terms[] = {standalone_.node(1).current_term(), fresh_.node(2).current_term()};
+  TwoClusters network(standalone_, {1}, fresh_, {2, 3});
   network.Run(Seconds(20));
-  ExpectBothServeTheirOwn();
+  ExpectClustersStaySeparate();
   EXPECT_EQ(fresh_.Leader(), 2u);
-  EXPECT_TRUE(HasCommitted(fresh_.node(3), "of new"));
-  EXPECT_FALSE(HasCommitted(alone_.node(1), "of new"));
-  EXPECT_GT(Met(fresh_, 2), 0u);
-  EXPECT_EQ(fresh_.node(2).claims().Find({1}, {101})->origin, OriginOf(alone_.node(1)));
-  EXPECT_EQ(fresh_.node(2).WhyItWaits(), "") << "it belongs to one";
-  EXPECT_EQ(alone_.node(1).current_term(), terms[0]);
+  EXPECT_TRUE(HasCommitted(fresh_.node(3), "new data"));
+  EXPECT_FALSE(HasCommitted(standalone_.node(1), "new data"));
+  EXPECT_GT(ForeignNodeReports(fresh_, 2), 0u);
+  EXPECT_EQ(fresh_.node(2).claims().Find({1}, {101})->origin, OriginOf(standalone_.node(1)));
+  EXPECT_EQ(fresh_.node(2).WhyItWaits(), "") << "it is already bootstrapped";
+  EXPECT_EQ(standalone_.node(1).current_term(), terms[0]);
   EXPECT_EQ(fresh_.node(2).current_term(), terms[1]);
 }
 
-TEST_F(TriedAloneTest, ALeaderWithoutAnOriginDoesNotRecordItAsAMember) {
+TEST_F(StandaloneNodeTest, ALeaderWithoutAUuidDoesNotRecordItsIncarnation) {
   fresh_.Elect(2);
   ASSERT_EQ(OriginOf(fresh_.node(2)), Origin());
-  fresh_.Receive(alone_.node(1).MakeMessage({2}, fresh_.node(2).current_term().Next(),
-                                            RequestVote{.pre_vote = true, .last_log = {}}));
+  fresh_.Receive(standalone_.node(1).MakeMessage({2}, fresh_.node(2).current_term().Next(),
+                                                 RequestVote{.pre_vote = true, .last_log = {}}));
   fresh_.Run(Seconds(3));
   ASSERT_NE(OriginOf(fresh_.node(2)), Origin());
   EXPECT_EQ(fresh_.node(2).membership().membership.Find({1})->incarnation, Incarnation());
 }
 
-// As those of the first release do until all of them know what an origin is.
-TEST_F(TriedAloneTest, AClusterThatHoldsDataWaitsForNobodyThoughItHasNoOrigin) {
+// A cluster from release 0.1 has no UUID until all of its members are upgraded.
+TEST_F(StandaloneNodeTest, AClusterWithDataButNoUuidKeepsServing) {
   RaftCluster old(3);
   old.Stop(1);
   old.Elect(2);
-  ASSERT_TRUE(old.Propose(2, "of new").has_value());
+  ASSERT_TRUE(old.Propose(2, "new data").has_value());
   old.Run(Seconds(1));
   ASSERT_EQ(OriginOf(old.node(2)), Origin());
-  TwoClusters network(alone_, {1}, old, {2, 3});
+  TwoClusters network(standalone_, {1}, old, {2, 3});
   network.Run(Seconds(10));
-  EXPECT_GT(Met(old, 2) + Met(old, 3), 0u);
+  EXPECT_GT(ForeignNodeReports(old, 2) + ForeignNodeReports(old, 3), 0u);
   EXPECT_EQ(old.node(2).WhyItWaits(), "");
   EXPECT_NE(old.Leader(), 0u);
   ASSERT_TRUE(old.Propose(old.Leader(), "more").has_value());
@@ -341,10 +343,10 @@ TEST_F(TriedAloneTest, AClusterThatHoldsDataWaitsForNobodyThoughItHasNoOrigin) {
   EXPECT_TRUE(HasCommitted(old.node(3), "more"));
 }
 
-// Two were tried as a cluster, and are now two of a list of five.
-TEST(MeetingTest, ClustersOfSeveralNodesNeverMix) {
+// Two nodes ran as a cluster, and are now listed among five initial peers.
+TEST(TwoClustersTest, ClustersOfSeveralNodesNeverMix) {
   for (const std::uint64_t elections : {0u, 1u, 6u}) {
-    // That of no elections has no origin, as clusters of the first release.
+    // With 0 elections the old cluster has no UUID, as in release 0.1.
     RaftCluster old(2, elections == 0 ? std::function<void(Config&)>() : WithFiles(100));
     old.Elect(1);
     RaftCluster fresh(5, WithFiles(200));
@@ -356,35 +358,35 @@ TEST(MeetingTest, ClustersOfSeveralNodesNeverMix) {
       old.Restart(2);
       old.Elect(1);
     }
-    ASSERT_TRUE(old.Propose(old.Leader(), "of old").has_value());
+    ASSERT_TRUE(old.Propose(old.Leader(), "old data").has_value());
     old.Run(Milliseconds(500));
     fresh.Elect(3);
     fresh.Run(Seconds(2));
-    ASSERT_TRUE(fresh.Propose(3, "of new").has_value());
+    ASSERT_TRUE(fresh.Propose(3, "new data").has_value());
     TwoClusters network(old, {1, 2}, fresh, {3, 4, 5});
     network.Run(Seconds(10));
     for (std::uint64_t id = 1; id <= 2; ++id) {
-      EXPECT_TRUE(HasCommitted(old.node(id), "of old"));
-      EXPECT_FALSE(HasCommitted(old.node(id), "of new"));
+      EXPECT_TRUE(HasCommitted(old.node(id), "old data"));
+      EXPECT_FALSE(HasCommitted(old.node(id), "new data"));
       EXPECT_FALSE(old.node(id).expelled());
     }
     EXPECT_NE(old.Leader(), 0u);
     EXPECT_EQ(fresh.Leader(), 3u);
-    EXPECT_TRUE(HasCommitted(fresh.node(5), "of new"));
-    EXPECT_GT(Met(old, 1) + Met(old, 2), 0u);
+    EXPECT_TRUE(HasCommitted(fresh.node(5), "new data"));
+    EXPECT_GT(ForeignNodeReports(old, 1) + ForeignNodeReports(old, 2), 0u);
   }
 }
 
-class StrangerTest : public testing::Test {
+class ForeignNodeTest : public testing::Test {
  protected:
-  StrangerTest() : cluster_(3, WithFiles(100)) {
+  ForeignNodeTest() : cluster_(3, WithFiles(100)) {
     cluster_.Elect(1);
     cluster_.Run(Milliseconds(500));
     EXPECT_TRUE(cluster_.Propose(1, "ours").has_value());
     cluster_.Run(Milliseconds(500));
   }
 
-  // From the member `from` itself, unless it is altered.
+  // Returns a message as the real member `from` would send it.
   Message From(std::uint64_t from, std::uint64_t to, Term term, Body body) {
     return {.cluster = {1},
             .from = {from},
@@ -396,9 +398,9 @@ class StrangerTest : public testing::Test {
             .origin = OriginOf(cluster_.node(to)),
             .rules_known = kRulesKnown};
   }
-  Term Later() { return {cluster_.node(1).current_term().value + 5}; }
+  Term LaterTerm() { return {cluster_.node(1).current_term().value + 5}; }
 
-  // The message changes nothing but that the node says what it has met.
+  // Expects that the receiver refuses the message, reports a foreign node, and changes no Raft state.
   void ExpectRefused(const Message& message, const std::string& why) {
     const std::uint64_t id = message.to.value;
     const Node& node = cluster_.node(id);
@@ -406,35 +408,35 @@ class StrangerTest : public testing::Test {
     const Index last = node.log().last_index();
     const Index committed = node.commit_index();
     const NodeId leader = node.leader();
-    const std::uint64_t met = Met(cluster_, id);
+    const std::uint64_t reports = ForeignNodeReports(cluster_, id);
     cluster_.Receive(message);
     EXPECT_EQ(node.current_term(), term);
     EXPECT_EQ(node.log().last_index(), last);
     EXPECT_EQ(node.commit_index(), committed);
     EXPECT_EQ(node.leader(), leader);
     EXPECT_FALSE(node.expelled());
-    EXPECT_EQ(Met(cluster_, id), met + 1);
+    EXPECT_EQ(ForeignNodeReports(cluster_, id), reports + 1);
     EXPECT_NE(cluster_.events(id).back().text.find(why), std::string::npos)
         << cluster_.events(id).back().text;
     ASSERT_FALSE(cluster_.network().empty());
-    const Message answer = cluster_.network().back();
-    ASSERT_TRUE(std::holds_alternative<Refused>(answer.body));
-    EXPECT_EQ(std::get<Refused>(answer.body).reason, Refused::Reason::kOtherCluster);
-    EXPECT_EQ(std::get<Refused>(answer.body).incarnation, message.incarnation);
+    const Message response = cluster_.network().back();
+    ASSERT_TRUE(std::holds_alternative<Refused>(response.body));
+    EXPECT_EQ(std::get<Refused>(response.body).reason, Refused::Reason::kOtherCluster);
+    EXPECT_EQ(std::get<Refused>(response.body).incarnation, message.incarnation);
     cluster_.network().clear();
   }
 
   RaftCluster cluster_;
 };
 
-TEST_F(StrangerTest, AnotherOriginIsRefusedWhateverItSaysAndInWhateverTerm) {
+TEST_F(ForeignNodeTest, AnotherUuidIsRefusedForEveryMessageAndTerm) {
   const Body bodies[] = {AppendEntries{}, AppendEntriesReply{.success = true, .match = {1}},
                          RequestVote{},   RequestVoteReply{.pre_vote = false, .granted = true},
                          TimeoutNow{},    Knock{},
                          ReadIndex{},     InstallSnapshotReply{.match = {1}}};
   std::uint64_t incarnation = 900;
   for (const Body& body : bodies) {
-    for (const Term term : {Term{1}, Later()}) {
+    for (const Term term : {Term{1}, LaterTerm()}) {
       Message message = From(2, 3, term, body);
       message.incarnation = {++incarnation};
       message.origin = {77};
@@ -443,7 +445,7 @@ TEST_F(StrangerTest, AnotherOriginIsRefusedWhateverItSaysAndInWhateverTerm) {
   }
 }
 
-TEST_F(StrangerTest, ItIsReportedOnceWhileTheMemberWithItsIdAlsoSends) {
+TEST_F(ForeignNodeTest, IsReportedOnceWhileTheMemberWithItsIdAlsoSends) {
   Message message = From(2, 3, Term{1}, Knock{});
   message.incarnation = {900};
   message.origin = {77};
@@ -451,10 +453,10 @@ TEST_F(StrangerTest, ItIsReportedOnceWhileTheMemberWithItsIdAlsoSends) {
     cluster_.Receive(message);
     cluster_.Receive(From(2, 3, Term{1}, Knock{}));
   }
-  EXPECT_EQ(Met(cluster_, 3), 1U);
+  EXPECT_EQ(ForeignNodeReports(cluster_, 3), 1U);
 }
 
-TEST(MembershipClaimsTest, AStrangerIsReportedOnceAMinute) {
+TEST(MembershipClaimsTest, AForeignNodeIsReportedOnceAMinute) {
   MembershipClaims claims;
   for (int second = 0; second < 150; ++second) {
     EXPECT_EQ(claims.Met({2}, {.incarnation = {900}}, Instant() + Seconds(second)),
@@ -463,11 +465,11 @@ TEST(MembershipClaimsTest, AStrangerIsReportedOnceAMinute) {
   }
 }
 
-TEST_F(StrangerTest, WhatAnotherClusterSaysOfThisNodeEndsNothing) {
+TEST_F(ForeignNodeTest, AForeignRefusalDoesNotRemoveAMember) {
   for (const auto reason : {Refused::Reason::kRemoved, Refused::Reason::kOtherIncarnation,
                             Refused::Reason::kForgotten, Refused::Reason::kOtherCluster}) {
     for (const Origin origin : {Origin(), Origin{77}}) {
-      Message message = From(2, 3, Later(), Refused{.reason = reason, .incarnation = {103}});
+      Message message = From(2, 3, LaterTerm(), Refused{.reason = reason, .incarnation = {103}});
       message.origin = origin;
       cluster_.Receive(message);
       cluster_.Run(Milliseconds(100));
@@ -475,20 +477,20 @@ TEST_F(StrangerTest, WhatAnotherClusterSaysOfThisNodeEndsNothing) {
       EXPECT_EQ(cluster_.Leader(), 1u);
     }
   }
-  cluster_.Receive(From(2, 3, Later(), Refused{.incarnation = {103}}));
-  EXPECT_TRUE(cluster_.node(3).expelled()) << "its own cluster may say it";
+  cluster_.Receive(From(2, 3, LaterTerm(), Refused{.incarnation = {103}}));
+  EXPECT_TRUE(cluster_.node(3).expelled()) << "its own cluster may remove it";
 }
 
-TEST_F(StrangerTest, ALaterLeaderWithoutTheOriginIsOfAnotherCluster) {
-  Message message = From(2, 3, Later(), AppendEntries{});
+TEST_F(ForeignNodeTest, ALaterLeaderWithoutTheUuidIsForeign) {
+  Message message = From(2, 3, LaterTerm(), AppendEntries{});
   message.origin = {};
   ExpectRefused(message, "it does not know its cluster's origin");
 }
 
 // An entry of one term may be committed in a later one, and a leader between them lacks it.
-TEST(OriginTest, WhoLedBeforeItWasCommittedIsAMember) {
+TEST(ClusterUuidTest, ALeaderFromBeforeTheUuidCommittedIsNotForeign) {
   RaftCluster cluster(3, WithFiles(100));
-  const auto brings_origin = [](const Message& message) {
+  const auto carries_uuid = [](const Message& message) {
     const auto* append = std::get_if<AppendEntries>(&message.body);
     return append != nullptr &&
            std::any_of(append->entries.begin(), append->entries.end(), [](const Entry& entry) {
@@ -496,7 +498,7 @@ TEST(OriginTest, WhoLedBeforeItWasCommittedIsAMember) {
                     DecodeMembership(entry.payload.view())->origin != Origin();
            });
   };
-  cluster.Drop(brings_origin);
+  cluster.Drop(carries_uuid);
   cluster.Elect(2);
   cluster.Run(Milliseconds(200));
   ASSERT_EQ(cluster.node(2).membership().membership.origin, Origin{102});
@@ -524,10 +526,10 @@ TEST(OriginTest, WhoLedBeforeItWasCommittedIsAMember) {
   ASSERT_LT(cluster.node(2).log().At(cluster.node(2).committed_membership().index).term,
             message.term);
   cluster.Receive(message);
-  EXPECT_EQ(Met(cluster, 2), 0u);
+  EXPECT_EQ(ForeignNodeReports(cluster, 2), 0u);
 }
 
-TEST_F(StrangerTest, WhatItsOwnLeaderSaidBeforeItWroteTheOriginStillCounts) {
+TEST_F(ForeignNodeTest, ADelayedAppendFromBeforeTheUuidIsAccepted) {
   ASSERT_EQ(cluster_.node(3).leader(), NodeId{1});
   const std::size_t sent = cluster_.sent().size();
   Message message = From(1, 3, cluster_.node(3).current_term(), AppendEntries{});
@@ -535,46 +537,48 @@ TEST_F(StrangerTest, WhatItsOwnLeaderSaidBeforeItWroteTheOriginStillCounts) {
   cluster_.Receive(message);
   ASSERT_GT(cluster_.sent().size(), sent);
   EXPECT_TRUE(std::holds_alternative<AppendEntriesReply>(cluster_.sent().back().body));
-  // Also by who has given that leader up since.
+  // A node that has since timed out on that leader accepts the message too.
   cluster_.Campaign(3);
   ASSERT_EQ(cluster_.node(3).leader(), NodeId());
   cluster_.Receive(message);
   EXPECT_EQ(cluster_.node(3).leader(), NodeId{1});
 }
 
-TEST_F(StrangerTest, AVoteIsNotGivenToWhoLacksTheOriginHoweverLongItsLog) {
-  Message message = From(2, 3, Later(), RequestVote{.last_log = {{900}, {1}}, .transfer = true});
+TEST_F(ForeignNodeTest, ACandidateWithoutTheUuidGetsNoVote) {
+  Message message =
+      From(2, 3, LaterTerm(), RequestVote{.last_log = {{900}, {1}}, .transfer = true});
   message.origin = {};
   const Term term = cluster_.node(3).current_term();
   cluster_.Receive(message);
   EXPECT_EQ(cluster_.node(3).current_term(), term);
-  EXPECT_EQ(Met(cluster_, 3), 0u) << "it may be a member that was away";
-  message.body = RequestVote{.last_log = {{900}, {Later().value - 1}}, .transfer = true};
+  EXPECT_EQ(ForeignNodeReports(cluster_, 3), 0u) << "the sender may be a lagging member";
+  message.body = RequestVote{.last_log = {{900}, {LaterTerm().value - 1}}, .transfer = true};
   ExpectRefused(message, "it does not know its cluster's origin");
 }
 
-TEST_F(StrangerTest, TwoLeadersOfOneTermAreOfTwoClusters) {
+TEST_F(ForeignNodeTest, ASecondLeaderInOneTermIsForeign) {
   ExpectRefused(From(2, 3, cluster_.node(3).current_term(), AppendEntries{}), "and so is node 1");
   ExpectRefused(From(2, 1, cluster_.node(1).current_term(), AppendEntries{}), "and so is node 1");
 }
 
-// Copies of a cluster's files have its origin, and go ways of their own.
-TEST_F(StrangerTest, ACopyThatWentAnotherWayIsKnownByItsLog) {
+// A copy of a cluster's files has the same UUID, but its log diverges.
+TEST_F(ForeignNodeTest, ADivergedCopyIsDetectedByItsLog) {
   const Node& node = cluster_.node(3);
   const Entry last = node.log().At(node.commit_index());
   const Entry before = node.log().At(node.commit_index().Previous());
   const LogPosition previous{before.index, before.term};
   const std::string why =
       "its log has a different entry at index " + std::to_string(last.index.value);
-  ExpectRefused(From(2, 3, Later(), AppendEntries{.previous = {last.index, {last.term.value + 1}}}),
-                why);
   ExpectRefused(
-      From(1, 3, Later(),
+      From(2, 3, LaterTerm(), AppendEntries{.previous = {last.index, {last.term.value + 1}}}), why);
+  ExpectRefused(
+      From(1, 3, LaterTerm(),
            AppendEntries{.previous = {last.index, last.term}, .previous_time = last.time.Next()}),
       why);
   Entry other = last;
   other.time = other.time.Next();
-  Message message = From(2, 3, Later(), AppendEntries{.previous = previous, .entries = {other}});
+  Message message =
+      From(2, 3, LaterTerm(), AppendEntries{.previous = previous, .entries = {other}});
   EXPECT_EQ(OtherByLog({.self = {3},
                         .history = MembershipHistory(node.committed_membership()),
                         .log = node.log(),
@@ -584,12 +588,12 @@ TEST_F(StrangerTest, ACopyThatWentAnotherWayIsKnownByItsLog) {
                         .origin_since = {}},
                        message),
             why);
-  cluster_.Receive(From(2, 3, Later(), AppendEntries{.previous = previous, .entries = {last}}));
-  EXPECT_EQ(node.leader(), NodeId{2}) << "the member itself is listened to";
+  cluster_.Receive(From(2, 3, LaterTerm(), AppendEntries{.previous = previous, .entries = {last}}));
+  EXPECT_EQ(node.leader(), NodeId{2}) << "the real member is still accepted";
 }
 
 // Reverted volumes repeat a term, and a restarted member does not know which of its entries are committed.
-TEST_F(StrangerTest, UncommittedEntriesOfARepeatedTermAreNotContinued) {
+TEST_F(ForeignNodeTest, UncommittedEntriesOfARepeatedTermAreNotContinued) {
   const Entry last = cluster_.node(3).log().At(cluster_.node(3).commit_index());
   const Entry before = cluster_.node(3).log().At(last.index.Previous());
   Entry other = last;
@@ -605,17 +609,17 @@ TEST_F(StrangerTest, UncommittedEntriesOfARepeatedTermAreNotContinued) {
        }) {
     cluster_.Restart(3);
     ASSERT_LT(cluster_.node(3).commit_index(), last.index);
-    ExpectRefused(From(2, 3, Later(), append),
+    ExpectRefused(From(2, 3, LaterTerm(), append),
                   "its log has a different entry at index " + std::to_string(last.index.value));
     EXPECT_TRUE(cluster_.node(3).ConflictsWithLeader());
   }
 }
 
-TEST(OriginTest, WhoLostTheFilesOfAnotherClustersMemberIsNotTakenIn) {
+TEST(ClusterUuidTest, AReplacementForAnotherClustersMemberIsRefused) {
   Membership membership = MembershipOf({{1}, {2}});
   const MembershipChange change = {
       .add = NewMember{.incarnation = {9}, .replaces = {2}, .origin = {7}}};
-  EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change))) << "not known yet";
+  EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change))) << "no UUID yet";
   membership.origin = {7};
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
   membership.origin = {8};

@@ -1,4 +1,4 @@
-// Clusters with members of the first release: what those cannot read is never sent to them.
+// Clusters with members of release 0.1, which must never receive a message that they cannot decode.
 
 #include <gtest/gtest.h>
 
@@ -15,7 +15,7 @@
 namespace lockstep::raft {
 namespace {
 
-bool CanRead(const Message& message) {
+bool Release01CanDecode(const Message& message) {
   if (const auto* refused = std::get_if<Refused>(&message.body)) {
     return refused->reason <= Refused::Reason::kForgotten;
   }
@@ -27,28 +27,27 @@ bool CanRead(const Message& message) {
          });
 }
 
-// Of three nodes. Node 3 is of the first release until it is upgraded: it tells nothing of what is
-// new.
+// Three nodes. Node 3 acts as release 0.1 until Upgrade(): its messages carry no cluster UUID and no version.
 class MixedClusterTest : public testing::Test {
  protected:
   MixedClusterTest() {
     cluster_.Drop([this](const Message& message) {
-      if (is_old_ && message.to == NodeId{3} && !is_away_) {
-        EXPECT_TRUE(CanRead(message));
+      if (is_old_ && message.to == NodeId{3} && !is_offline_) {
+        EXPECT_TRUE(Release01CanDecode(message));
         EXPECT_FALSE(std::holds_alternative<InstallSnapshot>(message.body));
       }
-      const bool of_old = is_old_ && message.from == NodeId{3};
-      if (of_old && !is_away_) {
-        of_old_.push_back(message);
+      const bool from_old = is_old_ && message.from == NodeId{3};
+      if (from_old && !is_offline_) {
+        from_old_.push_back(message);
       }
-      return of_old || (is_away_ && message.to == NodeId{3});
+      return from_old || (is_offline_ && message.to == NodeId{3});
     });
   }
 
   void Run(Duration duration) {
     for (std::int64_t ms = 0; ms < duration.ns / 1'000'000; ms += 10) {
       cluster_.Run(Milliseconds(10));
-      for (Message message : std::exchange(of_old_, {})) {
+      for (Message message : std::exchange(from_old_, {})) {
         message.origin = {};
         message.rules_known = 0;
         cluster_.Receive(message);
@@ -61,7 +60,7 @@ class MixedClusterTest : public testing::Test {
     cluster_.Restart(3);
   }
 
-  const Membership& MembersBy(std::uint64_t node) {
+  const Membership& MembershipOn(std::uint64_t node) {
     return cluster_.node(node).committed_membership().membership;
   }
 
@@ -69,50 +68,50 @@ class MixedClusterTest : public testing::Test {
                          WithFiles(100)(config);
                          config.entries_retained = 1;
                        }};
-  bool is_away_ = false;  // node 3
+  bool is_offline_ = false;  // node 3
 
  private:
   bool is_old_ = true;
-  std::vector<Message> of_old_;
+  std::vector<Message> from_old_;
 };
 
-TEST_F(MixedClusterTest, NothingIsWrittenThatAMemberOfTheFirstReleaseCannotRead) {
+TEST_F(MixedClusterTest, TheLogStaysReadableByRelease01) {
   cluster_.Elect(1);
   Run(Seconds(5));
   ASSERT_TRUE(cluster_.Propose(1, "x").has_value());
   EXPECT_FALSE(cluster_.Change(1, {.standings = {{{2}, Standing::kLearner}}}).size() > 0);
   Run(Seconds(5));
   EXPECT_TRUE(HasCommitted(cluster_.node(3), "x"));
-  const Membership now = MembersBy(3);
+  const Membership now = MembershipOn(3);
   EXPECT_EQ(ToText(now), "voters 1 3, learner 2");
   EXPECT_TRUE(now.IsPlain());
   EXPECT_EQ(now.members.at({3}).incarnation, Incarnation{103});
   Upgrade();
   Run(Seconds(5));
-  EXPECT_NE(MembersBy(3).origin, Origin());
-  EXPECT_EQ(MembersBy(3).rules, kRulesKnown);
+  EXPECT_NE(MembershipOn(3).origin, Origin());
+  EXPECT_EQ(MembershipOn(3).rules, kRulesKnown);
 }
 
-// Nobody can know what a member reads that has never answered: it gets nothing until it has.
-TEST_F(MixedClusterTest, WhoWasAwayWhenItWasFoundedGetsNothingUntilItIsUpgraded) {
-  is_away_ = true;
+// The leader does not know the release of a member that has never responded, so it sends that member no entries.
+TEST_F(MixedClusterTest, AnOldMemberAbsentAtBootstrapGetsNoEntriesUntilUpgraded) {
+  is_offline_ = true;
   cluster_.Elect(1);
   Run(Seconds(5));
-  ASSERT_EQ(MembersBy(1).rules, kRulesKnown);
-  EXPECT_FALSE(cluster_.node(1).IsOutdated({3})) << "nothing is known of it";
-  is_away_ = false;
+  ASSERT_EQ(MembershipOn(1).rules, kRulesKnown);
+  EXPECT_FALSE(cluster_.node(1).IsOutdated({3})) << "its release is unknown";
+  is_offline_ = false;
   for (const std::uint64_t leader : {2, 1}) {
     ASSERT_EQ(cluster_.Transfer(3 - leader, leader), "");
     cluster_.Deliver();
     ASSERT_TRUE(cluster_.Propose(leader, "x").has_value());
     cluster_.Checkpoint(leader);
-    EXPECT_GT(cluster_.node(leader).log().first_index(), Index{1}) << "kept for nobody";
+    EXPECT_GT(cluster_.node(leader).log().first_index(), Index{1}) << "not retained for node 3";
     Run(Seconds(5));
-    EXPECT_EQ(cluster_.Leader(), leader) << "node 3 disturbs nobody";
+    EXPECT_EQ(cluster_.Leader(), leader) << "node 3 causes no election";
     EXPECT_TRUE(cluster_.node(leader).IsOutdated({3}));
     EXPECT_FALSE(cluster_.node(leader).IsOutdated({3 - leader}));
     EXPECT_EQ(cluster_.node(3).log().last_index(), Index());
-    EXPECT_EQ(MembersBy(leader).members.at({3}).incarnation, Incarnation());
+    EXPECT_EQ(MembershipOn(leader).members.at({3}).incarnation, Incarnation());
   }
   Upgrade();
   ASSERT_TRUE(cluster_.Propose(1, "y").has_value());
@@ -123,10 +122,10 @@ TEST_F(MixedClusterTest, WhoWasAwayWhenItWasFoundedGetsNothingUntilItIsUpgraded)
   Run(Seconds(1));
   EXPECT_FALSE(cluster_.node(1).IsOutdated({3}));
   EXPECT_TRUE(HasCommitted(cluster_.node(3), "y"));
-  EXPECT_EQ(MembersBy(1).members.at({3}).incarnation, Incarnation{103});
+  EXPECT_EQ(MembershipOn(1).members.at({3}).incarnation, Incarnation{103});
 }
 
-TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
+TEST(MembershipVersionTest, Release01CannotJoinANewerCluster) {
   Membership membership = MembershipOf({{1}, {2}});
   const MembershipChange change = {.add = NewMember{.incarnation = {9}, .rules_known = 1}};
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
@@ -137,20 +136,20 @@ TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
       Change(membership, {.add = NewMember{.incarnation = {9}}})));
 }
 
-TEST(RulesTest, RulesAreNeverLowered) {
+TEST(MembershipVersionTest, TheClusterVersionNeverDecreases) {
   Membership membership = MembershipOf({{1}, {2}});
   EXPECT_EQ(WithOriginAndVersion(membership, {5}, 1), std::nullopt);
   EXPECT_EQ(WithOriginAndVersion(membership, {5}, 0), std::nullopt);
   membership = *WithOriginAndVersion(membership, {5}, kRulesKnown + 1);
-  EXPECT_EQ(membership.rules, kRulesKnown) << "more than this release knows";
+  EXPECT_EQ(membership.rules, kRulesKnown) << "capped at this release's version";
   EXPECT_EQ(membership.origin, Origin());
   membership = *WithOriginAndVersion(membership, {6}, kRulesKnown);
-  EXPECT_EQ(membership.origin, Origin{5}) << "of who has proposed it";
+  EXPECT_EQ(membership.origin, Origin{5}) << "the first proposal wins";
   EXPECT_EQ(WithOriginAndVersion(membership, {6}, kRulesKnown), std::nullopt);
   EXPECT_EQ(WithOriginAndVersion(membership, {6}, 1), std::nullopt);
 }
 
-TEST(RulesTest, APlainMembershipHasTheBytesOfTheFirstRelease) {
+TEST(MembershipVersionTest, APlainMembershipKeepsTheEncodingOfRelease01) {
   Membership membership = MembershipOf({{1}});
   membership.members.at({1}).incarnation = {3};
   EXPECT_EQ(EncodeMembership(membership),
@@ -159,7 +158,7 @@ TEST(RulesTest, APlainMembershipHasTheBytesOfTheFirstRelease) {
   EXPECT_EQ(EncodeMembership(membership).substr(0, 2), std::string("\x08\x02"));
   EXPECT_EQ(DecodeMembership(EncodeMembership(membership)), membership);
   membership.rules = kRulesKnown + 1;
-  EXPECT_EQ(DecodeMembership(EncodeMembership(membership)), std::nullopt) << "of a later release";
+  EXPECT_EQ(DecodeMembership(EncodeMembership(membership)), std::nullopt) << "an unknown version";
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// A priority is a wish: a voter that is preferred and cannot lead does not stop the others. What is
-// judged is the share of time without service, not the longest stretch.
+// Leader priorities are advisory: a preferred voter that cannot lead must not block the others. The tests measure the
+// total share of time without commits, not the longest outage.
 
 #include <gtest/gtest.h>
 
@@ -14,10 +14,10 @@
 namespace lockstep::raft {
 namespace {
 
-// So many of 1000 tenths of seconds pass without a commit, though a client writes to every leader.
-// `step` is called before each tenth with its number.
-int IdleOf1000(RaftCluster& cluster, std::uint64_t size, int steps,
-               const std::function<void(int)>& step) {
+// Runs `steps` steps of 100 ms with a proposal to every leader, and returns how many per 1000 commit nothing. Calls
+// `step` with the step's number before each.
+int IdlePerMille(RaftCluster& cluster, std::uint64_t size, int steps,
+                 const std::function<void(int)>& step) {
   int idle = 0;
   Index committed;
   for (int i = 0; i < steps; ++i) {
@@ -38,7 +38,7 @@ int IdleOf1000(RaftCluster& cluster, std::uint64_t size, int steps,
   return idle * 1000 / steps;
 }
 
-TEST(PreferredTest, LeadsOnceItHasBeenThereForAWhile) {
+TEST(PriorityTest, AStablePreferredVoterBecomesLeader) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
@@ -47,7 +47,7 @@ TEST(PreferredTest, LeadsOnceItHasBeenThereForAWhile) {
   EXPECT_EQ(cluster.Leader(), 2u);
 }
 
-TEST(PreferredTest, WhoWasPreferredOnlyOnceItLedIsLeftInPeaceAfterItFailed) {
+TEST(PriorityTest, AFailedLeaderPreferredAfterItsElectionBacksOff) {
   RaftCluster cluster(3);
   cluster.Elect(2);
   cluster.Run(Milliseconds(300));
@@ -62,8 +62,8 @@ TEST(PreferredTest, WhoWasPreferredOnlyOnceItLedIsLeftInPeaceAfterItFailed) {
   EXPECT_EQ(cluster.Leader(), leader);
 }
 
-// It reaches the leader and too few of the others.
-TEST(PreferredTest, WhoWouldNotWinIsNotAskedToCampaign) {
+// The preferred voter reaches the leader, but no quorum.
+TEST(PriorityTest, NoTransferToAVoterThatCannotWin) {
   RaftCluster cluster(5);
   cluster.Elect(2);
   cluster.Run(Seconds(1));
@@ -73,7 +73,7 @@ TEST(PreferredTest, WhoWouldNotWinIsNotAskedToCampaign) {
   cluster.Drop([&](const Message& m) { return !linked(m.from.value, m.to.value); });
   ASSERT_EQ(cluster.Change(2, {.updates = {{.id = {5}, .priority = 1}}}), "");
   const Term term = cluster.node(2).current_term();
-  EXPECT_LE(IdleOf1000(cluster, 5, 6000, [](int) {}), 10);
+  EXPECT_LE(IdlePerMille(cluster, 5, 6000, [](int) {}), 10);
   EXPECT_EQ(cluster.node(2).current_term(), term) << "a healthy leader stays";
   cluster.Drop(nullptr);
   cluster.Run(Seconds(60));
@@ -87,7 +87,7 @@ int TransfersBegunBy(RaftCluster& cluster, std::uint64_t id) {
   }));
 }
 
-TEST(PreferredTest, AVoterThatDoesNotTakeOverIsAskedOnceInTenElectionTimeouts) {
+TEST(PriorityTest, AFailedTransferIsRetriedOnceInTenElectionTimeouts) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
@@ -98,7 +98,7 @@ TEST(PreferredTest, AVoterThatDoesNotTakeOverIsAskedOnceInTenElectionTimeouts) {
   EXPECT_LE(TransfersBegunBy(cluster, 1), 3);
 }
 
-TEST(PreferredTest, AVoterThatLacksCommittedEntriesIsNotAsked) {
+TEST(PriorityTest, NoTransferToAVoterThatLacksCommittedEntries) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Seconds(3));
@@ -110,7 +110,7 @@ TEST(PreferredTest, AVoterThatLacksCommittedEntriesIsNotAsked) {
   EXPECT_EQ(cluster.Leader(), 3u);
 }
 
-TEST(PreferredTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
+TEST(PriorityTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
   RaftCluster cluster(5);
   cluster.Elect(1);
   cluster.node(2).SetShortage(Node::Shortage::kDisk, cluster.now());
@@ -121,10 +121,10 @@ TEST(PreferredTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
   EXPECT_EQ(TransfersBegunBy(cluster, 2), 0);
 }
 
-// The disk of the one that is preferred stands still for 8 s in every so many.
+// The preferred voter's disk stalls for 8 s in every period. The parameter is the period in seconds.
 class StallingDiskTest : public testing::TestWithParam<int> {};
 
-TEST_P(StallingDiskTest, WhoseDiskStallsAgainAndAgainIsLeftInPeace) {
+TEST_P(StallingDiskTest, APreferredVoterWithRepeatedStallsBacksOff) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
@@ -132,7 +132,7 @@ TEST_P(StallingDiskTest, WhoseDiskStallsAgainAndAgainIsLeftInPeace) {
   cluster.Run(Seconds(5));
   ASSERT_EQ(cluster.Leader(), 2u);
   const int period = GetParam() * 10;
-  const int idle = IdleOf1000(cluster, 3, 6000, [&](int step) {
+  const int idle = IdlePerMille(cluster, 3, 6000, [&](int step) {
     if (step % period == 0) {
       cluster.PersistAtOnce(2, false);
     } else if (step % period == 80) {
@@ -145,15 +145,15 @@ TEST_P(StallingDiskTest, WhoseDiskStallsAgainAndAgainIsLeftInPeace) {
 
 INSTANTIATE_TEST_SUITE_P(Periods, StallingDiskTest, testing::Values(14, 68, 100));
 
-// It starts, takes over, and ends soon after: it cannot remember that, the others can.
-TEST(PreferredTest, WhoCrashesAgainAndAgainIsLeftInPeace) {
+// The preferred voter crashes soon after each transfer. Only the other members can remember that.
+TEST(PriorityTest, APreferredVoterInACrashLoopBacksOff) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
   ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
   cluster.Run(Seconds(5));
   ASSERT_EQ(cluster.Leader(), 2u);
-  const int idle = IdleOf1000(cluster, 3, 6000, [&](int step) {
+  const int idle = IdlePerMille(cluster, 3, 6000, [&](int step) {
     if (step % 200 == 199) {
       cluster.Restart(2);
     }

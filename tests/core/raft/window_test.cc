@@ -1,4 +1,4 @@
-// How much is under way to a follower follows what its link carries, down as well as up.
+// The window of bytes in flight to a follower grows and shrinks with the link's bandwidth.
 
 #include "core/raft/window.h"
 
@@ -14,12 +14,12 @@
 namespace lockstep::raft {
 namespace {
 
-// A link that carries one append after another. The window is always as full as it may be.
-class Link {
+// A link that carries one append at a time. The sender keeps the window full.
+class SaturatedLink {
  public:
-  // How long the last of so many appends took.
+  // Delivers `appends` appends, and returns the latency of the last.
   Duration Carry(int appends, std::int64_t bytes_per_second) {
-    Duration took;
+    Duration latency;
     for (int i = 0; i < appends; ++i) {
       while (window_.CanSend(config_)) {
         const std::uint64_t bytes = window_.AppendBytesMax(config_);
@@ -31,10 +31,10 @@ class Link {
       }
       now_ = arrivals_.front();
       arrivals_.pop_front();
-      answered_ = answered_.Next();
-      took = window_.Acknowledged(answered_, config_, now_);
+      acknowledged_ = acknowledged_.Next();
+      latency = window_.Acknowledged(acknowledged_, config_, now_);
     }
-    return took;
+    return latency;
   }
   const Config& config() const { return config_; }
   const Window& window() const { return window_; }
@@ -46,22 +46,22 @@ class Link {
   Instant now_;
   Instant free_at_;
   Index last_;
-  Index answered_;
+  Index acknowledged_;
 };
 
 TEST(WindowTest, ShrinksWithTheLink) {
-  Link link;
+  SaturatedLink link;
   link.Carry(200, 100'000'000);
   const std::uint64_t fast = link.window().bytes_max();
-  EXPECT_GT(fast, 8'000'000u) << "it has grown with it";
+  EXPECT_GT(fast, 8'000'000u) << "the window has grown";
   EXPECT_LT(link.Carry(200, 1'000'000), link.config().election_timeout);
   EXPECT_LT(link.window().bytes_max(), fast / 8);
 }
 
-// Its late answer comes right after it was sent again, and says nothing of the way.
-TEST(WindowTest, WhatIsSentAgainDoesNotMeasureTheWay) {
+// The late response to the first copy arrives just after the retransmission, so it is no round-trip sample.
+TEST(WindowTest, ARetransmissionIsNoRoundTripSample) {
   const Config config;
-  const Duration way = config.retransmit_timeout * 4 / 5;
+  const Duration round_trip = config.retransmit_timeout * 4 / 5;
   for (const std::uint64_t bytes : {0, 100}) {
     Instant now;
     Progress follower(Index{5}, now);
@@ -73,36 +73,36 @@ TEST(WindowTest, WhatIsSentAgainDoesNotMeasureTheWay) {
     follower.Heard(1, now);
     follower.Acknowledged(Index{6}, 1, config, now);
     follower.Sent(Index{7}, 100, now);
-    now = now + way;
+    now = now + round_trip;
     follower.Heard(2, now);
     follower.Acknowledged(Index{7}, 2, config, now);
     follower.Sent(Index{8}, 0, now);
-    EXPECT_GE(follower.LossDeadline(config), now + way * 2) << bytes;
+    EXPECT_GE(follower.LossDeadline(config), now + round_trip * 2) << bytes;
   }
 }
 
-// No answer comes before it counts as lost, so that each is one to something that went twice.
-TEST(WindowTest, AWayThatTakesLongerThanTheTimeoutIsMeasured) {
+// Each response arrives after the timeout, so without a measurement every append would be sent twice.
+TEST(WindowTest, ARoundTripLongerThanTheTimeoutIsMeasured) {
   const Config config;
-  const Duration way = config.retransmit_timeout * 8 / 5;
+  const Duration round_trip = config.retransmit_timeout * 8 / 5;
   Instant now;
   Progress follower(Index{5}, now);
-  int sent_again = 0;
+  int retransmissions = 0;
   for (std::uint64_t i = 6; i <= 20; ++i) {
-    const Instant answered = now + way;
+    const Instant acknowledged_at = now + round_trip;
     follower.Sent(Index{i}, 100, now);
     follower.Heard(i, now + Milliseconds(1));
-    while (follower.LossDeadline(config) < answered) {
+    while (follower.LossDeadline(config) < acknowledged_at) {
       now = follower.LossDeadline(config);
       follower.TimedOut();
       follower.Sent(Index{i}, 100, now);
-      ++sent_again;
+      ++retransmissions;
     }
-    now = answered;
+    now = acknowledged_at;
     follower.Heard(i, now);
     follower.Acknowledged(Index{i}, i, config, now);
   }
-  EXPECT_EQ(sent_again, 1);
+  EXPECT_EQ(retransmissions, 1);
 }
 
 TEST(WindowTest, OnlyALargeAppendBacksOffAndTheNextOneIsSmall) {
@@ -124,7 +124,7 @@ TEST(WindowTest, OnlyALargeAppendBacksOffAndTheNextOneIsSmall) {
   }
 }
 
-TEST(WindowTest, APauseOfTheLeaderIsNotTakenForTheRoundTripTime) {
+TEST(WindowTest, ALeaderPauseIsNoRoundTripSample) {
   const Config config;
   const Instant resumed = Instant() + Seconds(600);
   Progress follower(Index{5}, Instant());

@@ -15,12 +15,12 @@ namespace {
 // Three members that know all rules, and one of them that does not lead.
 class ForwardingTest : public testing::Test {
  protected:
-  ForwardingTest() : leader_(replicas_.Leader()), other_(leader_ == 1 ? 2 : 1) {
+  ForwardingTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
     replicas_.Run(Seconds(2));  // until the rules are raised
   }
 
-  RequestId PutThroughOther(const std::string& key, Duration patience = Seconds(1)) {
-    return replicas_.Submit(other_, PutCommand(key, "v"), patience, true);
+  RequestId ForwardPut(const std::string& key, Duration timeout = Seconds(1)) {
+    return replicas_.Submit(follower_, PutCommand(key, "v"), timeout, true);
   }
   const kv::TransactionResult* DoneOf(RequestId id) {
     const auto found = replicas_.replies().find(id);
@@ -49,69 +49,69 @@ class ForwardingTest : public testing::Test {
 
   Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
   std::uint64_t leader_;
-  std::uint64_t other_;
+  std::uint64_t follower_;
 };
 
-TEST_F(ForwardingTest, AMemberThatDoesNotLeadAnswersWithWhatItsOwnReplicaHasApplied) {
-  const RequestId id = PutThroughOther("k");
+TEST_F(ForwardingTest, AFollowerRepliesAfterApplyingTheCommand) {
+  const RequestId id = ForwardPut("k");
   replicas_.Run(Milliseconds(300));
   ASSERT_NE(DoneOf(id), nullptr);
-  EXPECT_EQ(replicas_.replica(other_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
+  EXPECT_EQ(replicas_.replica(follower_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
 }
 
 TEST_F(ForwardingTest, AMemberWithoutALeaderKeepsNoExpiredCommands) {
-  replicas_.Cut(other_);
+  replicas_.Isolate(follower_);
   replicas_.Run(Seconds(3));
-  ASSERT_EQ(replicas_.replica(other_).node().leader(), NodeId());
+  ASSERT_EQ(replicas_.replica(follower_).node().leader(), NodeId());
   for (int i = 0; i < 10; ++i) {
-    PutThroughOther("k", Milliseconds(50));
-    EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 1u);
+    ForwardPut("k", Milliseconds(50));
+    EXPECT_EQ(replicas_.replica(follower_).GetSizes().forwarded_commands, 1u);
     replicas_.Run(Milliseconds(100));
   }
-  EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 0u);
+  EXPECT_EQ(replicas_.replica(follower_).GetSizes().forwarded_commands, 0u);
 }
 
-TEST_F(ForwardingTest, ALostCommandEndsAsUnknownBeforeItsDeadline) {
-  const raft::Config& config = replicas_.replica(other_).node().config();
-  replicas_.Cut(other_);
-  const RequestId id = PutThroughOther("k", Seconds(600));
+TEST_F(ForwardingTest, ALostCommandFailsAsUnknownBeforeItsDeadline) {
+  const raft::Config& config = replicas_.replica(follower_).node().config();
+  replicas_.Isolate(follower_);
+  const RequestId id = ForwardPut("k", Seconds(600));
   DeliverAll();
   replicas_.Heal();
   replicas_.Run(config.disk_stall_timeout + config.election_timeout);
   EXPECT_FALSE(replicas_.replies().contains(id));
   replicas_.Run(config.election_timeout * 2);
   EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
-  EXPECT_EQ(replicas_.replica(other_).node().leader(), NodeId{leader_});
+  EXPECT_EQ(replicas_.replica(follower_).node().leader(), NodeId{leader_});
 }
 
-TEST_F(ForwardingTest, TheAnswerWaitsForNoHeartbeat) {
-  const RequestId first = PutThroughOther("k");
-  const RequestId second = PutThroughOther("l");
+TEST_F(ForwardingTest, TheReplyWaitsForNoHeartbeat) {
+  const RequestId first = ForwardPut("k");
+  const RequestId second = ForwardPut("l");
   DeliverAll();
   EXPECT_NE(DoneOf(first), nullptr);
   EXPECT_NE(DoneOf(second), nullptr);
 }
 
 TEST_F(ForwardingTest, AFollowerWithAWatchWaitsForNoHeartbeat) {
-  replicas_.replica(other_).Watch({1}, CreateWatch{.keys = {"k", ""}}, replicas_.now());
+  replicas_.replica(follower_).Watch({1}, CreateWatch{.keys = {"k", ""}}, replicas_.now());
   replicas_.Submit(leader_, PutCommand("k", "v"));
   DeliverAll();
-  EXPECT_TRUE(replicas_.replica(other_).machine().Find("k").has_value());
+  EXPECT_TRUE(replicas_.replica(follower_).machine().Find("k").has_value());
 }
 
 TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForACommit) {
   replicas_.Submit(leader_, PutCommand("k", "v"));
-  EXPECT_EQ(DeliverAll(), 4) << "an append to each of two, and their answers";
+  EXPECT_EQ(DeliverAll(), 4) << "two appends and their responses";
 }
 
-TEST_F(ForwardingTest, WithoutThatItNamesTheLeader) {
-  const Refusal refusal = replicas_.AskForRefusal(other_, PutCommand("k", "v"));
+TEST_F(ForwardingTest, WithoutForwardingTheRefusalNamesTheLeader) {
+  const Refusal refusal = replicas_.CallForRefusal(follower_, PutCommand("k", "v"));
   EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
   EXPECT_EQ(refusal.leader, NodeId{leader_});
 }
 
-TEST_F(ForwardingTest, ACommandThatComesTwiceIsProposedOnce) {
-  const RequestId id = PutThroughOther("k");
+TEST_F(ForwardingTest, ADuplicatedCommandIsProposedOnce) {
+  const RequestId id = ForwardPut("k");
   std::deque<raft::Message>& network = replicas_.network();
   std::size_t copies = 0;
   for (const raft::Message& message : std::vector<raft::Message>(network.begin(), network.end())) {
@@ -126,27 +126,27 @@ TEST_F(ForwardingTest, ACommandThatComesTwiceIsProposedOnce) {
   EXPECT_EQ(VersionOf("k"), 1u);
 }
 
-TEST_F(ForwardingTest, ItWaitsForALeader) {
-  // The one there is falls silent; the others elect another.
-  replicas_.Cut(leader_);
+TEST_F(ForwardingTest, ACommandWaitsForALeader) {
+  // The leader is isolated, and the others elect a new one.
+  replicas_.Isolate(leader_);
   replicas_.Run(Milliseconds(1500));
-  const RequestId id = PutThroughOther("k", Seconds(10));
+  const RequestId id = ForwardPut("k", Seconds(10));
   replicas_.Run(Seconds(5));
   EXPECT_TRUE(DoneOf(id) != nullptr || RefusalOf(id) == RefusalKind::kUnknown);
-  const RequestId later = PutThroughOther("l", Seconds(10));
+  const RequestId later = ForwardPut("l", Seconds(10));
   replicas_.Run(Seconds(1));
   EXPECT_NE(DoneOf(later), nullptr);
 }
 
-TEST_F(ForwardingTest, WhatALeaderThatChangesWasAskedIsUnknown) {
-  replicas_.Cut(leader_);
-  const RequestId id = PutThroughOther("k", Seconds(30));
+TEST_F(ForwardingTest, ALeaderChangeMakesTheOutcomeUnknown) {
+  replicas_.Isolate(leader_);
+  const RequestId id = ForwardPut("k", Seconds(30));
   replicas_.Run(Seconds(5));
   EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
 }
 
-TEST_F(ForwardingTest, ErrorsOfTheCommandAreToldToo) {
-  const RequestId id = replicas_.Submit(other_, kv::Compact{{99}}, Seconds(1), true);
+TEST_F(ForwardingTest, CommandErrorsAreReturned) {
+  const RequestId id = replicas_.Submit(follower_, kv::Compact{{99}}, Seconds(1), true);
   replicas_.Run(Milliseconds(300));
   EXPECT_EQ(std::get<kv::CommandResult>(replicas_.replies().at(id)),
             kv::CommandResult(kv::CommandError::kFutureRevision));

@@ -74,14 +74,14 @@ TEST_F(ReadBudgetTest, ExclusiveListsRunOneAtATimeAndDelayNoOtherRead) {
 
 TEST_F(ReadBudgetTest, AListNeedsANewAdmissionForItsValues) {
   for (std::uint64_t id = 1; id <= 8; ++id) {
-    ASSERT_TRUE(Admit(id, {.client = id}, 20));  // its keys
+    ASSERT_TRUE(Admit(id, {.client = id}, 20));  // for the list's keys
   }
   for (std::uint64_t id = 1; id <= 8; ++id) {
     EXPECT_EQ(Admit(id, {.client = id}, 4000), id <= 2) << id;
   }
   budget_.Release({1});
   ASSERT_EQ(budget_.Next(requests_), RequestId{3});
-  // It starts over, and keeps its share although it has grown a little.
+  // The list restarts, and keeps its share although it has grown a little.
   EXPECT_TRUE(Admit(3, {.client = 3}, 20));
   EXPECT_EQ(budget_.Next(requests_), std::nullopt);
   EXPECT_TRUE(Admit(3, {.client = 3}, 4100));

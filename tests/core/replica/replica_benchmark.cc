@@ -1,4 +1,4 @@
-// How many puts a second three replicas on one core commit and apply, without disks and a network:
+// Measures the puts per second of three replicas on one core, without disks or a network:
 // submit, log, replication, commit, apply and reply. Run it on a quiet machine:
 //   build/tests/core/core_replica_benchmark
 
@@ -22,17 +22,17 @@
 namespace lockstep {
 namespace {
 
-// Three replicas whose writes are durable, and whose messages arrive, as soon as they leave.
+// Three replicas with instant disks and an instant network.
 class Cluster {
  public:
   Cluster() {
     ReplicaConfig config;
     config.raft.cluster = {1};
-    // None is written: storing them is not the core's work.
+    // Disables checkpoints: storing them is not the core's work.
     config.checkpoint_entries = config.checkpoint_bytes = std::uint64_t{1} << 60;
     for (std::uint64_t id = 1; id <= replicas_.size(); ++id) {
       config.raft.id = {id};
-      config.raft.incarnation = {id};  // members that do not tell theirs keep no history
+      config.raft.incarnation = {id};  // without incarnations the cluster keeps no history
       StoredState files;
       files.image.membership.membership = raft::MembershipOf({{1}, {2}, {3}});
       std::string error;
@@ -60,7 +60,7 @@ class Cluster {
         now_);
   }
 
-  // Lets everything happen that was submitted.
+  // Runs until every submitted request has its reply.
   void Settle() {
     for (bool moved = true; moved;) {
       moved = false;
@@ -94,7 +94,7 @@ class Cluster {
 
 std::string KeyOf(std::uint64_t number) { return "key" + std::to_string(number); }
 
-// Puts 256 bytes to one of so many keys, so many times between two looks at the effects.
+// Puts 256 bytes to a random one of `keys` keys, `batch` times between two calls of Settle().
 void Put(benchmark::State& state) {
   const auto keys = static_cast<std::uint64_t>(state.range(0));
   const auto batch = static_cast<std::uint64_t>(state.range(1));
@@ -115,7 +115,7 @@ void Put(benchmark::State& state) {
   }
   state.SetItemsProcessed(state.iterations() * state.range(1));
 }
-// So many puts each time that the keys need be written but once.
+// With a fixed number of iterations, the keys are loaded only once.
 BENCHMARK(Put)
     ->ArgNames({"keys", "batch"})
     ->ArgsProduct({{100, 100'000, 1'000'000}, {1}})

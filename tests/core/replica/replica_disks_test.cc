@@ -1,4 +1,4 @@
-// Replicas whose disks are short of space, or do not hold what they should.
+// Replicas whose disks are short of space, or hold wrong data.
 
 #include <gtest/gtest.h>
 
@@ -27,46 +27,46 @@ class ShortOfSpaceTest : public ::testing::Test {
   }
 };
 
-TEST_F(ShortOfSpaceTest, OnlyWhatAddsDataIsRefused) {
+TEST_F(ShortOfSpaceTest, OnlyRequestsThatAddDataAreRefused) {
   Replicas replicas(1, WithReserve);
   replicas.Leader();
   replicas.Put(1, "k", "v");
-  replicas.SetRoom(1, kReserve - 1);
+  replicas.SetFreeBytes(1, kReserve - 1);
   EXPECT_TRUE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
   for (const kv::Transaction& adds :
        {kv::PutTransaction("k", ""), kv::PutIfAbsentTransaction("k", "v"),
         kv::Transaction{.conditions = {}, .then = {}, .otherwise = {kv::Put{"k", "v"}}}}) {
-    EXPECT_EQ(replicas.AskForRefusal(1, kv::Transact{.transaction = adds}).kind,
+    EXPECT_EQ(replicas.CallForRefusal(1, kv::Transact{.transaction = adds}).kind,
               RefusalKind::kNoSpace);
   }
-  EXPECT_TRUE(std::holds_alternative<ReadResult>(replicas.Ask(1, Read{{"k"}})));
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(replicas.Call(1, Read{{"k"}})));
   for (const decltype(Request::body)& body : {decltype(Request::body)(kv::OpenSession{Seconds(1)}),
                                               decltype(Request::body)(Delete("k"))}) {
-    EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.Ask(1, body)));
+    EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.Call(1, body)));
   }
   EXPECT_EQ(replicas.replica(1).machine().key_count(), 0U);
 
-  replicas.SetRoom(1, kReserve);  // not enough yet: it would come and go
-  EXPECT_EQ(replicas.AskForRefusal(1, PutCommand("k", "v")).kind, RefusalKind::kNoSpace);
-  replicas.SetRoom(1, kReserve * 17 / 16);
+  replicas.SetFreeBytes(1, kReserve);  // not enough yet, because of the hysteresis
+  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "v")).kind, RefusalKind::kNoSpace);
+  replicas.SetFreeBytes(1, kReserve * 17 / 16);
   replicas.Put(1, "k", "v");
 }
 
-TEST_F(ShortOfSpaceTest, WhatIsDeletedLeavesTheFilesAtOnce) {
+TEST_F(ShortOfSpaceTest, DeletesAreCheckpointedImmediately) {
   Replicas replicas(1, WithReserve);
   replicas.Leader();
   replicas.Put(1, "k", "v");
   EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty()) << "no checkpoint was due";
   EXPECT_FALSE(replicas.files(1).log.entries.empty());
-  replicas.SetRoom(1, 0);
+  replicas.SetFreeBytes(1, 0);
   EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 1U);
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
-  replicas.Ask(1, Delete("k"));
+  replicas.Call(1, Delete("k"));
   EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
 }
 
-TEST_F(ShortOfSpaceTest, WhatIsFreeWithinAFileIsRoomForThatFile) {
+TEST_F(ShortOfSpaceTest, FreeSpaceInAFileCountsOnlyForThatFile) {
   DiskReserve reserve(1000);
   reserve.Measured({.free_bytes = 600, .log_file_bytes = 0, .state_free_bytes = 400}, 0, 0);
   EXPECT_FALSE(reserve.is_short());
@@ -83,7 +83,7 @@ TEST_F(ShortOfSpaceTest, WhatIsFreeWithinAFileIsRoomForThatFile) {
   EXPECT_FALSE(none.is_short() || none.log_is_short());
 }
 
-TEST_F(ShortOfSpaceTest, ALogOnItsOwnDiskHasItsOwnRoom) {
+TEST_F(ShortOfSpaceTest, ALogOnItsOwnDiskIsMeasuredSeparately) {
   DiskReserve reserve(1000);
   reserve.Measured({.free_bytes = 9000, .log_free_bytes = 400}, 0, 0);
   EXPECT_TRUE(reserve.is_short() && reserve.log_is_short());
@@ -92,19 +92,19 @@ TEST_F(ShortOfSpaceTest, ALogOnItsOwnDiskHasItsOwnRoom) {
   EXPECT_EQ(reserve.left(), 9000U - 1062U) << "the log's disk does not limit the data";
 }
 
-TEST(CheckpointBytesTest, ValuesThatPutsKeepCountToo) {
+TEST(CheckpointBytesTest, CountsValuesThatPutsKeep) {
   Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_bytes = 100'000; });
   replicas.Put(replicas.Leader(), "k", std::string(10'000, 'v'));
   kv::Transaction touch;
   touch.then.emplace_back(kv::Put{.key = "k", .value = "", .keeps_value = true});
   for (int i = 0; i < 100; ++i) {
-    replicas.Ask(1, kv::Transact{.transaction = touch});
+    replicas.Call(1, kv::Transact{.transaction = touch});
     const Status status = replicas.replica(1).GetStatus(replicas.now());
     ASSERT_LE(status.summary.applied_index.value - status.checkpoint_index.value, 15u);
   }
 }
 
-TEST_F(ShortOfSpaceTest, DataHasABoundOfItsOwn) {
+TEST_F(ShortOfSpaceTest, TheQuotaIsIndependentOfTheDisk) {
   DiskReserve reserve(0, 1600);
   reserve.Measured({}, 0, 0, 1000);
   EXPECT_FALSE(reserve.is_short());
@@ -114,19 +114,19 @@ TEST_F(ShortOfSpaceTest, DataHasABoundOfItsOwn) {
   EXPECT_FALSE(reserve.disk_is_short());
   EXPECT_EQ(reserve.left(), 0U);
   reserve.Measured({}, 0, 0, 1500);
-  EXPECT_TRUE(reserve.is_short()) << "it would come and go";
+  EXPECT_TRUE(reserve.is_short()) << "within the hysteresis";
   reserve.Measured({}, 0, 0, 1499);
   EXPECT_FALSE(reserve.is_short());
 }
 
-TEST_F(ShortOfSpaceTest, DataThatHasItsMostTakesNoMoreUntilSomeIsGone) {
-  constexpr std::uint64_t kMost = 2 << 20;
-  Replicas replicas(1, [](ReplicaConfig& config) { config.data_bytes_max = kMost; });
+TEST_F(ShortOfSpaceTest, AFullQuotaRefusesPutsUntilKeysAreDeleted) {
+  constexpr std::uint64_t kQuota = 2 << 20;
+  Replicas replicas(1, [](ReplicaConfig& config) { config.data_bytes_max = kQuota; });
   replicas.Leader();
   int keys = 0;
   const auto put = [&] {
-    replicas.SetRoom(1, 1 << 30);
-    return replicas.Ask(1, PutCommand("k" + std::to_string(keys), std::string(100'000, 'v')));
+    replicas.SetFreeBytes(1, 1 << 30);
+    return replicas.Call(1, PutCommand("k" + std::to_string(keys), std::string(100'000, 'v')));
   };
   while (std::holds_alternative<kv::CommandResult>(put())) {
     ASSERT_LT(++keys, 25);
@@ -134,13 +134,13 @@ TEST_F(ShortOfSpaceTest, DataThatHasItsMostTakesNoMoreUntilSomeIsGone) {
   EXPECT_GT(keys, 10);
   EXPECT_EQ(std::get<Refusal>(put()).kind, RefusalKind::kNoSpace);
   for (int key = 0; key < keys; key += 2) {
-    replicas.Ask(1, Delete("k" + std::to_string(key)));
+    replicas.Call(1, Delete("k" + std::to_string(key)));
   }
   EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(put()));
 }
 
-// Else a node is short of space only once its disk is full.
-TEST_F(ShortOfSpaceTest, WhatACheckpointIsAboutToFillIsNoRoom) {
+// Otherwise a node would notice the shortage only when its disk is full.
+TEST_F(ShortOfSpaceTest, APendingCheckpointCountsAsUsedSpace) {
   Replicas replicas(1, [](ReplicaConfig& config) {
     WithReserve(config);
     config.checkpoint_entries = 1;
@@ -148,43 +148,43 @@ TEST_F(ShortOfSpaceTest, WhatACheckpointIsAboutToFillIsNoRoom) {
   replicas.Leader();
   replicas.StallCheckpoints(1);
   replicas.Put(1, "k", std::string(2 * kReserve, 'v'));
-  replicas.SetRoom(1, 2 * kReserve);
+  replicas.SetFreeBytes(1, 2 * kReserve);
   EXPECT_TRUE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
-  replicas.SetRoom(1, 4 * kReserve);
+  replicas.SetFreeBytes(1, 4 * kReserve);
   EXPECT_FALSE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
 }
 
-TEST_F(ShortOfSpaceTest, ALeaderWithoutAReserveOfItsOwnSparesTheOthers) {
+TEST_F(ShortOfSpaceTest, ALeaderWithoutAReserveRespectsThoseOfFollowers) {
   Replicas replicas(3, WithReserve);
   replicas.Leader();
   replicas.RestartWith(1, [](ReplicaConfig& config) { config.disk_reserve_bytes = 0; });
   if (const std::uint64_t leader = replicas.Leader(); leader != 1) {
-    replicas.Ask(leader, TransferLeadership{NodeId{1}});
+    replicas.Call(leader, TransferLeadership{NodeId{1}});
   }
   ASSERT_EQ(replicas.Leader(), 1u);
   replicas.Put(1, "k", "v");
-  replicas.SetRoom(2, 0);
-  replicas.SetRoom(3, 0);
+  replicas.SetFreeBytes(2, 0);
+  replicas.SetFreeBytes(3, 0);
   replicas.Run(Seconds(1));
-  EXPECT_EQ(replicas.AskForRefusal(1, PutCommand("k", "w")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(1, PutCommand("k", "w")).kind, RefusalKind::kNoSpace);
 }
 
-TEST_F(ShortOfSpaceTest, ALeaderHandsOverAndOnlyAQuorumWithRoomTakesData) {
+TEST_F(ShortOfSpaceTest, LeadershipMovesAndPutsNeedAQuorumWithSpace) {
   Replicas replicas(3, WithReserve);
   const std::uint64_t first = replicas.Leader();
   replicas.Put(first, "k", "v");
-  replicas.SetRoom(first, 0);
+  replicas.SetFreeBytes(first, 0);
   const std::uint64_t second = replicas.Leader();
   EXPECT_NE(second, first);
   replicas.Put(second, "k", "w");
 
   const std::uint64_t third = 6 - first - second;
-  replicas.SetRoom(third, 0);
+  replicas.SetFreeBytes(third, 0);
   replicas.Run(Seconds(1));
-  EXPECT_EQ(replicas.AskForRefusal(second, PutCommand("k", "x")).kind, RefusalKind::kNoSpace);
-  EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.Ask(second, Delete("k"))));
+  EXPECT_EQ(replicas.CallForRefusal(second, PutCommand("k", "x")).kind, RefusalKind::kNoSpace);
+  EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.Call(second, Delete("k"))));
 
-  replicas.SetRoom(first, 10 * kReserve);
+  replicas.SetFreeBytes(first, 10 * kReserve);
   replicas.Run(Seconds(1));
   replicas.Put(second, "k", "y");
 }
@@ -195,19 +195,19 @@ TEST_F(ShortOfSpaceTest, ALeaderThatReachesTheQuotaStays) {
   replicas.Run(Seconds(5));
   const Term term = replicas.replica(leader).node().current_term();
   replicas.Put(leader, "k", std::string(2000, 'v'));
-  replicas.SetRoom(leader, 1 << 30);  // it measures before the followers do
+  replicas.SetFreeBytes(leader, 1 << 30);  // the leader measures before the followers do
   replicas.Run(Seconds(5));
   EXPECT_EQ(replicas.replica(leader).node().current_term(), term);
-  EXPECT_EQ(replicas.AskForRefusal(leader, PutCommand("l", "v")).kind, RefusalKind::kNoSpace);
+  EXPECT_EQ(replicas.CallForRefusal(leader, PutCommand("l", "v")).kind, RefusalKind::kNoSpace);
 }
 
-// One value of one replica is another one, in a way that all checks of files pass by.
-void Alter(kv::Image& closed) {
-  kv::OpenImage image = kv::Opened(closed);
+// Changes one value and recomputes the digest, so that no local check detects it.
+void AlterOneValue(kv::Image& stored) {
+  kv::OpenImage image = kv::Opened(stored);
   CORE_ASSERT(!image.keys.empty());
   Bytes& value = image.keys.back().key_value.value;
   value = std::string(value) + "x";  // the newest, which no entry replaces soon
-  closed = kv::ClosedWithDigest(image);
+  stored = kv::ClosedWithDigest(image);
 }
 
 class DivergenceTest : public ::testing::TestWithParam<bool> {
@@ -223,7 +223,7 @@ class DivergenceTest : public ::testing::TestWithParam<bool> {
   Replicas replicas_;
 };
 
-TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
+TEST_P(DivergenceTest, OnlyTheAlteredReplicaDiverges) {
   const bool is_leader = GetParam();
   const std::uint64_t leader = replicas_.Leader();
   for (int i = 0; i < 25; ++i) {
@@ -231,12 +231,12 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   }
   EXPECT_TRUE(replicas_.diverged().empty());
   const std::uint64_t altered = leader % 3 + 1;
-  Alter(replicas_.files(altered).image);
+  AlterOneValue(replicas_.files(altered).image);
   replicas_.Restart(altered);
-  replicas_.Put(leader, "more", "value");  // it hears from its leader
+  replicas_.Put(leader, "more", "value");  // the follower learns of the leader
   const Index before = replicas_.replica(leader).machine().applied_index();
   if (is_leader) {
-    replicas_.Ask(leader, TransferLeadership{NodeId{altered}});
+    replicas_.Call(leader, TransferLeadership{NodeId{altered}});
     ASSERT_EQ(replicas_.replica(altered).node().role(), Role::kLeader);
     replicas_.Run(Milliseconds(300));
   }
@@ -252,8 +252,8 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   EXPECT_NE(replicas_.diverged().begin()->second.find("index " + std::to_string(found) + ":"),
             std::string::npos)
       << replicas_.diverged().begin()->second << ", altered at " << before.value;
-  // The others go on, and it never answers again.
-  replicas_.Cut(altered);
+  // The others keep serving, and the diverged replica never replies again.
+  replicas_.Isolate(altered);
   const std::uint64_t next = replicas_.Leader();
   EXPECT_NE(next, altered);
   replicas_.Put(next, "after", "that");
@@ -264,7 +264,7 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
 INSTANTIATE_TEST_SUITE_P(AsA, DivergenceTest, ::testing::Bool(),
                          [](const auto& each) { return each.param ? "Leader" : "Follower"; });
 
-TEST(ForgottenEntriesTest, WhoseLogLacksThemStops) {
+TEST(LostEntriesTest, AFollowerThatLostAcknowledgedEntriesStops) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   replicas.Put(leader, "a", "1");
@@ -279,7 +279,7 @@ TEST(ForgottenEntriesTest, WhoseLogLacksThemStops) {
   replicas.Put(leader, "a", "3");
 }
 
-TEST(DivergenceOfTwoTest, NobodyKnowsWhoIsWrong) {
+TEST(DivergenceOfTwoTest, NeitherStopsWithoutAMajority) {
   Replicas replicas(2, [](ReplicaConfig& config) {
     config.digest_interval = 5;
     config.checkpoint_entries = 5;
@@ -288,7 +288,7 @@ TEST(DivergenceOfTwoTest, NobodyKnowsWhoIsWrong) {
   for (int i = 0; i < 20; ++i) {
     replicas.Put(leader, "key", std::to_string(i));
   }
-  Alter(replicas.files(leader % 2 + 1).image);
+  AlterOneValue(replicas.files(leader % 2 + 1).image);
   replicas.Restart(leader % 2 + 1);
   leader = replicas.Leader();
   for (int i = 0; i < 20; ++i) {

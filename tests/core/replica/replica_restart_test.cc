@@ -1,4 +1,4 @@
-// What replicas serve and report across bootstraps, restarts and elections.
+// Reads, commands and status of replicas across bootstraps, restarts and elections.
 
 #include <gtest/gtest.h>
 
@@ -36,12 +36,14 @@ Status StatusAt(Replicas& replicas, std::uint64_t id) {
 class ReplayTest : public testing::Test {
  protected:
   ReplayTest() {
-    replicas_.Cut(node_);
+    replicas_.Isolate(node_);
     replicas_.Submit(node_, PutCommand("k", "lost"));
     replicas_.Submit(node_, PutCommand("k", "lost"));
   }
 
-  Revision Served() { return std::get<ReadResult>(replicas_.Ask(node_, LocalRead())).revision; }
+  Revision ServedRevision() {
+    return std::get<ReadResult>(replicas_.Call(node_, LocalRead())).revision;
+  }
 
   Replicas replicas_{3, WithIncarnations};
   std::uint64_t node_ = replicas_.Leader();
@@ -51,12 +53,12 @@ class ReplayTest : public testing::Test {
 TEST_F(ReplayTest, ACrashedMemberServesNothingUntilALeaderHasSettledItsLog) {
   replicas_.Restart(node_);
   replicas_.Leader();
-  EXPECT_TRUE(replicas_.AskForRefusal(node_, LocalRead()).is_state_unconfirmed);
+  EXPECT_TRUE(replicas_.CallForRefusal(node_, LocalRead()).is_state_unconfirmed);
   EXPECT_TRUE(StatusAt(replicas_, node_).is_replaying);
   replicas_.Heal();
   replicas_.Run(Seconds(3));
-  replicas_.Cut(node_);
-  EXPECT_EQ(Served(), revision_) << "though its log is shorter than at its start";
+  replicas_.Isolate(node_);
+  EXPECT_EQ(ServedRevision(), revision_) << "though its log is shorter than at its start";
 }
 
 TEST_F(ReplayTest, AWatchWaitsForTheReplay) {
@@ -65,32 +67,32 @@ TEST_F(ReplayTest, AWatchWaitsForTheReplay) {
   replicas_.replica(node_).Watch({2}, CreateWatch{.keys = {"k"}, .start = {}}, replicas_.now());
   replicas_.replica(node_).EndWatch({2});
   replicas_.Leader();
-  EXPECT_TRUE(replicas_.watch_answers().empty());
+  EXPECT_TRUE(replicas_.watch_responses().empty());
   replicas_.Heal();
   replicas_.Run(Seconds(3));
-  ASSERT_EQ(replicas_.watch_answers().size(), 1U);
-  EXPECT_EQ(std::get<WatchCreated>(replicas_.watch_answers().front().said).revision, revision_);
+  ASSERT_EQ(replicas_.watch_responses().size(), 1U);
+  EXPECT_EQ(std::get<WatchCreated>(replicas_.watch_responses().front().said).revision, revision_);
 }
 
-TEST_F(ReplayTest, ACleanlyStoppedMemberServesWhatItHadApplied) {
+TEST_F(ReplayTest, ACleanlyStoppedMemberServesItsAppliedState) {
   const kv::Summary applied = StatusAt(replicas_, node_).summary;
   replicas_.files(node_).applied_at_stop =
       raft::LogPosition{applied.applied_index, applied.applied_term};
   replicas_.Restart(node_);
-  EXPECT_EQ(Served(), revision_);
+  EXPECT_EQ(ServedRevision(), revision_);
 }
 
 TEST_F(ReplayTest, AMemberThatIsBeingRebuiltServesNoEmptyState) {
   replicas_.files(node_) = {};
   replicas_.Restart(node_);
-  EXPECT_TRUE(replicas_.AskForRefusal(node_, LocalRead()).is_state_unconfirmed);
+  EXPECT_TRUE(replicas_.CallForRefusal(node_, LocalRead()).is_state_unconfirmed);
 }
 
 // Members 1 and 2 of three have just elected their first leader.
 class BootstrapTest : public testing::Test {
  protected:
   BootstrapTest() {
-    replicas_.Cut(3);
+    replicas_.Isolate(3);
     for (int i = 0; i < 1000 && leader_ == 0; ++i) {
       replicas_.Run(Milliseconds(10));
       leader_ = StatusAt(replicas_, 1).leader.value;
@@ -117,8 +119,8 @@ TEST_F(BootstrapTest, TheFirstLeaderMayRestart) {
   ExpectLeasesAt(1, 2);
 }
 
-TEST_F(BootstrapTest, TheFirstLeaderMayFailForGood) {
-  replicas_.Cut(leader_);
+TEST_F(BootstrapTest, TheFirstLeaderMayFailPermanently) {
+  replicas_.Isolate(leader_);
   ExpectLeasesAt(3 - leader_, 3);
 }
 
@@ -141,9 +143,9 @@ TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
     Replicas replicas(3, WithIncarnations);
     const std::uint64_t leader = replicas.Leader();
     if (is_lease) {
-      replicas.Ask(leader, kv::GrantLease{LeaseId{7}, Seconds(10)});
+      replicas.Call(leader, kv::GrantLease{LeaseId{7}, Seconds(10)});
     } else {
-      replicas.Ask(leader, kv::OpenSession{Seconds(10)});
+      replicas.Call(leader, kv::OpenSession{Seconds(10)});
     }
     const auto alive = [&] {
       return replicas.replica(leader).machine().ListLeases().size() +
@@ -151,7 +153,7 @@ TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
     };
     replicas.Run(Milliseconds(7'900));
     ASSERT_TRUE(
-        std::holds_alternative<LeadershipTransferred>(replicas.Ask(leader, TransferLeadership{})));
+        std::holds_alternative<LeadershipTransferred>(replicas.Call(leader, TransferLeadership{})));
     replicas.Run(Seconds(2));
     EXPECT_EQ(alive(), 1U);
     replicas.Run(Milliseconds(1'200));
@@ -161,8 +163,8 @@ TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
 
 TEST(ClusterTimeTest, ALeaseSurvivesAnOutage) {
   Replicas replicas(2, WithIncarnations);
-  replicas.Ask(replicas.Leader(), kv::GrantLease{LeaseId{7}, Seconds(10)});
-  replicas.Cut(1);
+  replicas.Call(replicas.Leader(), kv::GrantLease{LeaseId{7}, Seconds(10)});
+  replicas.Isolate(1);
   replicas.Run(Seconds(60));
   replicas.Heal();
   EXPECT_EQ(replicas.replica(replicas.Leader()).machine().ListLeases().size(), 1U);
@@ -220,7 +222,7 @@ TEST(InconsistencyTest, AllMembersReportDigestsWithoutAMajority) {
   EXPECT_TRUE(replicas.diverged().empty());
 }
 
-TEST(InconsistencyTest, AQuietClusterFindsADifferenceWithinASecond) {
+TEST(InconsistencyTest, AnIdleClusterDetectsDivergenceWithinASecond) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   const std::uint64_t follower = leader == 1 ? 2 : 1;
@@ -236,12 +238,12 @@ TEST(InconsistencyTest, AQuietClusterFindsADifferenceWithinASecond) {
   EXPECT_TRUE(replicas.diverged().contains(follower));
 }
 
-TEST(InconsistencyTest, AMajorityEndsTheDispute) {
+TEST(InconsistencyTest, AMajorityResolvesADigestMismatch) {
   Replicas replicas(3);
   for (std::uint64_t id = 1; id <= 3; ++id) {
     Restore(replicas, id, {id == 2 ? "other" : "same"});
   }
-  replicas.Cut(3);
+  replicas.Isolate(3);
   replicas.Leader();
   EXPECT_NE(StatusAt(replicas, 1).inconsistency, "");
   replicas.Heal();
@@ -256,12 +258,12 @@ TEST(InconsistencyTest, AFollowerThatHasCommittedMoreThanItsLeaderHoldsStopsServ
   for (std::uint64_t id = 1; id <= 3; ++id) {
     Restore(replicas, id, std::vector<std::string>(id == 3 ? 20 : 1, "v"));
   }
-  replicas.Cut(3);
+  replicas.Isolate(3);
   const std::uint64_t leader = replicas.Leader();
   replicas.Heal();
   replicas.Run(Milliseconds(200));
-  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Ask(3, Read{.keys = {"k"}})));
-  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Ask(3, LocalRead())));
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Call(3, Read{.keys = {"k"}})));
+  EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Call(3, LocalRead())));
   EXPECT_NE(StatusAt(replicas, 3).inconsistency, "");
   EXPECT_EQ(StatusAt(replicas, leader).role, raft::Role::kLeader);
   EXPECT_TRUE(replicas.diverged().empty()) << "its data may be the only copy";

@@ -21,7 +21,7 @@ TEST(ReplicaTest, AWriteIsReadBack) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   EXPECT_EQ(replicas.Put(leader, "k", "v").revision, Revision{2});
-  const auto read = std::get<ReadResult>(replicas.Ask(leader, Read{{"k", "absent"}}));
+  const auto read = std::get<ReadResult>(replicas.Call(leader, Read{{"k", "absent"}}));
   ASSERT_TRUE(read.keys[0].has_value());
   EXPECT_EQ(read.keys[0]->value, "v");
   EXPECT_FALSE(read.keys[1].has_value());
@@ -35,7 +35,7 @@ TEST(ReplicaTest, AFollowerNamesTheLeader) {
   for (const decltype(Request::body)& body :
        {decltype(Request::body)(PutCommand("k", "v")),
         decltype(Request::body)(kv::OpenSession{Seconds(1)})}) {
-    const Refusal refusal = replicas.AskForRefusal(follower, body);
+    const Refusal refusal = replicas.CallForRefusal(follower, body);
     EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
     EXPECT_EQ(refusal.leader, NodeId{leader});
   }
@@ -47,7 +47,7 @@ TEST(ReplicaTest, AFollowerServesReads) {
   const std::uint64_t follower = leader == 1 ? 2 : 1;
   replicas.Put(leader, "k", "v");
   const auto ask = [&](Consistency consistency, Duration max_age) {
-    return std::get<ReadResult>(replicas.Ask(follower, Read{{"k"}, consistency, max_age}));
+    return std::get<ReadResult>(replicas.Call(follower, Read{{"k"}, consistency, max_age}));
   };
   const ReadResult forwarded = ask(Consistency::kLinearizable, {});
   EXPECT_EQ(forwarded.path, ReadPath::kForwarded);
@@ -64,12 +64,12 @@ TEST(ReplicaTest, AFollowerWhoseClockWentBackDoesNotKnowHowOldItsDataIs) {
   const std::uint64_t leader = replicas.Leader();
   const std::uint64_t follower = leader == 1 ? 2 : 1;
   const Read read = {{"k"}, Consistency::kBoundedStaleness, Seconds(60)};
-  replicas.Ask(follower, Read{{"k"}});
-  ASSERT_EQ(std::get<ReadResult>(replicas.Ask(follower, read)).path, ReadPath::kLocal);
+  replicas.Call(follower, Read{{"k"}});
+  ASSERT_EQ(std::get<ReadResult>(replicas.Call(follower, read)).path, ReadPath::kLocal);
   replicas.replica(follower).Submit(
       {.id = {1000}, .deadline = replicas.now() + Seconds(1), .body = PutCommand("k", "v")},
       Instant{1});
-  EXPECT_EQ(std::get<ReadResult>(replicas.Ask(follower, read)).path, ReadPath::kForwarded);
+  EXPECT_EQ(std::get<ReadResult>(replicas.Call(follower, read)).path, ReadPath::kForwarded);
 }
 
 TEST(ReplicaTest, WhoAsksAgainToBeAddedWaitsForTheChangeThatIsUnderWay) {
@@ -80,14 +80,14 @@ TEST(ReplicaTest, WhoAsksAgainToBeAddedWaitsForTheChangeThatIsUnderWay) {
   const std::uint64_t leader = replicas.Leader();
   const std::uint64_t member = leader == 1 ? 2 : 1;
   const raft::MembershipChange again = {.add = raft::NewMember{.incarnation = {100 + member}}};
-  EXPECT_EQ(std::get<MembershipChanged>(replicas.Ask(leader, again)).added, NodeId{member});
+  EXPECT_EQ(std::get<MembershipChanged>(replicas.Call(leader, again)).added, NodeId{member});
   replicas.Submit(leader, raft::MembershipChange{
                               .standings = {{{6 - leader - member}, raft::Standing::kLearner}}});
   while (!replicas.replica(leader).node().committed_membership().membership.IsJoint()) {
     ASSERT_TRUE(replicas.DeliverNext());
   }
-  EXPECT_EQ(replicas.AskForRefusal(leader, again).kind, RefusalKind::kNotReady);
-  const auto changed = std::get<MembershipChanged>(replicas.Ask(leader, again));
+  EXPECT_EQ(replicas.CallForRefusal(leader, again).kind, RefusalKind::kNotReady);
+  const auto changed = std::get<MembershipChanged>(replicas.Call(leader, again));
   EXPECT_EQ(changed.added, NodeId{member});
   EXPECT_FALSE(changed.membership.membership.IsJoint());
 }
@@ -100,12 +100,12 @@ raft::MembershipChange RemovalOf(std::uint64_t id) {
 TEST(ReplicaTest, ALeaderThatIsToLeaveHandsLeadershipOverAndNamesWhoRemovesIt) {
   Replicas replicas(3);
   const std::uint64_t first = replicas.Leader();
-  const Refusal refusal = replicas.AskForRefusal(first, RemovalOf(first));
+  const Refusal refusal = replicas.CallForRefusal(first, RemovalOf(first));
   EXPECT_EQ(refusal.kind, RefusalKind::kNotLeader);
   const std::uint64_t second = replicas.Leader();
   EXPECT_NE(second, first);
   EXPECT_EQ(refusal.leader.value, second);
-  const auto reply = replicas.Ask(second, RemovalOf(first));
+  const auto reply = replicas.Call(second, RemovalOf(first));
   ASSERT_TRUE(std::holds_alternative<MembershipChanged>(reply));
   EXPECT_EQ(std::get<MembershipChanged>(reply).membership.membership.Find(NodeId{first}), nullptr);
 }
@@ -114,7 +114,7 @@ TEST(ReplicaTest, ALeaderRemovesItselfIfWhoItAskedDoesNotTakeOver) {
   Replicas replicas(5);
   const std::uint64_t leader = replicas.Leader();
   // All are equal, so that it asks the first of the others, whose silence it has yet to notice.
-  replicas.Cut(leader == 1 ? 2 : 1);
+  replicas.Isolate(leader == 1 ? 2 : 1);
   const RequestId request = replicas.Submit(leader, RemovalOf(leader), Seconds(20));
   replicas.Run(Seconds(10));
   const auto& reply = replicas.replies().at(request);
@@ -139,16 +139,16 @@ TEST(ReplicaTest, ARetryInASessionGetsTheFirstAnswer) {
   Replicas replicas(3);
   std::uint64_t leader = replicas.Leader();
   const auto opened = std::get<kv::SessionOpened>(
-      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60)})));
+      std::get<kv::CommandResult>(replicas.Call(leader, kv::OpenSession{Seconds(60)})));
   kv::Transact once{.session = opened.session,
                     .sequence = 1,
                     .acknowledged = 0,
                     .transaction = kv::PutIfAbsentTransaction("k", "v")};
-  const auto first = std::get<kv::CommandResult>(replicas.Ask(leader, once));
+  const auto first = std::get<kv::CommandResult>(replicas.Call(leader, once));
   EXPECT_TRUE(std::get<kv::TransactionResult>(first).succeeded);
-  replicas.Cut(leader);
+  replicas.Isolate(leader);
   leader = replicas.Leader();
-  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Ask(leader, once)), first);
+  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Call(leader, once)), first);
 }
 
 // Who asks again because the cluster is slow does not make it slower.
@@ -156,7 +156,7 @@ TEST(ReplicaTest, ACommandThatIsSentAgainWhileItWaitsTakesNoOtherEntry) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   const auto opened = std::get<kv::SessionOpened>(
-      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60)})));
+      std::get<kv::CommandResult>(replicas.Call(leader, kv::OpenSession{Seconds(60)})));
   kv::Transact command{.session = opened.session,
                        .sequence = 1,
                        .transaction = kv::PutIfAbsentTransaction("k", "v")};
@@ -182,7 +182,7 @@ TEST(ReplicaTest, ACommandThatIsSentAgainWhileItWaitsTakesNoOtherEntry) {
 TEST(ReplicaTest, AnOverwrittenWriteIsCertainlyNotDone) {
   Replicas replicas(3);
   const std::uint64_t old_leader = replicas.Leader();
-  replicas.Cut(old_leader);
+  replicas.Isolate(old_leader);
   const RequestId lost = replicas.Submit(old_leader, PutCommand("k", "lost"), Seconds(60));
   const std::uint64_t leader = replicas.Leader();
   replicas.Put(leader, "k", "kept");
@@ -195,7 +195,7 @@ TEST(ReplicaTest, AnOverwrittenWriteIsCertainlyNotDone) {
 TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
   Replicas replicas(3);
   const std::uint64_t old_leader = replicas.Leader();
-  replicas.Cut(old_leader);
+  replicas.Isolate(old_leader);
   std::vector<RequestId> lost(5);
   for (RequestId& id : lost) {
     id = replicas.Submit(old_leader, PutCommand("k", "lost"), Seconds(60));
@@ -212,7 +212,7 @@ TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
 TEST(ReplicaTest, AWriteWhoseDeadlinePassesIsUnknown) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
-  replicas.Cut(leader);
+  replicas.Isolate(leader);
   const RequestId id = replicas.Submit(leader, PutCommand("k", "v"), Milliseconds(300));
   replicas.Run(Milliseconds(290));
   EXPECT_EQ(replicas.replies().count(id), 0u);
@@ -226,7 +226,7 @@ TEST(ReplicaTest, AReadOnADeposedLeaderIsRefused) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   replicas.Put(leader, "k", "old");
-  replicas.Cut(leader);
+  replicas.Isolate(leader);
   const RequestId read = replicas.Submit(leader, Read{{"k"}}, Seconds(60));
   replicas.Run(Seconds(3));
   EXPECT_EQ(std::get<Refusal>(replicas.replies().at(read)).kind, RefusalKind::kNotLeader);
@@ -264,7 +264,7 @@ TEST(ReplicaTest, ACheckpointIsDueAfterSoManyBytesToo) {
 TEST(ReplicaTest, ACheckpointComesEarlierWhereTheDiskHasLittleRoom) {
   Replicas replicas(1, [](ReplicaConfig&) {});
   replicas.Leader();
-  replicas.SetRoom(1, 1 << 20);
+  replicas.SetFreeBytes(1, 1 << 20);
   replicas.Put(1, "a", "x");
   EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
   replicas.Put(1, "b", std::string((1 << 20) / 4, 'x'));
@@ -318,14 +318,14 @@ TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
   });
   std::uint64_t leader = replicas.Leader();
   const auto opened = std::get<kv::SessionOpened>(
-      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(600)})));
+      std::get<kv::CommandResult>(replicas.Call(leader, kv::OpenSession{Seconds(600)})));
   const std::uint64_t behind = leader == 3 ? 2 : 3;
-  replicas.Cut(behind);
+  replicas.Isolate(behind);
   const kv::Transact once{.session = opened.session,
                           .sequence = 1,
                           .acknowledged = 0,
                           .transaction = kv::PutIfAbsentTransaction("once", "v")};
-  const auto first = std::get<kv::CommandResult>(replicas.Ask(leader, once));
+  const auto first = std::get<kv::CommandResult>(replicas.Call(leader, once));
   for (int i = 0; i < 30; ++i) {
     replicas.Put(leader, "k", std::to_string(i));
   }
@@ -336,11 +336,11 @@ TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
             replicas.replica(leader).machine().summary().digest);
   // It answers the retry as the others do.
   while ((leader = replicas.Leader()) != behind) {
-    replicas.Cut(leader);
+    replicas.Isolate(leader);
     replicas.Leader();
     replicas.Heal();
   }
-  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Ask(leader, once)), first);
+  EXPECT_EQ(std::get<kv::CommandResult>(replicas.Call(leader, once)), first);
 }
 
 TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
@@ -378,7 +378,7 @@ TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
   };
   const kv::Summary before = replicas.replica(1).machine().summary();
   for (const Case& c : kCases) {
-    const Refusal refusal = replicas.AskForRefusal(1, c.body);
+    const Refusal refusal = replicas.CallForRefusal(1, c.body);
     EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
     EXPECT_EQ(refusal.text, c.text);
   }
@@ -389,8 +389,8 @@ TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
 TEST(SilentClusterTest, EndsItsSessionsAndIsSilentWithoutAny) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
-  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
-  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
+  replicas.Call(leader, kv::OpenSession{Seconds(20)});
+  replicas.Call(leader, kv::OpenSession{Seconds(20)});
   replicas.Run(Seconds(19));
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 2u);
   const Index before = replicas.replica(leader).node().log().last_index();
@@ -409,10 +409,10 @@ TEST(SilentClusterTest, EndsItsSessionsRightAfterATransferThatFails) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   const Duration timeout = replicas.replica(leader).node().config().election_timeout;
-  replicas.Ask(leader, kv::OpenSession{Seconds(20)});
+  replicas.Call(leader, kv::OpenSession{Seconds(20)});
   replicas.Run(Seconds(20) - Duration{timeout.ns / 2});
   const std::uint64_t target = leader == 1 ? 2 : 1;
-  replicas.Cut(target);
+  replicas.Isolate(target);
   replicas.Submit(leader, TransferLeadership{NodeId{target}});
   replicas.Run(Duration{timeout.ns / 2} + Milliseconds(1));
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 1u);
@@ -475,10 +475,10 @@ TEST(LimitsTest, WhatTheyAllowWorks) {
   Replicas replicas(3, [&](ReplicaConfig& config) { config.limits = limits; });
   const std::uint64_t leader = replicas.Leader();
   replicas.Put(leader, "k", std::string(limits.value_bytes_max, 'x'));
-  const auto read = std::get<ReadResult>(replicas.Ask(leader, Read{{"k"}}));
+  const auto read = std::get<ReadResult>(replicas.Call(leader, Read{{"k"}}));
   EXPECT_EQ(read.keys[0]->value.size(), limits.value_bytes_max);
   // One answer has a limit of its own.
-  const Refusal refusal = replicas.AskForRefusal(leader, Read{std::vector<std::string>(18, "k")});
+  const Refusal refusal = replicas.CallForRefusal(leader, Read{std::vector<std::string>(18, "k")});
   EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
   EXPECT_EQ(refusal.text, "the response would have 283115520 bytes; the limit is 268435456");
   EXPECT_TRUE(refusal.is_response_too_large);
@@ -488,15 +488,15 @@ TEST(SessionsTest, CanBeListedAndClosed) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
   const auto opened = std::get<kv::SessionOpened>(
-      std::get<kv::CommandResult>(replicas.Ask(leader, kv::OpenSession{Seconds(60), "me"})));
+      std::get<kv::CommandResult>(replicas.Call(leader, kv::OpenSession{Seconds(60), "me"})));
   const auto list = [&](std::uint64_t node) {
-    return std::get<ReadResult>(replicas.Ask(node, Read{.keys = {}, .sessions = true})).sessions;
+    return std::get<ReadResult>(replicas.Call(node, Read{.keys = {}, .sessions = true})).sessions;
   };
   for (std::uint64_t id = 1; id <= 3; ++id) {
     ASSERT_EQ(list(id).size(), 1u);
     EXPECT_EQ(list(id)[0].id, opened.session);
   }
-  const auto answer = replicas.Ask(leader, kv::CloseSession{opened.session});
+  const auto answer = replicas.Call(leader, kv::CloseSession{opened.session});
   if (replicas.replica(leader).machine().rules() < 2) {
     EXPECT_EQ(std::get<Refusal>(answer).kind, RefusalKind::kNotReady);
     return;
@@ -508,10 +508,10 @@ TEST(SessionsTest, CanBeListedAndClosed) {
 TEST(ReplicaTest, MoreRequestsThanMayWaitAreRefused) {
   Replicas replicas(3, [](ReplicaConfig& config) { config.limits.pending_requests_max = 2; });
   const std::uint64_t leader = replicas.Leader();
-  replicas.Cut(leader);
+  replicas.Isolate(leader);
   replicas.Submit(leader, PutCommand("a", "1"));
   replicas.Submit(leader, Read{{"a"}});
-  const Refusal refusal = replicas.AskForRefusal(leader, PutCommand("a", "2"));
+  const Refusal refusal = replicas.CallForRefusal(leader, PutCommand("a", "2"));
   EXPECT_EQ(refusal.kind, RefusalKind::kOverloaded);
 }
 

@@ -1,4 +1,4 @@
-// Replicas joined by hand: their disks, their network and their clients are a test's.
+// A cluster of replicas in one thread, with virtual time, disks in memory and a message queue that the test controls.
 
 #ifndef LOCKSTEP_TESTS_CORE_REPLICA_REPLICAS_H_
 #define LOCKSTEP_TESTS_CORE_REPLICA_REPLICAS_H_
@@ -44,7 +44,7 @@ class Replicas {
     }
     for (std::uint64_t id = 1; id <= size; ++id) {
       config.raft.id = {id};
-      // Members that tell who they are get the newest rules.
+      // The cluster version is raised only if the members have incarnations (IDs of their data directories).
       if (config.raft.incarnation != Incarnation()) {
         config.raft.incarnation = {100 + id};
       }
@@ -54,12 +54,12 @@ class Replicas {
     }
   }
 
-  // A server whose settings are not those of the others.
+  // Restarts one member with changed settings.
   void RestartWith(std::uint64_t id, const std::function<void(ReplicaConfig&)>& adjust) {
     adjust(members_.at(NodeId{id}).config);
     Restart(id);
   }
-  // Its checkpoints stay in flight until FinishCheckpoints().
+  // Keeps the member's checkpoints in flight until FinishCheckpoints().
   void StallCheckpoints(std::uint64_t id) { members_.at(NodeId{id}).stores_checkpoints = false; }
   void FinishCheckpoints(std::uint64_t id) {
     Member& member = members_.at(NodeId{id});
@@ -76,7 +76,7 @@ class Replicas {
     Collect(id);
     Deliver();
   }
-  std::uint64_t loads() const { return loads_; }  // that were carried out
+  std::uint64_t loads() const { return loads_; }  // counts completed loads
   bool has_lost_value() const { return has_lost_value_; }
 
   Replica& replica(std::uint64_t id) { return *members_.at(NodeId{id}).replica; }
@@ -90,8 +90,8 @@ class Replicas {
     Collect(id);
   }
 
-  void Cut(std::uint64_t id) { cut_ = {id}; }
-  void Heal() { cut_ = {}; }
+  void Isolate(std::uint64_t id) { isolated_ = {id}; }
+  void Heal() { isolated_ = {}; }
 
   void Run(Duration duration) {
     const Instant end = now_ + duration;
@@ -109,7 +109,7 @@ class Replicas {
     Run(Seconds(5));
     std::uint64_t leader = 0;
     for (auto& [id, member] : members_) {
-      if (id != cut_ && member.replica->GetStatus(now_).role == Role::kLeader) {
+      if (id != isolated_ && member.replica->GetStatus(now_).role == Role::kLeader) {
         leader = id.value;
       }
     }
@@ -117,13 +117,13 @@ class Replicas {
     return leader;
   }
 
-  // Submits without waiting for the answer.
-  RequestId Submit(std::uint64_t node, decltype(Request::body) body, Duration patience = Seconds(1),
+  // Submits a request without waiting for its reply.
+  RequestId Submit(std::uint64_t node, decltype(Request::body) body, Duration timeout = Seconds(1),
                    bool forwards = false, bool waits_for_leader = false,
                    kv::Credentials credentials = {}, std::uint64_t client = 0) {
     last_request_ = last_request_.Next();
     replica(node).Submit({.id = last_request_,
-                          .deadline = now_ + patience,
+                          .deadline = now_ + timeout,
                           .body = std::move(body),
                           .forwards = forwards,
                           .waits_for_leader = waits_for_leader,
@@ -134,8 +134,8 @@ class Replicas {
     return last_request_;
   }
 
-  // Submits and lets time pass until the answer has come.
-  decltype(Reply::result) Ask(std::uint64_t node, decltype(Request::body) body) {
+  // Submits a request, and advances time until its reply arrives.
+  decltype(Reply::result) Call(std::uint64_t node, decltype(Request::body) body) {
     const RequestId id = Submit(node, std::move(body));
     Deliver();
     for (int i = 0; i < 300 && replies_.count(id) == 0; ++i) {
@@ -144,33 +144,33 @@ class Replicas {
     return replies_.at(id);
   }
 
-  // Submits and returns the refusal that must be the answer.
-  Refusal AskForRefusal(std::uint64_t node, decltype(Request::body) body) {
-    return std::get<Refusal>(Ask(node, std::move(body)));
+  // Like Call(). Throws unless the reply is a refusal.
+  Refusal CallForRefusal(std::uint64_t node, decltype(Request::body) body) {
+    return std::get<Refusal>(Call(node, std::move(body)));
   }
 
   kv::TransactionResult Put(std::uint64_t node, const std::string& key, const std::string& value) {
     return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(
-        Ask(node, kv::Transact{.transaction = kv::PutTransaction(key, value)})));
+        Call(node, kv::Transact{.transaction = kv::PutTransaction(key, value)})));
   }
 
-  // There are so many bytes left on the disk of a node, all of them outside its files.
-  void SetRoom(std::uint64_t node, std::uint64_t bytes) {
+  // Reports the free space on a node's disk, with no reusable space inside its files.
+  void SetFreeBytes(std::uint64_t node, std::uint64_t bytes) {
     replica(node).DiskHas({.free_bytes = bytes}, now_);
     Collect(node);
   }
 
-  // The messages that are under way.
+  // Returns the messages in flight, oldest first.
   std::deque<raft::Message>& network() { return network_; }
 
-  // False if nothing is under way.
+  // Returns false if no message is in flight.
   bool DeliverNext() {
     if (network_.empty()) {
       return false;
     }
     const raft::Message message = std::move(network_.front());
     network_.pop_front();
-    if (message.from != cut_ && message.to != cut_) {
+    if (message.from != isolated_ && message.to != isolated_) {
       replica(message.to.value).Receive(message, now_);
       Collect(message.to.value);
     }
@@ -178,10 +178,10 @@ class Replicas {
   }
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }
-  const std::vector<WatchResponse>& watch_answers() const { return watch_answers_; }
-  const StepWork& most_work() const { return most_work_; }  // in any step so far
+  const std::vector<WatchResponse>& watch_responses() const { return watch_responses_; }
+  const StepWork& max_work() const { return max_work_; }  // in any step so far
   std::size_t installations() const { return installations_; }
-  // Who has found that its data is wrong, and why.
+  // Maps each member that has detected its own divergence to the reason.
   const std::map<std::uint64_t, std::string>& diverged() const { return diverged_; }
   Instant now() const { return now_; }
 
@@ -200,22 +200,22 @@ class Replicas {
     for (bool more = true; more;) {
       more = false;
       Effects effects = member.replica->TakeEffects();
-      most_work_.applied = std::max(most_work_.applied, effects.work.applied);
-      most_work_.read = std::max(most_work_.read, effects.work.read);
-      most_work_.watched = std::max(most_work_.watched, effects.work.watched);
+      max_work_.applied = std::max(max_work_.applied, effects.work.applied);
+      max_work_.read = std::max(max_work_.read, effects.work.read);
+      max_work_.watched = std::max(max_work_.watched, effects.work.watched);
       for (raft::Message& message : effects.messages) {
         network_.push_back(std::move(message));
       }
       if (effects.diverged) {
-        EXPECT_TRUE(diverged_.emplace(id, *effects.diverged).second) << "told twice";
+        EXPECT_TRUE(diverged_.emplace(id, *effects.diverged).second) << "divergence reported twice";
       }
       for (Reply& reply : effects.replies) {
-        EXPECT_FALSE(diverged_.contains(id)) << "one that has diverged answers";
+        EXPECT_FALSE(diverged_.contains(id)) << "a diverged replica replies";
         const bool first = replies_.emplace(reply.id, std::move(reply.result)).second;
-        EXPECT_TRUE(first) << "answered twice";
+        EXPECT_TRUE(first) << "replied twice";
       }
-      watch_answers_.insert(watch_answers_.end(), effects.watch_answers.begin(),
-                            effects.watch_answers.end());
+      watch_responses_.insert(watch_responses_.end(), effects.watch_answers.begin(),
+                              effects.watch_answers.end());
       if (effects.write) {
         raft::Store(*effects.write, member.files.log);
         member.replica->Persisted(effects.write->id, now_);
@@ -259,7 +259,7 @@ class Replicas {
     member.replica->CheckpointStored(checkpoint.id, now_);
   }
 
-  // Snapshots are whole here.
+  // Each snapshot is a single chunk here.
   PartOutcome Install(const raft::SnapshotPart& part, Member& member) {
     PartOutcome outcome;
     member.files.image = *kv::DecodePart(part, &outcome.rejected);
@@ -277,12 +277,12 @@ class Replicas {
   std::map<std::uint64_t, std::string> diverged_;
   std::map<NodeId, Member> members_;
   std::deque<raft::Message> network_;
-  NodeId cut_;
+  NodeId isolated_;
   RequestId last_request_;
   std::map<RequestId, decltype(Reply::result)> replies_;
-  std::vector<WatchResponse> watch_answers_;
+  std::vector<WatchResponse> watch_responses_;
   std::size_t installations_ = 0;
-  StepWork most_work_;
+  StepWork max_work_;
   std::uint64_t loads_ = 0;
   bool stalls_loads_ = false;
   bool has_lost_value_ = false;

@@ -17,7 +17,7 @@ raft::Entry EntryAt(Index index, Term term) {
 
 RefusalKind KindOf(const Reply& reply) { return std::get<Refusal>(reply.result).kind; }
 
-TEST(RequestsTest, AnEntryAnswersWhoWaitsForItAndRefusesWhoWaitedForAnother) {
+TEST(RequestsTest, AnEntryCompletesItsRequestAndDropsThoseOfOtherTerms) {
   Requests requests;
   requests.Accept(kFirst, Instant::Never(), AwaitsEntry{{Index{3}, Term{1}}});
   requests.Accept(kSecond, Instant::Never(), AwaitsEntry{{Index{3}, Term{2}}});
@@ -30,7 +30,7 @@ TEST(RequestsTest, AnEntryAnswersWhoWaitsForItAndRefusesWhoWaitedForAnother) {
   EXPECT_EQ(requests.size(), 0u);
 }
 
-TEST(RequestsTest, OneWhoseDeadlinePassesIsAnsweredOnce) {
+TEST(RequestsTest, AnExpiredRequestGetsOneReply) {
   Requests requests;
   requests.Accept(kFirst, Instant{10}, AwaitsEntry{{Index{3}, Term{1}}});
   EXPECT_EQ(requests.next_deadline(), Instant{10});
@@ -43,7 +43,7 @@ TEST(RequestsTest, OneWhoseDeadlinePassesIsAnsweredOnce) {
   EXPECT_EQ(KindOf(replies[0]), RefusalKind::kUnknown);
 }
 
-TEST(RequestsTest, AChangeOfMembersWaitsUntilNoJointConfigurationIsInForce) {
+TEST(RequestsTest, AMembershipChangeWaitsForTheFinalConfiguration) {
   Requests requests;
   requests.Accept(kFirst, Instant::Never(), AwaitsMembership{{Index{3}, Term{1}}, {}});
   requests.EntryApplied(EntryAt(Index{3}, Term{1}), std::nullopt);
@@ -54,7 +54,7 @@ TEST(RequestsTest, AChangeOfMembersWaitsUntilNoJointConfigurationIsInForce) {
   EXPECT_EQ(std::get<MembershipChanged>(replies[0].result).membership.index, Index{4});
 }
 
-TEST(RequestsTest, NobodyKnowsWhatBecameOfEntriesThatASnapshotCovers) {
+TEST(RequestsTest, EntriesCoveredByASnapshotHaveAnUnknownOutcome) {
   Requests requests;
   requests.Accept(kFirst, Instant::Never(), AwaitsEntry{{Index{3}, Term{1}}});
   requests.Accept(kSecond, Instant::Never(), AwaitsEntry{{Index{5}, Term{1}}});

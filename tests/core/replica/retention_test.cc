@@ -1,5 +1,5 @@
-// How much of the log stays for followers: a number of entries and of bytes, what a live follower
-// lacks, and what follows a snapshot that is being sent.
+// The leader retains log entries for followers: up to a number and a size, those that a live follower lacks, and those
+// after a snapshot in flight.
 
 #include <gtest/gtest.h>
 
@@ -12,8 +12,8 @@
 namespace lockstep::raft {
 namespace {
 
-// Server 1 writes values of 100 bytes, and has a checkpoint after each.
-void Write(RaftCluster& cluster, int values) {
+// Node 1 writes values of 100 bytes, with a checkpoint after each.
+void WriteValues(RaftCluster& cluster, int values) {
   for (int i = 0; i < values; ++i) {
     ASSERT_TRUE(cluster.Propose(1, std::string(100, 'x')).has_value());
     cluster.Deliver();
@@ -21,15 +21,15 @@ void Write(RaftCluster& cluster, int values) {
   }
 }
 
-TEST(RetentionTest, IsBoundedByBytesBesideEntries) {
+TEST(RetentionTest, IsLimitedInBytes) {
   RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
   cluster.Elect(1);
-  Write(cluster, 50);
+  WriteValues(cluster, 50);
   EXPECT_LE(cluster.node(1).log().bytes(), 1000u);
   EXPECT_GT(cluster.node(1).log().bytes(), 800u);
 }
 
-TEST(RetentionTest, WhatALiveFollowerLacksStays) {
+TEST(RetentionTest, KeepsEntriesThatALiveFollowerLacks) {
   RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
   cluster.Elect(1);
   cluster.Run(Milliseconds(200));
@@ -37,16 +37,16 @@ TEST(RetentionTest, WhatALiveFollowerLacksStays) {
     const auto* append = std::get_if<AppendEntries>(&message.body);
     return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
   });
-  Write(cluster, 50);
+  WriteValues(cluster, 50);
   cluster.Drop(nullptr);
   cluster.Run(Seconds(10));
   EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
-  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "where entries do";
-  Write(cluster, 1);
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "entries suffice";
+  WriteValues(cluster, 1);
   EXPECT_LE(cluster.node(1).log().bytes(), 1000u);
 }
 
-TEST(RetentionTest, AFollowerWithASlowSyncNeedsNoSnapshotAndItsEntriesGoAfterwards) {
+TEST(RetentionTest, KeepsEntriesOnlyUntilASlowFollowerHasSynced) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained = 5;
     config.appends_in_flight_max = 2;
@@ -54,7 +54,7 @@ TEST(RetentionTest, AFollowerWithASlowSyncNeedsNoSnapshotAndItsEntriesGoAfterwar
   cluster.Elect(1);
   cluster.Run(Milliseconds(200));
   cluster.PersistAtOnce(3, false);
-  Write(cluster, 50);
+  WriteValues(cluster, 50);
   cluster.PersistAtOnce(3, true);
   cluster.Persist(3);
   cluster.Run(Seconds(1));
@@ -69,10 +69,10 @@ TEST(RetentionTest, AFollowerWhoseSyncOutlastsTheRetransmissionTimeoutNeedsNoSna
   cluster.Elect(1);
   cluster.Run(Milliseconds(200));
   cluster.PersistAtOnce(3, false);
-  Write(cluster, 10);
+  WriteValues(cluster, 10);
   cluster.Run(Seconds(3));
   ASSERT_EQ(cluster.node(1).progress(NodeId{3})->state(), Progress::State::kProbe);
-  Write(cluster, 50);
+  WriteValues(cluster, 50);
   cluster.PersistAtOnce(3, true);
   cluster.Persist(3);
   cluster.Run(Seconds(1));
@@ -80,7 +80,7 @@ TEST(RetentionTest, AFollowerWhoseSyncOutlastsTheRetransmissionTimeoutNeedsNoSna
   EXPECT_TRUE(cluster.snapshots_wanted(1).empty());
 }
 
-TEST(RetentionTest, ButNotBeyondTheLimitOfTheLog) {
+TEST(RetentionTest, KeepsNoEntriesBeyondTheLogLimit) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained_bytes = 1000;
     config.snapshot_log_bytes_max = 3000;
@@ -91,19 +91,19 @@ TEST(RetentionTest, ButNotBeyondTheLimitOfTheLog) {
     const auto* append = std::get_if<AppendEntries>(&message.body);
     return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
   });
-  Write(cluster, 200);
+  WriteValues(cluster, 200);
   EXPECT_LE(cluster.node(1).log().bytes(), 3100u);
 }
 
-// A snapshot of 100 parts of 5 bytes, while 4 bytes are written for each part that is sent: the log
-// would outgrow its limit of 20 bytes again and again, and the snapshot begin anew each time.
-TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
-  constexpr std::uint64_t kParts = 100;
+// The snapshot has 100 chunks of 5 bytes, and 4 bytes are written per chunk. With a fixed log limit of 20 bytes, the
+// transfer would restart indefinitely.
+TEST(RetentionTest, ASnapshotUnderSteadyWritesCompletes) {
+  constexpr std::uint64_t kChunks = 100;
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained = 0;
     config.snapshot_log_bytes_max = 20;
   });
-  cluster.SplitSnapshots(kParts);
+  cluster.SplitSnapshots(kChunks);
   cluster.Elect(1);
   cluster.Isolate(3);
   cluster.Propose(1, "x");
@@ -112,7 +112,7 @@ TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
   cluster.Heal();
   cluster.Run(Seconds(1));
   std::size_t sent = 0;
-  while (!cluster.received_snapshot(3) && sent < 3 * kParts) {
+  while (!cluster.received_snapshot(3) && sent < 3 * kChunks) {
     ASSERT_GT(cluster.snapshots_wanted(1).size(), sent);
     ++sent;
     cluster.SendSnapshot(1, 3);
@@ -120,9 +120,9 @@ TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
     cluster.Propose(1, "more");
     cluster.Run(Milliseconds(10));
     cluster.Checkpoint(1);
-    ASSERT_LE(cluster.node(1).log().bytes(), 20 + 5 * sent) << "the limit gives way to this";
+    ASSERT_LE(cluster.node(1).log().bytes(), 20 + 5 * sent) << "each chunk raises the limit";
   }
-  EXPECT_EQ(sent, kParts);
+  EXPECT_EQ(sent, kChunks);
   ASSERT_TRUE(cluster.received_snapshot(3).has_value());
   cluster.InstallSnapshot(3);
   cluster.Run(Seconds(1));
@@ -133,13 +133,13 @@ TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
   }));
 }
 
-TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesAlsoBesideADeadMember) {
+TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesEvenWithADeadMember) {
   RaftCluster cluster(5, [](Config& config) { config.entries_retained = 0; });
   cluster.Elect(1);
   cluster.Isolate(4);
   cluster.Isolate(5);
   cluster.Run(Seconds(3));
-  Write(cluster, 2);
+  WriteValues(cluster, 2);
   cluster.Heal();
   cluster.Isolate(5);
   cluster.Run(Seconds(1));
@@ -147,13 +147,13 @@ TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesAlsoBesideADeadMember) {
   cluster.Deliver();
   cluster.InstallSnapshot(4);
   cluster.Run(Seconds(1));
-  Write(cluster, 5);
+  WriteValues(cluster, 5);
   EXPECT_EQ(cluster.node(4).log().last(), cluster.node(1).log().last());
   EXPECT_EQ(cluster.node(1).log().bytes(), 0U);
 }
 
-// A link that loses them must not fill the memory.
-TEST(RetentionTest, APartThatIsSentAgainGivesTheLogNoMoreRoom) {
+// Otherwise a link that loses chunks would exhaust the leader's memory.
+TEST(RetentionTest, ARetransmittedChunkDoesNotRaiseTheLogLimit) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained = 0;
     config.snapshot_log_bytes_max = 20;
@@ -170,11 +170,11 @@ TEST(RetentionTest, APartThatIsSentAgainGivesTheLogNoMoreRoom) {
   for (int sent = 0; sent < 5; ++sent) {
     cluster.Run(Seconds(30));
     cluster.SendSnapshot(1, 3);
-    EXPECT_EQ(cluster.node(1).log_bytes_max(), 20u + 5u) << "of one part";
+    EXPECT_EQ(cluster.node(1).log_bytes_max(), 20u + 5u) << "raised by one chunk";
   }
 }
 
-TEST(RetentionTest, ALeaderThatSavesSpaceKeepsWhatLiveFollowersLack) {
+TEST(RetentionTest, ALeaderThatSavesSpaceKeepsEntriesForLiveFollowers) {
   RaftCluster cluster(3);
   cluster.Elect(1);
   cluster.Run(Milliseconds(200));
@@ -194,13 +194,13 @@ TEST(RetentionTest, ALeaderThatSavesSpaceKeepsWhatLiveFollowersLack) {
   cluster.Drop(nullptr);
   cluster.Run(Seconds(10));
   EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
-  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "where entries do";
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty()) << "entries suffice";
   save_space();
-  EXPECT_EQ(cluster.node(1).log().bytes(), 0u) << "now nobody needs it";
+  EXPECT_EQ(cluster.node(1).log().bytes(), 0u) << "all followers have caught up";
 }
 
-// Who gets less than is written can never have everything: then the memory is what counts.
-TEST(RetentionTest, ASnapshotThatIsSlowerThanTheWritesGivesUpItsLog) {
+// A follower that receives less than is written can never catch up, so the memory limit prevails.
+TEST(RetentionTest, ASnapshotSlowerThanTheWritesStopsRetainingEntries) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained = 0;
     config.snapshot_log_bytes_max = 20;

@@ -1,4 +1,4 @@
-// Requests on many keys: each step does a slice of them, and nobody sees them half done.
+// Requests on many keys run in slices, one per step, and no client sees a partial result.
 
 #include <gtest/gtest.h>
 
@@ -19,10 +19,10 @@ const kv::KeyRange kAll = {"key", "kez"};
 class SlicesTest : public testing::Test {
  protected:
   SlicesTest() {
-    cluster_.Ask(leader_, kv::GrantLease{{1}, Seconds(3600)});
+    cluster_.Call(leader_, kv::GrantLease{{1}, Seconds(3600)});
     for (std::uint64_t i = 0; i < kKeys; ++i) {
       const kv::Put put{"key" + std::to_string(1000 + i), std::to_string(2000 - i), true, {1}};
-      cluster_.Ask(leader_, kv::Transact{.transaction = {{}, {put}, {}}});
+      cluster_.Call(leader_, kv::Transact{.transaction = {{}, {put}, {}}});
     }
     cluster_.Run(Seconds(1));
     filled_ = leader().machine().revision();
@@ -89,8 +89,8 @@ TEST_F(SlicesTest, EveryKindOfLargeRequestTakesManyStepsAndTheLeaderStays) {
   }
   EXPECT_EQ(leader().machine().key_count(), 1U);
   EXPECT_EQ(leader().node().current_term(), term);
-  EXPECT_LE(cluster_.most_work().applied, kSlice);
-  EXPECT_LE(cluster_.most_work().read, 2 * kSlice);
+  EXPECT_LE(cluster_.max_work().applied, kSlice);
+  EXPECT_LE(cluster_.max_work().read, 2 * kSlice);
 }
 
 TEST_F(SlicesTest, ADeleteIsAtomicToReadsStatusAndWatches) {
@@ -115,9 +115,9 @@ TEST_F(SlicesTest, ADeleteIsAtomicToReadsStatusAndWatches) {
   EXPECT_EQ(ResultOf(lease).leases.at(0).keys.size(), 0U);
 
   cluster_.Run(Seconds(5));
-  ASSERT_EQ(cluster_.watch_answers().size(), 2U);
-  EXPECT_EQ(std::get<WatchEvents>(cluster_.watch_answers()[1].said).events.size(), kKeys);
-  EXPECT_LE(cluster_.most_work().watched, kSlice);
+  ASSERT_EQ(cluster_.watch_responses().size(), 2U);
+  EXPECT_EQ(std::get<WatchEvents>(cluster_.watch_responses()[1].said).events.size(), kKeys);
+  EXPECT_LE(cluster_.max_work().watched, kSlice);
 }
 
 TEST_F(SlicesTest, ARestartInTheMiddleOfAnEntryAppliesAllOfIt) {
@@ -134,7 +134,7 @@ TEST_F(SlicesTest, ARestartInTheMiddleOfAnEntryAppliesAllOfIt) {
   EXPECT_TRUE(cluster_.diverged().empty());
 }
 
-TEST_F(SlicesTest, AForwardedCommandWhoseEntryHasBegunWithoutItGetsNoEmptyResult) {
+TEST_F(SlicesTest, AForwardReplyThatArrivesMidEntryGivesAnUnknownOutcome) {
   const std::uint64_t follower = leader_ % 3 + 1;
   const RequestId id = cluster_.Submit(
       follower, kv::Transact{.transaction = {{}, {kv::DeleteRange{kAll}}, {}}}, Seconds(600), true);
@@ -220,7 +220,7 @@ TEST_F(SlicesTest, AWriteBehindALargeDeleteIsNotStuck) {
   const RequestId behind = Start(PutCommand("other", "v"));
   EXPECT_FALSE(leader().MayBeStuck(behind));
   Await(behind);
-  cluster_.Cut(leader_);
+  cluster_.Isolate(leader_);
   const RequestId uncommitted = Start(PutCommand("other", "v"));
   EXPECT_TRUE(leader().MayBeStuck(uncommitted));
   leader().Cancel(uncommitted, cluster_.now());
@@ -269,10 +269,11 @@ TEST_F(SlicesTest, ProgressIsReportedAfterTheFanOutToManyWatches) {
   leader().Watch({1}, RequestWatchProgress{}, cluster_.now());
   leader().Watch({1}, CancelWatch{kKeys - 1}, cluster_.now());
   cluster_.Run(Seconds(5));
-  // Created, and an event or the cancellation.
-  ASSERT_EQ(cluster_.watch_answers().size(), 2 * kKeys + 1);
-  EXPECT_EQ(std::get<WatchProgress>(cluster_.watch_answers().back().said).revision, filled_.Next());
-  EXPECT_LE(cluster_.most_work().watched, kSlice);
+  // Each watch gets its creation response, and either an event or its cancellation.
+  ASSERT_EQ(cluster_.watch_responses().size(), 2 * kKeys + 1);
+  EXPECT_EQ(std::get<WatchProgress>(cluster_.watch_responses().back().said).revision,
+            filled_.Next());
+  EXPECT_LE(cluster_.max_work().watched, kSlice);
 }
 
 }  // namespace

@@ -70,7 +70,7 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
   }
   cluster_.Run(Seconds(6));
   EXPECT_LE(applied(follower_), before + 6);
-  EXPECT_TRUE(std::get<Refusal>(cluster_.Ask(follower_, Read{.keys = {"c"}})).is_disk_stalled);
+  EXPECT_TRUE(std::get<Refusal>(cluster_.Call(follower_, Read{.keys = {"c"}})).is_disk_stalled);
   const auto status = [this] { return cluster_.replica(follower_).GetStatus(cluster_.now()); };
   EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
   EXPECT_TRUE(cluster_.replica(follower_).GetStatus(Instant()).is_checkpoint_stalled)
@@ -84,7 +84,7 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
 TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
   ForwardPut();
   EXPECT_TRUE(HasSucceeded(Forward(kv::RenewLease{{7}})));
-  EXPECT_TRUE(std::holds_alternative<ReadResult>(cluster_.Ask(follower_, Read{.keys = {"b"}})));
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(cluster_.Call(follower_, Read{.keys = {"b"}})));
 }
 
 TEST_F(SlowCheckpointTest, TheOldestWriteIsRefusedBeyondTheLimit) {

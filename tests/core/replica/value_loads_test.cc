@@ -1,4 +1,4 @@
-// Replicas that cache no value: what waits for loads, and what does not.
+// Replicas that cache no values: only the requests that need a value wait for its load.
 
 #include "core/replica/value_loads.h"
 
@@ -55,12 +55,12 @@ class ValueLoadsTest : public testing::Test {
   const std::uint64_t leader_ = cluster_.Leader();
 };
 
-TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
+TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionContinue) {
   cluster_.StallLoads();
   const RequestId read = Get("small");
   EXPECT_FALSE(IsAnswered(read));
   EXPECT_TRUE(IsAnswered(Overwrite("new", false)));
-  cluster_.Ask(leader_, kv::Compact{leader().machine().revision()});
+  cluster_.Call(leader_, kv::Compact{leader().machine().revision()});
   cluster_.Run(Seconds(1));
   cluster_.FinishLoads(leader_);
   EXPECT_EQ(ValueOf(read), "new");
@@ -78,16 +78,16 @@ TEST_F(ValueLoadsTest, AWriteIsStuckOnlyIfItsLoadStalls) {
 }
 
 TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.exclusive_read_bytes = 100'000;
     config.read_and_index_bytes_max = 2'000'000;
   });
-  const std::uint64_t leader = alone.Leader();
-  alone.Put(leader, "a", std::string(1'000'000, 'v'));
-  alone.Run(Seconds(1));
+  const std::uint64_t leader = single.Leader();
+  single.Put(leader, "a", std::string(1'000'000, 'v'));
+  single.Run(Seconds(1));
   const auto is_refused = [&](kv::KeyRange keys, bool is_buffered) {
-    const auto reply = alone.Ask(
+    const auto reply = single.Call(
         leader,
         Read{.keys = {}, .range = kv::Range{.keys = std::move(keys)}, .is_buffered = is_buffered});
     return !std::holds_alternative<ReadResult>(reply) &&
@@ -96,7 +96,7 @@ TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
   EXPECT_FALSE(is_refused({"a", "b"}, false));
   EXPECT_TRUE(is_refused({"a", "b"}, true));
   EXPECT_FALSE(is_refused({"a", ""}, true));
-  EXPECT_EQ(alone.replica(leader).GetSizes().large_reads, 0U);
+  EXPECT_EQ(single.replica(leader).GetSizes().large_reads, 0U);
 }
 
 TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
@@ -114,7 +114,7 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
 }
 
 TEST_F(ValueLoadsTest, ARetryAfterItsSessionsCloseDoesNotJoinTheUnappliedEntry) {
-  const auto opened = cluster_.Ask(leader_, kv::OpenSession{Seconds(60)});
+  const auto opened = cluster_.Call(leader_, kv::OpenSession{Seconds(60)});
   const SessionId session =
       std::get<kv::SessionOpened>(std::get<kv::CommandResult>(opened)).session;
   const kv::Transact put{
@@ -155,9 +155,9 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
   cluster_.Run(Milliseconds(100));
   EXPECT_TRUE(IsAnswered(compact));
   std::vector<std::string> previous;
-  for (const WatchResponse& answer : cluster_.watch_answers()) {
-    ASSERT_FALSE(std::holds_alternative<WatchCanceled>(answer.said));
-    if (const auto* events = std::get_if<WatchEvents>(&answer.said)) {
+  for (const WatchResponse& response : cluster_.watch_responses()) {
+    ASSERT_FALSE(std::holds_alternative<WatchCanceled>(response.said));
+    if (const auto* events = std::get_if<WatchEvents>(&response.said)) {
       for (const auto& event : events->events) previous.push_back(event->previous.value().value);
     }
   }
@@ -165,23 +165,23 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
 }
 
 TEST_F(ValueLoadsTest, WritesDoNotOutrunAWatchThatLoads) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.watch_limits.versions_at_once = 16;
   });
-  alone.Leader();
-  alone.Put(1, "k", "old");
-  alone.replica(1).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}, .with_previous = true},
-                         alone.now());
-  alone.StallLoads();
-  const Revision before = alone.replica(1).machine().revision();
+  single.Leader();
+  single.Put(1, "k", "old");
+  single.replica(1).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}, .with_previous = true},
+                          single.now());
+  single.StallLoads();
+  const Revision before = single.replica(1).machine().revision();
   for (int i = 0; i < 20; ++i) {
-    alone.Submit(1, kv::Transact{.transaction = {{}, {kv::Put{"k", "new", true}}, {}}});
+    single.Submit(1, kv::Transact{.transaction = {{}, {kv::Put{"k", "new", true}}, {}}});
   }
-  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 6);
-  alone.FinishLoads(1);
-  alone.Run(Milliseconds(200));
-  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 20);
+  EXPECT_EQ(single.replica(1).machine().revision().value, before.value + 6);
+  single.FinishLoads(1);
+  single.Run(Milliseconds(200));
+  EXPECT_EQ(single.replica(1).machine().revision().value, before.value + 20);
 }
 
 TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
@@ -211,21 +211,21 @@ TEST_F(ValueLoadsTest, AValueThatASnapshotHasReplacedIsNotLost) {
 }
 
 TEST_F(ValueLoadsTest, TheValuesOfLaterEntriesAreLoadedTogether) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.cache_bytes = 1000;
   });
-  alone.Leader();
-  for (const char* key : {"a", "b", "c", "d"}) alone.Put(1, key, "old");
-  alone.Put(1, "evicts", std::string(2000, 'v'));
-  alone.StallLoads();
+  single.Leader();
+  for (const char* key : {"a", "b", "c", "d"}) single.Put(1, key, "old");
+  single.Put(1, "evicts", std::string(2000, 'v'));
+  single.StallLoads();
   RequestId last;
-  for (const char* key : {"a", "b", "c", "d"}) last = alone.Submit(1, PutCommand(key, "new"));
-  const std::uint64_t loads = alone.loads();
-  alone.FinishLoads(1);
-  alone.Run(Milliseconds(50));
-  EXPECT_TRUE(alone.replies().contains(last));
-  EXPECT_EQ(alone.loads() - loads, 2U) << "of the first entry, and of the three others";
+  for (const char* key : {"a", "b", "c", "d"}) last = single.Submit(1, PutCommand(key, "new"));
+  const std::uint64_t loads = single.loads();
+  single.FinishLoads(1);
+  single.Run(Milliseconds(50));
+  EXPECT_TRUE(single.replies().contains(last));
+  EXPECT_EQ(single.loads() - loads, 2U) << "one for the first entry, one for the other three";
 }
 
 TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
@@ -268,61 +268,61 @@ TEST_F(ValueLoadsTest, ASortByValueIsMeasuredInBothBranchesWithoutLoading) {
 }
 
 TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.backlog_bytes_max = 500;
   });
-  alone.Leader();
-  alone.StallCheckpoints(1);
-  alone.Put(1, "a", "starts a checkpoint");
-  alone.Put(1, "b", std::string(600, 'v'));
-  EXPECT_EQ(alone.AskForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
-  EXPECT_TRUE(std::holds_alternative<ReadResult>(alone.Ask(1, Read{.keys = {"b"}})));
+  single.Leader();
+  single.StallCheckpoints(1);
+  single.Put(1, "a", "starts a checkpoint");
+  single.Put(1, "b", std::string(600, 'v'));
+  EXPECT_EQ(single.CallForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(single.Call(1, Read{.keys = {"b"}})));
 }
 
-TEST(IndexBoundTest, HistoryGoesBeforeKeysAreRefused) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+TEST(IndexLimitTest, HistoryIsCompactedBeforePutsAreRefused) {
+  Replicas single(1, [](ReplicaConfig& config) {
     config.raft.incarnation = {1};
     config.index_bytes_max = 8000;
     config.segment_bytes = 1000;
   });
-  alone.Leader();
+  single.Leader();
   const auto put = [&](const std::string& key) {
-    alone.SetRoom(1, std::uint64_t{1} << 40);
-    return !std::holds_alternative<Refusal>(alone.Ask(1, PutCommand(key, "v")));
+    single.SetFreeBytes(1, std::uint64_t{1} << 40);
+    return !std::holds_alternative<Refusal>(single.Call(1, PutCommand(key, "v")));
   };
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(put("same")) << i;
-  EXPECT_GT(alone.replica(1).machine().store().history().compacted(), Revision{100});
+  EXPECT_GT(single.replica(1).machine().store().history().compacted(), Revision{100});
   int keys = 0;
   while (keys < 300 && put(std::to_string(keys))) ++keys;
   EXPECT_GT(keys, 15);
   EXPECT_LT(keys, 60);
 
-  // Its tombstones can be compacted only after another revision.
-  alone.Ask(1, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"0", "z"}, true}}, {}}});
+  // The tombstones of this delete can be compacted only after another revision.
+  single.Call(1, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"0", "z"}, true}}, {}}});
   for (int i = 0; i < 3; ++i) {
-    alone.SetRoom(1, std::uint64_t{1} << 40);
-    alone.Run(Seconds(1));
+    single.SetFreeBytes(1, std::uint64_t{1} << 40);
+    single.Run(Seconds(1));
   }
   EXPECT_TRUE(put("again"));
 }
 
-TEST(ReadMemoryTest, ANearlyFullIndexKeepsHistoryForReadsInPages) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+TEST(ReadMemoryTest, ANearlyFullIndexKeepsHistoryForPaginatedReads) {
+  Replicas single(1, [](ReplicaConfig& config) {
     config.index_bytes_max = 80'000;
     config.segment_bytes = 1000;
   });
-  alone.Leader();
-  const kv::History& history = alone.replica(1).machine().store().history();
+  single.Leader();
+  const kv::History& history = single.replica(1).machine().store().history();
   for (int key = 0; history.reserved_bytes() < 71'000; ++key) {
-    alone.Put(1, std::to_string(key), "v");
+    single.Put(1, std::to_string(key), "v");
   }
   for (int i = 0; i < 200; ++i) {
-    alone.Put(1, "0", "v");
+    single.Put(1, "0", "v");
     ASSERT_LT(history.reserved_bytes(), 80'000U);
   }
-  alone.Run(Seconds(5));
-  EXPECT_GT(alone.replica(1).machine().revision().value, history.compacted().value + 10);
+  single.Run(Seconds(5));
+  EXPECT_GT(single.replica(1).machine().revision().value, history.compacted().value + 10);
 }
 
 }  // namespace

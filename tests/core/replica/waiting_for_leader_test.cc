@@ -1,4 +1,4 @@
-// Requests that wait out an election or a leadership transfer, and what a leader tells without being asked.
+// Requests that wait out an election or a leadership transfer, and the leader's commit notifications.
 
 #include <gtest/gtest.h>
 
@@ -56,8 +56,8 @@ TEST_F(WaitingForLeaderTest, ATransferLosesAndRepeatsNothing) {
 }
 
 TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
-  replicas_.Ask(leader_, kv::GrantLease{LeaseId{7}, Seconds(60)});
-  replicas_.Cut(leader_);
+  replicas_.Call(leader_, kv::GrantLease{LeaseId{7}, Seconds(60)});
+  replicas_.Isolate(leader_);
   const RequestId renewal = Send(follower_, kv::RenewLease{LeaseId{7}});
   const RequestId read = Send(follower_, Read{{"k"}});
   const RequestId put = Send(follower_, PutCommand("k", "v"));
@@ -68,7 +68,7 @@ TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
 }
 
 TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
-  replicas_.Cut(follower_);
+  replicas_.Isolate(follower_);
   const RequestId read = Send(follower_, Read{{"k"}});
   replicas_.Run(Seconds(6));
   EXPECT_FALSE(replicas_.replies().contains(read));
@@ -77,7 +77,7 @@ TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
   EXPECT_EQ(replicas_.replica(follower_).GetSizes().confirmed_reads, 0U);
 }
 
-TEST_F(WaitingForLeaderTest, AnIdleLeaderTellsOfACommitBeforeItsNextHeartbeat) {
+TEST_F(WaitingForLeaderTest, AnIdleLeaderAnnouncesACommitBeforeItsNextHeartbeat) {
   for (std::uint64_t version = 1; version <= 5; ++version) {
     replicas_.Put(leader_, "k", "v");
     replicas_.Run(Milliseconds(10));
@@ -86,7 +86,7 @@ TEST_F(WaitingForLeaderTest, AnIdleLeaderTellsOfACommitBeforeItsNextHeartbeat) {
   }
 }
 
-TEST(OnlyVoterTest, LeadsAtOnce) {
+TEST(OnlyVoterTest, LeadsImmediately) {
   Replicas replicas(1);
   replicas.Run(Milliseconds(10));
   EXPECT_EQ(replicas.replica(1).node().role(), Role::kLeader);
