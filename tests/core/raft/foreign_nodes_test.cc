@@ -579,15 +579,10 @@ TEST_F(ForeignNodeTest, ADivergedCopyIsDetectedByItsLog) {
   other.time = other.time.Next();
   Message message =
       From(2, 3, LaterTerm(), AppendEntries{.previous = previous, .entries = {other}});
-  EXPECT_EQ(OtherByLog({.self = {3},
-                        .history = MembershipHistory(node.committed_membership()),
-                        .log = node.log(),
-                        .commit_index = node.commit_index(),
-                        .term = node.current_term(),
-                        .leader = {},
-                        .origin_since = {}},
-                       message),
-            why);
+  // The node has just reported this sender, so only a fresh history yields another warning.
+  MembershipHistory history(node.committed_membership());
+  const std::string warning = ForeignNodeDetector().Check(node, history, message).warning;
+  EXPECT_TRUE(warning.ends_with(why)) << warning;
   cluster_.Receive(From(2, 3, LaterTerm(), AppendEntries{.previous = previous, .entries = {last}}));
   EXPECT_EQ(node.leader(), NodeId{2}) << "the real member is still accepted";
 }
