@@ -21,8 +21,6 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr Identity kIdentity = {{7}, {2}};
-
 // What damage inverts of the byte at an offset.
 unsigned MaskAt(std::size_t offset) {
   constexpr unsigned kMasks[] = {0x01, 0x80, 0xff};

@@ -12,9 +12,6 @@
 namespace lockstep::storage {
 namespace {
 
-// To SQLite ids from here on are negative.
-constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
-
 // Mostly small, sometimes beyond a page of SQLite's, seldom beyond several.
 std::string DrawPayload(Random& random) {
   const std::uint64_t size = random.Chance(1, 40)   ? random.Below(20'000)

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_TESTS_STORAGE_MODELS_H_
 #define LOCKSTEP_TESTS_STORAGE_MODELS_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -11,9 +12,14 @@
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
 #include "core/random.h"
+#include "storage/identity.h"
 #include "storage/state/state_store.h"
 
 namespace lockstep::storage {
+
+inline constexpr Identity kIdentity = {{7}, {2}};
+// SQLite treats row IDs from here on as negative.
+inline constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
 
 // What log.db should hold.
 class LogModel {

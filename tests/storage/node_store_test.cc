@@ -10,9 +10,7 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr Identity kIdentity = {{7}, {2}};
-
-raft::Entry MakeEntry(std::uint64_t index, std::uint64_t term, const std::string& payload) {
+raft::Entry EntryWithPayload(std::uint64_t index, std::uint64_t term, const std::string& payload) {
   return {{index}, {term}, {index * 10}, raft::EntryKind::kCommand, Bytes(payload)};
 }
 
@@ -57,7 +55,7 @@ TEST(NodeStoreTest, KeepsWhatWasSavedAcrossAReopening) {
   const raft::Write write = {.id = {1},
                              .hard_state = raft::HardState{{3}, {2}},
                              .reset_to = {},
-                             .entries = {MakeEntry(1, 1, "a"), MakeEntry(2, 3, "")},
+                             .entries = {EntryWithPayload(1, 1, "a"), EntryWithPayload(2, 3, "")},
                              .compact_to = {}};
   kv::Delta delta;
   delta.summary = {{2}, {3}, {20}, {2}, 99};

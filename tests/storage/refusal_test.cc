@@ -11,12 +11,11 @@
 #include <string>
 
 #include "storage/node_store.h"
+#include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::storage {
 namespace {
-
-constexpr Identity kIdentity = {{7}, {2}};
 
 absl::Status OpenAs(const TemporaryFolder& folder, const Identity& identity) {
   return NodeStore::Open(folder.path(), "", identity).status();

@@ -18,8 +18,6 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
-
 void AssertOk(const absl::Status& status) { ASSERT_TRUE(status.ok()) << status; }
 
 // A database with the state tables, and a std::map as the model of their rows.

@@ -18,8 +18,6 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr Identity kIdentity = {{7}, {2}};
-
 // A state.db in a folder of its own, opened and opened again.
 class StateFile {
  public:

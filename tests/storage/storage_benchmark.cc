@@ -23,7 +23,6 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr Identity kIdentity = {{7}, {2}};
 constexpr std::size_t kPayloadBytes = 256;
 // The log is compacted every so many entries, down to half as many.
 constexpr std::uint64_t kCompactEvery = 10'000;

@@ -44,8 +44,6 @@ void showValue(const StoreStep& step, std::ostream& os) {
 
 namespace {
 
-using sim::ModelStore;
-
 constexpr ClusterTime kNow{100};
 
 rc::Gen<StoreStep> AnyStoreStep() {
@@ -122,7 +120,7 @@ class CheckpointedStore {
   Image image_;
 };
 
-void ApplyToBoth(const StoreStep& step, CheckpointedStore& stored, ModelStore& model) {
+void ApplyToBoth(const StoreStep& step, CheckpointedStore& stored, sim::ModelStore& model) {
   using Kind = StoreStep::Kind;
   Store& store = stored.store();
   const LeaseId lease{step.number};
@@ -165,9 +163,9 @@ void ApplyToBoth(const StoreStep& step, CheckpointedStore& stored, ModelStore& m
 }
 
 // Checks every change that a watch can still read.
-void CheckChanges(const Store& store, const ModelStore& model) {
+void CheckChanges(const Store& store, const sim::ModelStore& model) {
   const Version* found = store.history().ChangeFrom({model.compacted(), 0});
-  for (const ModelStore::Change& change : model.changes()) {
+  for (const sim::ModelStore::Change& change : model.changes()) {
     if (change.id.revision < model.compacted()) continue;
     RC_ASSERT(found != nullptr);
     RC_ASSERT(found->id() == change.id);
@@ -192,7 +190,7 @@ void CheckChanges(const Store& store, const ModelStore& model) {
 RC_GTEST_PROP(HistoryProperty, MatchesTheModel, ()) {
   const auto steps = *rc::gen::container<std::vector<StoreStep>>(AnyStoreStep());
   CheckpointedStore stored;
-  ModelStore model;
+  sim::ModelStore model;
   model.KeepHistory();
   for (const StoreStep& step : steps) {
     ApplyToBoth(step, stored, model);
@@ -209,7 +207,7 @@ RC_GTEST_PROP(HistoryProperty, MatchesTheModel, ()) {
 RC_GTEST_PROP(HistoryProperty, DropsCompactedRows, ()) {
   const auto steps = *rc::gen::container<std::vector<StoreStep>>(AnyStoreStep());
   CheckpointedStore stored;
-  ModelStore model;
+  sim::ModelStore model;
   model.KeepHistory();
   for (const StoreStep& step : steps) ApplyToBoth(step, stored, model);
   stored.store().Sweep(1'000'000);
@@ -217,7 +215,7 @@ RC_GTEST_PROP(HistoryProperty, DropsCompactedRows, ()) {
 
   std::map<std::string, RowId> kept;  // the newest change of each key before the compacted revision
   std::size_t rows = 0;
-  for (const ModelStore::Change& change : model.changes()) {
+  for (const sim::ModelStore::Change& change : model.changes()) {
     if (change.id.revision >= model.compacted()) {
       ++rows;
     } else if (change.key_value.has_value()) {
@@ -227,7 +225,7 @@ RC_GTEST_PROP(HistoryProperty, DropsCompactedRows, ()) {
     }
   }
   // A change at the compacted revision supersedes the key's older version.
-  for (const ModelStore::Change& change : model.changes()) {
+  for (const sim::ModelStore::Change& change : model.changes()) {
     if (change.id.revision == model.compacted()) kept.erase(change.key);
   }
   RC_ASSERT(ContentsOf(stored.image().rows).keys.size() == rows + kept.size());

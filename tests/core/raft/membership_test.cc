@@ -21,7 +21,7 @@ Membership Changed(const Membership& from, const std::vector<StandingChange>& ch
   return std::get<Membership>(changed);
 }
 
-std::string Refused(const Membership& from, const std::vector<StandingChange>& changes) {
+std::string WhyRefused(const Membership& from, const std::vector<StandingChange>& changes) {
   auto changed = ChangeStandings(from, changes);
   return std::holds_alternative<std::string>(changed) ? std::get<std::string>(changed) : "allowed";
 }
@@ -54,14 +54,14 @@ TEST(MembershipTest, ADemotedVoterVotesUntilTheOldConfigurationIsLeft) {
 
 TEST(MembershipTest, RefusesWhatMakesNoSense) {
   const Membership from = MembershipOf({{1}, {2}});
-  EXPECT_EQ(Refused(from, {{{3}, Standing::kNone}}), "node 3 is not a member");
-  EXPECT_EQ(Refused(from, {{{1}, Standing::kNone}, {{1}, Standing::kVoter}}),
+  EXPECT_EQ(WhyRefused(from, {{{3}, Standing::kNone}}), "node 3 is not a member");
+  EXPECT_EQ(WhyRefused(from, {{{1}, Standing::kNone}, {{1}, Standing::kVoter}}),
             "node 1 is named twice");
-  EXPECT_EQ(Refused(from, {{{1}, Standing::kVoter}}), "nothing would change");
-  EXPECT_EQ(Refused(from, {{{1}, Standing::kNone}, {{2}, Standing::kLearner}}),
+  EXPECT_EQ(WhyRefused(from, {{{1}, Standing::kVoter}}), "nothing would change");
+  EXPECT_EQ(WhyRefused(from, {{{1}, Standing::kNone}, {{2}, Standing::kLearner}}),
             "no voter would be left");
   const Membership joint = Changed(from, {{{2}, Standing::kNone}});
-  EXPECT_EQ(Refused(joint, {{{1}, Standing::kNone}}),
+  EXPECT_EQ(WhyRefused(joint, {{{1}, Standing::kNone}}),
             "a membership change is in progress: voter 1, leaving voters 1 2");
 }
 
