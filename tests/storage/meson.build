@@ -1,8 +1,9 @@
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 storage_tests = {
-  'storage' : ['batch_file_test.cc', 'checksum_test.cc', 'merged_delta_test.cc',
-    'log_store_test.cc', 'node_store_test.cc', 'recovery_test.cc', 'refusal_test.cc', 'salvage_test.cc', 'state_blocks_test.cc', 'state_values_test.cc',
-    'state_jobs_test.cc', 'state_store_test.cc'],
+  'storage' : ['file/checksum_test.cc', 'log/batch_file_test.cc', 'log/log_store_test.cc',
+    'node_store_test.cc', 'recovery_test.cc', 'refusal_test.cc', 'salvage_test.cc',
+    'state/merged_delta_test.cc', 'state/state_blocks_test.cc', 'state/state_jobs_test.cc',
+    'state/state_store_test.cc', 'state/state_values_test.cc'],
   'storage_damage' : ['damage_test.cc'],
 }
 storage_test_src = files('models.cc')
