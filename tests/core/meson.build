@@ -1,12 +1,24 @@
-core_test_src = files('kv/auth_test.cc', 'replica/digest_watch_test.cc', 'raft/failover_test.cc', 'replica/forwarding_test.cc', 'kv/hosted_machine_test.cc', 'replica/lease_test.cc', 'raft/foreign_nodes_test.cc', 'raft/membership_test.cc', 'raft/mixed_cluster_test.cc', 'raft/partial_partition_test.cc', 'raft/raft_cluster.cc', 'raft/raft_log_test.cc', 'raft/raft_paper_test.cc', 'raft/raft_replication_test.cc',
-    'raft/priority_test.cc', 'base/random_test.cc', 'replica/read_budget_test.cc', 'replica/replica_disks_test.cc', 'replica/replica_restart_test.cc', 'replica/replica_test.cc', 'replica/requests_test.cc', 'replica/retention_test.cc', 'replica/slices_test.cc', 'replica/slow_checkpoint_test.cc', 'raft/slow_link_test.cc', 'raft/slow_votes_test.cc', 'raft/snapshot_receiver_test.cc', 'raft/snapshot_window_test.cc', 'replica/value_loads_test.cc', 'replica/waiting_for_leader_test.cc', 'replica/watches_test.cc', 'base/parsing_test.cc', 'raft/window_test.cc')
+core_test_src = files(
+  'base/parsing_test.cc', 'base/random_test.cc', 'kv/auth_test.cc', 'kv/hosted_machine_test.cc',
+  'raft/failover_test.cc', 'raft/foreign_nodes_test.cc', 'raft/membership_test.cc', 'raft/mixed_cluster_test.cc',
+  'raft/partial_partition_test.cc', 'raft/priority_test.cc', 'raft/raft_cluster.cc', 'raft/raft_log_test.cc',
+  'raft/raft_paper_test.cc', 'raft/raft_replication_test.cc', 'raft/slow_link_test.cc',
+  'raft/snapshot_receiver_test.cc', 'raft/snapshot_window_test.cc', 'raft/window_test.cc',
+  'replica/digest_watch_test.cc', 'replica/forwarding_test.cc', 'replica/lease_test.cc',
+  'replica/read_budget_test.cc', 'replica/replica_disks_test.cc', 'replica/replica_restart_test.cc',
+  'replica/replica_test.cc', 'replica/requests_test.cc', 'replica/retention_test.cc', 'replica/slices_test.cc',
+  'replica/slow_checkpoint_test.cc', 'replica/value_loads_test.cc', 'replica/waiting_for_leader_test.cc',
+  'replica/watches_test.cc')
 core_test = executable('core_test', core_test_src,
   include_directories : root_inc,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 test('core', core_test, protocol : 'gtest', timeout : 120)
 
-core_kv_test_src = files('kv/cluster_version_test.cc', 'kv/codec_test.cc', 'kv/digest_test.cc', 'kv/history_test.cc', 'kv/key_index_test.cc', 'kv/key_tree_test.cc', 'kv/leases_test.cc', 'kv/machine_test.cc', 'kv/part_test.cc', 'kv/range_index_test.cc', 'kv/requests_test.cc',
-    'kv/sessions_test.cc', 'kv/store_test.cc', 'kv/values_test.cc', '../../sim/check/model/model_store.cc')
+core_kv_test_src = files(
+  '../../sim/check/model/model_store.cc', 'kv/cluster_version_test.cc', 'kv/codec_test.cc', 'kv/digest_test.cc',
+  'kv/history_test.cc', 'kv/key_index_test.cc', 'kv/key_tree_test.cc', 'kv/leases_test.cc', 'kv/machine_test.cc',
+  'kv/part_test.cc', 'kv/range_index_test.cc', 'kv/requests_test.cc', 'kv/sessions_test.cc', 'kv/store_test.cc',
+  'kv/values_test.cc')
 core_kv_test = executable('core_kv_test', core_kv_test_src,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 test('core_kv', core_kv_test, protocol : 'gtest', timeout : 300)

@@ -201,10 +201,9 @@ TEST_F(AuthTest, AuditRecordsNameTheUserAndTheKey) {
                                              "root user-revoke-role bob"}));
 }
 
-class AuthReplicasTest : public testing::Test {
+class AuthReplicasTest : public ThreeReplicasTest {
  protected:
-  AuthReplicasTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
-    replicas_.Run(Seconds(2));  // until the cluster version is raised
+  AuthReplicasTest() {
     for (const AuthChange& change : EnableAuthCommands()) {
       EXPECT_EQ(Await(Send(leader_, {}, change)), kDone);
     }
@@ -212,11 +211,10 @@ class AuthReplicasTest : public testing::Test {
   }
 
   RequestId Send(std::uint64_t node, Credentials credentials, decltype(Request::body) body) {
-    return replicas_.Submit(node, std::move(body), Seconds(5), /*forwards=*/true,
-                            /*waits_for_leader=*/true, std::move(credentials));
+    return replicas_.Forward(node, std::move(body), Seconds(5), std::move(credentials));
   }
   Outcome Await(RequestId id) {
-    while (!replicas_.replies().contains(id)) {
+    while (!replicas_.HasReply(id)) {
       replicas_.Run(Milliseconds(10));
     }
     const auto& reply = replicas_.replies().at(id);
@@ -225,10 +223,6 @@ class AuthReplicasTest : public testing::Test {
     return result == nullptr ? kDone : OutcomeOf(*result);
   }
   Index LastIndex() { return replicas_.replica(leader_).node().log().last_index(); }
-
-  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
-  const std::uint64_t leader_;
-  const std::uint64_t follower_;
 };
 
 TEST_F(AuthReplicasTest, ADeniedCommandStaysOutOfTheLog) {
@@ -312,7 +306,7 @@ TEST(AuthReplayTest, AReplayWithoutAuthEnableRequiresNoCredentials) {
   Replicas replicas(3);
   replicas.Put(replicas.Leader(), "k", "v");
   replicas.Restart(1);
-  ASSERT_TRUE(replicas.replica(1).GetStatus(replicas.now()).is_replaying);
+  ASSERT_TRUE(replicas.StatusOf(1).is_replaying);
   EXPECT_FALSE(replicas.replica(1).may_require_auth());
 }
 

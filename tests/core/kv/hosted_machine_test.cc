@@ -95,7 +95,7 @@ class HostedMachineTest : public testing::Test {
   std::uint64_t follower() const { return leader_ % 3 + 1; }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      config.raft.incarnation = {1};
+                      WithIncarnations(config);
                       config.raft.entries_retained = 0;
                       config.cache_bytes = 0;
                       config.checkpoint_entries = 1;
@@ -179,10 +179,7 @@ TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
   EXPECT_TRUE(is_refused(kv::DeleteRange{{rows + "a", rows + "b"}}));
   EXPECT_TRUE(is_refused(kv::Nested{{kv::PutTransaction(rows + "a", "v")}}));
   EXPECT_TRUE(is_refused(kv::Delete{"lockstep/.state-machine/journal"}));
-  EXPECT_NE(
-      Check(kv::Transact{.transaction = kv::PutTransaction("lockstep/.state-machine/any", "")},
-            Limits()),
-      "");
+  EXPECT_NE(Check(PutCommand("lockstep/.state-machine/any", ""), Limits()), "");
   EXPECT_FALSE(is_refused(kv::DeleteRange{{"lockstep/a", rows}}));
   EXPECT_FALSE(is_refused(kv::DeleteRange{{"lockstep/machine/journal0", std::string(kv::kNoEnd)}}));
   EXPECT_FALSE(is_refused(kv::Put{"lockstep/machine/journal", "v"}));

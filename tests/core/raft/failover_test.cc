@@ -1,4 +1,4 @@
-// Elections that do not wait for the election timeout, in virtual time.
+// The timing of elections: fast failover, early elections after a restart, and slow votes.
 
 #include <gtest/gtest.h>
 
@@ -16,7 +16,7 @@ namespace {
 class FailoverTest : public testing::TestWithParam<std::size_t> {
  protected:
   static void Enable(ReplicaConfig& config) {
-    config.raft.incarnation = {1};  // for the newest cluster version
+    WithIncarnations(config);
     config.raft.fast_failover = true;
     config.raft.early_election = true;
   }
@@ -94,12 +94,9 @@ TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {
   const std::uint64_t leader = replicas.Leader();
   replicas.Isolate(leader);
   ReportConnectionRefused(replicas, leader);
-  const RequestId put = replicas.Submit(leader % GetParam() + 1,
-                                        kv::Transact{.transaction = kv::PutTransaction("k", "v")},
-                                        Seconds(5), /*forwards=*/true, /*waits_for_leader=*/true);
+  const RequestId put = replicas.Forward(leader % GetParam() + 1, PutCommand("k", "v"), Seconds(5));
   replicas.Run(Milliseconds(300));
-  ASSERT_TRUE(replicas.replies().contains(put));
-  EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.replies().at(put)));
+  EXPECT_NE(replicas.FindReply<kv::CommandResult>(put), nullptr);
 }
 
 TEST_P(FailoverTest, WaitsForTheTimeoutIfDisabledOrWithLeaseReads) {
@@ -147,6 +144,32 @@ TEST_P(FailoverTest, AVoterWithAShorterLogDoesNotDelayTheElection) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Members, FailoverTest, testing::Values(3, 5));
+
+// ---- Votes that take longer to persist than the election timeout
+
+TEST(SlowVotesTest, ACandidateWaitsForItsOwnVote) {
+  raft::RaftCluster cluster(1);
+  cluster.PersistAtOnce(1, false);
+  cluster.Campaign(1);
+  cluster.Run(Seconds(4));
+  cluster.Persist(1);
+  EXPECT_EQ(cluster.Leader(), 1U);
+  EXPECT_EQ(cluster.node(1).current_term(), Term{1});
+}
+
+TEST(SlowVotesTest, VotesCountAfterTheCandidateHasTimedOut) {
+  raft::RaftCluster cluster(3);
+  for (const std::uint64_t id : {2U, 3U}) {
+    cluster.PersistAtOnce(id, false);
+  }
+  cluster.Campaign(1);
+  cluster.Deliver();
+  cluster.Run(Seconds(4));
+  cluster.Persist(2);
+  cluster.Deliver();
+  EXPECT_EQ(cluster.Leader(), 1U);
+  EXPECT_EQ(cluster.node(1).current_term(), Term{1});
+}
 
 }  // namespace
 }  // namespace lockstep

@@ -22,6 +22,19 @@ std::uint64_t ForeignNodeReports(RaftCluster& cluster, std::uint64_t id) {
                     [](const Event& event) { return event.kind == Event::Kind::kOtherCluster; }));
 }
 
+// Returns a message from a node of the current release, with the incarnation that WithFiles(100) gives it.
+Message MessageWithUuid(Origin uuid, std::uint64_t from, std::uint64_t to, Term term, Body body) {
+  return {.cluster = {1},
+          .from = {from},
+          .to = {to},
+          .incarnation = {100 + from},
+          .term = term,
+          .body = std::move(body),
+          .state = {},
+          .origin = uuid,
+          .rules_known = kRulesKnown};
+}
+
 // Two clusters with the same name on one network. A message to a node ID that runs only in the other cluster is
 // delivered there.
 class TwoClusters {
@@ -143,16 +156,7 @@ TEST(ClusterUuidTest, AJoiningNodeIgnoresAForeignLeader) {
   std::optional<Node> node = Node::Start(config, {}, applied, Random(1), Instant(), &error);
   ASSERT_TRUE(node.has_value()) << error;
   const auto append_from = [&node](std::uint64_t leader, Origin origin) {
-    node->Receive({.cluster = {1},
-                   .from = {leader},
-                   .to = {4},
-                   .incarnation = {100 + leader},
-                   .term = {leader},
-                   .body = AppendEntries(),
-                   .state = {},
-                   .origin = origin,
-                   .rules_known = kRulesKnown},
-                  Instant{1});
+    node->Receive(MessageWithUuid(origin, leader, 4, {leader}, AppendEntries()), Instant{1});
   };
   append_from(2, {77});
   EXPECT_EQ(node->leader(), NodeId());
@@ -227,15 +231,9 @@ TEST(TwoClustersTest, AForeignNodeDoesNotRemoveARestartedMember) {
   cluster.Restart(2);
   ASSERT_EQ(OriginOf(cluster.node(2)), Origin());
   ASSERT_NE(cluster.node(2).membership().membership.origin, Origin());
-  cluster.Receive({.cluster = {1},
-                   .from = {3},
-                   .to = {2},
-                   .incarnation = {103},
-                   .term = cluster.node(2).current_term(),
-                   .body = Refused{.reason = Refused::Reason::kRemoved, .incarnation = {202}},
-                   .state = {},
-                   .origin = {},
-                   .rules_known = kRulesKnown});
+  cluster.Receive(
+      MessageWithUuid(Origin(), 3, 2, cluster.node(2).current_term(),
+                      Refused{.reason = Refused::Reason::kRemoved, .incarnation = {202}}));
   EXPECT_FALSE(cluster.node(2).expelled());
   cluster.Run(Seconds(5));
   EXPECT_NE(cluster.Leader(), 0u);
@@ -259,15 +257,8 @@ TEST(TwoClustersTest, ARestartedSurvivorKeepsItsLog) {
   const LogPosition last = cluster.node(2).log().last();
 
   const Term term = cluster.node(2).current_term().Next();
-  cluster.Receive({.cluster = {1},
-                   .from = {1},
-                   .to = {2},
-                   .incarnation = {101},
-                   .term = term,
-                   .body = AppendEntries{.previous = {}, .entries = Entries(1, {term.value})},
-                   .state = {},
-                   .origin = {},
-                   .rules_known = kRulesKnown});
+  cluster.Receive(MessageWithUuid(
+      Origin(), 1, 2, term, AppendEntries{.previous = {}, .entries = Entries(1, {term.value})}));
   EXPECT_EQ(cluster.node(2).log().last(), last);
   EXPECT_EQ(cluster.node(2).leader(), NodeId());
 }
@@ -276,10 +267,7 @@ TEST_F(StandaloneNodeTest, ForeignNodeRecordsExpire) {
   const auto foreign_nodes = [this] {
     return standalone_.node(1).claims().StrangersOfLate(standalone_.now());
   };
-  {
-    TwoClusters network(standalone_, {1}, fresh_, {2, 3});
-    network.Run(Seconds(5));
-  }
+  TwoClusters(standalone_, {1}, fresh_, {2, 3}).Run(Seconds(5));
   EXPECT_EQ(foreign_nodes().count({2}), 1u);
   EXPECT_EQ(foreign_nodes().count({3}), 1u);
   standalone_.Run(Seconds(61));
@@ -287,10 +275,7 @@ TEST_F(StandaloneNodeTest, ForeignNodeRecordsExpire) {
 }
 
 TEST_F(StandaloneNodeTest, ItsPeersBootstrapOnceItsDataIsWiped) {
-  {
-    TwoClusters network(standalone_, {1}, fresh_, {2, 3});
-    network.Run(Seconds(5));
-  }
+  TwoClusters(standalone_, {1}, fresh_, {2, 3}).Run(Seconds(5));
   fresh_.Restart(1);
   fresh_.Run(Seconds(10));
   EXPECT_NE(fresh_.Leader(), 0u);
@@ -388,15 +373,7 @@ class ForeignNodeTest : public testing::Test {
 
   // Returns a message as the real member `from` would send it.
   Message From(std::uint64_t from, std::uint64_t to, Term term, Body body) {
-    return {.cluster = {1},
-            .from = {from},
-            .to = {to},
-            .incarnation = {100 + from},
-            .term = term,
-            .body = std::move(body),
-            .state = {},
-            .origin = OriginOf(cluster_.node(to)),
-            .rules_known = kRulesKnown};
+    return MessageWithUuid(OriginOf(cluster_.node(to)), from, to, term, std::move(body));
   }
   Term LaterTerm() { return {cluster_.node(1).current_term().value + 5}; }
 

@@ -38,12 +38,17 @@ int IdlePerMille(RaftCluster& cluster, std::uint64_t size, int steps,
   return idle * 1000 / steps;
 }
 
-TEST(PriorityTest, AStablePreferredVoterBecomesLeader) {
-  RaftCluster cluster(3);
+// Elects node 1, raises the priority of node 2, and leaves time for a transfer.
+void PreferNode2(RaftCluster& cluster, std::uint32_t priority) {
   cluster.Elect(1);
   cluster.Run(Milliseconds(300));
-  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 5}}}), "");
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = priority}}}), "");
   cluster.Run(Seconds(5));
+}
+
+TEST(PriorityTest, AStablePreferredVoterBecomesLeader) {
+  RaftCluster cluster(3);
+  PreferNode2(cluster, /*priority=*/5);
   EXPECT_EQ(cluster.Leader(), 2u);
 }
 
@@ -126,10 +131,7 @@ class StallingDiskTest : public testing::TestWithParam<int> {};
 
 TEST_P(StallingDiskTest, APreferredVoterWithRepeatedStallsBacksOff) {
   RaftCluster cluster(3);
-  cluster.Elect(1);
-  cluster.Run(Milliseconds(300));
-  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
-  cluster.Run(Seconds(5));
+  PreferNode2(cluster, /*priority=*/1);
   ASSERT_EQ(cluster.Leader(), 2u);
   const int period = GetParam() * 10;
   const int idle = IdlePerMille(cluster, 3, 6000, [&](int step) {
@@ -148,10 +150,7 @@ INSTANTIATE_TEST_SUITE_P(Periods, StallingDiskTest, testing::Values(14, 68, 100)
 // The preferred voter crashes soon after each transfer. Only the other members can remember that.
 TEST(PriorityTest, APreferredVoterInACrashLoopBacksOff) {
   RaftCluster cluster(3);
-  cluster.Elect(1);
-  cluster.Run(Milliseconds(300));
-  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
-  cluster.Run(Seconds(5));
+  PreferNode2(cluster, /*priority=*/1);
   ASSERT_EQ(cluster.Leader(), 2u);
   const int idle = IdlePerMille(cluster, 3, 6000, [&](int step) {
     if (step % 200 == 199) {

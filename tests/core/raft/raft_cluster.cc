@@ -58,6 +58,11 @@ std::function<void(Config&)> WithFiles(std::uint64_t first) {
 
 Origin OriginOf(const Node& node) { return node.committed_membership().membership.origin; }
 
+bool CarriesEntries(const Message& message) {
+  const auto* append = std::get_if<AppendEntries>(&message.body);
+  return append != nullptr && !append->entries.empty();
+}
+
 bool HasCommitted(const Node& node, const std::string& command) {
   for (Index index = node.log().first_index(); index <= node.commit_index(); index = index.Next()) {
     if (node.log().At(index).payload.view() == command) {

@@ -32,6 +32,8 @@ std::function<void(Config&)> WithFiles(std::uint64_t first);
 
 Origin OriginOf(const Node& node);
 
+bool CarriesEntries(const Message& message);
+
 // Of what is still in its log.
 bool HasCommitted(const Node& node, const std::string& command);
 

@@ -13,11 +13,6 @@
 namespace lockstep::raft {
 namespace {
 
-bool CarriesEntries(const Message& message) {
-  const auto* append = std::get_if<AppendEntries>(&message.body);
-  return append != nullptr && !append->entries.empty();
-}
-
 // A disk that loses what it had synced, as if the power had been cut earlier. What the leader
 // counts as stored it would never send again.
 TEST(ReplicationTest, AFollowerThatHasForgottenWhatItAcknowledgedIsTold) {

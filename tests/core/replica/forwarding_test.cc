@@ -12,28 +12,14 @@
 namespace lockstep {
 namespace {
 
-// Three members that know all rules, and one of them that does not lead.
-class ForwardingTest : public testing::Test {
+class ForwardingTest : public ThreeReplicasTest {
  protected:
-  ForwardingTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
-    replicas_.Run(Seconds(2));  // until the rules are raised
-  }
-
   RequestId ForwardPut(const std::string& key, Duration timeout = Seconds(1)) {
     return replicas_.Submit(follower_, PutCommand(key, "v"), timeout, true);
   }
-  const kv::TransactionResult* DoneOf(RequestId id) {
-    const auto found = replicas_.replies().find(id);
-    const auto* command = found == replicas_.replies().end()
-                              ? nullptr
-                              : std::get_if<kv::CommandResult>(&found->second);
+  const kv::TransactionResult* ResultOf(RequestId id) {
+    const auto* command = replicas_.FindReply<kv::CommandResult>(id);
     return command == nullptr ? nullptr : std::get_if<kv::TransactionResult>(command);
-  }
-  std::optional<RefusalKind> RefusalOf(RequestId id) {
-    const auto found = replicas_.replies().find(id);
-    if (found == replicas_.replies().end()) return std::nullopt;
-    const auto* refusal = std::get_if<Refusal>(&found->second);
-    return refusal == nullptr ? std::nullopt : std::optional(refusal->kind);
   }
   std::uint64_t VersionOf(const std::string& key) {
     const auto found = replicas_.replica(leader_).machine().Find(key);
@@ -46,17 +32,13 @@ class ForwardingTest : public testing::Test {
     while (replicas_.DeliverNext()) ++messages;
     return messages;
   }
-
-  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
-  std::uint64_t leader_;
-  std::uint64_t follower_;
 };
 
 TEST_F(ForwardingTest, AFollowerRepliesAfterApplyingTheCommand) {
   const RequestId id = ForwardPut("k");
   replicas_.Run(Milliseconds(300));
-  ASSERT_NE(DoneOf(id), nullptr);
-  EXPECT_EQ(replicas_.replica(follower_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
+  ASSERT_NE(ResultOf(id), nullptr);
+  EXPECT_EQ(replicas_.replica(follower_).machine().Find("k")->mod_revision, ResultOf(id)->revision);
 }
 
 TEST_F(ForwardingTest, AMemberWithoutALeaderKeepsNoExpiredCommands) {
@@ -78,9 +60,9 @@ TEST_F(ForwardingTest, ALostCommandFailsAsUnknownBeforeItsDeadline) {
   DeliverAll();
   replicas_.Heal();
   replicas_.Run(config.disk_stall_timeout + config.election_timeout);
-  EXPECT_FALSE(replicas_.replies().contains(id));
+  EXPECT_FALSE(replicas_.HasReply(id));
   replicas_.Run(config.election_timeout * 2);
-  EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(id), RefusalKind::kUnknown);
   EXPECT_EQ(replicas_.replica(follower_).node().leader(), NodeId{leader_});
 }
 
@@ -88,8 +70,8 @@ TEST_F(ForwardingTest, TheReplyWaitsForNoHeartbeat) {
   const RequestId first = ForwardPut("k");
   const RequestId second = ForwardPut("l");
   DeliverAll();
-  EXPECT_NE(DoneOf(first), nullptr);
-  EXPECT_NE(DoneOf(second), nullptr);
+  EXPECT_NE(ResultOf(first), nullptr);
+  EXPECT_NE(ResultOf(second), nullptr);
 }
 
 TEST_F(ForwardingTest, AFollowerWithAWatchWaitsForNoHeartbeat) {
@@ -122,7 +104,7 @@ TEST_F(ForwardingTest, ADuplicatedCommandIsProposedOnce) {
   }
   ASSERT_EQ(copies, 1u);
   replicas_.Run(Milliseconds(300));
-  EXPECT_NE(DoneOf(id), nullptr);
+  EXPECT_NE(ResultOf(id), nullptr);
   EXPECT_EQ(VersionOf("k"), 1u);
 }
 
@@ -132,17 +114,17 @@ TEST_F(ForwardingTest, ACommandWaitsForALeader) {
   replicas_.Run(Milliseconds(1500));
   const RequestId id = ForwardPut("k", Seconds(10));
   replicas_.Run(Seconds(5));
-  EXPECT_TRUE(DoneOf(id) != nullptr || RefusalOf(id) == RefusalKind::kUnknown);
+  EXPECT_TRUE(ResultOf(id) != nullptr || replicas_.RefusalOf(id) == RefusalKind::kUnknown);
   const RequestId later = ForwardPut("l", Seconds(10));
   replicas_.Run(Seconds(1));
-  EXPECT_NE(DoneOf(later), nullptr);
+  EXPECT_NE(ResultOf(later), nullptr);
 }
 
 TEST_F(ForwardingTest, ALeaderChangeMakesTheOutcomeUnknown) {
   replicas_.Isolate(leader_);
   const RequestId id = ForwardPut("k", Seconds(30));
   replicas_.Run(Seconds(5));
-  EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(id), RefusalKind::kUnknown);
 }
 
 TEST_F(ForwardingTest, CommandErrorsAreReturned) {

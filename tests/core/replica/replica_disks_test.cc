@@ -32,7 +32,7 @@ TEST_F(ShortOfSpaceTest, OnlyRequestsThatAddDataAreRefused) {
   replicas.Leader();
   replicas.Put(1, "k", "v");
   replicas.SetFreeBytes(1, kReserve - 1);
-  EXPECT_TRUE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
+  EXPECT_TRUE(replicas.StatusOf(1).short_of_space);
   for (const kv::Transaction& adds :
        {kv::PutTransaction("k", ""), kv::PutIfAbsentTransaction("k", "v"),
         kv::Transaction{.conditions = {}, .then = {}, .otherwise = {kv::Put{"k", "v"}}}}) {
@@ -99,7 +99,7 @@ TEST(CheckpointBytesTest, CountsValuesThatPutsKeep) {
   touch.then.emplace_back(kv::Put{.key = "k", .value = "", .keeps_value = true});
   for (int i = 0; i < 100; ++i) {
     replicas.Call(1, kv::Transact{.transaction = touch});
-    const Status status = replicas.replica(1).GetStatus(replicas.now());
+    const Status status = replicas.StatusOf(1);
     ASSERT_LE(status.summary.applied_index.value - status.checkpoint_index.value, 15u);
   }
 }
@@ -149,9 +149,9 @@ TEST_F(ShortOfSpaceTest, APendingCheckpointCountsAsUsedSpace) {
   replicas.StallCheckpoints(1);
   replicas.Put(1, "k", std::string(2 * kReserve, 'v'));
   replicas.SetFreeBytes(1, 2 * kReserve);
-  EXPECT_TRUE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
+  EXPECT_TRUE(replicas.StatusOf(1).short_of_space);
   replicas.SetFreeBytes(1, 4 * kReserve);
-  EXPECT_FALSE(replicas.replica(1).GetStatus(replicas.now()).short_of_space);
+  EXPECT_FALSE(replicas.StatusOf(1).short_of_space);
 }
 
 TEST_F(ShortOfSpaceTest, ALeaderWithoutAReserveRespectsThoseOfFollowers) {
@@ -241,7 +241,7 @@ TEST_P(DivergenceTest, OnlyTheAlteredReplicaDiverges) {
     replicas_.Run(Milliseconds(300));
   }
   for (std::uint64_t i = 0; i < 2 * kInterval && replicas_.diverged().empty(); ++i) {
-    replicas_.Submit(leader, kv::Transact{.transaction = kv::PutTransaction("more", "value")});
+    replicas_.Submit(leader, PutCommand("more", "value"));
     replicas_.Run(Milliseconds(10));  // never idle
   }
   ASSERT_EQ(replicas_.diverged().size(), 1u);

@@ -24,13 +24,7 @@
 namespace lockstep {
 namespace {
 
-void WithIncarnations(ReplicaConfig& config) { config.raft.incarnation = {1}; }
-
 Read LocalRead() { return {.keys = {"k"}, .consistency = Consistency::kSerializable}; }
-
-Status StatusAt(Replicas& replicas, std::uint64_t id) {
-  return replicas.replica(id).GetStatus(replicas.now());
-}
 
 // The leader has applied a put, is cut off, and has appended two more that are never committed.
 class ReplayTest : public testing::Test {
@@ -54,7 +48,7 @@ TEST_F(ReplayTest, ACrashedMemberServesNothingUntilALeaderHasSettledItsLog) {
   replicas_.Restart(node_);
   replicas_.Leader();
   EXPECT_TRUE(replicas_.CallForRefusal(node_, LocalRead()).is_state_unconfirmed);
-  EXPECT_TRUE(StatusAt(replicas_, node_).is_replaying);
+  EXPECT_TRUE(replicas_.StatusOf(node_).is_replaying);
   replicas_.Heal();
   replicas_.Run(Seconds(3));
   replicas_.Isolate(node_);
@@ -75,7 +69,7 @@ TEST_F(ReplayTest, AWatchWaitsForTheReplay) {
 }
 
 TEST_F(ReplayTest, ACleanlyStoppedMemberServesItsAppliedState) {
-  const kv::Summary applied = StatusAt(replicas_, node_).summary;
+  const kv::Summary applied = replicas_.StatusOf(node_).summary;
   replicas_.files(node_).applied_at_stop =
       raft::LogPosition{applied.applied_index, applied.applied_term};
   replicas_.Restart(node_);
@@ -95,7 +89,7 @@ class BootstrapTest : public testing::Test {
     replicas_.Isolate(3);
     for (int i = 0; i < 1000 && leader_ == 0; ++i) {
       replicas_.Run(Milliseconds(10));
-      leader_ = StatusAt(replicas_, 1).leader.value;
+      leader_ = replicas_.StatusOf(1).leader.value;
     }
   }
 
@@ -135,7 +129,7 @@ TEST_F(BootstrapTest, ACommandThatExpiresWhileItWaitsIsNotExecuted) {
   const RequestId put = replicas_.Submit(leader_, PutCommand("k", "v"), Milliseconds(100));
   replicas_.Run(Seconds(3));
   EXPECT_TRUE(std::holds_alternative<Refusal>(replicas_.replies().at(put)));
-  EXPECT_EQ(StatusAt(replicas_, leader_).keys, 0U);
+  EXPECT_EQ(replicas_.StatusOf(leader_).keys, 0U);
 }
 
 TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
@@ -149,7 +143,7 @@ TEST(ClusterTimeTest, AnElectionExtendsLeasesAndSessionsByAtMostASecond) {
     }
     const auto alive = [&] {
       return replicas.replica(leader).machine().ListLeases().size() +
-             StatusAt(replicas, leader).sessions;
+             replicas.StatusOf(leader).sessions;
     };
     replicas.Run(Milliseconds(7'900));
     ASSERT_TRUE(
@@ -217,7 +211,7 @@ TEST(InconsistencyTest, AllMembersReportDigestsWithoutAMajority) {
   }
   replicas.Leader();
   for (std::uint64_t id = 1; id <= 3; ++id) {
-    EXPECT_NE(StatusAt(replicas, id).inconsistency, "");
+    EXPECT_NE(replicas.StatusOf(id).inconsistency, "");
   }
   EXPECT_TRUE(replicas.diverged().empty());
 }
@@ -245,12 +239,12 @@ TEST(InconsistencyTest, AMajorityResolvesADigestMismatch) {
   }
   replicas.Isolate(3);
   replicas.Leader();
-  EXPECT_NE(StatusAt(replicas, 1).inconsistency, "");
+  EXPECT_NE(replicas.StatusOf(1).inconsistency, "");
   replicas.Heal();
   replicas.Run(Seconds(10));
   EXPECT_TRUE(replicas.diverged().contains(2));
-  EXPECT_EQ(StatusAt(replicas, 1).inconsistency, "");
-  EXPECT_EQ(StatusAt(replicas, 3).inconsistency, "");
+  EXPECT_EQ(replicas.StatusOf(1).inconsistency, "");
+  EXPECT_EQ(replicas.StatusOf(3).inconsistency, "");
 }
 
 TEST(InconsistencyTest, AFollowerThatHasCommittedMoreThanItsLeaderHoldsStopsServing) {
@@ -264,8 +258,8 @@ TEST(InconsistencyTest, AFollowerThatHasCommittedMoreThanItsLeaderHoldsStopsServ
   replicas.Run(Milliseconds(200));
   EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Call(3, Read{.keys = {"k"}})));
   EXPECT_TRUE(std::holds_alternative<Refusal>(replicas.Call(3, LocalRead())));
-  EXPECT_NE(StatusAt(replicas, 3).inconsistency, "");
-  EXPECT_EQ(StatusAt(replicas, leader).role, raft::Role::kLeader);
+  EXPECT_NE(replicas.StatusOf(3).inconsistency, "");
+  EXPECT_EQ(replicas.StatusOf(leader).role, raft::Role::kLeader);
   EXPECT_TRUE(replicas.diverged().empty()) << "its data may be the only copy";
 }
 

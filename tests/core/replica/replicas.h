@@ -44,7 +44,6 @@ class Replicas {
     }
     for (std::uint64_t id = 1; id <= size; ++id) {
       config.raft.id = {id};
-      // The cluster version is raised only if the members have incarnations (IDs of their data directories).
       if (config.raft.incarnation != Incarnation()) {
         config.raft.incarnation = {100 + id};
       }
@@ -80,6 +79,7 @@ class Replicas {
   bool has_lost_value() const { return has_lost_value_; }
 
   Replica& replica(std::uint64_t id) { return *members_.at(NodeId{id}).replica; }
+  Status StatusOf(std::uint64_t id) { return replica(id).GetStatus(now_); }
   StoredState& files(std::uint64_t id) { return members_.at(NodeId{id}).files; }
 
   void Restart(std::uint64_t id) {
@@ -90,6 +90,7 @@ class Replicas {
     Collect(id);
   }
 
+  // Drops all messages from and to this member, and reconnects the one that was isolated before.
   void Isolate(std::uint64_t id) { isolated_ = {id}; }
   void Heal() { isolated_ = {}; }
 
@@ -105,6 +106,7 @@ class Replicas {
     }
   }
 
+  // Runs for five seconds, and returns the leader.
   std::uint64_t Leader() {
     Run(Seconds(5));
     std::uint64_t leader = 0;
@@ -134,11 +136,18 @@ class Replicas {
     return last_request_;
   }
 
+  // Submits a request that the node may forward, and that waits while there is no leader.
+  RequestId Forward(std::uint64_t node, decltype(Request::body) body, Duration timeout,
+                    kv::Credentials credentials = {}) {
+    return Submit(node, std::move(body), timeout, /*forwards=*/true, /*waits_for_leader=*/true,
+                  std::move(credentials));
+  }
+
   // Submits a request, and advances time until its reply arrives.
   decltype(Reply::result) Call(std::uint64_t node, decltype(Request::body) body) {
     const RequestId id = Submit(node, std::move(body));
     Deliver();
-    for (int i = 0; i < 300 && replies_.count(id) == 0; ++i) {
+    for (int i = 0; i < 300 && !HasReply(id); ++i) {
       Run(Milliseconds(10));
     }
     return replies_.at(id);
@@ -175,6 +184,18 @@ class Replicas {
       Collect(message.to.value);
     }
     return true;
+  }
+
+  bool HasReply(RequestId id) const { return replies_.contains(id); }
+  // Returns the reply, or null if there is none yet or it has another type.
+  template <class Result>
+  const Result* FindReply(RequestId id) const {
+    return HasReply(id) ? std::get_if<Result>(&replies_.at(id)) : nullptr;
+  }
+  // Returns nullopt unless the request has been refused.
+  std::optional<RefusalKind> RefusalOf(RequestId id) const {
+    const auto* refusal = FindReply<Refusal>(id);
+    return refusal == nullptr ? std::nullopt : std::optional(refusal->kind);
   }
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }
@@ -286,6 +307,19 @@ class Replicas {
   std::uint64_t loads_ = 0;
   bool stalls_loads_ = false;
   bool has_lost_value_ = false;
+};
+
+// Gives each member an incarnation (the ID of its data directory), without which the cluster version is never raised.
+inline void WithIncarnations(ReplicaConfig& config) { config.raft.incarnation = {1}; }
+
+// Three replicas with a leader, at the latest cluster version.
+class ThreeReplicasTest : public testing::Test {
+ protected:
+  ThreeReplicasTest() { replicas_.Run(Seconds(2)); }
+
+  Replicas replicas_{3, WithIncarnations};
+  const std::uint64_t leader_ = replicas_.Leader();
+  const std::uint64_t follower_ = leader_ == 1 ? 2 : 1;
 };
 
 inline kv::Transact PutCommand(const std::string& key, const std::string& value) {

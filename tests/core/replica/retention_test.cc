@@ -21,6 +21,29 @@ void WriteValues(RaftCluster& cluster, int values) {
   }
 }
 
+// Elects node 1. Node 3 then receives heartbeats, but no entries.
+void StartWithLaggingFollower(RaftCluster& cluster) {
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.Drop(
+      [](const Message& message) { return message.to == NodeId{3} && CarriesEntries(message); });
+}
+
+void WithTinyLog(Config& config) {
+  config.entries_retained = 0;
+  config.snapshot_log_bytes_max = 20;
+}
+
+// Elects node 1, which compacts an entry that node 3 lacks.
+void StartWithSnapshotNeeded(RaftCluster& cluster) {
+  cluster.Elect(1);
+  cluster.Isolate(3);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.Checkpoint(1);
+  cluster.Heal();
+}
+
 TEST(RetentionTest, IsLimitedInBytes) {
   RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
   cluster.Elect(1);
@@ -31,12 +54,7 @@ TEST(RetentionTest, IsLimitedInBytes) {
 
 TEST(RetentionTest, KeepsEntriesThatALiveFollowerLacks) {
   RaftCluster cluster(3, [](Config& config) { config.entries_retained_bytes = 1000; });
-  cluster.Elect(1);
-  cluster.Run(Milliseconds(200));
-  cluster.Drop([](const Message& message) {
-    const auto* append = std::get_if<AppendEntries>(&message.body);
-    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
-  });
+  StartWithLaggingFollower(cluster);
   WriteValues(cluster, 50);
   cluster.Drop(nullptr);
   cluster.Run(Seconds(10));
@@ -85,12 +103,7 @@ TEST(RetentionTest, KeepsNoEntriesBeyondTheLogLimit) {
     config.entries_retained_bytes = 1000;
     config.snapshot_log_bytes_max = 3000;
   });
-  cluster.Elect(1);
-  cluster.Run(Milliseconds(200));
-  cluster.Drop([](const Message& message) {
-    const auto* append = std::get_if<AppendEntries>(&message.body);
-    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
-  });
+  StartWithLaggingFollower(cluster);
   WriteValues(cluster, 200);
   EXPECT_LE(cluster.node(1).log().bytes(), 3100u);
 }
@@ -99,17 +112,9 @@ TEST(RetentionTest, KeepsNoEntriesBeyondTheLogLimit) {
 // transfer would restart indefinitely.
 TEST(RetentionTest, ASnapshotUnderSteadyWritesCompletes) {
   constexpr std::uint64_t kChunks = 100;
-  RaftCluster cluster(3, [](Config& config) {
-    config.entries_retained = 0;
-    config.snapshot_log_bytes_max = 20;
-  });
+  RaftCluster cluster(3, WithTinyLog);
   cluster.SplitSnapshots(kChunks);
-  cluster.Elect(1);
-  cluster.Isolate(3);
-  cluster.Propose(1, "x");
-  cluster.Deliver();
-  cluster.Checkpoint(1);
-  cluster.Heal();
+  StartWithSnapshotNeeded(cluster);
   cluster.Run(Seconds(1));
   std::size_t sent = 0;
   while (!cluster.received_snapshot(3) && sent < 3 * kChunks) {
@@ -154,17 +159,9 @@ TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesEvenWithADeadMember) {
 
 // Otherwise a link that loses chunks would exhaust the leader's memory.
 TEST(RetentionTest, ARetransmittedChunkDoesNotRaiseTheLogLimit) {
-  RaftCluster cluster(3, [](Config& config) {
-    config.entries_retained = 0;
-    config.snapshot_log_bytes_max = 20;
-  });
+  RaftCluster cluster(3, WithTinyLog);
   cluster.SplitSnapshots(10);
-  cluster.Elect(1);
-  cluster.Isolate(3);
-  cluster.Propose(1, "x");
-  cluster.Deliver();
-  cluster.Checkpoint(1);
-  cluster.Heal();
+  StartWithSnapshotNeeded(cluster);
   cluster.Drop(
       [](const Message& message) { return std::holds_alternative<InstallSnapshot>(message.body); });
   for (int sent = 0; sent < 5; ++sent) {
@@ -176,12 +173,7 @@ TEST(RetentionTest, ARetransmittedChunkDoesNotRaiseTheLogLimit) {
 
 TEST(RetentionTest, ALeaderThatSavesSpaceKeepsEntriesForLiveFollowers) {
   RaftCluster cluster(3);
-  cluster.Elect(1);
-  cluster.Run(Milliseconds(200));
-  cluster.Drop([](const Message& message) {
-    const auto* append = std::get_if<AppendEntries>(&message.body);
-    return message.to == NodeId{3} && append != nullptr && !append->entries.empty();
-  });
+  StartWithLaggingFollower(cluster);
   const auto save_space = [&cluster] {
     cluster.node(1).CheckpointCovers(cluster.node(1).appliable_index(), /*save_space=*/true);
     cluster.Collect(1);
@@ -201,17 +193,9 @@ TEST(RetentionTest, ALeaderThatSavesSpaceKeepsEntriesForLiveFollowers) {
 
 // A follower that receives less than is written can never catch up, so the memory limit prevails.
 TEST(RetentionTest, ASnapshotSlowerThanTheWritesStopsRetainingEntries) {
-  RaftCluster cluster(3, [](Config& config) {
-    config.entries_retained = 0;
-    config.snapshot_log_bytes_max = 20;
-  });
+  RaftCluster cluster(3, WithTinyLog);
   cluster.SplitSnapshots(1000);
-  cluster.Elect(1);
-  cluster.Isolate(3);
-  cluster.Propose(1, "x");
-  cluster.Deliver();
-  cluster.Checkpoint(1);
-  cluster.Heal();
+  StartWithSnapshotNeeded(cluster);
   cluster.Run(Seconds(1));
   for (int i = 0; i < 50; ++i) {
     cluster.SendSnapshot(1, 3);

@@ -15,6 +15,8 @@ namespace {
 constexpr std::uint64_t kKeys = 200;
 constexpr std::uint64_t kSlice = 8;
 const kv::KeyRange kAll = {"key", "kez"};
+const kv::Range kAllByValue = {
+    .keys = kAll, .order = kv::SortOrder::kAscending, .target = kv::SortTarget::kValue};
 
 class SlicesTest : public testing::Test {
  protected:
@@ -34,11 +36,10 @@ class SlicesTest : public testing::Test {
   RequestId StartRead(kv::Range range) {
     return Start(Read{.keys = {}, .consistency = Consistency::kSerializable, .range = range});
   }
-  bool IsAnswered(RequestId id) { return cluster_.replies().contains(id); }
   // Each step takes 10 ms here. Returns how many there were.
   int Await(RequestId id) {
     int steps = 0;
-    for (; !IsAnswered(id) && steps < 10'000; ++steps) cluster_.Run(Milliseconds(10));
+    for (; !cluster_.HasReply(id) && steps < 10'000; ++steps) cluster_.Run(Milliseconds(10));
     return steps;
   }
   const ReadResult& ResultOf(RequestId id) {
@@ -58,7 +59,7 @@ class SlicesTest : public testing::Test {
   Replica& leader() { return cluster_.replica(leader_); }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      config.raft.incarnation = {1};
+                      WithIncarnations(config);
                       config.slice_units = kSlice;
                       config.checkpoint_entries = 4;
                       config.audits = true;
@@ -98,13 +99,13 @@ TEST_F(SlicesTest, ADeleteIsAtomicToReadsStatusAndWatches) {
   const kv::Summary before = leader().machine().summary();
   const RequestId removal = Start(kv::Transact{.transaction = {{}, {kv::DeleteRange{kAll}}, {}}});
   while (leader().machine().store().size() > kKeys / 2) cluster_.Run(Milliseconds(10));
-  ASSERT_FALSE(IsAnswered(removal));
+  ASSERT_FALSE(cluster_.HasReply(removal));
 
   const Status status = leader().GetStatus(cluster_.now());
   EXPECT_EQ(status.summary, before);
   EXPECT_EQ(status.keys, kKeys);
   const RequestId first = StartRead({.keys = {"key1000"}});
-  ASSERT_TRUE(IsAnswered(first));
+  ASSERT_TRUE(cluster_.HasReply(first));
   EXPECT_EQ(ResultOf(first).range.count, 1U);
   const RequestId all = StartRead({.keys = kAll});
   const RequestId lease =
@@ -151,15 +152,14 @@ TEST_F(SlicesTest, AForwardReplyThatArrivesMidEntryGivesAnUnknownOutcome) {
   ASSERT_TRUE(cluster_.replica(follower).machine().is_applying());
   cluster_.network().push_back(late.front());
   Await(id);
-  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(id)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(cluster_.RefusalOf(id), RefusalKind::kUnknown);
 }
 
 TEST_F(SlicesTest, WritesAndShortReadsPassALongRead) {
-  const RequestId list = StartRead(
-      {.keys = kAll, .order = kv::SortOrder::kAscending, .target = kv::SortTarget::kValue});
+  const RequestId list = StartRead(kAllByValue);
   Await(Start(PutCommand("key1199", "9")));
   EXPECT_EQ(ResultOf(StartRead({.keys = {"key1199"}})).range.found.at(0).value, "9");
-  ASSERT_FALSE(IsAnswered(list));
+  ASSERT_FALSE(cluster_.HasReply(list));
   EXPECT_EQ(ResultOf(list).revision, filled_);
   EXPECT_EQ(ResultOf(list).range.found.at(0).key, "key1199");
   EXPECT_EQ(ResultOf(list).range.found.at(0).value, "1801");
@@ -172,10 +172,10 @@ TEST_F(SlicesTest, AComparisonOfARangeSeesOneRevision) {
                                     .consistency = Consistency::kSerializable,
                                     .transaction = kv::Transaction{{unchanged}, {}, {}}});
   const RequestId put = Start(PutCommand("key1199", "again"));
-  while (!IsAnswered(put) && cluster_.DeliverNext()) {
+  while (!cluster_.HasReply(put) && cluster_.DeliverNext()) {
   }
-  ASSERT_TRUE(IsAnswered(put));
-  ASSERT_FALSE(IsAnswered(read));
+  ASSERT_TRUE(cluster_.HasReply(put));
+  ASSERT_FALSE(cluster_.HasReply(read));
   EXPECT_TRUE(ResultOf(read).transaction.succeeded);
 }
 
@@ -188,7 +188,7 @@ TEST_F(SlicesTest, ClientsTakeTurnsWithLongReads) {
   const RequestId first = list(1, 0);
   for (int i = 0; i < 20; ++i) list(1, 0);
   Await(list(2, kKeys / 4));
-  EXPECT_FALSE(IsAnswered(first));
+  EXPECT_FALSE(cluster_.HasReply(first));
 }
 
 TEST_F(SlicesTest, AReadThatHasStartedMayOutlastItsFirstDeadline) {
@@ -210,7 +210,7 @@ TEST_F(SlicesTest, ACanceledReadStopsItsWork) {
   EXPECT_FALSE(leader().MayBeStuck(list));
   leader().Cancel(list, cluster_.now());
   EXPECT_EQ(Await(list), 1);
-  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(list)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(cluster_.RefusalOf(list), RefusalKind::kUnknown);
   EXPECT_EQ(leader().GetSizes().confirmed_reads, 0U);
 }
 
@@ -228,13 +228,12 @@ TEST_F(SlicesTest, AWriteBehindALargeDeleteIsNotStuck) {
 }
 
 TEST_F(SlicesTest, CompactionOvertakesAReadOnlyOnce) {
-  const RequestId list = StartRead(
-      {.keys = kAll, .order = kv::SortOrder::kAscending, .target = kv::SortTarget::kValue});
+  const RequestId list = StartRead(kAllByValue);
   CompactAll();
-  ASSERT_FALSE(IsAnswered(list));
+  ASSERT_FALSE(cluster_.HasReply(list));
   const Revision restarted = leader().machine().revision();
   CompactAll();
-  ASSERT_TRUE(IsAnswered(list));
+  ASSERT_TRUE(cluster_.HasReply(list));
   EXPECT_EQ(ResultOf(list).revision, restarted);
   EXPECT_EQ(ResultOf(list).range.found.size(), kKeys);
 }

@@ -21,25 +21,19 @@ class SlowCheckpointTest : public testing::Test {
   }
 
   RequestId Forward(decltype(Request::body) body) {
-    const RequestId id = cluster_.Submit(follower_, std::move(body), Seconds(60),
-                                         /*forwards=*/true, /*waits_for_leader=*/true);
+    const RequestId id = cluster_.Forward(follower_, std::move(body), Seconds(60));
     cluster_.Run(Milliseconds(200));
     return id;
   }
 
-  RequestId ForwardPut() {
-    return Forward(kv::Transact{.transaction = kv::PutTransaction("c", std::string(400, 'v'))});
-  }
+  RequestId ForwardPut() { return Forward(PutCommand("c", std::string(400, 'v'))); }
 
-  bool HasSucceeded(RequestId id) {
-    return cluster_.replies().contains(id) &&
-           std::holds_alternative<kv::CommandResult>(cluster_.replies().at(id));
-  }
+  bool HasSucceeded(RequestId id) { return cluster_.FindReply<kv::CommandResult>(id) != nullptr; }
 
   bool Leads(std::uint64_t id) { return cluster_.replica(id).node().role() == Role::kLeader; }
 
   Replicas cluster_{3, [](ReplicaConfig& config) {
-                      config.raft.incarnation = {1};
+                      WithIncarnations(config);
                       config.raft.uncommitted_bytes_max = 1000;
                       config.checkpoint_entries = 1;
                       config.backlog_bytes_max = 500;
@@ -50,7 +44,7 @@ class SlowCheckpointTest : public testing::Test {
 
 TEST_F(SlowCheckpointTest, AForwardedWriteWaitsUntilTheCheckpointCompletes) {
   const RequestId put = ForwardPut();
-  EXPECT_FALSE(cluster_.replies().contains(put));
+  EXPECT_FALSE(cluster_.HasReply(put));
   cluster_.FinishCheckpoints(leader_);
   cluster_.Run(Milliseconds(200));
   EXPECT_TRUE(HasSucceeded(put));
@@ -71,7 +65,7 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
   cluster_.Run(Seconds(6));
   EXPECT_LE(applied(follower_), before + 6);
   EXPECT_TRUE(std::get<Refusal>(cluster_.Call(follower_, Read{.keys = {"c"}})).is_disk_stalled);
-  const auto status = [this] { return cluster_.replica(follower_).GetStatus(cluster_.now()); };
+  const auto status = [this] { return cluster_.StatusOf(follower_); };
   EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
   EXPECT_TRUE(cluster_.replica(follower_).GetStatus(Instant()).is_checkpoint_stalled)
       << "after the clock has stepped back";
@@ -89,8 +83,7 @@ TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
 
 TEST_F(SlowCheckpointTest, TheOldestWriteIsRefusedBeyondTheLimit) {
   const std::vector<RequestId> puts = {ForwardPut(), ForwardPut(), ForwardPut()};
-  ASSERT_TRUE(cluster_.replies().contains(puts[0]));
-  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(puts[0])).kind, RefusalKind::kOverloaded);
+  EXPECT_EQ(cluster_.RefusalOf(puts[0]), RefusalKind::kOverloaded);
   cluster_.FinishCheckpoints(leader_);
   cluster_.Run(Milliseconds(200));
   EXPECT_TRUE(HasSucceeded(puts[1]));

@@ -17,7 +17,7 @@ namespace lockstep {
 namespace {
 
 void CacheNothing(ReplicaConfig& config) {
-  config.raft.incarnation = {1};
+  WithIncarnations(config);
   config.cache_bytes = 0;
   config.checkpoint_entries = 1;
   config.large_read_bytes = 100;
@@ -38,7 +38,6 @@ class ValueLoadsTest : public testing::Test {
     cluster_.Run(Milliseconds(20));
     return id;
   }
-  bool IsAnswered(RequestId id) { return cluster_.replies().contains(id); }
   std::string ValueOf(RequestId id) {
     return std::get<ReadResult>(cluster_.replies().at(id)).keys.at(0).value().value;
   }
@@ -58,8 +57,8 @@ class ValueLoadsTest : public testing::Test {
 TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionContinue) {
   cluster_.StallLoads();
   const RequestId read = Get("small");
-  EXPECT_FALSE(IsAnswered(read));
-  EXPECT_TRUE(IsAnswered(Overwrite("new", false)));
+  EXPECT_FALSE(cluster_.HasReply(read));
+  EXPECT_TRUE(cluster_.HasReply(Overwrite("new", false)));
   cluster_.Call(leader_, kv::Compact{leader().machine().revision()});
   cluster_.Run(Seconds(1));
   cluster_.FinishLoads(leader_);
@@ -71,7 +70,7 @@ TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionContinue) {
 TEST_F(ValueLoadsTest, AWriteIsStuckOnlyIfItsLoadStalls) {
   cluster_.StallLoads();
   const RequestId write = Overwrite("new", true);
-  ASSERT_FALSE(IsAnswered(write));
+  ASSERT_FALSE(cluster_.HasReply(write));
   EXPECT_FALSE(leader().MayBeStuck(write));
   cluster_.Run(leader().node().config().election_timeout * 2);
   EXPECT_TRUE(leader().MayBeStuck(write));
@@ -105,7 +104,7 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
   const RequestId put = Overwrite("new", true);
   cluster_.Run(Seconds(10));
   EXPECT_TRUE(leader().is_applying());
-  EXPECT_FALSE(IsAnswered(put));
+  EXPECT_FALSE(cluster_.HasReply(put));
   cluster_.FinishLoads(leader_);
   const auto& result =
       std::get<kv::TransactionResult>(std::get<kv::CommandResult>(cluster_.replies().at(put)));
@@ -150,10 +149,10 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
   Overwrite("newer", false);
   const RequestId compact = cluster_.Submit(leader_, kv::Compact{leader().machine().revision()});
   cluster_.Run(Milliseconds(100));
-  EXPECT_FALSE(IsAnswered(compact));
+  EXPECT_FALSE(cluster_.HasReply(compact));
   cluster_.FinishLoads(leader_);
   cluster_.Run(Milliseconds(100));
-  EXPECT_TRUE(IsAnswered(compact));
+  EXPECT_TRUE(cluster_.HasReply(compact));
   std::vector<std::string> previous;
   for (const WatchResponse& response : cluster_.watch_responses()) {
     ASSERT_FALSE(std::holds_alternative<WatchCanceled>(response.said));
@@ -187,7 +186,7 @@ TEST_F(ValueLoadsTest, WritesDoNotOutrunAWatchThatLoads) {
 TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
   std::erase_if(cluster_.files(leader_).image.rows,
                 [](const kv::Row& row) { return row.id < kv::kKeyRowsEnd; });
-  EXPECT_FALSE(IsAnswered(Get("small")));
+  EXPECT_FALSE(cluster_.HasReply(Get("small")));
   EXPECT_TRUE(cluster_.has_lost_value());
 }
 
@@ -224,38 +223,38 @@ TEST_F(ValueLoadsTest, TheValuesOfLaterEntriesAreLoadedTogether) {
   const std::uint64_t loads = single.loads();
   single.FinishLoads(1);
   single.Run(Milliseconds(50));
-  EXPECT_TRUE(single.replies().contains(last));
+  EXPECT_TRUE(single.HasReply(last));
   EXPECT_EQ(single.loads() - loads, 2U) << "one for the first entry, one for the other three";
 }
 
 TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
   const RequestId first = Get("large", 7);
   const RequestId second = Get("large", 7);
-  EXPECT_TRUE(IsAnswered(first));
-  EXPECT_FALSE(IsAnswered(second));
-  EXPECT_TRUE(IsAnswered(Get("small", 7)));
+  EXPECT_TRUE(cluster_.HasReply(first));
+  EXPECT_FALSE(cluster_.HasReply(second));
+  EXPECT_TRUE(cluster_.HasReply(Get("small", 7)));
   // Gets may use three times the budget, and each client counts with half of it.
   for (std::uint64_t client = 8; client <= 12; ++client) {
-    EXPECT_TRUE(IsAnswered(Get("large", client)));
+    EXPECT_TRUE(cluster_.HasReply(Get("large", client)));
   }
   const RequestId third = Get("large", 13);
-  EXPECT_FALSE(IsAnswered(third)) << "the budget is used up";
+  EXPECT_FALSE(cluster_.HasReply(third)) << "the budget is used up";
   EXPECT_TRUE(leader().awaits_taken_responses());
 
   leader().ResponseTaken(first);
   cluster_.Run(Milliseconds(20));
-  ASSERT_NE(IsAnswered(second), IsAnswered(third));
-  leader().ResponseTaken(IsAnswered(second) ? second : third);
+  ASSERT_NE(cluster_.HasReply(second), cluster_.HasReply(third));
+  leader().ResponseTaken(cluster_.HasReply(second) ? second : third);
   cluster_.Run(Milliseconds(20));
   EXPECT_EQ(ValueOf(second), ValueOf(third));
 }
 
 TEST_F(ValueLoadsTest, StalledClientsDoNotHoldUpAModestRead) {
   cluster_.Put(leader_, "modest", std::string(200, 'v'));
-  ASSERT_TRUE(IsAnswered(Get("large", 7)));
-  ASSERT_TRUE(IsAnswered(Get("large", 8)));
-  EXPECT_TRUE(IsAnswered(Get("modest", 9)));
-  EXPECT_FALSE(IsAnswered(Get("modest", 9))) << "one at a time";
+  ASSERT_TRUE(cluster_.HasReply(Get("large", 7)));
+  ASSERT_TRUE(cluster_.HasReply(Get("large", 8)));
+  EXPECT_TRUE(cluster_.HasReply(Get("modest", 9)));
+  EXPECT_FALSE(cluster_.HasReply(Get("modest", 9))) << "one at a time";
 }
 
 TEST_F(ValueLoadsTest, ASortByValueIsMeasuredInBothBranchesWithoutLoading) {
@@ -282,7 +281,7 @@ TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
 
 TEST(IndexLimitTest, HistoryIsCompactedBeforePutsAreRefused) {
   Replicas single(1, [](ReplicaConfig& config) {
-    config.raft.incarnation = {1};
+    WithIncarnations(config);
     config.index_bytes_max = 8000;
     config.segment_bytes = 1000;
   });

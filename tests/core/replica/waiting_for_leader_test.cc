@@ -13,25 +13,13 @@
 namespace lockstep {
 namespace {
 
-class WaitingForLeaderTest : public testing::Test {
+class WaitingForLeaderTest : public ThreeReplicasTest {
  protected:
-  WaitingForLeaderTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
-    replicas_.Run(Seconds(2));  // until the cluster version is raised
-  }
-
   RequestId Send(std::uint64_t node, decltype(Request::body) body) {
-    return replicas_.Submit(node, std::move(body), Seconds(7), /*forwards=*/true,
-                            /*waits_for_leader=*/true);
+    return replicas_.Forward(node, std::move(body), Seconds(7));
   }
 
-  bool IsServed(RequestId id) {
-    return replicas_.replies().contains(id) &&
-           !std::holds_alternative<Refusal>(replicas_.replies().at(id));
-  }
-
-  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
-  const std::uint64_t leader_;
-  const std::uint64_t follower_;
+  bool IsServed(RequestId id) { return replicas_.HasReply(id) && !replicas_.RefusalOf(id); }
 };
 
 // Each member gets a put and a read after each message of the transfer.
@@ -64,16 +52,16 @@ TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
   replicas_.Run(Seconds(5));
   EXPECT_TRUE(IsServed(renewal));
   EXPECT_TRUE(IsServed(read));
-  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(put)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(put), RefusalKind::kUnknown);
 }
 
 TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
   replicas_.Isolate(follower_);
   const RequestId read = Send(follower_, Read{{"k"}});
   replicas_.Run(Seconds(6));
-  EXPECT_FALSE(replicas_.replies().contains(read));
+  EXPECT_FALSE(replicas_.HasReply(read));
   replicas_.Run(Seconds(2));
-  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(read)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kUnknown);
   EXPECT_EQ(replicas_.replica(follower_).GetSizes().confirmed_reads, 0U);
 }
 

@@ -42,7 +42,6 @@ class WatchedMachine : public LoggedMachine {
     for (const WatchResponse& response : watches.TakeResponses()) {
       delivered.push_back(
           std::visit([](const auto& body) { return Describe(body); }, response.said));
-      unread_bytes += response.bytes;
     }
     return delivered;
   }
@@ -50,7 +49,6 @@ class WatchedMachine : public LoggedMachine {
   ValueLoads loads;
   Watches watches{Seconds(600), {}, {}, &loads};
   Instant now = {1};
-  std::uint64_t unread_bytes = 0;
 
  private:
   static std::string At(Revision revision) { return " at " + std::to_string(revision.value); }

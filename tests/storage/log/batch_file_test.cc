@@ -100,7 +100,7 @@ class CorruptBatchTest : public testing::Test {
       if (bytes_[block + 100] == letter) {
         std::string torn = bytes_;
         torn.replace(block, 512, bytes_, 0, 512);
-        directory_.Restore({{"log.db", ""}, {"log.db-entries", torn}});
+        WriteFile(torn);
         outcomes.push_back(ReadBatches(path_));
       }
     }

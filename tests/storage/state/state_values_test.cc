@@ -40,6 +40,12 @@ class StateValuesTest : public testing::Test {
   }
   void Checkpoint() { ASSERT_EQ(state().Apply(logged_.machine.TakeDelta()), absl::OkStatus()); }
 
+  // Puts a random value of `bytes` to each of `keys` keys, and writes a checkpoint.
+  void Fill(int keys, std::size_t bytes) {
+    for (int i = 0; i < keys; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
+    Checkpoint();
+  }
+
   void ExecuteOnClosedFile(const char* sql) {
     store_.reset();
     auto connection = Connection::Open(directory_ / "state.db", "", Connection::Mode::kExisting);
@@ -99,16 +105,12 @@ TEST_F(StateValuesTest, OnlyAnIndexOnlyStartMissesCorruption) {
 }
 
 TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
-  const auto fill = [&](std::size_t bytes) {
-    for (int i = 0; i < 1000; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
-    Checkpoint();
-  };
-  fill(10'000);
-  fill(10'000);
+  Fill(1000, 10'000);
+  Fill(1000, 10'000);
   const std::uint64_t full = FileBytes();
-  fill(10'000);
+  Fill(1000, 10'000);
   EXPECT_LT(FileBytes(), full + full / 10);
-  fill(10);
+  Fill(1000, 10);
   for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
   EXPECT_EQ(std::filesystem::file_size(directory_ / "state.db-wal"), 0U);
   EXPECT_LT(FileBytes(), full / 10);
@@ -116,22 +118,17 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
 }
 
 TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
-  const auto fill = [&](std::size_t bytes) {
-    for (int i = 0; i < 100; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
-    Checkpoint();
-  };
-  fill(10'000);
+  Fill(100, 10'000);
   EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
-  fill(10);
+  Fill(100, 10);
   EXPECT_GT(state().Space().value().reusable_bytes, 900'000U);
   EXPECT_EQ(state().EmptyWal(), absl::OkStatus());
-  fill(10'000);
+  Fill(100, 10'000);
   EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
 }
 
 TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
-  for (int i = 0; i < 200; ++i) Put(std::to_string(i), DrawBytes(random_, 10'000));
-  Checkpoint();
+  Fill(200, 10'000);
   EXPECT_GT(state().Space().value().pending_bytes, 2'000'000U);
   ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
   EXPECT_EQ(state().Space().value().pending_bytes, 0U);
@@ -151,8 +148,7 @@ TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
 
 TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
   constexpr std::uint64_t kDiskFreeBytes = 400'000;
-  for (int i = 0; i < 2000; ++i) Put(std::to_string(i), DrawBytes(random_, 2000));
-  Checkpoint();
+  Fill(2000, 2000);
   ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
   const auto wal_bytes = [&] { return std::filesystem::file_size(directory_ / "state.db-wal"); };
   for (int i = 0; i < 2000; ++i) {

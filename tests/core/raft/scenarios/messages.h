@@ -24,11 +24,6 @@ bool Is(const Message& message) {
   return std::holds_alternative<Body>(message.body);
 }
 
-inline bool CarriesEntries(const Message& message) {
-  const auto* append = std::get_if<AppendEntries>(&message.body);
-  return append != nullptr && !append->entries.empty();
-}
-
 inline bool IsVote(const Message& message) {
   const auto* reply = std::get_if<RequestVoteReply>(&message.body);
   return reply != nullptr && !reply->pre_vote;
