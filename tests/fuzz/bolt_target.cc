@@ -8,7 +8,7 @@
 namespace lockstep::fuzz {
 namespace {
 
-// It ends, and takes no more memory than the bytes are worth.
+// Reading must terminate, and use memory in proportion to the input.
 void ReadDatabase(std::string_view bytes) {
   if (const auto read = server::bolt::Read(bytes); !read.ok()) {
     CORE_ASSERT(!read.status().message().empty());

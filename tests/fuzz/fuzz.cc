@@ -1,5 +1,4 @@
-// libFuzzer's entrance to all targets: --target=NAME says which. --examples=FOLDER writes those of
-// the target into the folder, and ends.
+// libFuzzer's entry points. --target=NAME selects the target. --examples=DIR writes its seed corpus to DIR and exits.
 
 #include <google/protobuf/stubs/logging.h>
 
@@ -20,15 +19,15 @@ const lockstep::fuzz::Target* chosen = nullptr;
 }  // namespace
 
 extern "C" int LLVMFuzzerInitialize(const int* argc, char*** argv) {
-  google::protobuf::SetLogHandler(nullptr);  // it has something to say of each input that is broken
-  std::string folder;
+  google::protobuf::SetLogHandler(nullptr);  // protobuf would log every malformed input
+  std::string directory;
   std::string names;
   for (int i = 1; i < *argc; ++i) {
     const std::string_view argument = (*argv)[i];
     constexpr std::string_view kTarget = "--target=";
     constexpr std::string_view kExamples = "--examples=";
     if (argument.substr(0, kExamples.size()) == kExamples) {
-      folder = argument.substr(kExamples.size());
+      directory = argument.substr(kExamples.size());
     }
     for (const lockstep::fuzz::Target* target : lockstep::fuzz::AllTargets()) {
       if (argument == std::string(kTarget) + target->name) {
@@ -43,10 +42,11 @@ extern "C" int LLVMFuzzerInitialize(const int* argc, char*** argv) {
     std::cerr << "--target= is one of:" << names << "\n";
     std::exit(2);
   }
-  if (!folder.empty()) {
+  if (!directory.empty()) {
     int number = 0;
     for (const std::string& example : chosen->examples()) {
-      std::ofstream(folder + "/example-" + std::to_string(++number), std::ios::binary) << example;
+      std::ofstream(directory + "/example-" + std::to_string(++number), std::ios::binary)
+          << example;
     }
     std::exit(0);
   }

@@ -31,9 +31,9 @@ rpc::Method ParsingMethod() {
   });
 }
 
-class EndingWatch final : public rpc::Exchange {
+class AbortingWatch final : public rpc::Exchange {
  public:
-  explicit EndingWatch(rpc::Client* client) : client_(*client) {}
+  explicit AbortingWatch(rpc::Client* client) : client_(*client) {}
   void OnMessage(std::string message) override { last_ = std::move(message); }
   // Any bytes may be part of an error's text.
   void OnHalfClosed() override {
@@ -45,7 +45,7 @@ class EndingWatch final : public rpc::Exchange {
   std::string last_;
 };
 
-// The first line is the path, the second a header, and the rest the body. Each gets one response of JSON.
+// The first line is the path, the second a header, and the rest the body. Every request must get one JSON response.
 void ReadGatewayRequest(std::string_view bytes) {
   static const rpc::Methods methods = {
       {"/etcdserverpb.KV/Txn",
@@ -54,7 +54,7 @@ void ReadGatewayRequest(std::string_view bytes) {
        ParsingMethod<etcdserverpb::AuthRoleGrantPermissionRequest,
                      etcdserverpb::AuthRoleGrantPermissionResponse>()},
       {"/etcdserverpb.Watch/Watch",
-       {.open = [](rpc::Client* client) { return std::make_unique<EndingWatch>(client); }}}};
+       {.open = [](rpc::Client* client) { return std::make_unique<AbortingWatch>(client); }}}};
   static std::vector<std::function<void()>> tasks;
   static server::etcd::Gateway gateway(
       methods, [](std::function<void()> task) { tasks.push_back(std::move(task)); }, 1);
@@ -79,8 +79,8 @@ void ReadGatewayRequest(std::string_view bytes) {
   request.body = bytes.substr(0, server::HttpResponse::kSmallBodyBytes - 1);  // read on this thread
   std::unique_ptr<server::HttpResponse> response = gateway.Api(0).serve(std::move(request), [] {});
   run_tasks();
-  const std::optional<server::HttpResponse::Chunk> part = response->Next();
-  CORE_ASSERT(part.has_value() && part->is_last && nlohmann::json::accept(part->text));
+  const std::optional<server::HttpResponse::Chunk> chunk = response->Next();
+  CORE_ASSERT(chunk.has_value() && chunk->is_last && nlohmann::json::accept(chunk->text));
   response.reset();
   run_tasks();
 }

@@ -13,7 +13,7 @@ namespace {
 
 using server::rpc::Prefix;
 
-void Read(std::string_view bytes) {
+void ReadGrpcWire(std::string_view bytes) {
   if (const std::optional<Duration> timeout = server::rpc::ParseTimeout(bytes)) {
     CORE_ASSERT(timeout->ns >= 0 && *timeout <= Seconds(24 * 3600));
   }
@@ -35,7 +35,7 @@ void Read(std::string_view bytes) {
   }
 }
 
-std::vector<std::string> Examples() {
+std::vector<std::string> GrpcWireExamples() {
   return {"3S", "99999999H", "1n", "no such key: 100 %\n\xc3\xa9",
           // "hello" with gzip.
           std::string("\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xcb\x48\xcd\xc9\xc9\x07\x00"
@@ -45,6 +45,6 @@ std::vector<std::string> Examples() {
 
 }  // namespace
 
-const Target kGrpcWire{"grpc-wire", Read, Examples};
+const Target kGrpcWire{"grpc-wire", ReadGrpcWire, GrpcWireExamples};
 
 }  // namespace lockstep::fuzz

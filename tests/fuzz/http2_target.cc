@@ -43,7 +43,7 @@ class Echo final : public Exchange {
   server::rpc::Client& client_;
 };
 
-// Answers calls with what they have asked, some time later.
+// Holds unary calls until RespondToAll() echoes their requests.
 class Service final : public CallReturn {
  public:
   Service() {
@@ -66,7 +66,7 @@ class Service final : public CallReturn {
 
   void Return(std::unique_ptr<Call> call) override { waiting_.push_back(std::move(call)); }
 
-  void AnswerAll(Http2Connection* connection) {
+  void RespondToAll(Http2Connection* connection) {
     for (std::unique_ptr<Call>& call : std::exchange(waiting_, {})) {
       call->Complete();
       if (call->request.size() % 2 == 0) {
@@ -88,14 +88,14 @@ class Service final : public CallReturn {
   std::vector<std::unique_ptr<Call>> waiting_;
 };
 
-// The first byte says in what pieces the others come, and how well the client reads.
-void Read(std::string_view bytes) {
+// The first byte selects the size of each read (low four bits) and which steps run (high four bits).
+void ReadHttp2(std::string_view bytes) {
   if (bytes.empty()) {
     return;
   }
-  const auto manner = static_cast<unsigned char>(bytes.front());
+  const auto mode = static_cast<unsigned char>(bytes.front());
   bytes.remove_prefix(1);
-  const std::size_t step = manner % 16 == 0 ? 1 << 16 : std::size_t{1} << (manner % 16);
+  const std::size_t step = mode % 16 == 0 ? 1 << 16 : std::size_t{1} << (mode % 16);
   Service service;
   Instant now{1'000'000'000};
   Http2Connection connection(1, "client", service.dependencies());
@@ -104,32 +104,32 @@ void Read(std::string_view bytes) {
   while (alive && !bytes.empty()) {
     alive = connection.Receive(bytes.substr(0, step), now);
     bytes.remove_prefix(std::min(step, bytes.size()));
-    if ((manner & 16) == 0) {
-      service.AnswerAll(&connection);
+    if ((mode & 16) == 0) {
+      service.RespondToAll(&connection);
     }
-    if ((manner & 32) == 0) {
+    if ((mode & 32) == 0) {
       output.clear();
       connection.TakeOutput(&output, 1 << 12);
     }
-    if ((manner & 64) != 0) {
+    if ((mode & 64) != 0) {
       now = now + Seconds(7);
       connection.Tick(now);
     }
   }
-  if ((manner & 128) != 0) {
+  if ((mode & 128) != 0) {
     connection.Drain();
   }
-  service.AnswerAll(&connection);
+  service.RespondToAll(&connection);
   output.clear();
   connection.TakeOutput(&output, 1 << 20);
 }
 
-std::vector<std::string> Examples() {
+std::vector<std::string> Http2Examples() {
   HealthCheckRequest message;
   message.set_service("x");
   const std::string framed = server::rpc::Framed(message.SerializeAsString());
   std::vector<std::string> examples;
-  for (const char manner : {'\0', '\x03', '\x10', '\x60', '\x80'}) {
+  for (const char mode : {'\0', '\x03', '\x10', '\x60', '\x80'}) {
     Http2Client client;
     client.Call(kUnary, "1234", {{"grpc-timeout", "5S"}, {"some-bin", "YQ"}});
     client.Call(kUnary, "12345");
@@ -142,16 +142,16 @@ std::vector<std::string> Examples() {
     client.Write(open, framed, false);
     sent += client.Output();
     client.Cancel(cancelled);
-    client.ReadOn(open, 100);
+    client.GrantWindow(open, 100);
     nghttp2_submit_ping(client.session(), NGHTTP2_FLAG_NONE, nullptr);
     sent += client.Output();
-    examples.push_back(manner + sent);
+    examples.push_back(mode + sent);
   }
   return examples;
 }
 
 }  // namespace
 
-const Target kHttp2{"http2", Read, Examples};
+const Target kHttp2{"http2", ReadHttp2, Http2Examples};
 
 }  // namespace lockstep::fuzz

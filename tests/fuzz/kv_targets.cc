@@ -20,13 +20,14 @@ std::vector<kv::Command> SomeCommands() {
                                      {"k", kv::Target::kValue, kv::Comparison::kNotEqual, "v", 0}};
   transact.transaction.then = {kv::Put{"k", "w"}, kv::Get{"k"}, kv::Delete{"l"}};
   transact.transaction.otherwise = {kv::Put{"k", "v"}};
-  kv::Transact lone = transact;
-  lone.session = {};
-  lone.sequence = 0;
-  return {kv::OpenSession{Seconds(10), "owner"}, transact, lone, kv::CloseSession{SessionId{3}}};
+  kv::Transact sessionless = transact;
+  sessionless.session = {};
+  sessionless.sequence = 0;
+  return {kv::OpenSession{Seconds(10), "owner"}, transact, sessionless,
+          kv::CloseSession{SessionId{3}}};
 }
 
-// A state in which each example does something: the session's id is the index of its entry.
+// Returns a state in which each example command has an effect. A session's ID is the index of its entry.
 kv::Machine SomeMachine() {
   kv::Machine machine;
   std::uint64_t index = 0;
@@ -40,7 +41,7 @@ kv::Machine SomeMachine() {
   return machine;
 }
 
-// A command has one form, and whatever it is, the state goes on.
+// A command must have exactly one encoding, and applying any bytes must leave a valid state.
 void ReadCommand(std::string_view bytes) {
   if (const std::optional<kv::Command> command = kv::DecodeCommand(bytes)) {
     CORE_ASSERT(kv::EncodeCommand(*command) == bytes);
@@ -84,10 +85,10 @@ void ReadSnapshot(std::string_view bytes) {
 
 std::vector<std::string> SnapshotExamples() {
   std::vector<std::string> examples;
-  for (const std::uint32_t rules : {1U, raft::kRulesWithRows}) {
+  for (const std::uint32_t cluster_version : {1U, raft::kRulesWithRows}) {
     kv::Image image = SomeMachine().ToImage();
     image.membership = {{1}, raft::MembershipOf({{1}, {2}})};
-    image.membership.membership.rules = rules;
+    image.membership.membership.rules = cluster_version;
     std::string bytes = kv::EncodeImage(image);
     bytes.resize(bytes.size() - 8);
     examples.push_back(std::move(bytes));

@@ -1,5 +1,4 @@
-# What of ours reads bytes from outside. scripts/fuzz looks for bytes that it cannot bear; the test
-# repeats what was found.
+# Fuzz targets for the code that parses untrusted input. scripts/fuzz searches for failing inputs; the test replays them.
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'gateway_target.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc',
   'peer_client_target.cc', 'peer_messages_target.cc', 'requests_target.cc', 'token_target.cc',
   '../server/shell/rpc/http2_client.cc')

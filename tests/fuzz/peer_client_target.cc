@@ -18,7 +18,7 @@
 namespace lockstep::fuzz {
 namespace {
 
-// The descriptor and the port, on loopback.
+// Listens on loopback. Returns the descriptor and the port.
 std::pair<int, std::uint16_t> ListenForClient() {
   const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
@@ -31,7 +31,7 @@ std::pair<int, std::uint16_t> ListenForClient() {
   return {listener, ntohs(address.sin_port)};
 }
 
-// What a server sends to a connection with a unary call and an open one. Neither may end twice.
+// Sends `bytes` as the server's output to a connection with a unary and a streaming call. Neither may complete twice.
 void ReadAsPeerClient(std::string_view bytes) {
   using server::rpc::ClientCall;
   static const std::pair<int, std::uint16_t> listener = ListenForClient();
@@ -61,7 +61,7 @@ void ReadAsPeerClient(std::string_view bytes) {
   while (connection.Receive().ok() && connection.Flush().ok()) {
     CORE_ASSERT(poll(&readable, 1, 60'000) == 1);
   }
-  close(server);  // with unread requests: a reset, which leaves no port in TIME_WAIT
+  close(server);  // unread requests cause a reset, which leaves no port in TIME_WAIT
 }
 
 std::string ServerFrame(char type, char flags, char stream, const std::string& payload) {

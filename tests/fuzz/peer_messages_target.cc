@@ -8,8 +8,8 @@
 namespace lockstep::fuzz {
 namespace {
 
-// What was read can be written, and is then read alike.
-void Read(std::string_view bytes) {
+// A message that decodes must round-trip.
+void ReadPeerMessage(std::string_view bytes) {
   const absl::StatusOr<raft::Message> message = net::DecodeMessage(bytes);
   if (!message.ok()) {
     return;
@@ -20,7 +20,7 @@ void Read(std::string_view bytes) {
   CORE_ASSERT(again.ok() && *again == *message);
 }
 
-std::vector<std::string> Examples() {
+std::vector<std::string> PeerMessageExamples() {
   raft::AppendEntries append;
   append.previous = {{4}, {2}};
   append.entries = {{{5}, {2}, {100}, raft::EntryKind::kNoOp, {}},
@@ -53,6 +53,6 @@ std::vector<std::string> Examples() {
 
 }  // namespace
 
-const Target kPeerMessages{"peer-messages", Read, Examples};
+const Target kPeerMessages{"peer-messages", ReadPeerMessage, PeerMessageExamples};
 
 }  // namespace lockstep::fuzz

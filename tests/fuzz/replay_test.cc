@@ -1,4 +1,4 @@
-// What fuzzers begin with, damaged in simple ways, and all that they have found.
+// Runs each fuzz target on its examples, on simple mutations of them, and on inputs that once failed.
 
 #include <google/protobuf/stubs/logging.h>
 #include <gtest/gtest.h>
@@ -17,21 +17,21 @@ namespace {
 
 class ReplayTest : public ::testing::TestWithParam<const Target*> {
  private:
-  const google::protobuf::LogSilencer silencer_;  // it has something to say of each that is broken
+  const google::protobuf::LogSilencer silencer_;  // protobuf would log every malformed input
 };
 
-TEST_P(ReplayTest, ExamplesAndWhatIsLikeThem) {
+TEST_P(ReplayTest, HandlesExamplesAndTheirMutations) {
   ASSERT_FALSE(GetParam()->examples().empty());
   for (const std::string& example : GetParam()->examples()) {
     GetParam()->read(example);
-    // Some hundred places at most, so that a long one takes no longer.
+    // At most 300 offsets are mutated, to bound the time for long examples.
     const std::size_t step = example.size() / 300 + 1;
     for (std::size_t at = 0; at < example.size(); at += step) {
       GetParam()->read(example.substr(0, at));
       for (const int change : {1, 128, 255}) {
-        std::string damaged = example;
-        damaged[at] = static_cast<char>(damaged[at] ^ change);
-        GetParam()->read(damaged);
+        std::string mutated = example;
+        mutated[at] = static_cast<char>(mutated[at] ^ change);
+        GetParam()->read(mutated);
       }
     }
   }

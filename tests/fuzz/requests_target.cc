@@ -18,7 +18,7 @@ void DecodeKv(const std::string& bytes) {
   }
 }
 
-// A transaction comes back as it was from a client that repeats it.
+// A transaction that decodes must round-trip.
 void DecodeTransaction(const std::string& bytes) {
   v1::TxnRequest request;
   if (!request.ParseFromString(bytes)) {
@@ -77,7 +77,7 @@ constexpr void (*kDecoders[])(const std::string&) = {
     DecodeTransfer,
 };
 
-// Each kind of request is read from the same bytes: a fuzzer need not find out which is meant.
+// Decodes the bytes as every request type, so that the fuzzer need not guess the type.
 void ReadRequest(std::string_view bytes) {
   const std::string owned(bytes);
   for (const auto decode : kDecoders) {
@@ -85,7 +85,7 @@ void ReadRequest(std::string_view bytes) {
   }
 }
 
-std::vector<std::string> Examples() {
+std::vector<std::string> RequestExamples() {
   v1::PutRequest put;
   put.mutable_session()->set_id(3);
   put.mutable_session()->set_sequence(7);
@@ -111,6 +111,6 @@ std::vector<std::string> Examples() {
 
 }  // namespace
 
-const Target kRequests{"requests", ReadRequest, Examples};
+const Target kRequests{"requests", ReadRequest, RequestExamples};
 
 }  // namespace lockstep::fuzz

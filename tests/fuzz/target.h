@@ -1,5 +1,4 @@
-// What of ours reads bytes from outside, for fuzzers (scripts/fuzz) and for the test that repeats what
-// they have found.
+// Fuzz targets for the code that parses untrusted input. scripts/fuzz and replay_test.cc run them.
 
 #ifndef LOCKSTEP_TESTS_FUZZ_TARGET_H_
 #define LOCKSTEP_TESTS_FUZZ_TARGET_H_
@@ -12,21 +11,21 @@ namespace lockstep::fuzz {
 
 struct Target {
   const char* name;
-  // Reads `bytes`, whatever they are. What must hold for all of them is asserted.
+  // Parses arbitrary bytes, and asserts the invariants that hold for every input.
   void (*read)(std::string_view bytes);
-  // What is well, and where a fuzzer begins.
+  // Returns the seed corpus.
   std::vector<std::string> (*examples)();
 };
 
 extern const Target kHttp2;         // a client's connection, from its first byte on
-extern const Target kGrpcWire;      // times, texts and compressed messages in gRPC's forms
-extern const Target kRequests;      // requests of clients and operators, once protobuf has them
-extern const Target kPeerMessages;  // what members say to each other
-extern const Target kCommands;      // the log's, and what they do to the state
-extern const Target kSnapshots;     // and the rows of state.db
+extern const Target kGrpcWire;      // gRPC timeouts, status messages and compression
+extern const Target kRequests;      // requests of the native API
+extern const Target kPeerMessages;  // Raft messages
+extern const Target kCommands;      // log commands, decoded and applied
+extern const Target kSnapshots;     // snapshots and the rows of state.db
 extern const Target kEtcdDatabases;
-extern const Target kGateway;     // requests as JSON
-extern const Target kPeerClient;  // what a member receives on a connection that it has opened
+extern const Target kGateway;     // requests to the JSON gateway
+extern const Target kPeerClient;  // responses on a member's outbound connection
 extern const Target kTokens;      // JSON Web Tokens and simple tokens
 
 inline const std::vector<const Target*>& AllTargets() {

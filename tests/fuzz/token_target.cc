@@ -27,7 +27,7 @@ using server::SigningMethod;
 
 constexpr std::string_view kJwtSecret = "0123456789abcdef0123456789abcdef";
 
-// With a new key. `key` is null for kJwtSecret.
+// Loads and frees `key`. Uses kJwtSecret if `key` is null.
 std::unique_ptr<JwtKeys> LoadJwtKeys(const char* method, EVP_PKEY* key) {
   const int file = memfd_create("key", MFD_CLOEXEC);
   BIO* const out = BIO_new_fd(file, BIO_CLOSE);
@@ -41,7 +41,7 @@ std::unique_ptr<JwtKeys> LoadJwtKeys(const char* method, EVP_PKEY* key) {
   return *std::move(keys);
 }
 
-// One for each way to decode a signature. The first is HS256.
+// Returns one verifier for each signature encoding. The first is HS256.
 const std::vector<std::unique_ptr<JwtKeys>>& JwtVerifiers() {
   static const auto* const all = [] {
     auto* const keys = new std::vector<std::unique_ptr<JwtKeys>>();
@@ -74,7 +74,8 @@ void ReadToken(std::string_view bytes) {
   }
   for (const std::unique_ptr<JwtKeys>& keys : JwtVerifiers()) {
     const std::optional<JwtKeys::Claims> claims = keys->Verify(std::string(bytes));
-    CORE_ASSERT(!claims || (claims->user == "alice" && claims->revision == 7));  // of the examples
+    CORE_ASSERT(!claims ||
+                (claims->user == "alice" && claims->revision == 7));  // as in the examples
   }
   // A fuzzer cannot guess a signature, so it is given one to reach the parser of header and claims.
   const JwtKeys& keys = *JwtVerifiers().front();

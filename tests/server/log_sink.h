@@ -1,4 +1,4 @@
-// A node's log in a string, for tests.
+// Captures a node's log in a stream, for tests.
 
 #ifndef LOCKSTEP_TESTS_SERVER_LOG_SINK_H_
 #define LOCKSTEP_TESTS_SERVER_LOG_SINK_H_

@@ -1,4 +1,4 @@
-// Databases as etcd keeps them: what is written is read again, and what is damaged is told.
+// Tests the reader and writer of bbolt, etcd's database format: round trips and detection of corruption.
 
 #include <gtest/gtest.h>
 
@@ -29,7 +29,7 @@ std::string WithHash(const std::string& bytes) {
   return bytes + hash.Finish();
 }
 
-// A tree of three levels of branches, and small ones.
+// Returns one bucket with three levels of branch pages, and some small buckets.
 Buckets SomeBuckets() {
   Buckets buckets = {{"alarm", {}}, {"meta", {{"term", "1"}, {"zero", ""}}}};
   for (std::uint64_t i = 0; i < 60; ++i) {
@@ -39,12 +39,12 @@ Buckets SomeBuckets() {
   return buckets;
 }
 
-TEST(BoltTest, WhatIsWrittenIsReadAgain) {
+TEST(BoltTest, RoundTrips) {
   EXPECT_EQ(Read(BytesOf({})).value(), Buckets());
   EXPECT_EQ(Read(BytesOf(SomeBuckets())).value(), SomeBuckets());
 }
 
-TEST(BoltTest, TreesOfAllSizes) {
+TEST(BoltTest, RoundTripsTreesOfAllSizes) {
   for (const std::size_t count : {1, 2, 3, 100, 101, 102, 10'000, 40'000}) {
     Buckets buckets;
     for (std::size_t i = 0; i < count; ++i) {
@@ -54,7 +54,7 @@ TEST(BoltTest, TreesOfAllSizes) {
   }
 }
 
-// Checks what bbolt relies on when it changes a tree. Readers notice none of it.
+// Checks the invariants that bbolt needs to modify a tree. Reading alone would not detect a violation.
 class TreeCheck {
  public:
   explicit TreeCheck(const std::string& bytes) : bytes_(bytes), uses_(bytes.size() / kPage) {
@@ -122,11 +122,11 @@ TEST(BoltTest, TreesKeepTheInvariantsAtEverySize) {
   }
 }
 
-TEST(BoltTest, ValuesGoOnOverPages) {
+TEST(BoltTest, ValuesSpanOverflowPages) {
   Buckets buckets;
   std::uint64_t key = 0;
   for (const std::size_t edge : {kPage, 2 * kPage, std::size_t{1} << 20}) {
-    // Just what fits beside the headers and the key, and a little more and less.
+    // The sizes are around the largest value that fits beside the headers and the key.
     for (std::size_t size = edge - kHeaderBytes - kElementBytes - 8 - 2; size <= edge + 1;
          size += 1) {
       if (size - edge > 4 && size % 7 != 0) {
@@ -139,7 +139,7 @@ TEST(BoltTest, ValuesGoOnOverPages) {
   ASSERT_TRUE(Read(BytesOf(buckets)).value() == buckets);
 }
 
-TEST(BoltTest, OneBucketIsReadAlone) {
+TEST(BoltTest, WalksASingleBucket) {
   const absl::StatusOr<Reader> reader = ReaderOf(BytesOf(SomeBuckets()));
   std::vector<std::string> keys;
   const auto visit = [&keys](std::string_view key, std::string_view) {
@@ -151,18 +151,18 @@ TEST(BoltTest, OneBucketIsReadAlone) {
   EXPECT_EQ(keys, (std::vector<std::string>{"term", "zero"}));
 }
 
-TEST(BoltTest, AnErrorEndsTheReading) {
+TEST(BoltTest, VisitorErrorStopsTheWalk) {
   int visited = 0;
-  const absl::Status ended =
+  const absl::Status status =
       ReaderOf(BytesOf(SomeBuckets()))->Walk("key", [&](std::string_view, std::string_view) {
         return ++visited == 3 ? absl::CancelledError("enough") : absl::OkStatus();
       });
   EXPECT_EQ(visited, 3);
-  EXPECT_TRUE(absl::IsCancelled(ended));
+  EXPECT_TRUE(absl::IsCancelled(status));
 }
 
-// bbolt puts small buckets into the root, where no page of their own holds them.
-TEST(BoltTest, SmallBucketsLieInTheRoot) {
+// bbolt stores a small bucket inline in its parent, without a page of its own.
+TEST(BoltTest, ReadsInlineBuckets) {
   std::string leaf(kHeaderBytes + kElementBytes, '\0');
   Put({.kind = kLeaf, .elements = 1}, leaf.data());
   char* to = PutNumber<4>(0, leaf.data() + kHeaderBytes);
@@ -170,7 +170,7 @@ TEST(BoltTest, SmallBucketsLieInTheRoot) {
   to = PutNumber<4>(3, to);
   PutNumber<4>(5, to);
   leaf += "keyvalue";
-  // Written as the value of a record, which then is made a bucket.
+  // Write the leaf as a record's value, then flag the record as a bucket.
   std::string bytes = BytesOf({{"small", {}}, {"smaller", {{"x", std::string(16, '\0') + leaf}}}});
   const std::string record = "x" + std::string(16, '\0') + leaf;
   const std::size_t page = bytes.find(record) / kPage;
@@ -183,10 +183,10 @@ TEST(BoltTest, SmallBucketsLieInTheRoot) {
   EXPECT_EQ(Read(bytes).value(), (Buckets{{"x", {{"key", "value"}}}}));
 }
 
-TEST(BoltTest, EitherMetaIsEnough) {
-  const std::string whole = BytesOf(SomeBuckets());
+TEST(BoltTest, OneValidMetaPageIsEnough) {
+  const std::string intact = BytesOf(SomeBuckets());
   for (const std::size_t meta : {0, 1}) {
-    std::string bytes = whole;
+    std::string bytes = intact;
     bytes[meta * kPage + kHeaderBytes + 20] ^= 1;
     EXPECT_EQ(Read(bytes).value(), SomeBuckets()) << meta;
     bytes[(1 - meta) * kPage + kHeaderBytes + 20] ^= 1;
@@ -196,28 +196,28 @@ TEST(BoltTest, EitherMetaIsEnough) {
 
 TEST(BoltTest, TheHashIsChecked) {
   const std::string bytes = BytesOf(SomeBuckets());
-  const std::string whole = WithHash(bytes);
-  EXPECT_FALSE(ReaderOf(whole)->is_bare_database());
-  EXPECT_TRUE(ReaderOf(whole)->CheckHash().ok()) << ReaderOf(whole)->CheckHash();
-  EXPECT_EQ(Read(whole).value(), SomeBuckets());
+  const std::string intact = WithHash(bytes);
+  EXPECT_FALSE(ReaderOf(intact)->is_bare_database());
+  EXPECT_TRUE(ReaderOf(intact)->CheckHash().ok()) << ReaderOf(intact)->CheckHash();
+  EXPECT_EQ(Read(intact).value(), SomeBuckets());
   EXPECT_TRUE(absl::IsFailedPrecondition(ReaderOf(bytes)->CheckHash()));
-  for (const std::size_t at : {2 * kPage + 100, bytes.size() - 1, whole.size() - 1}) {
-    std::string damaged = whole;
-    damaged[at] ^= 1;
-    EXPECT_TRUE(absl::IsDataLoss(ReaderOf(damaged)->CheckHash())) << at;
+  for (const std::size_t at : {2 * kPage + 100, bytes.size() - 1, intact.size() - 1}) {
+    std::string corrupt = intact;
+    corrupt[at] ^= 1;
+    EXPECT_TRUE(absl::IsDataLoss(ReaderOf(corrupt)->CheckHash())) << at;
   }
 }
 
-TEST(BoltTest, NoPartOfAFileIsTakenForAll) {
-  const std::string whole = WithHash(BytesOf(SomeBuckets()));
-  for (std::size_t size = 0; size < whole.size() - 32; size += 512) {
+TEST(BoltTest, RejectsTruncatedFiles) {
+  const std::string intact = WithHash(BytesOf(SomeBuckets()));
+  for (std::size_t size = 0; size < intact.size() - 32; size += 512) {
     for (const std::size_t more : {0, 1, 32}) {
-      EXPECT_FALSE(Read(whole.substr(0, size + more)).ok()) << size + more;
+      EXPECT_FALSE(Read(intact.substr(0, size + more)).ok()) << size + more;
     }
   }
 }
 
-TEST(BoltTest, OtherFilesAreRefused) {
+TEST(BoltTest, RejectsOtherFiles) {
   for (const std::string& bytes :
        {std::string(), std::string("x"), std::string(100'000, '\0'), std::string(100'000, 'x')}) {
     EXPECT_TRUE(absl::IsFailedPrecondition(Read(bytes).status())) << Read(bytes).status();
@@ -226,44 +226,44 @@ TEST(BoltTest, OtherFilesAreRefused) {
   EXPECT_TRUE(absl::IsFailedPrecondition(Reader::Open(SystemFileSystem(), "/").status()));
 }
 
-// Whatever is changed in the numbers of a page: reading ends, and what is read without an error is in order.
-TEST(BoltTest, DamageIsFoundOrDoesNoHarm) {
-  const std::string whole = BytesOf(SomeBuckets());
-  std::size_t found = 0;
+// Reading terminates whichever byte of a page header or element is corrupt.
+TEST(BoltTest, CorruptionIsDetectedOrHarmless) {
+  const std::string intact = BytesOf(SomeBuckets());
+  std::size_t detected = 0;
   std::size_t changed = 0;
-  for (std::size_t page = 3; page < whole.size() / kPage; ++page) {
+  for (std::size_t page = 3; page < intact.size() / kPage; ++page) {
     for (std::size_t at = 0; at < kHeaderBytes + 3 * kElementBytes; ++at) {
       for (const int change : {1, 0x80, 0xff}) {
-        std::string damaged = whole;
-        char& byte = damaged[page * kPage + at];
+        std::string corrupt = intact;
+        char& byte = corrupt[page * kPage + at];
         byte = static_cast<char>(byte ^ change);
         ++changed;
-        found += Read(damaged).ok() ? 0 : 1;
+        detected += Read(corrupt).ok() ? 0 : 1;
       }
     }
   }
-  EXPECT_GT(found, changed / 3);
+  EXPECT_GT(detected, changed / 3);
 }
 
-// The pages of a tree that names itself, or a part of it twice, would never end.
-TEST(BoltTest, TreesWithoutAnEndAreRefused) {
-  const std::string whole = BytesOf(SomeBuckets());
+// A page that refers to itself, or to one child twice, could make a traversal endless.
+TEST(BoltTest, RejectsCyclesAndSharedPages) {
+  const std::string intact = BytesOf(SomeBuckets());
   int branches = 0;
-  for (std::size_t page = 3; page < whole.size() / kPage; ++page) {
-    const PageHeader header = TakeHeader(whole.data() + page * kPage);
+  for (std::size_t page = 3; page < intact.size() / kPage; ++page) {
+    const PageHeader header = TakeHeader(intact.data() + page * kPage);
     if (header.kind != kBranch || header.number != page) {
       continue;
     }
     ++branches;
     const std::size_t first = page * kPage + kHeaderBytes;
     for (const std::size_t element : {0, 1}) {
-      std::string damaged = whole;
-      PutNumber<8>(page, damaged.data() + first + element * kElementBytes + 8);
-      EXPECT_TRUE(absl::IsDataLoss(Read(damaged).status())) << page;
+      std::string corrupt = intact;
+      PutNumber<8>(page, corrupt.data() + first + element * kElementBytes + 8);
+      EXPECT_TRUE(absl::IsDataLoss(Read(corrupt).status())) << page;
     }
-    std::string damaged = whole;
-    std::copy_n(whole.data() + first + 8, 8, damaged.data() + first + kElementBytes + 8);
-    EXPECT_TRUE(absl::IsDataLoss(Read(damaged).status())) << page;
+    std::string corrupt = intact;
+    std::copy_n(intact.data() + first + 8, 8, corrupt.data() + first + kElementBytes + 8);
+    EXPECT_TRUE(absl::IsDataLoss(Read(corrupt).status())) << page;
   }
   EXPECT_GT(branches, 5);
 }

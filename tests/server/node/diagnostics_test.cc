@@ -1,4 +1,4 @@
-// What is the matter with a node, in words.
+// Tests the diagnostics that explain why a node is unhealthy.
 
 #include "server/node/runtime/diagnostics.h"
 
@@ -11,18 +11,18 @@
 namespace lockstep::server {
 namespace {
 
-constexpr NodeId kSelf{1};
+constexpr NodeId kDiagnosedId{1};
 
-// Started with a list of three, and a member of a cluster of `members`.
-struct Case {
-  Case(std::initializer_list<std::uint64_t> members) {
-    settings.node_id = kSelf;
+// A node that is configured with three peers, and whose stored membership is `members`.
+struct DiagnosedNode {
+  DiagnosedNode(std::initializer_list<std::uint64_t> members) {
+    settings.node_id = kDiagnosedId;
     for (std::uint16_t id = 1; id <= 3; ++id) {
       const std::string host = "n" + std::to_string(id);
       settings.members[{id}] = {{host, 1}, Address{host, 2}};
     }
-    status.id = kSelf;
-    status.leader = kSelf;
+    status.id = kDiagnosedId;
+    status.leader = kDiagnosedId;
     std::vector<NodeId> voters;
     for (const std::uint64_t id : members) {
       voters.push_back({id});
@@ -30,13 +30,13 @@ struct Case {
     status.membership.membership = raft::MembershipOf(voters);
   }
 
-  void Meet(NodeId stranger, Origin origin) {
-    status.strangers[stranger] = {.incarnation = {9}, .origin = origin, .why = "it says so"};
+  void AddForeignNode(NodeId id, Origin origin) {
+    status.strangers[id] = {.incarnation = {9}, .origin = origin, .why = "it says so"};
   }
   std::vector<std::string> Events() const {
     std::vector<std::string> events;
-    for (const Diagnostic& trouble : DiagnoseNode(settings, status, links)) {
-      events.push_back(trouble.event);
+    for (const Diagnostic& diagnostic : DiagnoseNode(settings, status, links)) {
+      events.push_back(diagnostic.event);
     }
     return events;
   }
@@ -49,14 +49,14 @@ struct Case {
 
 using Events = std::vector<std::string>;
 
-TEST(TroubleTest, NoneWhileThereIsALeader) {
-  const Case node{1, 2, 3};
+TEST(DiagnosticsTest, NoneWhileThereIsALeader) {
+  const DiagnosedNode node{1, 2, 3};
   EXPECT_EQ(node.Events(), Events());
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster);
 }
 
-TEST(TroubleTest, WhoIsMissingForAMajorityIsNamed) {
-  Case node{1, 2, 3};
+TEST(DiagnosticsTest, NamesDisconnectedVoters) {
+  DiagnosedNode node{1, 2, 3};
   node.status.leader = NodeId();
   node.links = {{.peer = {2}, .addresses = {"n2:1", "m2:1"}, .error = "Connection refused"},
                 {.peer = {3}, .addresses = {"n3:1"}, .connected = true}};
@@ -66,24 +66,24 @@ TEST(TroubleTest, WhoIsMissingForAMajorityIsNamed) {
             "(Connection refused)");
 }
 
-TEST(TroubleTest, OneOfAListThatIsNoMemberIsToldHowToJoin) {
-  Case node{1, 2, 3};
+TEST(DiagnosticsTest, AdvisesANonMemberToJoin) {
+  DiagnosedNode node{1, 2, 3};
   node.status.leader = NodeId();
   node.status.waits = "node 2 belongs to a cluster already";
-  node.Meet({2}, {7});
+  node.AddForeignNode({2}, {7});
   EXPECT_EQ(node.Events(), Events({"no-member"}));
   EXPECT_NE(node.Text().find("lockstepd --join n2:2 "), std::string::npos) << node.Text();
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
       << "it has no data";
 }
 
-TEST(TroubleTest, ANodeWhoseListIsOfAnotherClusterIsNotHealthy) {
-  Case node{1};
+TEST(DiagnosticsTest, ReportsPeersOfAnotherCluster) {
+  DiagnosedNode node{1};
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
-      << "nobody contradicts";
-  node.Meet({2}, Origin());
+      << "no foreign node is known";
+  node.AddForeignNode({2}, Origin());
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kUndetermined);
-  node.Meet({3}, {7});
+  node.AddForeignNode({3}, {7});
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kOtherCluster);
   EXPECT_EQ(node.Events(), Events({"data-of-other-cluster"}));
   EXPECT_NE(node.Text().find("to another cluster than that of nodes 2, 3"), std::string::npos)
@@ -91,22 +91,22 @@ TEST(TroubleTest, ANodeWhoseListIsOfAnotherClusterIsNotHealthy) {
   EXPECT_NE(node.Text().find("lockstepd --join n1:2 "), std::string::npos) << node.Text();
 }
 
-TEST(TroubleTest, NobodyIsToldToJoinAClusterWithoutALeader) {
-  Case node{1, 2, 3};
+TEST(DiagnosticsTest, NeverAdvisesJoiningALeaderlessCluster) {
+  DiagnosedNode node{1, 2, 3};
   node.status.leader = NodeId();
-  node.Meet({2}, Origin());
-  node.Meet({3}, {7});
+  node.AddForeignNode({2}, Origin());
+  node.AddForeignNode({3}, {7});
   EXPECT_NE(node.Text().find("lockstepd --join n3:2 "), std::string::npos) << node.Text();
   EXPECT_EQ(node.Text().find("--join n1:2"), std::string::npos) << node.Text();
 }
 
-TEST(TroubleTest, AConnectedOrRemovedMemberIsNotToBeReplaced) {
-  Case node{1, 2, 3};
+TEST(DiagnosticsTest, NeverAdvisesReplacingAConnectedOrRemovedMember) {
+  DiagnosedNode node{1, 2, 3};
   raft::Membership& membership = node.status.membership.membership;
   const auto replaces = [&node] { return node.Text().find("--join") != std::string::npos; };
-  node.Meet({3}, {7});
+  node.AddForeignNode({3}, {7});
   node.links = {{.peer = {3}, .connected = true}};
-  EXPECT_TRUE(replaces()) << "without an incarnation, the link may lead to the stranger";
+  EXPECT_TRUE(replaces()) << "without an incarnation, the link may lead to the foreign node";
   membership.members[{3}].incarnation = node.status.strangers[{3}].incarnation;
   EXPECT_TRUE(replaces()) << "a copy of the member's data directory";
   membership.members[{3}].incarnation = {33};
@@ -117,8 +117,8 @@ TEST(TroubleTest, AConnectedOrRemovedMemberIsNotToBeReplaced) {
   EXPECT_FALSE(replaces()) << node.Text();
 }
 
-TEST(TroubleTest, AMemberThatCannotReadWhatTheClusterWritesIsToBeUpgraded) {
-  Case node{1, 2, 3};
+TEST(DiagnosticsTest, AdvisesUpgradingOutdatedMembers) {
+  DiagnosedNode node{1, 2, 3};
   node.status.peers = {{.id = {2}}, {.id = {3}, .is_outdated = true}};
   EXPECT_EQ(node.Events(), Events({"member-outdated"}));
   EXPECT_EQ(node.Text().substr(0, 15), "upgrade node 3:");
@@ -127,18 +127,18 @@ TEST(TroubleTest, AMemberThatCannotReadWhatTheClusterWritesIsToBeUpgraded) {
   EXPECT_EQ(node.Text().substr(0, 19), "upgrade nodes 2, 3:");
 }
 
-TEST(TroubleTest, AStrangerDoesNotMakeAClusterUnhealthy) {
-  Case node{1, 2, 3};
-  node.Meet({3}, {7});
+TEST(DiagnosticsTest, OneForeignNodeLeavesTheClusterHealthy) {
+  DiagnosedNode node{1, 2, 3};
+  node.AddForeignNode({3}, {7});
   EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
-      << "two of three are";
+      << "two of three peers match";
   EXPECT_EQ(node.Events(), Events({""}));
   EXPECT_NE(node.Text().find("node 3 belongs to another cluster: it says so"), std::string::npos);
   EXPECT_NE(node.Text().find("which cluster has the data to keep"), std::string::npos);
-  Case renewed{1, 4, 5};
-  renewed.Meet({2}, {7});
-  EXPECT_EQ(MatchCluster(renewed.settings, renewed.status), ClusterMatch::kSameCluster)
-      << "the list is outdated, and one of the old machines was started anew";
+  DiagnosedNode replaced{1, 4, 5};
+  replaced.AddForeignNode({2}, {7});
+  EXPECT_EQ(MatchCluster(replaced.settings, replaced.status), ClusterMatch::kSameCluster)
+      << "the list is outdated, and one of the old machines was started with an empty disk";
 }
 
 }  // namespace

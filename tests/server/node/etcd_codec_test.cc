@@ -1,4 +1,4 @@
-// What etcd's API sends, as bytes.
+// Compares the hand-written encoders of etcd's responses with protobuf's.
 
 #include <gtest/gtest.h>
 
@@ -15,7 +15,7 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Of every length and number of bytes that its fields can have.
+// Returns keys whose fields cover the boundaries of varint sizes.
 std::vector<kv::KeyValue> KeysOfAllSizes() {
   constexpr std::uint64_t kLargest = std::numeric_limits<std::int64_t>::max();
   std::vector<kv::KeyValue> keys;
@@ -32,8 +32,8 @@ std::vector<kv::KeyValue> KeysOfAllSizes() {
   return keys;
 }
 
-// Clients that read fields in their order are served, too.
-TEST(EtcdCodecTest, RangesAreWrittenAsProtobufWritesThem) {
+// The bytes must be identical, because a client may depend on the order of fields.
+TEST(EtcdCodecTest, RangeEncodingMatchesProtobuf) {
   kv::RangeResult result{.found = KeysOfAllSizes()};
   result.found.resize(result.found.size() + 1000, {.key = "key", .value = std::string(200, 'v')});
   for (const bool more : {false, true}) {
@@ -53,7 +53,7 @@ TEST(EtcdCodecTest, RangesAreWrittenAsProtobufWritesThem) {
   }
 }
 
-TEST(EtcdCodecTest, AKeyInAnyFieldIsWrittenAsProtobufWritesIt) {
+TEST(EtcdCodecTest, KeyValueEncodingMatchesProtobuf) {
   for (const kv::KeyValue& key_value : KeysOfAllSizes()) {
     mvccpb::Event expected;
     Encode(key_value, expected.mutable_kv());

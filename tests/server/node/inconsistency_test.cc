@@ -24,7 +24,7 @@ std::vector<int> HealthCodes(const Status& status) {
   return codes;
 }
 
-TEST(InconsistencyTest, HealthEndpointsReportIt) {
+TEST(InconsistencyTest, FailsReadinessButNotLiveness) {
   Status status;
   status.leader = {1};
   EXPECT_EQ(HealthCodes(status), (std::vector{200, 200, 200}));
@@ -35,8 +35,8 @@ TEST(InconsistencyTest, HealthEndpointsReportIt) {
   EXPECT_EQ(HealthCodes(status), (std::vector{200, 503, 503}));
 }
 
-ctl::EndpointStatus AnswerWith(std::uint64_t index, std::uint64_t digest,
-                               bool inconsistent = false) {
+ctl::EndpointStatus StatusWithDigest(std::uint64_t index, std::uint64_t digest,
+                                     bool inconsistent = false) {
   v1::StatusResponse status;
   status.set_leader_id(1);
   status.set_applied_index(index);
@@ -46,14 +46,15 @@ ctl::EndpointStatus AnswerWith(std::uint64_t index, std::uint64_t digest,
 }
 
 TEST(InconsistencyTest, StatusComparesDigestsAtEqualIndexes) {
-  const std::vector equal = {AnswerWith(5, 1), AnswerWith(5, 1), AnswerWith(6, 2)};
+  const std::vector equal = {StatusWithDigest(5, 1), StatusWithDigest(5, 1),
+                             StatusWithDigest(6, 2)};
   EXPECT_EQ(ctl::Print(equal, false).code, ctl::ExitCode::kOk);
-  for (const auto& answers :
-       {std::vector{AnswerWith(5, 1), AnswerWith(5, 2)}, std::vector{AnswerWith(5, 1, true)}}) {
-    const ctl::Printed table = ctl::Print(answers, false);
+  for (const auto& responses : {std::vector{StatusWithDigest(5, 1), StatusWithDigest(5, 2)},
+                                std::vector{StatusWithDigest(5, 1, true)}}) {
+    const ctl::Printed table = ctl::Print(responses, false);
     EXPECT_EQ(table.code, ctl::ExitCode::kConditionFailed);
     EXPECT_EQ(table.out.find("healthy"), std::string::npos) << table.out;
-    EXPECT_EQ(ctl::Print(answers, true).out.find(R"("healthy":true)"), std::string::npos);
+    EXPECT_EQ(ctl::Print(responses, true).out.find(R"("healthy":true)"), std::string::npos);
   }
 }
 

@@ -21,7 +21,7 @@ Settings WithCeiling(std::uint64_t bytes, Settings settings = {}) {
   return settings;
 }
 
-TEST(MemoryCeilingTest, TheSharesFitUnderIt) {
+TEST(MemoryCeilingTest, BudgetsFitUnderTheCeiling) {
   for (const std::uint64_t ceiling : {64 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
     const Settings settings = WithCeiling(ceiling);
     const ReplicaConfig& core = settings.core;
@@ -49,7 +49,7 @@ TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
   EXPECT_EQ(WithCeiling(128 * kMiB, given).core.cache_bytes, 100 * kMiB);
 }
 
-TEST(MemoryCeilingTest, BoundsTheLogBesideASnapshot) {
+TEST(MemoryCeilingTest, BoundsTheLogDuringASnapshot) {
   const raft::Config config = WithCeiling(256 * kMiB).core.raft;
   EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 64 * kMiB);
 }

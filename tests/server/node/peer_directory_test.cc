@@ -1,4 +1,4 @@
-// Where peers are reached: by the membership, by the configuration, by what they say themselves.
+// Tests how peer addresses are chosen from the membership, the configuration and inbound connections.
 
 #include "server/node/runtime/peer_directory.h"
 
@@ -29,11 +29,11 @@ raft::Membership Voters(const Peers& voters) {
   return membership;
 }
 
-TEST(PeerDirectoryTest, TheMembershipSaysWhoAndWhereAndTheConfigurationFillsIn) {
+TEST(PeerDirectoryTest, ConfigurationSuppliesMissingAddresses) {
   PeerDirectory directory(
       kSelf, {{{2}, {{"two", 2}, Address{"two", 22}}}, {{9}, {{"nine", 9}, std::nullopt}}},
       net::SystemEnvironment());
-  EXPECT_EQ(directory.Peers(), Targets()) << "nobody is a member yet";
+  EXPECT_EQ(directory.Peers(), Targets()) << "the membership is empty";
   directory.SetMembership(Voters({{{1}, "one:1"}, {{2}, ""}, {{3}, "three:3"}}));
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2"}}, {{3}, {"three:3"}}}));
   EXPECT_EQ(directory.ClientAddressOf({1}), "client-of-one:1");
@@ -41,13 +41,13 @@ TEST(PeerDirectoryTest, TheMembershipSaysWhoAndWhereAndTheConfigurationFillsIn) 
   EXPECT_EQ(directory.ClientAddressOf({9}), "");
 }
 
-// At the old address of a member that has moved, clients could meet another cluster.
-TEST(PeerDirectoryTest, ClientsAreNotSentWhereAMemberHasBeen) {
+// Another cluster may be listening at the old address of a member that has moved.
+TEST(PeerDirectoryTest, NeverRedirectsClientsToAStaleAddress) {
   PeerDirectory directory(
       kSelf, {{{2}, {{"new", 2}, Address{"new", 22}}}, {{3}, {{"new", 3}, Address{"new", 33}}}},
       net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "old:2"}, {{3}, "old:3"}, {{4}, "old:4"}}));
-  EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-old:2") << "nobody says otherwise";
+  EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-old:2") << "no other address is advertised";
   directory.SetInbound({{2}, "new:2"}, true);
   EXPECT_EQ(directory.ClientAddressOf({2}), "new:22");
   directory.SetInbound({{3}, "elsewhere:3"}, true);
@@ -59,8 +59,8 @@ TEST(PeerDirectoryTest, ClientsAreNotSentWhereAMemberHasBeen) {
   EXPECT_EQ(directory.ClientAddressOf({3}), "client-of-elsewhere:3");
 }
 
-// Where the list is wrong, the settings may be right; and the other way round.
-TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
+// Either the membership or the configuration may be stale.
+TEST(PeerDirectoryTest, ListsEveryKnownAddressOfAMember) {
   PeerDirectory directory(kSelf, {{{2}, {{"two", 2}, std::nullopt}}}, net::SystemEnvironment());
   raft::Membership membership = Voters({{{2}, "old:2"}, {{3}, "three:3"}});
   membership.members.at({2}).incarnation = {22};
@@ -74,14 +74,14 @@ TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
   EXPECT_EQ(directory.Peers(), expected);
   directory.SetInbound({{2}, "said:2"}, false);
   EXPECT_EQ(directory.Peers(), expected) << "this node may be connected to it there";
-  EXPECT_EQ(directory.PeerAddressOf({2}), "old:2") << "as the list says";
+  EXPECT_EQ(directory.PeerAddressOf({2}), "old:2") << "the membership's address";
   membership.members.at({2}).peer_address = "said:2";
   directory.SetMembership(membership);
   EXPECT_EQ(directory.Peers().front().addresses,
             (std::vector<std::string>{"said:2", "two:2", "found:2"}));
 }
 
-TEST(PeerDirectoryTest, AStrangerIsAnsweredWhileItIsConnected) {
+TEST(PeerDirectoryTest, ListsANonMemberWhileItIsConnected) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}}));
   directory.SetInbound({{5}, "five:5"}, true);
@@ -94,7 +94,7 @@ TEST(PeerDirectoryTest, AStrangerIsAnsweredWhileItIsConnected) {
   directory.SetInbound({{5}, "five:5"}, false);  // never opened: nothing happens
 }
 
-TEST(PeerDirectoryTest, OfAMemberTheMembershipIsAskedBeforeItself) {
+TEST(PeerDirectoryTest, PrefersTheMembershipToAnAdvertisedAddress) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}, {{3}, ""}}));
   directory.SetInbound({{2}, "liar:2"}, true);
@@ -103,7 +103,7 @@ TEST(PeerDirectoryTest, OfAMemberTheMembershipIsAskedBeforeItself) {
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2", "liar:2"}}, {{3}, {"three:3"}}}));
 }
 
-TEST(PeerDirectoryTest, NobodyMakesItDialWithoutEnd) {
+TEST(PeerDirectoryTest, BoundsTheNumberOfPeers) {
   PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   for (std::uint64_t id = 2; id < 1000; ++id) {
     directory.SetInbound({{id}, "x:1"}, true);

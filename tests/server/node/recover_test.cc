@@ -1,4 +1,4 @@
-// The disaster tool on real files, while others want them too.
+// Tests disaster recovery on real files, including concurrent access by a node.
 
 #include "server/node/datadir/recover.h"
 
@@ -36,8 +36,7 @@ constexpr char kAddresses[] = "1=127.0.0.1:17501,127.0.0.1:17502";
 
 class RecoverTest : public testing::Test {
  protected:
-  // The folder of a node of the cluster "old" that was killed: its log has a megabyte, and its data a
-  // write-ahead log.
+  // Creates the data directory of a killed node of the cluster "old": 1 MB of log entries, and a state.db with a WAL.
   RecoverTest() {
     fs::create_directory(data_);
     const storage::TemporaryFolder live;
@@ -82,7 +81,7 @@ class RecoverTest : public testing::Test {
             .client_address = "127.0.0.1:17502"};
   }
 
-  // What a supervisor does. Says why it has ended, if it has.
+  // Starts lockstepd, as a supervisor would. Returns its stderr if it exits with code 3, or else "".
   std::string Start(const std::string& cluster) const {
     const e2e::Result result = e2e::RunToEnd(
         {e2e::Program("lockstepd"), "--cluster-name", cluster, "--node-id", "1", "--data-dir",
@@ -91,20 +90,21 @@ class RecoverTest : public testing::Test {
     return result.exit_code == 3 ? result.err : "";
   }
 
-  const storage::TemporaryFolder folder_;
-  const fs::path data_ = fs::path(folder_.path()) / "data";
+  const storage::TemporaryFolder directory_;
+  const fs::path data_ = fs::path(directory_.path()) / "data";
 };
 
-TEST_F(RecoverTest, NoNodeStartsWhileItRuns) {
+TEST_F(RecoverTest, NoNodeStartsDuringRecovery) {
   RecoverOptions options = Options();
   std::vector<std::string> steps;
-  options.progress = [&](const std::string& doing) {
-    steps.push_back(doing);
+  options.progress = [&](const std::string& current_step) {
+    steps.push_back(current_step);
     if (steps.size() == 1) {
       return;  // nothing is locked yet, and nothing changed
     }
     for (const char* cluster : {"old", "new"}) {
-      EXPECT_NE(Start(cluster), "") << "started as one of '" << cluster << "' before: " << doing;
+      EXPECT_NE(Start(cluster), "")
+          << "started as one of '" << cluster << "' before: " << current_step;
     }
   };
   const auto copy = Recover(SystemHost(), options);
@@ -114,7 +114,7 @@ TEST_F(RecoverTest, NoNodeStartsWhileItRuns) {
       storage::NodeStore::Open(data_.string(), "", {ClusterIdFromName("new"), kNode});
   EXPECT_TRUE(store.ok()) << store.status();
   const auto old = storage::LockNodeFiles(copy->string(), "", {ClusterIdFromName("old"), kNode});
-  ASSERT_TRUE(old.ok()) << "the copy is whole: " << old.status();
+  ASSERT_TRUE(old.ok()) << "the copy is intact: " << old.status();
   EXPECT_EQ(old->stored.log.entries.size(), 2u);
 }
 
@@ -123,8 +123,8 @@ TEST_F(RecoverTest, TheNextRunRemovesTheCopyOfAnInterruptedOne) {
   fs::create_directory(earlier);
   for (const char* step : {"writing the new files", "moving them into place"}) {
     RecoverOptions options = Options();
-    options.progress = [step](const std::string& doing) {
-      if (doing == step) {
+    options.progress = [step](const std::string& current_step) {
+      if (current_step == step) {
         throw std::runtime_error("interrupted");
       }
     };
@@ -151,7 +151,7 @@ TEST_F(RecoverTest, FailsIfTheJoinRecordCannotBeRead) {
                                 (data_ / kJoinRecordName).string()));
 }
 
-TEST_F(RecoverTest, ItDoesNotRunBesideANode) {
+TEST_F(RecoverTest, FailsWhileANodeIsRunning) {
   const auto store =
       storage::NodeStore::Open(data_.string(), "", {ClusterIdFromName("old"), kNode});
   ASSERT_TRUE(store.ok());
@@ -159,10 +159,10 @@ TEST_F(RecoverTest, ItDoesNotRunBesideANode) {
   EXPECT_TRUE(absl::IsUnavailable(Recover(SystemHost(), Options()).status()));
 }
 
-// Run by root for a service that is somebody else.
+// Root may run the recovery for a service that runs as another user.
 TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
   if (geteuid() != 0) {
-    GTEST_SKIP() << "only root can give files away";
+    GTEST_SKIP() << "only root can change a file's owner";
   }
   constexpr uid_t kUser = 65534;
   const std::string join = ToText(JoinRecord{.cluster = ClusterIdFromName("old"),
@@ -189,11 +189,11 @@ TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
     EXPECT_EQ(found.st_mode & 0777, each.is_directory() ? 0750u : 0640u) << each.path();
     ++seen;
   }
-  EXPECT_EQ(seen, 4 + 1 + 6) << "databases, contents and record, the copy's folder, and what is in "
-                                "it, a write-ahead log too";
+  EXPECT_EQ(seen, 4 + 1 + 6) << "the new files, the copy's directory, and the files in "
+                                "it, including a WAL";
 }
 
-TEST_F(RecoverTest, ANodeThatHadJoinedKeepsItsRecord) {
+TEST_F(RecoverTest, RewritesTheJoinRecord) {
   std::ofstream(data_ / kJoinRecordName) << "damaged";
   const auto plan = PlanRecovery(SystemFileSystem(), Options());
   ASSERT_TRUE(plan.ok()) << plan.status();
@@ -208,7 +208,7 @@ TEST_F(RecoverTest, ANodeThatHadJoinedKeepsItsRecord) {
   EXPECT_TRUE(record->files_made);
 }
 
-TEST_F(RecoverTest, ARepeatedRecoverySaysThatTheFirstIsComplete) {
+TEST_F(RecoverTest, RepeatedRecoveryReportsCompletion) {
   ASSERT_TRUE(Recover(SystemHost(), Options()).ok());
   EXPECT_NE(std::string(PlanRecovery(SystemFileSystem(), Options()).status().message())
                 .find("already recovered"),
@@ -251,7 +251,7 @@ TEST_F(RecoverTest, AnUnfinishedRepairDoesNotHideTheOldFiles) {
   EXPECT_EQ(plan->last.index, Index{2});
 }
 
-TEST_F(RecoverTest, TheFolderSaysWhoseItIs) {
+TEST_F(RecoverTest, ChecksClusterNamesAgainstTheDataDirectory) {
   RecoverOptions options = Options();
   options.cluster_name = "wrong";
   EXPECT_NE(

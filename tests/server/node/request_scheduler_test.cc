@@ -43,7 +43,7 @@ class RequestSchedulerTest : public ::testing::Test {
     }
   }
 
-  // The clients whose requests start now.
+  // Starts the waiting requests that can start. Returns their clients.
   Clients StartWaiting() {
     Clients clients;
     while (auto next = scheduler().TakeNext()) {
@@ -53,12 +53,12 @@ class RequestSchedulerTest : public ::testing::Test {
     return clients;
   }
 
-  // Nobody takes the response. False if it is dropped.
+  // Finishes the oldest request and leaves its response unread. Returns false if the response is dropped.
   bool FinishOldest(std::uint64_t bytes = 0) {
     auto finished = scheduler().Finish(started_.front().id, bytes);
     started_.pop_front();
     if (finished.hold) {
-      untaken_.push_back(*std::move(finished.hold));
+      unread_.push_back(*std::move(finished.hold));
     }
     return finished.hold.has_value();
   }
@@ -67,7 +67,7 @@ class RequestSchedulerTest : public ::testing::Test {
   ResponseBudget responses_;
   std::optional<RequestScheduler> scheduler_;
   std::deque<Request> started_;
-  std::vector<ResponseBudget::Hold> untaken_;
+  std::vector<ResponseBudget::Hold> unread_;
 };
 
 TEST_F(RequestSchedulerTest, OneClientLeavesCapacityToOthers) {
@@ -100,7 +100,7 @@ TEST_F(RequestSchedulerTest, SmallCommandsDoNotStarveALargeOne) {
   Add(1, 5, Write(), 20'000);
   Add(5, 3, Write(), 100);
   Add(1, 7, Get());
-  EXPECT_EQ(StartWaiting(), Clients{7}) << "reads need no room in the log";
+  EXPECT_EQ(StartWaiting(), Clients{7}) << "reads need no space in the log";
   FinishOldest();
   EXPECT_EQ(StartWaiting(), Clients{5});
   FinishOldest();
@@ -168,7 +168,7 @@ TEST_F(RequestSchedulerTest, CancelsAnAbandonedWriteOnlyOnceItIsLost) {
   EXPECT_EQ(canceled(Seconds(2)), (Ids{started_[0].id, started_[1].id, started_[2].id}));
 }
 
-TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {
+TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndDoNotBlockOthers) {
   constexpr std::uint64_t kValue = 1'000'000;
   for (std::uint64_t client = 3; client < 23; client += 2) {
     Add(1000, client, Swap());
@@ -180,7 +180,7 @@ TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {
   EXPECT_LE(responses_.counted(), limits_.response_bytes_max / 2 + 10 * kValue);
   Add(1, 101, Swap());
   EXPECT_EQ(StartWaiting(), Clients{101});
-  untaken_.clear();
+  unread_.clear();
   EXPECT_GT(StartWaiting().size(), 100u);
 }
 
@@ -193,7 +193,7 @@ TEST_F(RequestSchedulerTest, SmallResponsesLetMoreRequestsStart) {
   EXPECT_EQ(StartWaiting().size(), 2000u - 32);
 }
 
-TEST_F(RequestSchedulerTest, CommandsThatReturnARangeGoOneByOne) {
+TEST_F(RequestSchedulerTest, CommandsThatReturnARangeRunSerially) {
   Add(3, 3, Command(kv::DeleteRange{.keys = {"a", "z"}}));
   EXPECT_EQ(started_.size(), 1u);
   FinishOldest();

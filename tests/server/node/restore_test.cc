@@ -1,4 +1,4 @@
-// What state.db holds becomes a database of etcd's, and such a database a node's files.
+// Tests the export of state.db as an etcd snapshot, and the restore of a data directory from such a snapshot.
 
 #include "server/node/datadir/restore.h"
 
@@ -29,9 +29,9 @@ namespace fs = std::filesystem;
 using etcd_files::BigEndian;
 using etcd_files::ToBytes;
 
-constexpr storage::Identity kOld = {{7}, {1}};
+constexpr storage::Identity kExportingNode = {{7}, {1}};
 
-raft::Membership Members(const std::vector<NodeId>& nodes) {
+raft::Membership MembershipWithAddresses(const std::vector<NodeId>& nodes) {
   raft::Membership members = raft::MembershipOf(nodes);
   for (auto& [node, member] : members.members) {
     member.peer_address = "host" + std::to_string(node.value) + ":1";
@@ -60,31 +60,31 @@ std::string PutRecord(const std::string& key, std::uint64_t revision, LeaseId le
 class RestoreTest : public testing::Test {
  protected:
   RestoreTest() {
-    options_.data_dir = folder_ / "new";
+    options_.data_dir = directory_ / "new";
     options_.identity = {{8}, {1}};
-    options_.members = Members({{1}});
+    options_.members = MembershipWithAddresses({{1}});
   }
 
-  // A snapshot with these buckets.
+  // Writes a snapshot file and returns its path.
   std::string Write(const bolt::Buckets& buckets) const { return Write(bolt::BytesOf(buckets)); }
   std::string Write(std::string bytes) const {
     Sha256 hash;
     hash.Add(bytes);
-    std::string path = folder_ / "snapshot";
+    std::string path = directory_ / "snapshot";
     std::ofstream(path, std::ios::binary) << bytes << hash.Finish();
     return path;
   }
 
-  // What state.db says once it holds the machine's data, as a snapshot.
+  // Stores the machine's data in a state.db and exports it as a snapshot. Returns the snapshot's path.
   std::string Export(kv::Machine* machine) const {
-    const std::string folder = folder_ / "old";
-    fs::create_directory(folder);
-    auto store = storage::NodeStore::Open(folder, "", kOld);
+    const std::string data_dir = directory_ / "old";
+    fs::create_directory(data_dir);
+    auto store = storage::NodeStore::Open(data_dir, "", kExportingNode);
     EXPECT_TRUE(store.ok()) << store.status();
     EXPECT_TRUE(store->state().Apply(machine->TakeDelta()).ok());
-    auto state = storage::StateReader::Open(folder + "/state.db", "");
+    auto state = storage::StateReader::Open(data_dir + "/state.db", "");
     EXPECT_TRUE(state.ok()) << state.status();
-    // What is written meanwhile is none of it.
+    // A concurrent write must not appear in the snapshot.
     machine->Apply({machine->applied_index().Next(),
                     {1},
                     machine->time(),
@@ -105,8 +105,8 @@ class RestoreTest : public testing::Test {
     return Write(database);
   }
 
-  kv::OpenImage Restored(const fs::path& folder) const {
-    auto files = storage::LockNodeFiles(folder.string(), "", options_.identity);
+  kv::OpenImage Restored(const fs::path& data_dir) const {
+    auto files = storage::LockNodeFiles(data_dir.string(), "", options_.identity);
     EXPECT_TRUE(files.ok()) << files.status();
     return kv::Opened(files->stored.image);
   }
@@ -115,12 +115,12 @@ class RestoreTest : public testing::Test {
     return RestoreFromEtcd(SystemHost(), file, options_).status();
   }
 
-  const storage::TemporaryFolder folder_;
+  const storage::TemporaryFolder directory_;
   RestoreOptions options_;
 };
 
-// A store whose history, leases and compaction all have something to say.
-kv::LoggedMachine SomeMachine() {
+// Returns a store with MVCC history, leases and a compaction.
+kv::LoggedMachine MachineWithHistory() {
   kv::LoggedMachine log;
   log.SetRules(raft::kRulesWithHistory);
   log.Open();
@@ -141,8 +141,8 @@ kv::LoggedMachine SomeMachine() {
   return log;
 }
 
-TEST_F(RestoreTest, AllDataComesBack) {
-  kv::LoggedMachine log = SomeMachine();
+TEST_F(RestoreTest, RestoresAllData) {
+  kv::LoggedMachine log = MachineWithHistory();
   const kv::OpenImage old = kv::Opened(log.machine.ToImage());
   ASSERT_GT(old.keys.size(), 20U);
 
@@ -162,12 +162,12 @@ TEST_F(RestoreTest, AllDataComesBack) {
   EXPECT_EQ(fresh.leases[0].time_to_live, Seconds(60));
   EXPECT_EQ(fresh.leases[1].lease, LeaseId{77});
   EXPECT_EQ(fresh.leases[1].time_to_live, Seconds(91));
-  // No number of a session stands for another one.
+  // Session IDs are log indexes, and must not be reused.
   EXPECT_GT(fresh.summary.applied_index.value,
             old.summary.applied_index.value + storage::kNumbersSkipped - 1);
 }
 
-TEST_F(RestoreTest, AStoreWithoutDataComesBack) {
+TEST_F(RestoreTest, RestoresAnEmptyStore) {
   kv::LoggedMachine log;
   log.NoOp();
   const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
@@ -176,8 +176,8 @@ TEST_F(RestoreTest, AStoreWithoutDataComesBack) {
   EXPECT_EQ(restored->keys, 0U);
 }
 
-// Members that know no history keep the present alone, and a delete leaves nothing.
-TEST_F(RestoreTest, WithoutAHistoryTheRevisionComesBack) {
+// A cluster version without MVCC history keeps only current values, so a delete leaves no tombstone.
+TEST_F(RestoreTest, RestoresTheRevisionWithoutHistory) {
   kv::LoggedMachine log;
   log.Transact(Put("a", "1"));
   log.Transact(Put("b", "1"));
@@ -189,29 +189,29 @@ TEST_F(RestoreTest, WithoutAHistoryTheRevisionComesBack) {
   EXPECT_EQ(restored->keys, 1U);
 }
 
-// Each member is restored by itself: what they must agree on follows from the file and the options.
+// Members are restored independently, so their state must depend only on the file and the options.
 TEST_F(RestoreTest, MembersBeginWithTheSameState) {
-  kv::LoggedMachine log = SomeMachine();
+  kv::LoggedMachine log = MachineWithHistory();
   const std::string file = Export(&log.machine);
-  options_.members = Members({{1}, {2}});
+  options_.members = MembershipWithAddresses({{1}, {2}});
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   const kv::OpenImage first = Restored(options_.data_dir);
-  options_.data_dir = folder_ / "second";
+  options_.data_dir = directory_ / "second";
   options_.identity.node = {2};
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   const kv::OpenImage second = Restored(options_.data_dir);
   EXPECT_EQ(first.summary, second.summary);
   EXPECT_EQ(first.membership, second.membership);
 
-  // Another cluster from the same file gives other numbers.
-  options_.data_dir = folder_ / "third";
+  // Another cluster restored from the same file starts at a different index.
+  options_.data_dir = directory_ / "third";
   options_.identity.cluster = {9};
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   EXPECT_NE(Restored(options_.data_dir).summary.applied_index, first.summary.applied_index);
 }
 
-TEST_F(RestoreTest, TheRevisionCanBeRaised) {
-  kv::LoggedMachine log = SomeMachine();
+TEST_F(RestoreTest, BumpsTheRevision) {
+  kv::LoggedMachine log = MachineWithHistory();
   const std::string file = Export(&log.machine);
   options_.bump_revision = 1000;
   EXPECT_TRUE(absl::IsInvalidArgument(Failure(file)));
@@ -223,8 +223,8 @@ TEST_F(RestoreTest, TheRevisionCanBeRaised) {
   EXPECT_EQ(restored->keys, 7U);
 }
 
-// etcd's tools raise the revision by a record without a key.
-TEST_F(RestoreTest, RecordsWithoutAKeyOnlyTellTheRevision) {
+// etcd's tools bump the revision with a record that has no key.
+TEST_F(RestoreTest, RecordWithoutAKeyOnlyBumpsTheRevision) {
   const auto restored = RestoreFromEtcd(
       SystemHost(),
       Write({{"key",
@@ -251,7 +251,7 @@ TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
             raft::kRulesWithLargeRevisions);
 }
 
-TEST_F(RestoreTest, AKeyWhoseLeaseIsGoneStays) {
+TEST_F(RestoreTest, KeepsAKeyWhoseLeaseIsMissing) {
   const auto restored = RestoreFromEtcd(
       SystemHost(),
       Write({{"key",
@@ -266,11 +266,11 @@ TEST_F(RestoreTest, AKeyWhoseLeaseIsGoneStays) {
   const kv::OpenImage image = Restored(options_.data_dir);
   ASSERT_EQ(image.keys.size(), 4U);
   EXPECT_EQ(image.keys[0].key_value.lease, LeaseId{5});
-  EXPECT_EQ(image.keys[1].key_value.lease, LeaseId{6});  // history, as it was
+  EXPECT_EQ(image.keys[1].key_value.lease, LeaseId{6});  // old versions are unchanged
   EXPECT_EQ(image.keys[2].key_value.lease, LeaseId());
 }
 
-TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
+TEST_F(RestoreTest, RejectsInvalidSnapshots) {
   const std::string change = ToBytes({.revision = 2});
   const auto is_refused = [&](const bolt::Buckets& buckets, const std::string& why) {
     const absl::Status failure = Failure(Write(buckets));
@@ -287,11 +287,11 @@ TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
   EXPECT_TRUE(is_refused({{"lease", {{BigEndian(5), ""}}}}, "a lease"));
   EXPECT_TRUE(is_refused({{"meta", {{"consistent_index", "x"}}}}, "index"));
   EXPECT_TRUE(is_refused({{"meta", {{"finishedCompactRev", "x"}}}}, "compacted"));
-  EXPECT_TRUE(absl::IsNotFound(Failure(folder_ / "none")));
+  EXPECT_TRUE(absl::IsNotFound(Failure(directory_ / "none")));
 }
 
-// Only who reads all of a key's changes notices. No node may begin without the data then.
-TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
+// The error shows only once all versions of a key are read. No node may then start with an empty store.
+TEST_F(RestoreTest, DetectsInconsistentHistoryBeforeANodeStarts) {
   const absl::Status failure = Failure(Write({{"key",
                                                {{ToBytes({.revision = 2}), PutRecord("a", 2)},
                                                 {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
@@ -304,21 +304,21 @@ TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
   EXPECT_FALSE(IsRestoreInterrupted(SystemFileSystem(), options_.data_dir).value());
 }
 
-TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {
+TEST_F(RestoreTest, NeverOverwritesADataDirectory) {
   const std::string file = Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   EXPECT_EQ(Restored(options_.data_dir).keys.size(), 1U);
 
-  // Cut off between the two files: the next call begins anew.
+  // A restore that was interrupted between the two files starts over.
   fs::remove(options_.data_dir / "log.db");
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   fs::create_directory(options_.data_dir / "restored.new");
   EXPECT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
 }
 
-TEST_F(RestoreTest, AFileOfADataFolderHasNoHash) {
-  const std::string path = folder_ / "db";
+TEST_F(RestoreTest, BareDatabaseRequiresSkippingTheHashCheck) {
+  const std::string path = directory_ / "db";
   std::ofstream(path, std::ios::binary)
       << bolt::BytesOf({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(path))) << Failure(path);

@@ -8,7 +8,7 @@
 namespace lockstep::server {
 namespace {
 
-TEST(DeferredWakesTest, HoldsBackTheWakesOfItsOwnThreadUntilTheOutermostEnds) {
+TEST(DeferredWakesTest, DefersWakesOfItsThreadUntilTheOutermostScopeEnds) {
   const int event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   const auto was_woken = [event] {
     eventfd_t count = 0;

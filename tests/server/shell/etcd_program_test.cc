@@ -1,5 +1,4 @@
-// etcd's flags, variables and configuration file: what they mean here, and one clear line for each way to
-// get them wrong.
+// Tests the parsing of etcd's flags, environment variables and configuration file, and the error messages.
 
 #include <gtest/gtest.h>
 
@@ -31,13 +30,13 @@ std::string ErrorOf(const Texts& arguments, const Texts& environment = {}) {
   return invocation.ok() ? "(no error)" : std::string(invocation.status().message());
 }
 
-bool HasNote(const Settings& settings, const std::string& part) {
+bool HasNote(const Settings& settings, const std::string& text) {
   const Texts& notes = settings.etcd->notes;
   return std::any_of(notes.begin(), notes.end(),
-                     [&](const std::string& note) { return note.find(part) != std::string::npos; });
+                     [&](const std::string& note) { return note.find(text) != std::string::npos; });
 }
 
-TEST(EtcdFlagsTest, WithoutAnyItIsASingleMember) {
+TEST(EtcdFlagsTest, DefaultsToASingleMember) {
   const Settings settings = Parsed({});
   EXPECT_EQ(settings.data_dir, "default.etcd");
   EXPECT_EQ(settings.client_address(), (Address{"localhost", 2379}));
@@ -52,8 +51,8 @@ TEST(EtcdFlagsTest, WithoutAnyItIsASingleMember) {
   EXPECT_EQ(settings.etcd->log_outputs, Texts{"stderr"});
 }
 
-// As kubeadm has it in the manifest of its static pod.
-TEST(EtcdFlagsTest, KubeadmsCommandLineIsUnderstood) {
+// These are the flags of kubeadm's static pod manifest.
+TEST(EtcdFlagsTest, AcceptsKubeadmsCommandLine) {
   const Settings settings =
       Parsed({"--advertise-client-urls=https://10.0.0.1:2379",
               "--cert-file=/pki/server.crt",
@@ -90,7 +89,7 @@ TEST(EtcdFlagsTest, KubeadmsCommandLineIsUnderstood) {
   EXPECT_EQ(settings.etcd->initial_cluster.size(), 2u);
 }
 
-TEST(EtcdFlagsTest, CertificatesAreMadeWhereNoneAreGiven) {
+TEST(EtcdFlagsTest, AutoTlsAppliesOnlyWithoutCertificates) {
   const Texts urls = {"--listen-client-urls=https://127.0.0.1:2379",
                       "--advertise-client-urls=https://127.0.0.1:2379",
                       "--listen-peer-urls=https://127.0.0.1:2380",
@@ -109,7 +108,7 @@ TEST(EtcdFlagsTest, CertificatesAreMadeWhereNoneAreGiven) {
   EXPECT_EQ(settings.cert_file, "c");
 }
 
-TEST(EtcdFlagsTest, AreWrittenInAllWaysOfGo) {
+TEST(EtcdFlagsTest, AcceptsGoFlagSyntax) {
   for (const Texts& arguments : {Texts{"--name=m1"}, Texts{"--name", "m1"}, Texts{"-name=m1"},
                                  Texts{"-name", "m1"}, Texts{"--name", "m0", "--name", "m1"}}) {
     EXPECT_EQ(Parsed(arguments).etcd->name, "m1");
@@ -118,7 +117,7 @@ TEST(EtcdFlagsTest, AreWrittenInAllWaysOfGo) {
   EXPECT_EQ(Parsed({"--debug=false"}).log_level, LogLevel::kInfo);
 }
 
-TEST(EtcdFlagsTest, LimitsAndTimesAreThoseOfTheCore) {
+TEST(EtcdFlagsTest, MapsLimitsAndTimeoutsToSettings) {
   const Settings settings = Parsed(
       {"--heartbeat-interval=50", "--election-timeout=500", "--max-txn-ops=64",
        "--max-request-bytes=3000000", "--quota-backend-bytes=1000000", "--max-learners=2",
@@ -140,7 +139,7 @@ TEST(EtcdFlagsTest, LimitsAndTimesAreThoseOfTheCore) {
   EXPECT_EQ(counted.core.history_revisions, 1000u);
 }
 
-TEST(EtcdVariablesTest, CountWhereThereIsNoFlag) {
+TEST(EtcdVariablesTest, ApplyUnlessAFlagIsGiven) {
   const Settings settings =
       Parsed({"--name=flag"}, {"PATH=/bin", "ETCD_NAME=variable", "ETCD_DATA_DIR=/var/lib/etcd",
                                "ETCD_CERT_FILE=", "ETCD_EXPERIMENTAL_MAX_LEARNERS=3",
@@ -155,13 +154,13 @@ TEST(EtcdVariablesTest, CountWhereThereIsNoFlag) {
             "ETCD_CLIENT_CERT_AUTH: 'perhaps' is neither true nor false");
 }
 
-struct Wrong {
+struct InvalidFlags {
   Texts arguments;
   const char* message;
 };
 
-TEST(EtcdFlagsTest, EachMistakeIsNamed) {
-  const std::vector<Wrong> kCases = {
+TEST(EtcdFlagsTest, ReportsEachInvalidFlag) {
+  const std::vector<InvalidFlags> kCases = {
       {{"--nonsense"}, "unknown flag --nonsense"},
       {{"start"}, "'start' is not a flag"},
       {{"--client-cert-auth", "true"}, "'true' is not a flag"},
@@ -198,18 +197,18 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
        "--discovery-srv: not supported; list the members in --initial-cluster"},
       {{"--config-file=/nowhere/etcd.yml"}, "/nowhere/etcd.yml: No such file or directory"},
   };
-  for (const Wrong& wrong : kCases) {
-    EXPECT_EQ(ErrorOf(wrong.arguments), wrong.message);
+  for (const InvalidFlags& invalid : kCases) {
+    EXPECT_EQ(ErrorOf(invalid.arguments), invalid.message);
   }
 }
 
-TEST(EtcdFlagsTest, WhatAsksForWhatIsSoAnywayIsTaken) {
+TEST(EtcdFlagsTest, AcceptsFlagsThatRestateTheDefault) {
   Parsed({"--force-new-cluster=false", "--discovery=", "--proxy=off", "--cors=*",
           "--enable-v2=false", "--enable-grpc-gateway=true", "--auth-token=simple",
           "--auto-tls=false"});
 }
 
-TEST(EtcdFlagsTest, HelpNamesAllAndVersionIsThatOfEtcd) {
+TEST(EtcdFlagsTest, PrintsAllFlagsAndEtcdsVersion) {
   const std::string help = ParseCommandLine({"--help"}, {})->print.value();
   for (const Flag& flag : AllFlags()) {
     EXPECT_NE(help.find(std::string("  --") + flag.name + " "), std::string::npos) << flag.name;
@@ -224,11 +223,11 @@ class EtcdConfigFileTest : public ::testing::Test {
     std::ofstream(path_) << text;
     return "--config-file=" + path_;
   }
-  const storage::TemporaryFolder folder_;
-  const std::string path_ = folder_.path() + "/etcd.yml";
+  const storage::TemporaryFolder directory_;
+  const std::string path_ = directory_.path() + "/etcd.yml";
 };
 
-TEST_F(EtcdConfigFileTest, CountsAloneAndGroupsCertificates) {
+TEST_F(EtcdConfigFileTest, OverridesFlagsAndVariablesAndHasTlsSections) {
   const Settings settings =
       Parsed({Write("# of k3s\n"
                     "name: server-1\n"
@@ -272,7 +271,7 @@ TEST_F(EtcdConfigFileTest, MayBeJsonOrEmpty) {
   EXPECT_EQ(Parsed({Write("")}).etcd->name, "default");
 }
 
-TEST_F(EtcdConfigFileTest, MistakesHaveALine) {
+TEST_F(EtcdConfigFileTest, ErrorsHaveALineNumber) {
   EXPECT_EQ(ErrorOf({Write("name: m1\nheartbeat-interval: {a: b}\n")}),
             path_ + ":2: heartbeat-interval: expected a string or a list of strings");
   EXPECT_EQ(ErrorOf({Write("name: m1\n\nclient-transport-security:\n  auto-tls: perhaps\n")}),
@@ -281,7 +280,7 @@ TEST_F(EtcdConfigFileTest, MistakesHaveALine) {
   EXPECT_EQ(ErrorOf({Write("name: [m1\nb: ")}).substr(0, path_.size() + 1), path_ + ":");
 }
 
-TEST(ContactTest, IsReadAsItWasWritten) {
+TEST(ContactTest, RoundTrips) {
   const Contact contact{.name = "m1", .urls = {"https://[::1]:1", "http://b:2"}};
   EXPECT_EQ(ToText(contact), "m1=https://[::1]:1,http://b:2");
   EXPECT_EQ(ParseContact(ToText(contact)), contact);
@@ -292,7 +291,7 @@ TEST(ContactTest, IsReadAsItWasWritten) {
   EXPECT_EQ(ClientAddressIn("10.0.0.1:7201"), "10.0.0.1:7201");
 }
 
-// Of the member `name` in a new cluster.
+// Returns the identity of the member `name` in a new cluster.
 std::variant<InitialIdentity, StartFailure> IdentityOf(const std::string& name,
                                                        const std::string& url,
                                                        const std::string& list,
@@ -302,7 +301,7 @@ std::variant<InitialIdentity, StartFailure> IdentityOf(const std::string& name,
               "--initial-cluster-token=" + token}));
 }
 
-TEST(InitialClusterTest, MembersAgreeWhoTheyAre) {
+TEST(InitialClusterTest, MembersDeriveTheSameIds) {
   const InitialIdentity one = std::get<InitialIdentity>(
       IdentityOf("a", "http://h:2", "a=http://h:2,b=http://h:1,c=http://h:3"));
   const InitialIdentity two = std::get<InitialIdentity>(
@@ -312,11 +311,12 @@ TEST(InitialClusterTest, MembersAgreeWhoTheyAre) {
   EXPECT_EQ(one.node, NodeId{2});
   EXPECT_EQ(two.node, NodeId{1});
   EXPECT_EQ(raft::ToText(one.initial_membership), "voters 1 2 3");
-  EXPECT_EQ(one.initial_membership.Find({3})->client_address, "c=") << "its URLs it says itself";
+  EXPECT_EQ(one.initial_membership.Find({3})->client_address, "c=")
+      << "it publishes its URLs later";
   EXPECT_EQ(raft::Validate(one.initial_membership), "");
 }
 
-TEST(InitialClusterTest, OtherMembersOrAnotherTokenAreAnotherCluster) {
+TEST(InitialClusterTest, ClusterIdDependsOnMembersAndToken) {
   const auto cluster = [](const std::string& list, const std::string& token) {
     return std::get<InitialIdentity>(IdentityOf("a", "http://h:1", list, token)).cluster;
   };
@@ -325,7 +325,7 @@ TEST(InitialClusterTest, OtherMembersOrAnotherTokenAreAnotherCluster) {
   EXPECT_NE(one, cluster("a=http://h:1,b=http://h:2", "t"));
 }
 
-TEST(InitialClusterTest, TheListMaySpellTheAddressDifferently) {
+TEST(InitialClusterTest, AcceptsEquivalentAddresses) {
   EXPECT_TRUE(std::holds_alternative<InitialIdentity>(
       IdentityOf("a", "http://Node-1:1", "a=http://node-1:1")));
   EXPECT_TRUE(std::holds_alternative<InitialIdentity>(
@@ -334,7 +334,7 @@ TEST(InitialClusterTest, TheListMaySpellTheAddressDifferently) {
       IdentityOf("a", "http://127.0.0.2:1", "a=http://127.0.0.3:1")));
 }
 
-TEST(InitialClusterTest, AListThatDoesNotFitIsRefused) {
+TEST(InitialClusterTest, RejectsAnInconsistentList) {
   const auto error = [](const std::string& list) {
     const auto identity = IdentityOf("a", "http://h:1", list);
     const auto* const failure = std::get_if<StartFailure>(&identity);

@@ -1,4 +1,4 @@
-// What a node was told and does not go by, because its folder knows better.
+// Tests the warnings about settings that a node ignores because its data directory overrides them.
 
 #include "server/shell/config/ignored_settings.h"
 
@@ -16,8 +16,7 @@ namespace {
 
 using Values = std::vector<std::string>;
 
-// Node 2, a voter, beside node 1.
-raft::Membership OfTwo() {
+raft::Membership TwoVoters() {
   raft::Membership membership = raft::MembershipOf({{1}, {2}});
   for (auto& [id, member] : membership.members) {
     member.peer_address = "n" + std::to_string(id.value) + ":1";
@@ -26,24 +25,24 @@ raft::Membership OfTwo() {
   return membership;
 }
 
-// What a node with the folder of node 2 says when it is given this setting.
-std::vector<IgnoredSetting> Said(const std::string& name, const Values& values) {
+// Returns the settings that node 2 ignores when it restarts with this setting.
+std::vector<IgnoredSetting> IgnoredWith(const std::string& name, const Values& values) {
   Settings settings;
   const absl::Status status = ApplySetting(*FindSetting(name), values, &settings);
   EXPECT_TRUE(status.ok()) << status.message();
   settings.node_id = {2};
-  return FindIgnoredSettings(settings, OfTwo());
+  return FindIgnoredSettings(settings, TwoVoters());
 }
 
-struct Case {
-  Values lapsed;     // values that have no effect
-  Values in_effect;  // and values that do, or agree with what counts; empty: there are none
-  std::string named;
+struct IgnoredCase {
+  Values ignored;    // values that have no effect
+  Values in_effect;  // values that cause no warning, if there are any
+  std::string expected_text;
 };
 
-// Of each setting that only counts until a node is a member.
-const std::map<std::string, Case>& Cases() {
-  static const std::map<std::string, Case> cases = {
+// Returns a case for each setting that applies only until the node is a member.
+const std::map<std::string, IgnoredCase>& IgnoredCases() {
+  static const std::map<std::string, IgnoredCase> cases = {
       {"node-id", {{"1"}, {"2"}, "node 2"}},
       {"initial-cluster-state", {{"new"}, {"existing"}, "node 2"}},
       {"peer",
@@ -59,21 +58,22 @@ const std::map<std::string, Case>& Cases() {
   return cases;
 }
 
-TEST(LapsedSettingsTest, EachSettingOfTheKindIsToldWhenItHasNoEffect) {
-  for (const auto& [name, one] : Cases()) {
-    const std::vector<IgnoredSetting> said = Said(name, one.lapsed);
-    ASSERT_EQ(said.size(), 1u) << name;
-    EXPECT_EQ(said.front().setting, name);
-    EXPECT_NE(said.front().in_effect.find(one.named), std::string::npos) << said.front().in_effect;
-    EXPECT_FALSE(said.front().change.empty()) << name;
-    if (!one.in_effect.empty()) {
-      EXPECT_TRUE(Said(name, one.in_effect).empty()) << name;
+TEST(IgnoredSettingsTest, ReportsEachSettingWithoutEffect) {
+  for (const auto& [name, test_case] : IgnoredCases()) {
+    const std::vector<IgnoredSetting> ignored = IgnoredWith(name, test_case.ignored);
+    ASSERT_EQ(ignored.size(), 1u) << name;
+    EXPECT_EQ(ignored.front().setting, name);
+    EXPECT_NE(ignored.front().in_effect.find(test_case.expected_text), std::string::npos)
+        << ignored.front().in_effect;
+    EXPECT_FALSE(ignored.front().change.empty()) << name;
+    if (!test_case.in_effect.empty()) {
+      EXPECT_TRUE(IgnoredWith(name, test_case.in_effect).empty()) << name;
     }
   }
 }
 
-// A new setting of these groups has to be decided, and one that lapses to have a case above.
-TEST(LapsedSettingsTest, NoSettingIsForgotten) {
+// A new setting of the groups Node and Joining needs either a case above or an entry in `always`.
+TEST(IgnoredSettingsTest, EverySettingIsClassified) {
   const std::set<std::string> always = {"cluster-name",   "data-dir",           "repair",
                                         "discover",       "discovery-srv",      "dns-server",
                                         "advertise-peer", "advertise-client",   "auto-join",
@@ -85,17 +85,18 @@ TEST(LapsedSettingsTest, NoSettingIsForgotten) {
       continue;
     }
     EXPECT_NE(setting.override_rule, nullptr) << setting.name;
-    EXPECT_EQ(Cases().count(setting.name) + always.count(setting.name), 1u) << setting.name;
+    EXPECT_EQ(IgnoredCases().count(setting.name) + always.count(setting.name), 1u) << setting.name;
   }
 }
 
-TEST(LapsedSettingsTest, AListIsComparedMemberByMember) {
-  const std::vector<IgnoredSetting> said = Said("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
-  ASSERT_EQ(said.size(), 1u);
-  EXPECT_EQ(said.front().in_effect,
+TEST(IgnoredSettingsTest, ComparesPeersMemberByMember) {
+  const std::vector<IgnoredSetting> ignored =
+      IgnoredWith("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
+  ASSERT_EQ(ignored.size(), 1u);
+  EXPECT_EQ(ignored.front().in_effect,
             "the cluster's membership: node 1 is at n1:1, and x:1 is only tried if it does not "
             "respond there; clients reach node 1 at n1:2, not at x:2; node 3 is not a member");
-  const std::vector<IgnoredSetting> alone = Said("peer", {"2=n2:1,n2:2"});
+  const std::vector<IgnoredSetting> alone = IgnoredWith("peer", {"2=n2:1,n2:2"});
   ASSERT_EQ(alone.size(), 1u);
   EXPECT_EQ(alone.front().in_effect, "the cluster's membership: node 1 is also a member");
 }

@@ -1,4 +1,4 @@
-// Ports that take connections by themselves: where they listen, and who is told what.
+// Tests binding, accepting and the error messages of Listener.
 
 #include "server/shell/os/listener.h"
 
@@ -14,8 +14,8 @@
 namespace lockstep::server {
 namespace {
 
-// Says "hello" to whoever connects.
-std::unique_ptr<Listener> Greeting(const Address& address) {
+// Starts a listener that writes "hello" to each connection.
+std::unique_ptr<Listener> StartGreeter(const Address& address) {
   absl::StatusOr<std::unique_ptr<Listener>> listener = Listener::Bind(address);
   EXPECT_TRUE(listener.ok()) << listener.status();
   EXPECT_NE((*listener)->address().port, 0);
@@ -27,20 +27,20 @@ std::unique_ptr<Listener> Greeting(const Address& address) {
   return *std::move(listener);
 }
 
-TEST(ListenerTest, ListensWhereANameOrAllAddressesSay) {
+TEST(ListenerTest, ListensOnNamesAndWildcardAddresses) {
   for (const char* host : {"127.0.0.1", "localhost", "0.0.0.0", "::"}) {
-    const std::unique_ptr<Listener> listener = Greeting({host, 0});
+    const std::unique_ptr<Listener> listener = StartGreeter({host, 0});
     for (int i = 0; i < 3; ++i) {
       EXPECT_EQ(e2e::Connection(listener->address().port).Ask(""), "hello") << host;
     }
   }
 }
 
-TEST(ListenerTest, NobodyConnectsBeforeItStartsOrAfterItEnds) {
+TEST(ListenerTest, AcceptsOnlyBetweenStartAndStop) {
   absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind({"127.0.0.1", 0});
   ASSERT_TRUE(bound.ok()) << bound.status();
   EXPECT_FALSE(e2e::Connection((*bound)->address().port).connected());
-  std::unique_ptr<Listener> listener = Greeting({"127.0.0.1", 0});
+  std::unique_ptr<Listener> listener = StartGreeter({"127.0.0.1", 0});
   const Address address = listener->address();
   const absl::StatusOr<std::unique_ptr<Listener>> second = Listener::Bind(address);
   EXPECT_EQ(
@@ -51,8 +51,8 @@ TEST(ListenerTest, NobodyConnectsBeforeItStartsOrAfterItEnds) {
   EXPECT_FALSE(e2e::Connection(address.port).connected());
 }
 
-TEST(ListenerTest, WhatCannotBeListenedOnIsNamed) {
-  // 192.0.2.0/24 is for documentation (RFC 5737), and no machine's own.
+TEST(ListenerTest, BindErrorNamesTheAddress) {
+  // 192.0.2.0/24 is for documentation (RFC 5737), so no machine has this address.
   EXPECT_EQ(Listener::Bind({"192.0.2.1", 7201}).status().message(),
             "cannot listen on 192.0.2.1:7201: Cannot assign requested address");
   EXPECT_NE(Listener::Bind({"no-such-host.invalid", 7201})

@@ -13,7 +13,7 @@
 namespace lockstep::server {
 namespace {
 
-TEST(PageRendererTest, AWaitingReadinessCheckDelaysNoOtherPage) {
+TEST(PageRendererTest, BlockedReadinessCheckDelaysNoOtherEndpoint) {
   const std::array<std::string, 4> targets = {"/readyz", "/livez", "/metrics",
                                               "/health?serializable=true"};
   std::array<absl::Notification, 4> ready;

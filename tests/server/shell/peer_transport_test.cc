@@ -37,7 +37,7 @@ using std::chrono::milliseconds;
 constexpr ClusterId kCluster{7};
 constexpr NodeId kSender{1};
 constexpr NodeId kReceiver{2};
-constexpr auto kPatience = std::chrono::seconds(10);
+constexpr auto kTimeout = std::chrono::seconds(10);
 
 raft::Message ToReceiver(decltype(raft::Message::body) body) {
   return {.cluster = kCluster,
@@ -48,7 +48,7 @@ raft::Message ToReceiver(decltype(raft::Message::body) body) {
           .body = std::move(body)};
 }
 
-// A heartbeat, or an append with one entry.
+// Returns a heartbeat, or an append with one entry if there is a payload.
 raft::Message Numbered(std::uint64_t number, std::string payload = {}) {
   raft::AppendEntries append;
   if (!payload.empty()) {
@@ -69,7 +69,7 @@ raft::Message SnapshotOf(std::size_t bytes) {
   return ToReceiver(snapshot);
 }
 
-// What a node received, for a test to wait on.
+// Collects received messages. Thread-safe.
 class Inbox {
  public:
   void Put(raft::Message message) {
@@ -78,10 +78,10 @@ class Inbox {
     changed_.notify_all();
   }
 
-  // True once `holds` holds of what was received so far.
+  // Waits until the received messages satisfy `holds`. Returns false on timeout.
   bool WaitFor(const std::function<bool(const std::vector<raft::Message>&)>& holds) {
     std::unique_lock<std::mutex> lock(mutex_);
-    return changed_.wait_for(lock, kPatience, [&] { return holds(messages_); });
+    return changed_.wait_for(lock, kTimeout, [&] { return holds(messages_); });
   }
   bool WaitForCount(std::size_t count) {
     return WaitFor([count](const auto& messages) { return messages.size() >= count; });
@@ -102,7 +102,7 @@ class Inbox {
   std::vector<raft::Message> messages_;
 };
 
-// A node's receiving half, on a free port of the loopback device or on `address`.
+// A node's peer port. By default it listens on a free loopback port.
 class Receiver {
  public:
   explicit Receiver(Inbox* inbox, const std::string& address = "127.0.0.1:0",
@@ -115,7 +115,8 @@ class Receiver {
                 inbox->Put(std::move(message));
               }
             },
-            [this](const net::PeerAddress& peer, bool here) { Note(peer, here); }, incarnation) {
+            [this](const net::PeerAddress& peer, bool is_open) { SetInbound(peer, is_open); },
+            incarnation) {
     absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(*ParseAddress(address));
     if (!bound.ok()) {
       return;
@@ -140,16 +141,16 @@ class Receiver {
     }
   }
 
-  // The port reads nothing until the result is gone.
+  // Blocks the port's thread until the result is destroyed.
   std::unique_ptr<std::promise<void>> Hang() {
-    auto over = std::make_unique<std::promise<void>>();
+    auto release = std::make_unique<std::promise<void>>();
     std::promise<void> hangs;
-    port_->Run([&hangs, until = over->get_future().share()] {
+    port_->Run([&hangs, until = release->get_future().share()] {
       hangs.set_value();
       until.wait();
     });
     hangs.get_future().wait();
-    return over;
+    return release;
   }
 
   bool started() const { return port_ != nullptr; }
@@ -157,24 +158,24 @@ class Receiver {
   PeerService& service() { return service_; }
   PeerServiceStats service_stats() const { return service_.stats(); }
 
-  // Those whose streams are open and who have said who they are, once for each stream.
-  std::vector<net::PeerAddress> present() const {
+  // Returns the peer of each open stream that has identified itself.
+  std::vector<net::PeerAddress> inbound_peers() const {
     const std::lock_guard<std::mutex> lock(mutex_);
-    return present_;
+    return inbound_peers_;
   }
 
  private:
-  void Note(const net::PeerAddress& peer, bool here) {
+  void SetInbound(const net::PeerAddress& peer, bool is_open) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (here) {
-      present_.push_back(peer);
+    if (is_open) {
+      inbound_peers_.push_back(peer);
     } else {
-      present_.erase(std::find(present_.begin(), present_.end(), peer));
+      inbound_peers_.erase(std::find(inbound_peers_.begin(), inbound_peers_.end(), peer));
     }
   }
 
   mutable std::mutex mutex_;
-  std::vector<net::PeerAddress> present_;
+  std::vector<net::PeerAddress> inbound_peers_;
   PeerService service_;
   std::unique_ptr<Listener> listener_;
   std::unique_ptr<rpc::Port> port_;
@@ -182,7 +183,7 @@ class Receiver {
 };
 
 bool Eventually(const std::function<bool()>& holds) {
-  const auto end = std::chrono::steady_clock::now() + kPatience;
+  const auto end = std::chrono::steady_clock::now() + kTimeout;
   while (!holds()) {
     if (std::chrono::steady_clock::now() >= end) {
       return false;
@@ -215,10 +216,10 @@ TEST(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
   const PeerLinkStats stats = transport.Stats().front();
   EXPECT_EQ(stats.dropped_messages, 0u);
   EXPECT_EQ(stats.queued_messages, 0u);
-  EXPECT_LT(stats.sent_batches, kCount) << "what is sent together leaves in one batch";
+  EXPECT_LT(stats.sent_batches, kCount) << "messages sent together share a batch";
 }
 
-TEST(PeerTransportTest, MessagesOfTheFirstMomentsWaitForTheConnection) {
+TEST(PeerTransportTest, QueuesMessagesUntilConnected) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
@@ -228,19 +229,19 @@ TEST(PeerTransportTest, MessagesOfTheFirstMomentsWaitForTheConnection) {
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
 }
 
-TEST(PeerTransportTest, SurvivesTheRestartOfAPeerAndReconnectsWithinItsBackoff) {
+TEST(PeerTransportTest, ReconnectsToARestartedPeerWithinTheBackoff) {
   Inbox inbox;
   auto receiver = std::make_unique<Receiver>(&inbox);
   const std::string address = receiver->address();
   PeerTransportOptions options;
   PeerTransport transport(options, {{kReceiver, {address}}});
-  // Both, or the first restart comes between them.
+  // Wait for both streams, or the first restart could happen between them.
   ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
   for (std::uint64_t restart = 1; restart <= 3; ++restart) {
     receiver.reset();
     ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().connected; }))
-        << "an idle sender learns of it, too";
-    // Long enough for the back-off to have grown to its maximum.
+        << "an idle sender also notices the disconnect";
+    // Let the backoff reach its maximum.
     std::this_thread::sleep_for(milliseconds(600));
     inbox.Clear();
     receiver = std::make_unique<Receiver>(&inbox, address);
@@ -248,7 +249,7 @@ TEST(PeerTransportTest, SurvivesTheRestartOfAPeerAndReconnectsWithinItsBackoff) 
     const auto start = std::chrono::steady_clock::now();
     ASSERT_TRUE(Connected(transport));
     const auto took = std::chrono::steady_clock::now() - start;
-    // The back-off and an attempt to connect, each with a fifth to spare, and a busy machine.
+    // Allow for the backoff and one connection attempt, each plus 20%, and for a busy machine.
     EXPECT_LT(took, std::chrono::nanoseconds(options.backoff_max.ns * 12 / 5) + milliseconds(500));
     EXPECT_TRUE(
         Eventually([&] { return transport.Stats().front().streams_opened == 2 * restart + 2; }));
@@ -259,8 +260,8 @@ TEST(PeerTransportTest, SurvivesTheRestartOfAPeerAndReconnectsWithinItsBackoff) 
   }
 }
 
-// Its port may still be open for a moment, and refuses.
-TEST(PeerTransportTest, APeerThatIsStoppingHasNotAccepted) {
+// The port of a stopping peer may stay open for a moment, but rejects streams.
+TEST(PeerTransportTest, OpensNoStreamToAStoppingPeer) {
   Inbox inbox;
   Receiver receiver(&inbox);
   receiver.service().Refuse();
@@ -271,7 +272,7 @@ TEST(PeerTransportTest, APeerThatIsStoppingHasNotAccepted) {
   EXPECT_EQ(stats.streams_opened, 0u);
 }
 
-TEST(PeerTransportTest, APeerThatIsAwayCostsABoundedQueueAndGetsOnlyTheNewestOnItsReturn) {
+TEST(PeerTransportTest, KeepsOnlyTheNewestMessagesWhileAPeerIsDown) {
   Inbox inbox;
   auto receiver = std::make_unique<Receiver>(&inbox);
   const std::string address = receiver->address();
@@ -283,11 +284,11 @@ TEST(PeerTransportTest, APeerThatIsAwayCostsABoundedQueueAndGetsOnlyTheNewestOnI
   for (std::uint64_t i = 1; i <= 1000; ++i) {
     transport.Send({Numbered(i)});
   }
-  const PeerLinkStats away = transport.Stats().front();
-  EXPECT_FALSE(away.connected);
-  EXPECT_EQ(away.queued_messages, 100u);
-  EXPECT_EQ(away.dropped_messages, 900u);
-  EXPECT_EQ(away.sent_messages, 0u);
+  const PeerLinkStats while_down = transport.Stats().front();
+  EXPECT_FALSE(while_down.connected);
+  EXPECT_EQ(while_down.queued_messages, 100u);
+  EXPECT_EQ(while_down.dropped_messages, 900u);
+  EXPECT_EQ(while_down.sent_messages, 0u);
 
   receiver = std::make_unique<Receiver>(&inbox, address);
   ASSERT_TRUE(receiver->started());
@@ -299,7 +300,7 @@ TEST(PeerTransportTest, APeerThatIsAwayCostsABoundedQueueAndGetsOnlyTheNewestOnI
   EXPECT_EQ(transport.Stats().front().dropped_messages, 990u);
 }
 
-TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
+TEST(PeerTransportTest, CarriesAWholeSnapshotWithoutBlockingHeartbeats) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
@@ -330,7 +331,7 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
   }
 }
 
-// The entry at `index`, after the one before it.
+// Returns an append of the one entry at `index`.
 raft::Message AppendOf(std::uint64_t index) {
   raft::AppendEntries append;
   append.previous = {{index - 1}, {1}};
@@ -338,7 +339,7 @@ raft::Message AppendOf(std::uint64_t index) {
   return ToReceiver(append);
 }
 
-TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
+TEST(PeerTransportTest, ReportsAppendsLostWithTheirStream) {
   Inbox inbox;
   auto receiver = std::make_unique<Receiver>(&inbox);
   const std::string address = receiver->address();
@@ -347,11 +348,11 @@ TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
   options.on_lost = [&](NodeId peer) { lost += peer == kReceiver ? 1 : 100; };
   PeerTransport transport(options, {{kReceiver, {address}}});
   transport.Send({AppendOf(2)});
-  ASSERT_TRUE(inbox.WaitForCount(1)) << "one waits for the first connection";
+  ASSERT_TRUE(inbox.WaitForCount(1)) << "the append waits for the first connection";
   EXPECT_EQ(lost, 0);
   receiver.reset();
   ASSERT_TRUE(Eventually([&] { return lost == 1; }));
-  // What is sent now begins anew, and so does what is sent for want of an answer to that.
+  // The next append starts a new sequence, and so does its retransmission.
   transport.Send({AppendOf(7)});
   transport.Send({AppendOf(7)});
   inbox.Clear();
@@ -362,10 +363,10 @@ TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
   ASSERT_TRUE(inbox.WaitForCount(2));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
   transport.Shutdown();
-  EXPECT_EQ(lost, 1) << "who ends it knows";
+  EXPECT_EQ(lost, 1) << "a shutdown reports no loss";
 }
 
-TEST(PeerTransportTest, TellsThatAppendsWereDroppedWhileThePeerWasAway) {
+TEST(PeerTransportTest, ReportsAppendsDroppedWhileAPeerIsDown) {
   Inbox inbox;
   auto receiver = std::make_unique<Receiver>(&inbox);
   const std::string address = receiver->address();
@@ -384,7 +385,7 @@ TEST(PeerTransportTest, TellsThatAppendsWereDroppedWhileThePeerWasAway) {
   EXPECT_EQ(lost, 2);
 }
 
-TEST(PeerTransportTest, FindsAPeerThatListensOnlyAfterItHasAppeared) {
+TEST(PeerTransportTest, RetriesWithoutBackoffAfterAPeerAppears) {
   Inbox inbox;
   auto receiver = std::make_unique<Receiver>(&inbox);
   const std::string address = receiver->address();
@@ -402,7 +403,7 @@ TEST(PeerTransportTest, FindsAPeerThatListensOnlyAfterItHasAppeared) {
   EXPECT_TRUE(Connected(transport));
 }
 
-TEST(PeerTransportTest, GoesThroughNoProxy) {
+TEST(PeerTransportTest, IgnoresHttpProxy) {
   setenv("http_proxy", "http://127.0.0.1:1", 1);
   Inbox inbox;
   const Receiver receiver(&inbox);
@@ -411,7 +412,7 @@ TEST(PeerTransportTest, GoesThroughNoProxy) {
   unsetenv("http_proxy");
 }
 
-TEST(PeerTransportTest, IgnoresUnknownPeersAndCountsWhatComesAfterShutdown) {
+TEST(PeerTransportTest, DropsMessagesToUnknownPeersAndAfterShutdown) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
@@ -427,13 +428,13 @@ TEST(PeerTransportTest, IgnoresUnknownPeersAndCountsWhatComesAfterShutdown) {
   EXPECT_TRUE(inbox.messages().empty());
 }
 
-TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
+TEST(PeerTransportTest, AddsMovesAndRemovesPeers) {
   Inbox inbox;
   Inbox moved_inbox;
   const Receiver receiver(&inbox);
   const Receiver moved(&moved_inbox);
   PeerTransport transport({}, {});
-  transport.Send({Numbered(1)});  // to nobody
+  transport.Send({Numbered(1)});  // there is no peer yet
   EXPECT_TRUE(transport.Stats().empty());
 
   transport.SetPeers({{kReceiver, {receiver.address()}}});
@@ -441,7 +442,7 @@ TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
   ASSERT_TRUE(inbox.WaitForCount(1));
   EXPECT_EQ(NumberOf(inbox.messages().front()), 2u);
 
-  // One that stays keeps its streams.
+  // An unchanged peer keeps its streams.
   transport.SetPeers({{{3}, {moved.address()}}, {kReceiver, {receiver.address()}}});
   ASSERT_EQ(transport.Stats().size(), 2u);
   EXPECT_EQ(transport.Stats()[0].peer, NodeId{3});
@@ -459,13 +460,13 @@ TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
   transport.Send({Numbered(4)});
   transport.Shutdown();
   transport.SetPeers({{kReceiver, {receiver.address()}}});
-  EXPECT_TRUE(transport.Stats().empty()) << "nothing begins after the end";
+  EXPECT_TRUE(transport.Stats().empty()) << "no link starts after shutdown";
   EXPECT_EQ(inbox.messages().size(), 1u);
   EXPECT_EQ(moved_inbox.messages().size(), 1u);
 }
 
-// A member that is removed ends at about the time at which the others let go of it.
-TEST(PeerTransportTest, APeerMayEndWhileItIsRemoved) {
+// A removed member exits at about the time when the others disconnect from it.
+TEST(PeerTransportTest, PeerMayExitWhileItIsRemoved) {
   Inbox inbox;
   PeerTransport transport({}, {});
   for (int i = 0; i < 300; ++i) {
@@ -479,7 +480,7 @@ TEST(PeerTransportTest, APeerMayEndWhileItIsRemoved) {
   }
 }
 
-TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
+TEST(PeerTransportTest, PeersMayChangeDuringConcurrentSends) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   const std::string dead = Receiver(&inbox).address();
@@ -503,7 +504,7 @@ TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
   sender.join();
 }
 
-TEST(PeerTransportTest, TellsItsPeersWhoItIsForAsLongAsItsStreamsLast) {
+TEST(PeerTransportTest, IdentifiesItselfWhileItsStreamsAreOpen) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransportOptions options;
@@ -511,20 +512,20 @@ TEST(PeerTransportTest, TellsItsPeersWhoItIsForAsLongAsItsStreamsLast) {
   options.self = {kSender, "there:7101"};
   {
     PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
-    ASSERT_TRUE(Eventually([&] { return receiver.present().size() == 2; }));
-    EXPECT_EQ(receiver.present().front(), options.self);
+    ASSERT_TRUE(Eventually([&] { return receiver.inbound_peers().size() == 2; }));
+    EXPECT_EQ(receiver.inbound_peers().front(), options.self);
   }
-  EXPECT_TRUE(Eventually([&] { return receiver.present().empty(); }));
+  EXPECT_TRUE(Eventually([&] { return receiver.inbound_peers().empty(); }));
 
-  // Of another cluster, or with nothing to say: nobody.
+  // A sender of another cluster, or without an identity, is not reported.
   options.cluster = {8};
   PeerTransport foreign(options, {{kReceiver, {receiver.address()}}});
-  PeerTransport silent({}, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Connected(silent));
+  PeerTransport anonymous({}, {{kReceiver, {receiver.address()}}});
+  ASSERT_TRUE(Connected(anonymous));
   ASSERT_TRUE(Eventually([&] { return foreign.Stats().front().streams_opened == 2; }));
   EXPECT_FALSE(foreign.Stats().front().connected);
   EXPECT_EQ(foreign.Stats().front().error, "a node of cluster 7 responds at this address");
-  EXPECT_TRUE(receiver.present().empty());
+  EXPECT_TRUE(receiver.inbound_peers().empty());
 }
 
 TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
@@ -537,8 +538,7 @@ TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
   EXPECT_NE(transport.Stats().front().error.find("refused"), std::string::npos)
       << transport.Stats().front().error;
   EXPECT_EQ(transport.Stats().front().address, dead);
-  // What waits for it is not lost because there is a second address, nor is its connection once
-  // there is a third.
+  // Adding a second address keeps the queued messages, and adding a third keeps the connection.
   transport.Send({Numbered(1)});
   transport.SetPeers({{kReceiver, {dead, first}}});
   ASSERT_TRUE(inbox.WaitForCount(1));
@@ -552,19 +552,19 @@ TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
   ASSERT_TRUE(Connected(transport));
 }
 
-// Addresses go from node to node, also to those of another cluster with the same name and numbers.
-TEST(PeerTransportTest, WhoAnswersForAPeerIsNotTakenForIt) {
+// An address may be reassigned, even to a node of another cluster with the same name and node IDs.
+TEST(PeerTransportTest, DetectsAnotherNodeAtAPeersAddress) {
   Inbox others;
   Inbox inbox;
   PeerTransportOptions options;
   options.cluster = kCluster;
   options.election_timeout = Milliseconds(100);
   const Receiver other_node(&others, "127.0.0.1:0", {3}, {33});
-  const Receiver other_files(&others, "127.0.0.1:0", kReceiver, {44});
+  const Receiver other_incarnation(&others, "127.0.0.1:0", kReceiver, {44});
   const Receiver receiver(&inbox, "127.0.0.1:0", kReceiver, {22});
   PeerTransport transport(
       options,
-      {{kReceiver, {other_node.address(), other_files.address(), receiver.address()}, {22}}});
+      {{kReceiver, {other_node.address(), other_incarnation.address(), receiver.address()}, {22}}});
   std::uint64_t number = 0;
   ASSERT_TRUE(Eventually([&] {
     transport.Send({Numbered(++number)});
@@ -572,17 +572,17 @@ TEST(PeerTransportTest, WhoAnswersForAPeerIsNotTakenForIt) {
   }));
   EXPECT_TRUE(Connected(transport));
   EXPECT_EQ(transport.Stats().front().address, receiver.address());
-  EXPECT_EQ(other_node.service_stats().foreign, 0u) << "it is not even asked";
-  EXPECT_FALSE(others.messages().empty()) << "who has the number must be told what it is";
+  EXPECT_EQ(other_node.service_stats().foreign, 0u) << "another node ID gets no messages";
+  EXPECT_FALSE(others.messages().empty()) << "another incarnation must learn of the conflict";
 
-  // Where there is nobody else, it is talked to, and is not counted as the peer.
+  // Without another address, the link stays open but does not count as connected.
   PeerTransport only(options, {{kReceiver, {other_node.address()}}});
   ASSERT_TRUE(Eventually([&] { return only.Stats().front().streams_opened == 2; }));
   EXPECT_FALSE(only.Stats().front().connected);
   EXPECT_EQ(only.Stats().front().error, "node 3 responds at this address");
 }
 
-TEST(PeerTransportTest, ShutsDownAtAnyMomentWithinABound) {
+TEST(PeerTransportTest, ShutsDownPromptlyAtAnyMoment) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   const std::string dead = Receiver(&inbox).address();
@@ -608,13 +608,14 @@ TEST(PeerTransportTest, KeepsAnIdleStreamAlive) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransportOptions options;
-  options.election_timeout = Milliseconds(400);  // a busy machine answers by then
+  options.election_timeout = Milliseconds(400);  // long enough for a busy machine
   PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
   ASSERT_TRUE(Connected(transport));
-  // A server of gRPC's own settings takes such pings for an attack and hangs up after four seconds.
+  // A gRPC server with default settings treats such pings as abuse, and disconnects after four seconds.
   std::this_thread::sleep_for(milliseconds(5500));
   EXPECT_TRUE(transport.Stats().front().connected);
-  EXPECT_EQ(transport.Stats().front().streams_opened, 2u) << "for messages and for what is large";
+  EXPECT_EQ(transport.Stats().front().streams_opened, 2u)
+      << "one for small and one for large messages";
 }
 
 bool FailsWith(const PeerTransport& transport, const std::string& text) {
@@ -622,7 +623,7 @@ bool FailsWith(const PeerTransport& transport, const std::string& text) {
       [&] { return transport.Stats().front().error.find(text) != std::string::npos; });
 }
 
-TEST(PeerTransportTest, CutsOffAPeerThatHangsAndFindsItAgain) {
+TEST(PeerTransportTest, DisconnectsFromAHungPeerAndReconnects) {
   Inbox inbox;
   Receiver receiver(&inbox);
   PeerTransportOptions options;
@@ -633,13 +634,13 @@ TEST(PeerTransportTest, CutsOffAPeerThatHangsAndFindsItAgain) {
   EXPECT_TRUE(FailsWith(transport, "timed out"));
   EXPECT_FALSE(transport.Stats().front().connected);
   PeerTransport later(options, {{kReceiver, {receiver.address()}}});
-  EXPECT_TRUE(FailsWith(later, "timed out")) << "the system connects, and nobody accepts";
+  EXPECT_TRUE(FailsWith(later, "timed out")) << "TCP connects, but no stream is accepted";
   hang.reset();
   EXPECT_TRUE(Connected(transport));
 }
 
-// Sends more than sockets and windows hold while the receiver reads nothing. No ping helps it on.
-void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
+// Overfills the socket buffers and flow-control windows of a stalled receiver. Sending must resume without a ping.
+void ExpectDeliveryAfterAStall(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
   options.election_timeout = Seconds(600);
   PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
   ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
@@ -657,16 +658,16 @@ void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver
   EXPECT_TRUE(inbox.messages() == sent);
   ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == sent.size(); }));
   EXPECT_LT(transport.Stats().front().sent_batches, sent.size())
-      << "what waits behind a write leaves in one batch";
+      << "messages queued behind a write share a batch";
 }
 
-TEST(PeerTransportTest, AFullConnectionBlocksNobodyAndLosesNothing) {
+TEST(PeerTransportTest, BackpressureNeitherBlocksNorLosesMessages) {
   Inbox inbox;
   Receiver receiver(&inbox);
-  ExpectAllToArriveAfterAJam({}, receiver, inbox);
+  ExpectDeliveryAfterAStall({}, receiver, inbox);
 }
 
-TEST(PeerTransportTest, TakesNamesAndTheSchemesOfGrpcAndSaysWhatIsNoAddress) {
+TEST(PeerTransportTest, AcceptsHostNamesAndGrpcSchemes) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   const std::string port = receiver.address().substr(receiver.address().rfind(':'));
@@ -676,8 +677,7 @@ TEST(PeerTransportTest, TakesNamesAndTheSchemesOfGrpcAndSaysWhatIsNoAddress) {
   EXPECT_TRUE(FailsWith(PeerTransport({}, {{kReceiver, {"nowhere"}}}), "expected HOST:PORT"));
 }
 
-// The receiving half as the first release has it, on gRPC's library. It ends a stream after the
-// message whose number is 0.
+// The peer service of release 0.1, built on gRPC's library. Message number 0 aborts the stream.
 class LibraryReceiver final : public v1::Peer::Service {
  public:
   explicit LibraryReceiver(Inbox* inbox) : inbox_(*inbox) {}
@@ -702,7 +702,7 @@ class LibraryReceiver final : public v1::Peer::Service {
   Inbox& inbox_;
 };
 
-TEST(PeerTransportTest, IsUnderstoodByTheLibraryOfGrpc) {
+TEST(PeerTransportTest, InteroperatesWithTheLibraryOfGrpc) {
   Inbox inbox;
   LibraryReceiver receiver(&inbox);
   int port = 0;
@@ -726,8 +726,8 @@ class PeerTlsTest : public ::testing::Test {
     authority_.Issue("receiver");
     authority_.Issue("sender");
     rpc::TlsServerSettings settings;
-    settings.cert_file = folder_ / "receiver.pem";
-    settings.key_file = folder_ / "receiver.key";
+    settings.cert_file = directory_ / "receiver.pem";
+    settings.key_file = directory_ / "receiver.key";
     settings.requires_client_cert = true;
     settings.client_ca_file = authority_.file();
     tls_ = rpc::TlsServer::Load(settings).value();
@@ -738,26 +738,26 @@ class PeerTlsTest : public ::testing::Test {
     PeerTransportOptions options;
     options.tls = rpc::TlsClient::Load({.enabled = true,
                                         .ca_file = authority.file(),
-                                        .cert_file = folder_ / "sender.pem",
-                                        .key_file = folder_ / "sender.key"})
+                                        .cert_file = directory_ / "sender.pem",
+                                        .key_file = directory_ / "sender.key"})
                       .value();
     return options;
   }
 
-  const storage::TemporaryFolder folder_;
-  const bench::Authority authority_{folder_.path(), "authority"};
+  const storage::TemporaryFolder directory_;
+  const bench::Authority authority_{directory_.path(), "authority"};
   std::unique_ptr<rpc::TlsServer> tls_;
   Inbox inbox_;
   std::optional<Receiver> receiver_;
 };
 
-TEST_F(PeerTlsTest, AFullConnectionBlocksNobodyAndLosesNothing) {
-  ExpectAllToArriveAfterAJam(Trusting(authority_), *receiver_, inbox_);
+TEST_F(PeerTlsTest, BackpressureNeitherBlocksNorLosesMessages) {
+  ExpectDeliveryAfterAStall(Trusting(authority_), *receiver_, inbox_);
 }
 
-TEST_F(PeerTlsTest, RefusesAPeerOfAnotherAuthorityOrAtAnotherAddress) {
+TEST_F(PeerTlsTest, RejectsACertificateOfAnotherCaOrAddress) {
   const std::string& address = receiver_->address();
-  const bench::Authority other(folder_.path(), "other");
+  const bench::Authority other(directory_.path(), "other");
   EXPECT_TRUE(FailsWith(PeerTransport(Trusting(other), {{kReceiver, {address}}}),
                         "certificate verify failed"));
   const Receiver elsewhere(&inbox_, "127.0.0.2:0", kReceiver, {}, tls_.get());
@@ -765,18 +765,18 @@ TEST_F(PeerTlsTest, RefusesAPeerOfAnotherAuthorityOrAtAnotherAddress) {
                         "certificate verify failed"));
 }
 
-TEST_F(PeerTlsTest, TakesUpRenewedFilesAndKeepsTheLastGoodOnes) {
+TEST_F(PeerTlsTest, ReloadsCertificatesAndKeepsTheLastValidOnes) {
   authority_.Issue("sender", -1);
   const PeerTransportOptions options = Trusting(authority_);
   PeerTransport transport(options, {{kReceiver, {receiver_->address()}}});
   EXPECT_TRUE(FailsWith(transport, "certificate"));
   authority_.Issue("sender");
   EXPECT_TRUE(Connected(transport));
-  std::ofstream(folder_ / "sender.key") << "half written";
+  std::ofstream(directory_ / "sender.key") << "half written";
   EXPECT_TRUE(Connected(PeerTransport(options, {{kReceiver, {receiver_->address()}}})));
 }
 
-// A peer that sends what it likes.
+// A peer that sends arbitrary bytes as messages.
 class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNotice> {
  public:
   explicit RawPeer(const std::string& address)
@@ -799,7 +799,7 @@ class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNoti
 
   grpc::Status Wait() {
     std::unique_lock<std::mutex> lock(mutex_);
-    changed_.wait_for(lock, kPatience, [this] { return status_.has_value(); });
+    changed_.wait_for(lock, kTimeout, [this] { return status_.has_value(); });
     return status_.value_or(grpc::Status(grpc::StatusCode::INTERNAL, "did not end"));
   }
 
@@ -819,24 +819,24 @@ class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNoti
   std::optional<grpc::Status> status_;
 };
 
-TEST(PeerServiceTest, OneMangledMessageCostsOnlyItself) {
+TEST(PeerServiceTest, DropsOnlyTheInvalidMessagesOfABatch) {
   Inbox inbox;
   Receiver receiver(&inbox);
   raft::Message foreign = Numbered(3);
   foreign.cluster = {8};
-  raft::Message astray = Numbered(4);
-  astray.to = {9};
+  raft::Message misaddressed = Numbered(4);
+  misaddressed.to = {9};
   raft::Message termless = Numbered(5);
   termless.term = {0};
   RawPeer peer(receiver.address());
   peer.Send({net::EncodeMessage(Numbered(1)), "\xff\xff garbage", net::EncodeMessage(foreign), "",
-             net::EncodeMessage(astray), net::EncodeMessage(Numbered(2)),
+             net::EncodeMessage(misaddressed), net::EncodeMessage(Numbered(2)),
              net::EncodeMessage(termless)});
   ASSERT_TRUE(inbox.WaitForCount(2));
   ASSERT_TRUE(Eventually([&] { return receiver.service().stats().malformed == 3; }));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
   const PeerServiceStats stats = receiver.service().stats();
-  EXPECT_EQ(stats.streams, 1u) << "the stream lives on";
+  EXPECT_EQ(stats.streams, 1u) << "the stream stays open";
   EXPECT_EQ(stats.delivered, 2u);
   EXPECT_EQ(stats.foreign, 2u);
   EXPECT_NE(receiver.service().last_rejection().find("peer message: term"), std::string::npos)
@@ -869,7 +869,7 @@ class RawFrames final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::B
   std::promise<grpc::Status> ended_;
 };
 
-TEST(PeerServiceTest, AFrameThatIsNoBatchEndsItsStreamOnly) {
+TEST(PeerServiceTest, MalformedBatchClosesOnlyItsStream) {
   Inbox inbox;
   Receiver receiver(&inbox);
   RawPeer other(receiver.address());

@@ -12,37 +12,37 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::uint64_t kBytes = 4 << 20;
+constexpr std::uint64_t kFillBytes = 4 << 20;
 
-void Fill(const std::string& path) {
+void FillDatabase(const std::string& path) {
   auto connection = storage::Connection::Open(path, "", storage::Connection::Mode::kCreate);
   ASSERT_TRUE(connection.ok()) << connection.status();
   ASSERT_TRUE((*connection)->Execute("CREATE TABLE filled (content BLOB)").ok());
   ASSERT_TRUE(
       (*connection)
-          ->Execute("INSERT INTO filled VALUES (randomblob(" + std::to_string(kBytes) + "))")
+          ->Execute("INSERT INTO filled VALUES (randomblob(" + std::to_string(kFillBytes) + "))")
           .ok());
 }
 
-// Fails where SQLite does not let its writes be seen: checkpoints would delay the log there.
-TEST(WriteBackTest, WhatSqliteWritesOnAThreadIsBroughtToTheDiskMeanwhile) {
-  const storage::TemporaryFolder folder;
+// Fails if SQLite's writes cannot be intercepted. Checkpoints would then delay the log.
+TEST(WriteBackTest, FlushesSqliteWritesPerThread) {
+  const storage::TemporaryFolder directory;
   ScopedWriteBack::Enable();
-  const ScopedWriteBack mine;
-  std::uint64_t of_other = 0;
+  const ScopedWriteBack this_scope;
+  std::uint64_t other_bytes = 0;
   std::thread other([&] {
-    const ScopedWriteBack its;
-    Fill(folder / "other.db");
-    of_other = its.done();
+    const ScopedWriteBack other_scope;
+    FillDatabase(directory / "other.db");
+    other_bytes = other_scope.done();
   });
   other.join();
-  EXPECT_GE(of_other, kBytes * 9 / 10);
-  EXPECT_EQ(mine.done(), 0U);
-  Fill(folder / "mine.db");
-  EXPECT_GE(mine.done(), kBytes * 9 / 10);
+  EXPECT_GE(other_bytes, kFillBytes * 9 / 10);
+  EXPECT_EQ(this_scope.done(), 0U);
+  FillDatabase(directory / "mine.db");
+  EXPECT_GE(this_scope.done(), kFillBytes * 9 / 10);
 }
 
-TEST(WriteBackTest, ALittleIsLeftToTheSystem) {
+TEST(WriteBackTest, LeavesSmallWritesToTheKernel) {
   WriteBack write_back;
   EXPECT_FALSE(write_back.Written(-1, 0, 100));
   EXPECT_EQ(write_back.done(), 0U);
@@ -50,8 +50,8 @@ TEST(WriteBackTest, ALittleIsLeftToTheSystem) {
 
 TEST(WriteBackTest, AnErrorIsReturnedByEveryLaterCall) {
   WriteBack write_back;
-  EXPECT_EQ(write_back.Written(-1, 0, kBytes), std::errc::bad_file_descriptor);
-  EXPECT_EQ(write_back.Written(-1, kBytes, 1), std::errc::bad_file_descriptor);
+  EXPECT_EQ(write_back.Written(-1, 0, kFillBytes), std::errc::bad_file_descriptor);
+  EXPECT_EQ(write_back.Written(-1, kFillBytes, 1), std::errc::bad_file_descriptor);
   EXPECT_EQ(write_back.done(), 0U);
 }
 

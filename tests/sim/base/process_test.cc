@@ -21,7 +21,7 @@
 namespace lockstep::sim {
 namespace {
 
-TEST(CoroutineTest, TheStackOfAFinishedOneStaysMappedAndIsReused) {
+TEST(CoroutineTest, FinishedStackStaysMappedAndIsReused) {
   char* frame = nullptr;
   const auto note_frame = [&frame] { frame = static_cast<char*>(__builtin_frame_address(0)); };
   Coroutine(note_frame).Resume();
@@ -32,7 +32,7 @@ TEST(CoroutineTest, TheStackOfAFinishedOneStaysMappedAndIsReused) {
   EXPECT_EQ(frame, first);
 }
 
-TEST(CoroutineTest, LiveOnesNeverShareAStack) {
+TEST(CoroutineTest, LiveCoroutinesNeverShareAStack) {
   constexpr std::size_t kMoreThanThePoolHolds = 100;
   for (int round = 0; round < 2; ++round) {
     std::set<void*> frames;
@@ -112,7 +112,7 @@ TEST_F(ProcessTest, AKillUnwindsChildrenBeforeTheirParent) {
   EXPECT_EQ(steps_, (std::vector<std::string>{"child", "parent"}));
 }
 
-TEST_F(ProcessTest, AKillThatADestructorCatchesStrikesAgainAtTheNextWait) {
+TEST_F(ProcessTest, CaughtKillIsRethrownAtTheNextWait) {
   process_.Start([this] {
     try {
       process_.Sleep(Seconds(1000));
@@ -126,7 +126,7 @@ TEST_F(ProcessTest, AKillThatADestructorCatchesStrikesAgainAtTheNextWait) {
   EXPECT_EQ(steps_, std::vector<std::string>{"caught"});
 }
 
-TEST_F(ProcessTest, AViolationLeavesATaskThatHasAChild) {
+TEST_F(ProcessTest, ViolationPropagatesFromATaskWithAChild) {
   process_.Start([this] {
     const std::unique_ptr<net::Task> child =
         process_.Spawn("child", [this] { process_.Sleep(Seconds(1000)); });

@@ -1,4 +1,4 @@
-// Each checker is shown a forged step of a node in a healthy cluster.
+// Injects forged events into a node of a healthy cluster, and expects the checkers to report them.
 
 #include <gtest/gtest.h>
 
@@ -38,9 +38,9 @@ class CheckersTest : public testing::Test {
     return plan;
   }
 
-  // "property: text", or nothing.
+  // Notifies the node's listeners. Returns the violation as "property: text", or "" if there is none.
   template <class... Arguments>
-  std::string Show(NodeId id, const Arguments&... arguments) {
+  std::string Inject(NodeId id, const Arguments&... arguments) {
     try {
       world_.node(id).machine().listeners.Notify(arguments...);
     } catch (const Violation& violation) {
@@ -51,9 +51,9 @@ class CheckersTest : public testing::Test {
 
   std::string Respond(NodeId id, decltype(Request::body) body, decltype(Reply::result) result) {
     request_ = request_.Next();
-    Show(id, &Listener::RequestArrives,
-         Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
-    return Show(id, &Listener::Responds, Reply{.id = request_, .result = std::move(result)});
+    Inject(id, &Listener::RequestArrives,
+           Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
+    return Inject(id, &Listener::Responds, Reply{.id = request_, .result = std::move(result)});
   }
 
   // The cluster time is that of the last entry only when it is appended.
@@ -65,7 +65,7 @@ class CheckersTest : public testing::Test {
     }
   }
 
-  // The correct result of a read of k0 at the leader.
+  // Returns the correct result of a read of k0 at the leader.
   ReadResult Current() {
     const raft::Node& raft = world_.node(leader_).replica().node();
     return {.revision = {2},
@@ -82,11 +82,11 @@ class CheckersTest : public testing::Test {
             .body = std::move(body)};
   }
 
-  std::string ShowEvent(NodeId id, raft::Event::Kind kind) {
+  std::string InjectEvent(NodeId id, raft::Event::Kind kind) {
     Effects effects;
     effects.events.push_back({.kind = kind});
     effects.deadline = world_.node(id).driver().replica_deadline();
-    return Show(id, &Listener::EffectsTaken, effects);
+    return Inject(id, &Listener::EffectsTaken, effects);
   }
 
   const Plan plan_ = MakePlan();
@@ -118,7 +118,7 @@ TEST_F(CheckersTest, FindsACorrectReadThatNoQuorumHasConfirmed) {
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, Current()), "since it arrived");
 }
 
-TEST_F(CheckersTest, FindsAReadOfWhatWasNotCommitted) {
+TEST_F(CheckersTest, FindsAReadOfUncommittedState) {
   ReadResult absent = Current();
   absent.keys = {std::nullopt};
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, absent),
@@ -156,10 +156,10 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
   for (const RefusalKind kind :
        {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotReady,
         RefusalKind::kDropped, RefusalKind::kUnknown}) {
-    Show(follower_, &Listener::RequestArrives, put);
-    Show(follower_, &Listener::BeforeInput, world_.node(follower_).LocalTime());
-    EXPECT_VERDICT(Show(follower_, &Listener::Responds,
-                        Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
+    Inject(follower_, &Listener::RequestArrives, put);
+    Inject(follower_, &Listener::BeforeInput, world_.node(follower_).LocalTime());
+    EXPECT_VERDICT(Inject(follower_, &Listener::Responds,
+                          Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
                    "refusal-reason: ");
   }
 }
@@ -168,10 +168,10 @@ TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
   const Bytes put = kv::EncodeCommand(kv::Transact{.transaction = kv::PutTransaction("x", "v")});
   for (const RefusalKind kind :
        {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotLeader}) {
-    Show(leader_, &Listener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
+    Inject(leader_, &Listener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
     const raft::ForwardReply refusal{
         .number = 1, .refusal = static_cast<std::uint8_t>(kind), .text = "no"};
-    EXPECT_VERDICT(Show(leader_, &Listener::Sends, From(leader_, follower_, refusal), 1U),
+    EXPECT_VERDICT(Inject(leader_, &Listener::Sends, From(leader_, follower_, refusal), 1U),
                    "refusal-reason: ");
   }
 }
@@ -180,7 +180,7 @@ TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   Effects effects;
   effects.deadline = world_.node(follower_).driver().replica_deadline();
   effects.work.applied = world_.node(follower_).config().slice_units + 1;
-  EXPECT_VERDICT(Show(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
+  EXPECT_VERDICT(Inject(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
 }
 
 TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
@@ -189,16 +189,16 @@ TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
     request_ = request_.Next();
     const Read read{.consistency = Consistency::kSerializable,
                     .range = kv::Range{.keys = {"k", "l"}}};
-    Show(leader_, &Listener::RequestArrives,
-         Request{.id = request_, .deadline = Instant::Never(), .body = read, .client = 1});
+    Inject(leader_, &Listener::RequestArrives,
+           Request{.id = request_, .deadline = Instant::Never(), .body = read, .client = 1});
     ReadResult result = Current();
     result.range = {.found = {*std::exchange(result.keys, {}).front()}, .count = 1};
     result.path = ReadPath::kLocal;
-    return Show(leader_, &Listener::Responds,
-                Reply{.id = request_, .result = result, .is_counted = true});
+    return Inject(leader_, &Listener::Responds,
+                  Reply{.id = request_, .result = result, .is_counted = true});
   };
   EXPECT_EQ(list(), "");
-  Show(leader_, &Listener::ResponseTaken, request_);
+  Inject(leader_, &Listener::ResponseTaken, request_);
   EXPECT_EQ(list(), "");
   EXPECT_VERDICT(list(), "resource-bounds: ");
 }
@@ -208,24 +208,24 @@ TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
   for (int i = 0; i < 1000 && verdict.empty(); ++i) {
     request_ = request_.Next();
     verdict =
-        Show(leader_, &Listener::RequestArrives,
-             Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
+        Inject(leader_, &Listener::RequestArrives,
+               Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
   }
   EXPECT_VERDICT(verdict, "idleness: ");
 }
 
-TEST_F(CheckersTest, DoesNotTakeAScanForASpin) {
+TEST_F(CheckersTest, DoesNotMistakeAScanForABusyLoop) {
   for (int i = 0; i < 1000; ++i) {
     request_ = request_.Next();
     const Read page{.range = kv::Range{.keys = {std::to_string(i), "l"}, .limit = 1}};
-    ASSERT_EQ(Show(leader_, &Listener::RequestArrives,
-                   Request{.id = request_, .deadline = Instant::Never(), .body = page}),
+    ASSERT_EQ(Inject(leader_, &Listener::RequestArrives,
+                     Request{.id = request_, .deadline = Instant::Never(), .body = page}),
               "");
   }
 }
 
 TEST_F(CheckersTest, FindsACampaignSoonAfterAHeartbeat) {
-  EXPECT_VERDICT(ShowEvent(follower_, raft::Event::Kind::kBecamePreCandidate), "campaigning: ");
+  EXPECT_VERDICT(InjectEvent(follower_, raft::Event::Kind::kBecamePreCandidate), "campaigning: ");
 }
 
 TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
@@ -233,48 +233,48 @@ TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
   request.term = request.term.Next();
   request.incarnation = world_.node(leader_).config().raft.incarnation;
   request.origin = world_.node(leader_).replica().node().membership().membership.origin;
-  EXPECT_VERDICT(Show(follower_, &Listener::MessageDone, request), "voting: ");
+  EXPECT_VERDICT(Inject(follower_, &Listener::MessageDone, request), "voting: ");
 }
 
-TEST_F(CheckersTest, FindsATransfereeThatWasNotAsked) {
+TEST_F(CheckersTest, FindsAnUnsolicitedTransferCampaign) {
   raft::Message request = From(follower_, leader_, raft::RequestVote{.transfer = true});
   request.term = request.term.Next();
-  EXPECT_VERDICT(Show(follower_, &Listener::Sends, request, 1U), "leadership-transfer: ");
+  EXPECT_VERDICT(Inject(follower_, &Listener::Sends, request, 1U), "leadership-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsATransferWithoutACause) {
-  EXPECT_VERDICT(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "without a cause");
+  EXPECT_VERDICT(InjectEvent(leader_, raft::Event::Kind::kTransferBegan), "without a cause");
 }
 
 TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {
-  Show(leader_, &Listener::RequestArrives, Request{.id = request_, .body = TransferLeadership()});
-  ASSERT_EQ(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "");
+  Inject(leader_, &Listener::RequestArrives, Request{.id = request_, .body = TransferLeadership()});
+  ASSERT_EQ(InjectEvent(leader_, raft::Event::Kind::kTransferBegan), "");
   EXPECT_THROW(world_.RunUntil(world_.now() + Seconds(2)), Violation);
 }
 
 TEST_F(CheckersTest, FindsALeaderThatPostponesItsTimer) {
-  EXPECT_VERDICT(Show(leader_, &Listener::EffectsTaken, Effects()), "postponed its timer");
+  EXPECT_VERDICT(Inject(leader_, &Listener::EffectsTaken, Effects()), "postponed its timer");
 }
 
 TEST_F(CheckersTest, FindsAnAppendOverItsLimit) {
   raft::AppendEntries append;
   append.entries.resize(3);
-  EXPECT_VERDICT(Show(leader_, &Listener::Sends, From(leader_, follower_, append), 1U),
+  EXPECT_VERDICT(Inject(leader_, &Listener::Sends, From(leader_, follower_, append), 1U),
                  "message-size: ");
 }
 
 TEST_F(CheckersTest, FindsASnapshotViewThatAFollowerKeeps) {
-  Show(follower_, &Listener::ChunkRead, PartWanted());
-  EXPECT_VERDICT(Show(follower_, &Listener::StepDone), "snapshot-transfer: ");
+  Inject(follower_, &Listener::ChunkRead, PartWanted());
+  EXPECT_VERDICT(Inject(follower_, &Listener::StepDone), "snapshot-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsAStorageErrorWithoutAFault) {
-  EXPECT_VERDICT(Show(follower_, &Listener::StorageFailed, absl::InternalError("lost"), "saving"),
+  EXPECT_VERDICT(Inject(follower_, &Listener::StorageFailed, absl::InternalError("lost"), "saving"),
                  "storage-errors: ");
 }
 
 TEST_F(CheckersTest, FindsAMemberThatExitsWithoutBeingRemoved) {
-  EXPECT_VERDICT(Show(follower_, &Listener::Removed), "cluster-identity: ");
+  EXPECT_VERDICT(Inject(follower_, &Listener::Removed), "cluster-identity: ");
 }
 
 TEST(PropertiesTest, EachLimitOfTheCoreNamesThePropertyThatChecksIt) {

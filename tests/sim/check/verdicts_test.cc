@@ -100,7 +100,7 @@ TEST(VerdictsTest, DigestsNameBothValues) {
             "node 1 applied index 17 with digest a1b2, but node 3 applied it with digest c3d4");
 }
 
-TEST(VerdictsTest, APromiseNamesWhatIsOnDisk) {
+TEST(VerdictsTest, UnsyncedVoteNamesTheDiskState) {
   const raft::Message vote{.cluster = {1},
                            .from = kNode1,
                            .to = kNode2,

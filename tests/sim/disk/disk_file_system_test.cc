@@ -30,7 +30,7 @@ class SimFileSystemTest : public testing::Test {
     disk_.Replace("b/y", "2");
   }
 
-  // All that a power cut can leave.
+  // Returns the states that a power cut can leave.
   Outcomes AfterPowerCut() const {
     Outcomes outcomes;
     for (std::uint64_t seed = 0; seed < 100; ++seed) {
@@ -67,7 +67,7 @@ TEST_F(SimFileSystemTest, ARenameIsAtomicAndFollowsEarlierChangesOfBothDirectori
   EXPECT_EQ(AfterPowerCut(), Outcomes{"b/y=1;"});
 }
 
-TEST_F(SimFileSystemTest, ADirectoryWhoseNameIsLostTakesItsFilesAlong) {
+TEST_F(SimFileSystemTest, LosingADirectoryEntryLosesItsFiles) {
   ASSERT_TRUE(files_.MakeDirectory("/a/c").ok());
   ASSERT_TRUE(files_.Rename("/b/y", "/a/c/y").ok());
   ASSERT_TRUE(files_.SyncDirectory("/a/c").ok());

@@ -1,5 +1,5 @@
-// A node's files change their formats and back, and lose power at every single change that this
-// makes to the disk: what they hold is always there, each in one of its two formats.
+// Cuts the power at every disk operation of a format migration or downgrade. No data may be lost, and each file must be
+// in either the old or the new format.
 
 #include <gtest/gtest.h>
 
@@ -19,31 +19,30 @@ namespace {
 
 constexpr storage::Identity kIdentity = {{7}, {2}};
 
-absl::Status Lift(const std::string& vfs) {
+absl::Status Migrate(const std::string& vfs) {
   return storage::NodeStore::Open("", vfs, kIdentity).status();
 }
 
-absl::Status Lower(const std::string& vfs) {
+absl::Status DowngradeTo01(const std::string& vfs) {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
   return files.ok() ? storage::LowerNodeFiles(*std::move(files)) : files.status();
 }
 
-absl::Status LowerTo02(const std::string& vfs) {
+absl::Status DowngradeTo02(const std::string& vfs) {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
   return files.ok() ? storage::LowerNodeFiles(*std::move(files), storage::Release::k02)
                     : files.status();
 }
 
-// What is stored, and in which formats.
-struct Found {
+struct StoredFiles {
   raft::DurableState log;
   kv::Image image;
   std::uint64_t log_format = 0;
   std::uint64_t state_format = 0;
 };
 
-Found Look(Disk& disk) {
-  const Vfs vfs(disk, "look", Random(3));
+StoredFiles ReadStoredFiles(Disk& disk) {
+  const Vfs vfs(disk, "read", Random(3));
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs.name(), kIdentity);
   if (!files.ok()) {
     ADD_FAILURE() << files.status();
@@ -73,31 +72,31 @@ class FormatChangeTest : public ::testing::Test {
     log_ = log.state();
   }
 
-  // Does `change` to copies of the disk, whose power is cut ever later, and then in peace.
+  // Runs `change` on copies of the disk, cutting the power one operation later each time, until it completes.
   void CutPowerEverywhere(const std::function<absl::Status(const std::string&)>& change) {
-    const Found before = Look(disk_);
+    const StoredFiles before = ReadStoredFiles(disk_);
     int cuts = 0;
-    bool reached = true;
-    for (std::uint64_t nth = 1; reached; ++nth) {
+    bool was_cut = true;
+    for (std::uint64_t nth = 1; was_cut; ++nth) {
       const std::unique_ptr<Disk> disk = disk_.Clone();
       disk->CutPowerAt(nth);
       {
         const Vfs vfs(*disk, "change", Random(2));
         const absl::Status status = change(vfs.name());
-        reached = disk->crashed();
-        EXPECT_TRUE(reached || status.ok()) << status;
+        was_cut = disk->crashed();
+        EXPECT_TRUE(was_cut || status.ok()) << status;
       }
-      cuts += reached ? 1 : 0;
+      cuts += was_cut ? 1 : 0;
       for (const CrashMode mode : {CrashMode::kDropAll, CrashMode::kKeepAll, CrashMode::kRandom}) {
-        const std::unique_ptr<Disk> left = disk->Clone();
+        const std::unique_ptr<Disk> crashed = disk->Clone();
         Random random(nth);
-        left->Crash(random, mode);
-        left->StartProcess();
-        const Found found = Look(*left);
-        ASSERT_EQ(found.image, image_) << "cut at change " << nth;
-        ASSERT_EQ(found.log, log_) << "cut at change " << nth;
-        ASSERT_TRUE(reached || found.state_format != before.state_format);
-        ASSERT_TRUE(reached || (found.log_format == 2) == (found.state_format == 3));
+        crashed->Crash(random, mode);
+        crashed->StartProcess();
+        const StoredFiles stored = ReadStoredFiles(*crashed);
+        ASSERT_EQ(stored.image, image_) << "cut at change " << nth;
+        ASSERT_EQ(stored.log, log_) << "cut at change " << nth;
+        ASSERT_TRUE(was_cut || stored.state_format != before.state_format);
+        ASSERT_TRUE(was_cut || (stored.log_format == 2) == (stored.state_format == 3));
       }
     }
     EXPECT_GT(cuts, 10);
@@ -108,33 +107,33 @@ class FormatChangeTest : public ::testing::Test {
   raft::DurableState log_;
 };
 
-TEST_F(FormatChangeTest, LosesNothingWhenTheFilesAreLowered) { CutPowerEverywhere(Lower); }
+TEST_F(FormatChangeTest, DowngradeLosesNothing) { CutPowerEverywhere(DowngradeTo01); }
 
-TEST_F(FormatChangeTest, LosesNothingWhenTheFilesAreLifted) {
+TEST_F(FormatChangeTest, MigrationLosesNothing) {
   {
-    const Vfs vfs(disk_, "lower", Random(1));
-    ASSERT_EQ(Lower(vfs.name()), absl::OkStatus());
+    const Vfs vfs(disk_, "downgrade", Random(1));
+    ASSERT_EQ(DowngradeTo01(vfs.name()), absl::OkStatus());
   }
-  EXPECT_EQ(Look(disk_).state_format, 3u);
-  EXPECT_EQ(Look(disk_).log_format, 2u);
-  CutPowerEverywhere(Lift);
+  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 3u);
+  EXPECT_EQ(ReadStoredFiles(disk_).log_format, 2u);
+  CutPowerEverywhere(Migrate);
 }
 
-TEST_F(FormatChangeTest, LosesNothingOnTheWayToRelease02AndFromThere) {
-  CutPowerEverywhere(LowerTo02);
+TEST_F(FormatChangeTest, ChangesToAndFromRelease02LoseNothing) {
+  CutPowerEverywhere(DowngradeTo02);
   {
-    const Vfs vfs(disk_, "lower", Random(1));
-    ASSERT_EQ(LowerTo02(vfs.name()), absl::OkStatus());
+    const Vfs vfs(disk_, "downgrade", Random(1));
+    ASSERT_EQ(DowngradeTo02(vfs.name()), absl::OkStatus());
   }
-  EXPECT_EQ(Look(disk_).state_format, 6u);
-  CutPowerEverywhere(Lift);
-  CutPowerEverywhere(Lower);
-  const Vfs vfs(disk_, "lift", Random(1));
-  ASSERT_EQ(Lift(vfs.name()), absl::OkStatus());
+  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 6u);
+  CutPowerEverywhere(Migrate);
+  CutPowerEverywhere(DowngradeTo01);
+  const Vfs vfs(disk_, "migrate", Random(1));
+  ASSERT_EQ(Migrate(vfs.name()), absl::OkStatus());
   EXPECT_FALSE(disk_.Exists("state.db-blocks"));
 }
 
-TEST_F(FormatChangeTest, IsRefusedOnceTheClusterHasRaisedItsRules) {
+TEST_F(FormatChangeTest, DowngradeFailsAfterAClusterVersionUpgrade) {
   const Vfs vfs(disk_, "change", Random(1));
   {
     absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("", vfs.name(), kIdentity);
@@ -142,9 +141,10 @@ TEST_F(FormatChangeTest, IsRefusedOnceTheClusterHasRaisedItsRules) {
     kv::Delta delta{.summary = image_.summary, .membership = storage::SomeMembership()};
     ASSERT_TRUE(store->state().Apply(delta).ok());
   }
-  EXPECT_TRUE(absl::IsFailedPrecondition(Lower(vfs.name())));
-  EXPECT_EQ(Look(disk_).image.rows, image_.rows);
-  EXPECT_EQ(Look(disk_).log_format, storage::kLogFormatVersion) << "neither file was changed";
+  EXPECT_TRUE(absl::IsFailedPrecondition(DowngradeTo01(vfs.name())));
+  EXPECT_EQ(ReadStoredFiles(disk_).image.rows, image_.rows);
+  EXPECT_EQ(ReadStoredFiles(disk_).log_format, storage::kLogFormatVersion)
+      << "neither file was changed";
 }
 
 }  // namespace

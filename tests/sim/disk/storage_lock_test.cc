@@ -1,5 +1,4 @@
-// What other programs do to a running node's files: tools that look into databases, or copy them,
-// take locks for a moment.
+// Tools that inspect or copy a running node's databases lock them briefly. The node must wait for such locks.
 
 #include <gtest/gtest.h>
 #include <sqlite3.h>
@@ -14,53 +13,53 @@
 namespace lockstep::sim {
 namespace {
 
-// Another program's connection, which lets go of its lock once somebody has waited so many times.
-struct Foreign {
+// Another program's connection. It releases its lock after the node has slept `unlocks_after` times.
+struct LockHolder {
   sqlite3* database = nullptr;
-  int leaves_after = 0;  // 0: never
-  int waited = 0;
+  int unlocks_after = 0;  // 0: never
+  int sleeps = 0;
 };
-Foreign foreign;  // SQLite's xSleep has no place for it
+LockHolder lock_holder;  // global, because xSleep has no context argument
 
-int Sleep(sqlite3_vfs* /*vfs*/, int microseconds) noexcept {
-  if (++foreign.waited == foreign.leaves_after) {
-    sqlite3_exec(foreign.database, "ROLLBACK", nullptr, nullptr, nullptr);
+int CountSleep(sqlite3_vfs* /*vfs*/, int microseconds) noexcept {
+  if (++lock_holder.sleeps == lock_holder.unlocks_after) {
+    sqlite3_exec(lock_holder.database, "ROLLBACK", nullptr, nullptr, nullptr);
   }
   return microseconds;
 }
 
-TEST(StorageLockTest, AnotherProgramsLockIsWaitedForAndIsAnErrorAtLast) {
+TEST(StorageLockTest, WaitsForAnotherProgramsLockUntilATimeout) {
   Disk disk;
   const Vfs vfs(disk, "node", Random(1));
-  sqlite3_vfs patient = *sqlite3_vfs_find("node");
-  patient.pNext = nullptr;
-  patient.zName = "patient";
-  patient.xSleep = Sleep;
-  ASSERT_EQ(sqlite3_vfs_register(&patient, 0), SQLITE_OK);
+  sqlite3_vfs hooked = *sqlite3_vfs_find("node");
+  hooked.pNext = nullptr;
+  hooked.zName = "hooked";
+  hooked.xSleep = CountSleep;
+  ASSERT_EQ(sqlite3_vfs_register(&hooked, 0), SQLITE_OK);
   {
-    auto store = storage::NodeStore::Open("", "patient", {{7}, {2}});
+    auto store = storage::NodeStore::Open("", "hooked", {{7}, {2}});
     ASSERT_TRUE(store.ok()) << store.status();
-    ASSERT_EQ(sqlite3_open_v2("state.db", &foreign.database, SQLITE_OPEN_READWRITE, "patient"),
+    ASSERT_EQ(sqlite3_open_v2("state.db", &lock_holder.database, SQLITE_OPEN_READWRITE, "hooked"),
               SQLITE_OK);
     kv::Delta delta;
-    for (const int leaves_after : {1, 50, 0}) {
-      foreign.leaves_after = leaves_after;
-      foreign.waited = 0;
-      ASSERT_EQ(sqlite3_exec(foreign.database, "BEGIN IMMEDIATE", nullptr, nullptr, nullptr),
+    for (const int unlocks_after : {1, 50, 0}) {
+      lock_holder.unlocks_after = unlocks_after;
+      lock_holder.sleeps = 0;
+      ASSERT_EQ(sqlite3_exec(lock_holder.database, "BEGIN IMMEDIATE", nullptr, nullptr, nullptr),
                 SQLITE_OK);
       ++delta.summary.applied_index.value;
       const absl::Status status = store->state().Apply(delta);
-      if (leaves_after > 0) {
+      if (unlocks_after > 0) {
         EXPECT_TRUE(status.ok()) << status;
-        EXPECT_EQ(foreign.waited, leaves_after);
+        EXPECT_EQ(lock_holder.sleeps, unlocks_after);
       } else {
         EXPECT_TRUE(absl::IsUnavailable(status)) << status;
-        EXPECT_GT(foreign.waited, 100);
+        EXPECT_GT(lock_holder.sleeps, 100);
       }
     }
-    sqlite3_close(foreign.database);
+    sqlite3_close(lock_holder.database);
   }
-  sqlite3_vfs_unregister(&patient);
+  sqlite3_vfs_unregister(&hooked);
 }
 
 }  // namespace

@@ -9,14 +9,14 @@
 namespace lockstep::sim {
 namespace {
 
-TEST(FaultRowsTest, EachRowIsWhole) {
+TEST(FaultRowsTest, EachRowIsConsistent) {
   std::set<std::string> names;
   for (const FaultRow& row : FaultRows()) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
     EXPECT_NE(row.help, nullptr) << row.name;
     EXPECT_NE(row.begin, nullptr) << row.name;
     EXPECT_LE(row.amount.min, row.amount.max) << row.name;
-    // What has a number gets one, from the row or from whoever draws it in company.
+    // A fault with an amount needs a generator for it, unless only scenarios create the fault.
     EXPECT_EQ(row.amount.name != nullptr && !row.only_in_scenarios, row.amount.draw != nullptr)
         << row.name;
     EXPECT_TRUE(row.node || !row.harms_node) << row.name;

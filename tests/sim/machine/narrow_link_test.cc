@@ -16,7 +16,7 @@ namespace {
 constexpr NodeId kLeader{1};
 constexpr NodeId kFollower{2};
 
-// An append of `count` entries that follow `previous`, each with `bytes`.
+// Returns an append of `count` entries of `bytes` each, after the index `previous`.
 raft::Message Append(std::uint64_t previous, std::uint64_t count, std::uint64_t bytes = 10) {
   raft::AppendEntries append;
   append.previous = {{previous}, Term{1}};
@@ -30,8 +30,6 @@ raft::Message Append(std::uint64_t previous, std::uint64_t count, std::uint64_t 
   return {.cluster = kCluster, .from = kLeader, .to = kFollower, .term = Term{1}, .body = append};
 }
 
-// ---- Links with a rate
-
 class NarrowLinkTest : public testing::Test {
  protected:
   Network Make(std::uint64_t queue_bytes) {
@@ -44,19 +42,19 @@ class NarrowLinkTest : public testing::Test {
                    2, 1, Random(1), scheduler_, probes_, fault_free_);
   }
 
-  // How many arrive, and how often the sender is told of a loss.
+  // Runs all events. Returns the numbers of delivered messages and of loss notifications.
   std::pair<int, int> Run(Network& network) {
     int arrived = 0;
-    int told = 0;
+    int losses = 0;
     while (!scheduler_.empty()) {
       const Event event = scheduler_.Pop();
       if (event.kind == EventKind::kLinkReady) {
-        told += network.NoticedLoss(event).has_value() ? 1 : 0;
+        losses += network.NoticedLoss(event).has_value() ? 1 : 0;
       } else {
         arrived += network.Take(event).has_value() ? 1 : 0;
       }
     }
-    return {arrived, told};
+    return {arrived, losses};
   }
 
   Scheduler scheduler_;
@@ -64,7 +62,7 @@ class NarrowLinkTest : public testing::Test {
   FaultFreePeriod fault_free_;
 };
 
-TEST_F(NarrowLinkTest, EveryByteTakesItsTime) {
+TEST_F(NarrowLinkTest, DelayIsProportionalToSize) {
   Network network = Make(1 << 20);
   for (std::uint64_t i = 0; i < 10; ++i) {
     network.Send(Append(i, 1, 20'000));
@@ -84,7 +82,7 @@ TEST_F(NarrowLinkTest, HeartbeatsDoNotWaitBehindEntries) {
   EXPECT_LT(scheduler_.now(), SimTime{} + Milliseconds(10));
 }
 
-TEST_F(NarrowLinkTest, AFullQueueRefusesWhatComesAndSaysSoOnceThereIsRoom) {
+TEST_F(NarrowLinkTest, FullQueueDropsMessagesAndReportsTheLossOnceDrained) {
   Network network = Make(50'000);
   for (std::uint64_t i = 0; i < 10; ++i) {
     network.Send(Append(i, 1, 20'000));
@@ -95,7 +93,7 @@ TEST_F(NarrowLinkTest, AFullQueueRefusesWhatComesAndSaysSoOnceThereIsRoom) {
   EXPECT_EQ(Run(network), std::pair(1, 0));
 }
 
-TEST_F(NarrowLinkTest, WhatACutHasLostIsToldWhenTheLinkIsWhole) {
+TEST_F(NarrowLinkTest, ReportsALossWhenThePartitionHeals) {
   Network network = Make(1 << 20);
   network.Cut(kLeader, kFollower);
   network.Send(Append(0, 1));
@@ -104,7 +102,7 @@ TEST_F(NarrowLinkTest, WhatACutHasLostIsToldWhenTheLinkIsWhole) {
   EXPECT_EQ(Run(network), std::pair(0, 1));
 }
 
-TEST_F(NarrowLinkTest, ANarrowedLinkIsAsSlowAsTheNarrowestOfItsFaults) {
+TEST_F(NarrowLinkTest, LowestActiveBandwidthLimitApplies) {
   Network network = Make(1 << 20);
   network.Narrow(kLeader, kFollower, 1000);
   network.Narrow(kLeader, kFollower, 50'000);

@@ -1,4 +1,4 @@
-// A simulated machine tells whoever listens what befalls it, in the order in which it happens.
+// Tests that a simulated node notifies its listeners of each event, in order.
 
 #include "sim/machine/node_listener.h"
 
@@ -25,59 +25,58 @@
 namespace lockstep::sim {
 namespace {
 
-// Writes down what it hears.
-class Recorder : public NodeListener {
+class CallbackRecorder : public NodeListener {
  public:
-  void Loaded(const SimNode&, const StoredState&) override { facts.push_back("loaded"); }
-  void Started(const SimNode&) override { facts.push_back("started"); }
+  void Loaded(const SimNode&, const StoredState&) override { calls.push_back("loaded"); }
+  void Started(const SimNode&) override { calls.push_back("started"); }
   void Stops(const SimNode& node, bool) override {
-    facts.push_back(node.running() ? "stops" : "stops without having run");
+    calls.push_back(node.running() ? "stops" : "stops without having run");
   }
-  void RequestArrives(const SimNode&, const Request&) override { facts.push_back("request"); }
-  void RequestHandled(const SimNode&, RequestId) override { facts.push_back("handled"); }
-  void EffectsTaken(const SimNode&, const Effects&) override { facts.push_back("effects"); }
-  void Responds(const SimNode&, const Reply&) override { facts.push_back("answer"); }
-  void StepDone(const SimNode&) override { facts.push_back("rest"); }
+  void RequestArrives(const SimNode&, const Request&) override { calls.push_back("request"); }
+  void RequestHandled(const SimNode&, RequestId) override { calls.push_back("handled"); }
+  void EffectsTaken(const SimNode&, const Effects&) override { calls.push_back("effects"); }
+  void Responds(const SimNode&, const Reply&) override { calls.push_back("response"); }
+  void StepDone(const SimNode&) override { calls.push_back("done"); }
   void LogWriteQueued(const SimNode&, std::span<const raft::Write>) override {
-    facts.push_back("waits");
+    calls.push_back("queued");
   }
   void StoresLog(const SimNode&, std::span<const raft::Write>) override {
-    facts.push_back("stores");
+    calls.push_back("stores");
   }
-  void LogStored(const SimNode&, WriteId) override { facts.push_back("stored"); }
-  void LogReported(const SimNode&, WriteId) override { facts.push_back("reported"); }
+  void LogStored(const SimNode&, WriteId) override { calls.push_back("stored"); }
+  void LogReported(const SimNode&, WriteId) override { calls.push_back("reported"); }
 
-  std::vector<std::string> facts;
+  std::vector<std::string> calls;
 };
 
 class NodeListenerTest : public testing::Test {
  protected:
   NodeListenerTest() { SeedSqlite(1); }
 
-  // Handles what is due until `done`, and returns what was heard meanwhile.
+  // Runs the scheduler until `done` is true. Returns the callbacks made meanwhile.
   template <typename Done>
-  std::vector<std::string> HeardUntil(const Done& done) {
-    recorder_.facts.clear();
+  std::vector<std::string> RecordUntil(const Done& done) {
+    recorder_.calls.clear();
     while (!done()) {
       scheduler_.RunCallback(scheduler_.Pop());
     }
-    return recorder_.facts;
+    return recorder_.calls;
   }
 
-  static Settings Alone() {
+  static Settings SingleNode() {
     Settings settings;
     settings.nodes = 1;
     return settings;
   }
 
-  const Settings settings_ = Alone();
+  const Settings settings_ = SingleNode();
   Scheduler scheduler_;
   Trace trace_;
   ProbeCounts probes_;
   FaultFreePeriod fault_free_;
   Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, fault_free_};
-  Recorder recorder_;
-  int answers_ = 0;
+  CallbackRecorder recorder_;
+  int responses_ = 0;
   RpcNetwork calls_{scheduler_, network_, trace_, Random(2), Seconds(1)};
   SimNode node_{NodeId{1},
                 settings_,
@@ -87,29 +86,29 @@ class NodeListenerTest : public testing::Test {
                 {&recorder_}};
 };
 
-TEST_F(NodeListenerTest, HearsOfAWriteFromTheRequestToTheAnswer) {
+TEST_F(NodeListenerTest, ReportsAWriteFromRequestToResponse) {
   node_.Start();
-  EXPECT_EQ(recorder_.facts, (std::vector<std::string>{"loaded", "started", "effects", "rest"}));
-  HeardUntil([&] { return node_.replica().node().commit_index() > Index(); });
-  HeardUntil([&] { return !node_.driver().stores_log(); });
+  EXPECT_EQ(recorder_.calls, (std::vector<std::string>{"loaded", "started", "effects", "done"}));
+  RecordUntil([&] { return node_.replica().node().commit_index() > Index(); });
+  RecordUntil([&] { return !node_.driver().stores_log(); });
 
-  recorder_.facts.clear();
+  recorder_.calls.clear();
   node_.services().context().dispatcher->Submit(
       kv::Transact{.transaction = kv::PutTransaction("k", "v")}, {}, Instant::Never(),
-      [this](const server::ReplyResult&, const server::ResponseBudget::Hold&) { ++answers_; });
-  HeardUntil([&] { return !recorder_.facts.empty(); });
-  EXPECT_EQ(recorder_.facts,
-            (std::vector<std::string>{"request", "handled", "effects", "waits", "rest"}));
+      [this](const server::ReplyResult&, const server::ResponseBudget::Hold&) { ++responses_; });
+  RecordUntil([&] { return !recorder_.calls.empty(); });
+  EXPECT_EQ(recorder_.calls,
+            (std::vector<std::string>{"request", "handled", "effects", "queued", "done"}));
   EXPECT_EQ(
-      HeardUntil([&] { return answers_ > 0; }),
-      (std::vector<std::string>{"stores", "stored", "reported", "effects", "answer", "rest"}));
+      RecordUntil([&] { return responses_ > 0; }),
+      (std::vector<std::string>{"stores", "stored", "reported", "effects", "response", "done"}));
 }
 
-TEST_F(NodeListenerTest, HearsOfAStopWhileTheReplicaIsStillThere) {
+TEST_F(NodeListenerTest, ReportsAStopBeforeTheReplicaIsDestroyed) {
   node_.Start();
-  recorder_.facts.clear();
+  recorder_.calls.clear();
   node_.Crash();
-  EXPECT_EQ(recorder_.facts, std::vector<std::string>{"stops"});
+  EXPECT_EQ(recorder_.calls, std::vector<std::string>{"stops"});
   EXPECT_FALSE(node_.running());
 }
 

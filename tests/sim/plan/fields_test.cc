@@ -1,5 +1,5 @@
-// Seeds draw every field of a request and of a node's configuration. A new field stops this file from
-// compiling until it is listed, and then fails a test until it is drawn.
+// Seeds must vary every field of a request and of a node's configuration. A new field stops this file from compiling
+// until it is listed, and then fails a test until seeds vary it.
 
 #include <gtest/gtest.h>
 
@@ -23,8 +23,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Which values the fields have had.
-class Values {
+// Collects the distinct values of each field.
+class FieldValues {
  public:
   template <class... Field>
   void AddFields(const std::string& type, const std::string& names, const Field&... fields) {
@@ -33,7 +33,7 @@ class Values {
     (Add(type + "." + split[i++], fields), ...);
   }
 
-  // Those that have had one value only, or not each alternative.
+  // Returns the fields that have had only one value, and the variants that have missed an alternative.
   std::set<std::string> Constant() const {
     std::set<std::string> constant;
     for (const auto& [name, field] : fields_) {
@@ -87,17 +87,17 @@ class Values {
     } else if constexpr (requires { value.Next(); }) {
       Add(name, value.value);
     } else {
-      Note(*this, value);
+      RecordFields(*this, value);
     }
   }
 
   std::map<std::string, Seen> fields_;
 };
 
-#define FIELDS(Type, ...)                               \
-  void Note(Values& values, const Type& object) {       \
-    const auto& [__VA_ARGS__] = object;                 \
-    values.AddFields(#Type, #__VA_ARGS__, __VA_ARGS__); \
+#define FIELDS(Type, ...)                                      \
+  void RecordFields(FieldValues& values, const Type& object) { \
+    const auto& [__VA_ARGS__] = object;                        \
+    values.AddFields(#Type, #__VA_ARGS__, __VA_ARGS__);        \
   }
 
 FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_interval,
@@ -120,7 +120,7 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        exclusive_read_bytes, read_and_index_bytes_max, history_revisions,
        history_revisions_interval)
 
-void Note(Values& values, const kv::Transaction& object);
+void RecordFields(FieldValues& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
 FIELDS(kv::Condition, key, target, comparison, value, number, end)
 FIELDS(kv::Get, key)
@@ -146,7 +146,7 @@ FIELDS(kv::LogIn, user, password_hash, token_digest, time_to_live)
 FIELDS(kv::Alarm, member, type)
 FIELDS(kv::SetAlarm, alarm, is_active)
 FIELDS(kv::AuthQuery, kind, name)
-void Note(Values&, const kv::RenewToken&) {}
+void RecordFields(FieldValues&, const kv::RenewToken&) {}
 FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
        without_keys, query, memory_bytes_max, is_buffered)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
@@ -160,18 +160,18 @@ FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, cli
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;
-  Values of_all_clusters;
+  FieldValues all_clusters;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     const Settings settings = DrawPlan(seed, Budget::kWithin).settings;
-    Values values;
+    FieldValues values;
     for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes); ++id) {
       ReplicaConfig config = ReplicaConfigOf(settings, NodeId{id});
       if (settings.own_limits != 0) {
         DrawLimits(settings, Random(seed).Child(id), &config);
       }
       EXPECT_EQ(raft::Validate(config.raft), "");
-      Note(values, config);
-      Note(of_all_clusters, config);
+      RecordFields(values, config);
+      RecordFields(all_clusters, config);
     }
     const std::set<std::string> constant = values.Constant();
     never_differ = never_differ.value_or(constant);
@@ -182,15 +182,17 @@ TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
     return name.starts_with("kv::Bounds.") || name == "ReplicaConfig.state_machine";
   });
   EXPECT_EQ(*never_differ, identity);
-  EXPECT_EQ(of_all_clusters.Constant(), identity);
+  EXPECT_EQ(all_clusters.Constant(), identity);
 }
 
-TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
+TEST(FieldsTest, SeedsVaryEveryRequestField) {
   struct Listener : NodeListener {
-    void RequestArrives(const SimNode&, const Request& request) override { Note(values, request); }
-    Values values;
+    void RequestArrives(const SimNode&, const Request& request) override {
+      RecordFields(values, request);
+    }
+    FieldValues values;
   } listener;
-  const std::set<std::string> excused = {
+  const std::set<std::string> exempt = {
       "Request.running_deadline",              // released, but the server no longer sets it
       "kv::Nested.transaction",                // is always one
       "raft::MemberUpdate.promote_replacing",  // no API sets it
@@ -198,8 +200,8 @@ TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
       "raft::NewMember.keeps_standing",  // only a repair sets these two, and few seeds have one
       "raft::NewMember.origin",
   };
-  std::set<std::string> undrawn = {"all"};
-  for (std::uint64_t seed = 1; seed <= 800 && !undrawn.empty(); ++seed) {
+  std::set<std::string> unvaried = {"all"};
+  for (std::uint64_t seed = 1; seed <= 800 && !unvaried.empty(); ++seed) {
     const Plan plan = DrawPlan(seed, Budget::kWithin);
     Trace trace;
     World world(plan, trace);
@@ -208,10 +210,10 @@ TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
     }
     world.Start();
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
-    undrawn = listener.values.Constant();
-    std::erase_if(undrawn, [&](const std::string& name) { return excused.contains(name); });
+    unvaried = listener.values.Constant();
+    std::erase_if(unvaried, [&](const std::string& name) { return exempt.contains(name); });
   }
-  EXPECT_EQ(undrawn, std::set<std::string>());
+  EXPECT_EQ(unvaried, std::set<std::string>());
 }
 
 }  // namespace

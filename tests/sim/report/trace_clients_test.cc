@@ -1,4 +1,4 @@
-// What the oracles of watches, leases and users judge is in the trace, and their verdicts point at it.
+// The trace holds the events that the oracles of watches, leases and users check, and their verdicts refer to them.
 
 #include <gtest/gtest.h>
 
@@ -138,7 +138,7 @@ TEST_F(ClientEventsTest, TheVerdictHasTheCountsOfTheRun) {
   EXPECT_EQ(totals["ok"], world_.clients().counts().ok);
 }
 
-TEST(ListenerTest, ChangesNeitherTheTraceHashNorTheNumbersOfCalls) {
+TEST(ListenerTest, ChangesNeitherTheTraceHashNorCallIds) {
   const Plan plan = PlanOfAllClients();
   const auto run = [&plan](std::vector<Listener*> listeners) {
     Trace trace(std::move(listeners));
@@ -151,7 +151,7 @@ TEST(ListenerTest, ChangesNeitherTheTraceHashNorTheNumbersOfCalls) {
   EXPECT_EQ(run({&recorder}), run({}));
 }
 
-TEST(ProvenanceTest, ThePageNamesTheOriginalSeedAndNeverThatOfThePlan) {
+TEST(ProvenanceTest, ReportNamesTheOriginalSeedAndNotThePlans) {
   const Plan plan = PlanOfAllClients();
   const nlohmann::json data = nlohmann::json::parse(
       PageData(plan, {}, {.seed = 100010, .version = "0.3", .command = "run --plan a.plan"}));
@@ -187,8 +187,8 @@ TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
         {.kind = Kind::kExecute, .number = store.revision().value, .text = "put " + value});
   }
   WatchResponseChecker oracle;
-  const auto respond = [&](decltype(WatchResponse::said) said) {
-    const WatchResponse response{.stream = kStream, .said = std::move(said)};
+  const auto respond = [&](decltype(WatchResponse::said) body) {
+    const WatchResponse response{.stream = kStream, .said = std::move(body)};
     events.push_back(WatchResponded(kNode, response));
     oracle.Responded(kNode, response, {}, store);
   };
@@ -233,7 +233,7 @@ TEST(WatchVerdictTest, EachKindOfMismatchHasItsSentence) {
             "got the put of a at revision 5 with other contents than were committed");
 }
 
-TEST(EvidenceTest, ACallStandsForItsBeginAndItsEnd) {
+TEST(EvidenceTest, CallEvidenceSelectsItsBeginAndEnd) {
   const std::vector<Event> events = {{.kind = Kind::kCall, .number = 1, .text = "begin"},
                                      {.kind = Kind::kNote, .number = 2, .text = "note"},
                                      {.kind = Kind::kNote, .number = 3, .text = "other"},
@@ -255,7 +255,7 @@ TEST(EvidenceTest, ALostCheckpointIsShownWithTheCrashAndTheStart) {
             (std::vector<std::string>{"checkpoint", "log", "crash", "start"}));
 }
 
-TEST(EvidenceTest, WithoutAnyTheProofIsAboutWhatTheVerdictNames) {
+TEST(EvidenceTest, DefaultsToTheEventsThatTheVerdictNames) {
   const std::vector<Event> events = {{.kind = Kind::kExecute, .number = 7, .text = "revision"},
                                      {.kind = Kind::kSend, .node = {2}, .text = "earlier"},
                                      {.kind = Kind::kSend, .node = {2}, .text = "node"},

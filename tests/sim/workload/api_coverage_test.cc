@@ -57,7 +57,7 @@ void RemoveSetFields(const Message& message, std::set<std::string>* fields) {
   }
 }
 
-// The paths of the methods of the client port, and the full names of their requests' fields.
+// Returns the paths of the client port's methods, and the full names of their requests' fields.
 std::set<std::string> MethodsAndFields() {
   const Plan plan{.clocks = std::vector<ClockError>(3)};
   Trace trace;
@@ -97,7 +97,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
   }
   EXPECT_EQ(missing, std::set<std::string>())
-      << "draw these in sim/workload/scripts or sim/workload";
+      << "generate these in sim/workload/scripts or sim/workload";
 }
 
 }  // namespace

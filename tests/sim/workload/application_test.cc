@@ -1,4 +1,4 @@
-// Applications of the user's in the simulator: what it finds in them, and how it reports that.
+// Tests which bugs the simulator finds in a user's application, and how it reports them.
 
 #include "sim/application.h"
 
@@ -58,7 +58,7 @@ constexpr char kTwoActions[] =
     "op 2 client=0 application action=act variant=1\nop 3 client=1 application action=act "
     "variant=2\n";
 
-// "property: text", or "clean".
+// Runs kTwoActions and `more_lines`. Returns the failure as "property: text", or "clean".
 std::string VerdictOf(const Application& application, const std::string& more_lines = "") {
   std::string error;
   const std::optional<Plan> plan = ReadPlan(kTwoActions + more_lines, &error, &application);
@@ -69,10 +69,10 @@ std::string VerdictOf(const Application& application, const std::string& more_li
   return failure.has_value() ? failure->property + ": " + failure->text : "clean";
 }
 
-// Counts its commands, in the way that `Flaw` says.
+// CommandCounter counts its commands. `Flaw` selects a planted bug.
 enum class Flaw : std::uint8_t { kNone, kUnsaved, kGlobal, kUnloadable };
 template <Flaw kFlaw>
-class Tally final : public StateMachine {
+class CommandCounter final : public StateMachine {
  public:
   std::string Apply(std::string_view) override {
     static int calls = 0;
@@ -94,26 +94,26 @@ class Tally final : public StateMachine {
 };
 
 template <Flaw kFlaw>
-std::string VerdictOfTally() {
+std::string VerdictOfCounter() {
   Application application =
       ApplicationOf({.perform = [](Actor& actor) { actor.client().Apply("tally", "add"); },
                      .check_end =
                          [](const Committed& data) {
                            Require(data.machine().Query("") == "2", "both count", "one is missing");
                          }});
-  application.state_machine = StateMachineTypeOf<Tally<kFlaw>>("tally");
+  application.state_machine = StateMachineTypeOf<CommandCounter<kFlaw>>("tally");
   return VerdictOf(application);
 }
 
-TEST(ApplicationTest, TheFlawsOfAStateMachineAreNamedWithoutAnyFault) {
-  EXPECT_EQ(VerdictOfTally<Flaw::kNone>(), "clean");
-  EXPECT_EQ(VerdictOfTally<Flaw::kUnsaved>(),
+TEST(ApplicationTest, FindsStateMachineBugsWithoutFaults) {
+  EXPECT_EQ(VerdictOfCounter<Flaw::kNone>(), "clean");
+  EXPECT_EQ(VerdictOfCounter<Flaw::kUnsaved>(),
             "state-machine-contract: the command \"add\" returned \"2\" on the instance "
             "that applied all "
             "commands, but returned \"1\" on one that was loaded from the rows");
-  EXPECT_TRUE(VerdictOfTally<Flaw::kGlobal>().starts_with(
+  EXPECT_TRUE(VerdictOfCounter<Flaw::kGlobal>().starts_with(
       "state-machine-determinism: the command \"add\" returned"));
-  EXPECT_TRUE(VerdictOfTally<Flaw::kUnloadable>().starts_with(
+  EXPECT_TRUE(VerdictOfCounter<Flaw::kUnloadable>().starts_with(
       "state-machine-contract: SaveRows() stored the row \"count\" as \"x\", but LoadRow() "
       "threw"));
 }
@@ -158,7 +158,7 @@ TEST(ApplicationTest, ExceptionsAndHangsAreFailures) {
       VerdictOf(sleeper).starts_with("hang: the action act of client 0 must return within 5 s"));
 }
 
-TEST(ApplicationTest, AKilledClientDoesNotGoOn) {
+TEST(ApplicationTest, KilledClientStops) {
   const Application application = ApplicationOf({[](Actor& actor) {
     actor.client().Put("key", "value");
     actor.Sleep(Milliseconds(500));
@@ -240,7 +240,7 @@ TEST(ApplicationTest, ADifferenceAtTheEndOfALongValueIsNamed) {
       << verdict;
 }
 
-TEST(ApplicationTest, PlansAreValidKeepTheirTextAndNeedTheirApplication) {
+TEST(ApplicationTest, PlansAreValidRoundTripAndNeedTheirApplication) {
   const Application application = ApplicationOf({[](Actor&) {}});
   std::string error;
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {

@@ -1,5 +1,4 @@
-// What a cluster remembers of its clients is what the simulator reckons from the log alone: the two
-// answer alike, command by command, up to every bound.
+// kv::Sessions and the simulator's model of it must give the same result for every command, including at each limit.
 
 #include <gtest/gtest.h>
 
@@ -17,40 +16,40 @@ namespace {
 
 class KeptRepliesTest : public testing::Test {
  protected:
-  void SetRules(std::uint32_t rules) {
-    sessions_.SetRules(rules);
-    oracle_.SetClusterVersion(rules);
+  void SetClusterVersion(std::uint32_t version) {
+    sessions_.SetRules(version);
+    oracle_.SetClusterVersion(version);
   }
 
-  void Pass(Duration time) {
+  void Advance(Duration time) {
     now_.value += static_cast<std::uint64_t>(time.ns);
     sessions_.EndExpired(now_);
     oracle_.Advance(now_);
   }
 
-  // Empty if there are too many.
+  // Returns nullopt if there are too many sessions.
   std::optional<SessionId> Open(Duration time_to_live = Seconds(3600)) {
     const SessionId id{++last_id_};
     const bool opened = sessions_.Open(id, {.time_to_live = time_to_live}, now_);
-    const kv::CommandResult reckoned = oracle_.Open(id, {.time_to_live = time_to_live});
-    EXPECT_EQ(reckoned, opened ? kv::CommandResult(kv::SessionOpened{id})
-                               : kv::CommandResult(kv::CommandError::kTooManySessions));
+    const kv::CommandResult modeled = oracle_.Open(id, {.time_to_live = time_to_live});
+    EXPECT_EQ(modeled, opened ? kv::CommandResult(kv::SessionOpened{id})
+                              : kv::CommandResult(kv::CommandError::kTooManySessions));
     return opened ? std::optional<SessionId>(id) : std::nullopt;
   }
 
-  // Executes a command, if it is to be, with a reply that holds `value`. Returns its error.
-  std::optional<kv::CommandError> Ask(SessionId session, std::uint64_t sequence,
-                                      std::uint64_t acknowledged, const Bytes& value) {
+  // Executes a command, if it is admitted, and saves a reply that holds `value`. Returns the error, if any.
+  std::optional<kv::CommandError> Submit(SessionId session, std::uint64_t sequence,
+                                         std::uint64_t acknowledged, const Bytes& value) {
     const kv::Transact command{.session = session,
                                .sequence = sequence,
                                .acknowledged = acknowledged,
                                .transaction = kv::PutTransaction("k", "")};
-    const std::optional<kv::CommandResult> answer =
+    const std::optional<kv::CommandResult> response =
         sessions_.Admit(session, sequence, acknowledged, /*remembered=*/true, now_);
-    EXPECT_EQ(oracle_.Admit(command), answer)
+    EXPECT_EQ(oracle_.Admit(command), response)
         << "session " << session.value << ", sequence " << sequence;
-    if (answer.has_value()) {
-      const auto* error = std::get_if<kv::CommandError>(&*answer);
+    if (response.has_value()) {
+      const auto* error = std::get_if<kv::CommandError>(&*response);
       return error == nullptr ? std::nullopt : std::optional<kv::CommandError>(*error);
     }
     kv::TransactionResult result{.succeeded = true, .revision = {++last_revision_}, .results = {}};
@@ -67,56 +66,56 @@ class KeptRepliesTest : public testing::Test {
   std::uint64_t last_revision_ = 1;
 };
 
-TEST_F(KeptRepliesTest, ASessionHasSoManyUnacknowledgedReplies) {
+TEST_F(KeptRepliesTest, LimitsUnacknowledgedRepliesPerSession) {
   const SessionId session = *Open();
   for (std::uint64_t sequence = 1; sequence <= 1024; ++sequence) {
-    ASSERT_EQ(Ask(session, sequence, 0, {}), std::nullopt);
+    ASSERT_EQ(Submit(session, sequence, 0, {}), std::nullopt);
   }
-  EXPECT_EQ(Ask(session, 1025, 0, {}), kv::CommandError::kTooManyUnacknowledged);
-  EXPECT_EQ(Ask(session, 7, 0, {}), std::nullopt) << "its reply is kept";
-  EXPECT_EQ(Ask(session, 1025, 1, {}), std::nullopt);
-  EXPECT_EQ(Ask(session, 1, 0, {}), kv::CommandError::kAcknowledged);
+  EXPECT_EQ(Submit(session, 1025, 0, {}), kv::CommandError::kTooManyUnacknowledged);
+  EXPECT_EQ(Submit(session, 7, 0, {}), std::nullopt) << "its reply is kept";
+  EXPECT_EQ(Submit(session, 1025, 1, {}), std::nullopt);
+  EXPECT_EQ(Submit(session, 1, 0, {}), kv::CommandError::kAcknowledged);
 }
 
-TEST_F(KeptRepliesTest, ASessionHasSoManyBytesOfReplies) {
+TEST_F(KeptRepliesTest, LimitsReplyBytesPerSession) {
   const SessionId session = *Open();
   const Bytes large(std::string(1 << 20, 'x'));
   for (std::uint64_t sequence = 1; sequence <= 4; ++sequence) {
-    ASSERT_EQ(Ask(session, sequence, 0, large), std::nullopt);
+    ASSERT_EQ(Submit(session, sequence, 0, large), std::nullopt);
   }
-  EXPECT_EQ(Ask(session, 5, 0, {}), kv::CommandError::kTooManyUnacknowledged);
-  EXPECT_EQ(Ask(session, 5, 1, {}), std::nullopt);
+  EXPECT_EQ(Submit(session, 5, 0, {}), kv::CommandError::kTooManyUnacknowledged);
+  EXPECT_EQ(Submit(session, 5, 1, {}), std::nullopt);
 }
 
-TEST_F(KeptRepliesTest, IdleSessionsForgetTheirRepliesFirst) {
-  SetRules(2);
+TEST_F(KeptRepliesTest, EvictsRepliesOfIdleSessionsFirst) {
+  SetClusterVersion(2);
   const Bytes large(std::string(4 << 20, 'x'));
   std::vector<SessionId> sessions;
   for (int i = 0; i < 17; ++i) {
     sessions.push_back(*Open());
-    Pass(Milliseconds(1));
-    ASSERT_EQ(Ask(sessions.back(), 1, 0, large), std::nullopt);
+    Advance(Milliseconds(1));
+    ASSERT_EQ(Submit(sessions.back(), 1, 0, large), std::nullopt);
   }
-  EXPECT_EQ(Ask(sessions.front(), 1, 0, large), kv::CommandError::kReplyForgotten);
-  EXPECT_EQ(Ask(sessions.back(), 1, 0, large), std::nullopt);
+  EXPECT_EQ(Submit(sessions.front(), 1, 0, large), kv::CommandError::kReplyForgotten);
+  EXPECT_EQ(Submit(sessions.back(), 1, 0, large), std::nullopt);
 }
 
-TEST_F(KeptRepliesTest, UnusedSessionsMakeRoom) {
-  SetRules(2);
+TEST_F(KeptRepliesTest, EvictsUnusedSessionsAtTheLimit) {
+  SetClusterVersion(2);
   const SessionId written = *Open();
-  ASSERT_EQ(Ask(written, 1, 0, {}), std::nullopt);
+  ASSERT_EQ(Submit(written, 1, 0, {}), std::nullopt);
   const SessionId unwritten = *Open();
   while (last_id_ < kv::kSessionsMax) {
     ASSERT_NE(Open(), std::nullopt);
   }
   EXPECT_EQ(Open(), std::nullopt);
-  Pass(Seconds(2));
+  Advance(Seconds(2));
   EXPECT_NE(Open(), std::nullopt);
-  EXPECT_EQ(Ask(unwritten, 1, 0, {}), kv::CommandError::kUnknownSession);
-  EXPECT_EQ(Ask(written, 2, 1, {}), std::nullopt);
+  EXPECT_EQ(Submit(unwritten, 1, 0, {}), kv::CommandError::kUnknownSession);
+  EXPECT_EQ(Submit(written, 2, 1, {}), std::nullopt);
 }
 
-TEST_F(KeptRepliesTest, BothAnswerAlikeWhateverIsAsked) {
+TEST_F(KeptRepliesTest, ModelAgreesOnRandomCommands) {
   const std::vector<Bytes> values = {
       {}, std::string(1000, 'a'), std::string(3 << 20, 'b'), std::string(18 << 20, 'c')};
   Random random(3);
@@ -124,16 +123,16 @@ TEST_F(KeptRepliesTest, BothAnswerAlikeWhateverIsAsked) {
   std::size_t refused = 0;
   for (int step = 0; step < 4000; ++step) {
     if (step == 1000) {
-      SetRules(2);
+      SetClusterVersion(2);
     }
     if (random.Chance(1, 50)) {
       sessions.push_back(*Open(Seconds(random.Between(1, 30))));
     }
-    Pass(Milliseconds(random.Between(0, 20)));
+    Advance(Milliseconds(random.Between(0, 20)));
     const std::size_t value = random.Chance(1, 40) ? 2 + random.Below(2) : random.Below(2);
     const std::uint64_t acknowledged = random.Chance(1, 30) ? random.Below(300) : 0;
-    refused += Ask(sessions[random.Below(sessions.size())], 1 + random.Below(400), acknowledged,
-                   values[value])
+    refused += Submit(sessions[random.Below(sessions.size())], 1 + random.Below(400), acknowledged,
+                      values[value])
                        .has_value()
                    ? 1
                    : 0;

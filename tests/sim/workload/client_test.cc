@@ -1,5 +1,5 @@
-// Clients with many commands under way in one session: each command has its effect once and its own
-// answer, whatever overtakes what, and all of them settle.
+// Tests clients with many commands in flight in one session. Despite reordering, each command takes effect once, gets
+// its own response, and completes.
 
 #include "sim/workload/client.h"
 
@@ -20,8 +20,7 @@
 namespace lockstep::sim {
 namespace {
 
-// Three nodes and links that lose and reorder. Clients have more to do than they get done one by
-// one.
+// Returns a plan with three nodes, links that lose and reorder, and more load than clients can handle serially.
 Plan BusyPlan(std::int64_t in_flight_max, std::uint64_t clients) {
   Plan plan;
   plan.seed = 5;
@@ -51,53 +50,53 @@ Plan BusyPlan(std::int64_t in_flight_max, std::uint64_t clients) {
   return plan;
 }
 
-std::size_t MostAtOnce(const history::History& history) {
+std::size_t PeakConcurrency(const history::History& history) {
   std::vector<std::pair<std::int64_t, int>> changes;
   for (const history::Operation& operation : history.operations) {
     if (operation.outcome == history::Outcome::kUnknown) {
-      continue;  // the history does not tell when the client gave it up
+      continue;  // the history does not record when the client gave up
     }
     changes.emplace_back(operation.called_at, 1);
     changes.emplace_back(operation.returned_at, -1);
   }
   std::sort(changes.begin(), changes.end());
-  int at_once = 0;
-  int most = 0;
+  int in_flight = 0;
+  int peak = 0;
   for (const auto& [at, change] : changes) {
-    at_once += change;
-    most = std::max(most, at_once);
+    in_flight += change;
+    peak = std::max(peak, in_flight);
   }
-  return static_cast<std::size_t>(most);
+  return static_cast<std::size_t>(peak);
 }
 
-std::string TextOf(const RunResult& result) {
+std::string FailureText(const RunResult& result) {
   return result.failure.has_value() ? result.failure->property + ": " + result.failure->text : "";
 }
 
 TEST(ClientTest, CommandsOfASessionOvertakeEachOther) {
   history::History history;
   Plan plan = BusyPlan(16, 1);
-  plan.settings.loss_permille = 100;  // a saved reply is needed where an answer was lost
+  plan.settings.loss_permille = 100;  // lost responses exercise saved replies
   const RunResult result = RunPlan(plan, {.history = &history});
-  EXPECT_EQ(TextOf(result), "");
+  EXPECT_EQ(FailureText(result), "");
   EXPECT_EQ(result.operations.ok + result.operations.failed + result.operations.unknown, 600u);
-  EXPECT_EQ(MostAtOnce(history), 16u);
+  EXPECT_EQ(PeakConcurrency(history), 16u);
   EXPECT_GT(result.probes.Of(Probe::kCommandOvertaken), 50u);
   EXPECT_GT(result.probes.Of(Probe::kRetryAnsweredFromSavedReply), 5u);
   EXPECT_GT(result.probes.Of(Probe::kSessionClosed), 0u);
   EXPECT_TRUE(history::ValidateHistory(history).ok());
 }
 
-TEST(ClientTest, AClientMayHaveOneOperationUnderWayOnly) {
+TEST(ClientTest, RespectsALimitOfOneOperationInFlight) {
   history::History history;
   const RunResult result = RunPlan(BusyPlan(1, 1), {.history = &history});
-  EXPECT_EQ(TextOf(result), "");
-  EXPECT_EQ(MostAtOnce(history), 1u);
+  EXPECT_EQ(FailureText(result), "");
+  EXPECT_EQ(PeakConcurrency(history), 1u);
   EXPECT_EQ(result.probes.Of(Probe::kCommandOvertaken), 0u);
 }
 
-// What a client's fault strikes is all that is under way.
-TEST(ClientTest, EverythingUnderWaySettlesWhateverBecomesOfTheClient) {
+// A client fault affects all of the client's operations in flight.
+TEST(ClientTest, AllOperationsCompleteUnderClientFaults) {
   for (const FaultKind kind :
        {FaultKind::kClientPause, FaultKind::kClientCut, FaultKind::kClientDuplicate,
         FaultKind::kClientAbandon, FaultKind::kClientRestart}) {
@@ -109,43 +108,42 @@ TEST(ClientTest, EverythingUnderWaySettlesWhateverBecomesOfTheClient) {
     }
     ASSERT_EQ(Validate(plan), "");
     const RunResult result = RunPlan(plan);
-    EXPECT_EQ(TextOf(result), "") << RowOf(kind).name;
+    EXPECT_EQ(FailureText(result), "") << RowOf(kind).name;
     EXPECT_EQ(result.operations.ok + result.operations.failed + result.operations.unknown, 600u);
   }
 }
 
-TEST(ClientTest, NobodyStarvesWhereOneRequestIsTakenAtATime) {
+TEST(ClientTest, NoClientStarvesWithOnePendingRequest) {
   Plan plan = BusyPlan(64, 8);
   plan.settings.pending_requests_max = 1;
   plan.settings.patience_us = 60'000'000;
-  // Many keys: what is under way at once on one key is hard to check for linearizability.
+  // Use many keys, because concurrent operations on one key make the linearizability check expensive.
   plan.settings.keys = 100;
   for (std::size_t i = 0; i < plan.operations.size(); ++i) {
     plan.operations[i].action = i % 4 == 0 ? ClientAction::kGet : ClientAction::kPut;
     plan.operations[i].keys = {i % 100};
   }
   const RunResult result = RunPlan(plan);
-  EXPECT_EQ(TextOf(result), "");
-  // Only those fail whose client closes their session while they wait.
+  EXPECT_EQ(FailureText(result), "");
+  // An operation fails only if its client closes the session while it waits.
   EXPECT_EQ(result.operations.ok + result.probes.Of(Probe::kSessionExpired),
             plan.operations.size());
   EXPECT_GT(result.operations.ok, plan.operations.size() / 2);
 }
 
-// Sessions end while commands are under way in them.
-TEST(ClientTest, AClientGoesOnInAnotherSession) {
+// Sessions expire with commands in flight.
+TEST(ClientTest, OpensANewSessionAfterExpiry) {
   Plan plan = BusyPlan(16, 2);
   plan.settings.session_ttl_us = 60'000;
   const RunResult result = RunPlan(plan);
-  EXPECT_EQ(TextOf(result), "");
+  EXPECT_EQ(FailureText(result), "");
   EXPECT_GT(result.probes.Of(Probe::kSessionExpired), 5u);
   EXPECT_GT(result.probes.Of(Probe::kSessionOpened), 5u);
 }
 
-// What they had under way is unknown to the cluster that is made of one node's files. That of a
-// leader which was cut off holds writes that nobody committed, at revisions that the others have
-// given too.
-TEST(ClientTest, ClientsGoOnWithARecoveredCluster) {
+// A cluster recovered from one node's files does not know the commands in flight. The files of an isolated leader hold
+// uncommitted writes, at revisions that the other nodes have also assigned.
+TEST(ClientTest, ContinuesWithARecoveredCluster) {
   Plan plan = BusyPlan(16, 2);
   for (std::int64_t i = 1; i <= 3; ++i) {
     plan.faults.push_back({.at = SimTime{} + Milliseconds(1100 * i - 600),
@@ -163,7 +161,7 @@ TEST(ClientTest, ClientsGoOnWithARecoveredCluster) {
   plan.settings.heartbeat_interval_us = 40'000;
   ASSERT_EQ(Validate(plan), "");
   const RunResult result = RunPlan(plan);
-  EXPECT_EQ(TextOf(result), "");
+  EXPECT_EQ(FailureText(result), "");
   EXPECT_EQ(result.probes.Of(Probe::kRecovered), 9u);
 }
 

@@ -1,4 +1,4 @@
-// What clients ask for, and what they make of the answers.
+// Tests how simulated clients build requests and record results.
 
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@
 namespace lockstep::sim {
 namespace {
 
-TEST(WorkloadsTest, EachActionIsWhole) {
+TEST(WorkloadsTest, EachActionRowIsConsistent) {
   std::set<std::string> names;
   for (const ActionRow& row : ActionRows()) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
@@ -27,18 +27,18 @@ TEST(WorkloadsTest, EachActionIsWhole) {
   }
 }
 
-TEST(WorkloadsTest, ACompareAndSetThatFailsTeachesTheClientWhatIsThere) {
+TEST(WorkloadsTest, FailedCompareAndSetUpdatesTheLastSeenValue) {
   const PlannedOperation operation{.at = {}, .action = ClientAction::kCompareAndSet, .keys = {4}};
   LastSeenValues last_seen = {{4, "old"}};
   Random random(1);
   history::Operation record;
   const ActionRow& row = RowOf(operation.action);
-  const auto asked = row.make_request({.operation = operation,
-                                       .values = {.operation = 17, .bytes = 0},
-                                       .last_seen = last_seen,
-                                       .random = random,
-                                       .record = record});
-  EXPECT_EQ(std::get<kv::Transaction>(asked),
+  const auto request = row.make_request({.operation = operation,
+                                         .values = {.operation = 17, .bytes = 0},
+                                         .last_seen = last_seen,
+                                         .random = random,
+                                         .record = record});
+  EXPECT_EQ(std::get<kv::Transaction>(request),
             kv::CompareAndSetTransaction("k4", std::string("old"), "17.0"));
   EXPECT_EQ(record.expected, history::Value("old"));
 
@@ -56,7 +56,7 @@ TEST(WorkloadsTest, ACompareAndSetThatFailsTeachesTheClientWhatIsThere) {
   EXPECT_EQ(last_seen, (LastSeenValues{{4, "17.0"}}));
 }
 
-TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
+TEST(WorkloadsTest, SessionTracksCommandsInFlight) {
   ClientSession session(true, Random(1));
   session.Opened(SessionId{5});
   const kv::Transact first = session.Begin(kv::PutTransaction("a", "1"));
@@ -65,7 +65,7 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
   session.Finish(first);
   EXPECT_EQ(session.OldestInFlight(second), second.sequence);
 
-  // Nobody runs further ahead than replies are kept.
+  // A client sends no more commands ahead than the cluster keeps replies for.
   kv::Transact last = second;
   while (!session.IsFull()) {
     last = session.Begin(kv::Transaction());

@@ -1,5 +1,4 @@
-// What was there before the cluster: machines that were tried alone, and nodes of the first
-// release.
+// Tests clusters whose machines have run standalone before, or start with release 0.1.
 
 #include <gtest/gtest.h>
 
@@ -20,7 +19,7 @@ namespace lockstep::sim {
 namespace {
 
 // Three nodes under load for six seconds.
-Plan PlanOfThree() {
+Plan PlanUnderLoad() {
   Plan plan;
   plan.seed = 3;
   plan.settings.fault_phase_us = 6'000'000;
@@ -34,9 +33,9 @@ Plan PlanOfThree() {
   return plan;
 }
 
-TEST(FoundingTest, ANodeThatWasTriedAloneIsNoMemberUntilItsDiskIsEmptied) {
+TEST(BootstrapTest, StandaloneNodeJoinsOnlyAfterItsDiskIsWiped) {
   for (const std::int64_t writes : {0, 5}) {
-    Plan plan = PlanOfThree();
+    Plan plan = PlanUnderLoad();
     plan.faults.push_back({.kind = FaultKind::kTriedAlone,
                            .node = 2,
                            .lasts = Milliseconds(3'000),
@@ -55,8 +54,8 @@ TEST(FoundingTest, ANodeThatWasTriedAloneIsNoMemberUntilItsDiskIsEmptied) {
   }
 }
 
-TEST(FoundingTest, EveryNodeTriedAloneIsAClusterOfItsOwn) {
-  Plan plan = PlanOfThree();
+TEST(BootstrapTest, StandaloneNodesAreSeparateClusters) {
+  Plan plan = PlanUnderLoad();
   for (const std::uint64_t node : {1, 2, 3}) {
     plan.faults.push_back(
         {.kind = FaultKind::kTriedAlone, .node = node, .lasts = Milliseconds(2'000), .amount = 3});
@@ -70,9 +69,9 @@ TEST(FoundingTest, EveryNodeTriedAloneIsAClusterOfItsOwn) {
   EXPECT_GT(world.judge().canonical().last_index(), Index{60});
 }
 
-// The rules that the cluster goes by once nodes 1 to `upgraded` were started again.
-std::uint32_t RulesAfterUpgradeOf(std::uint64_t upgraded) {
-  Plan plan = PlanOfThree();
+// Returns the cluster version after nodes 1 to `upgraded` have restarted with this release.
+std::uint32_t VersionAfterUpgradeOf(std::uint64_t upgraded) {
+  Plan plan = PlanUnderLoad();
   plan.settings.upgrade = 1;
   for (std::uint64_t node = 1; node <= upgraded; ++node) {
     plan.faults.push_back({.at = SimTime{} + Milliseconds(1'500 * static_cast<int>(node)),
@@ -90,13 +89,13 @@ std::uint32_t RulesAfterUpgradeOf(std::uint64_t upgraded) {
   return members.rules;
 }
 
-TEST(FoundingTest, ClustersOfTheFirstReleaseGoByItsRulesUntilTheLastNodeIsUpgraded) {
-  EXPECT_EQ(RulesAfterUpgradeOf(0), 1U);
-  EXPECT_EQ(RulesAfterUpgradeOf(2), 1U);
-  EXPECT_EQ(RulesAfterUpgradeOf(3), raft::kRulesKnown);
+TEST(BootstrapTest, ClusterVersionRisesOnceAllNodesAreUpgraded) {
+  EXPECT_EQ(VersionAfterUpgradeOf(0), 1U);
+  EXPECT_EQ(VersionAfterUpgradeOf(2), 1U);
+  EXPECT_EQ(VersionAfterUpgradeOf(3), raft::kRulesKnown);
 }
 
-// The property that is broken if such a message reaches a member of the first release; else empty.
+// Returns the property that is violated if a member of release 0.1 receives `body`, or "".
 std::string BrokenBy(raft::Body body) {
   try {
     CheckFirstReleaseReads(
@@ -114,7 +113,7 @@ raft::Body AppendOf(raft::EntryKind kind, const std::string& payload) {
   return append;
 }
 
-TEST(FoundingTest, WhatTheFirstReleaseCannotReadIsFound) {
+TEST(BootstrapTest, DetectsMessagesThatRelease01CannotRead) {
   constexpr char kProperty[] = "compatibility";
   raft::Membership members = raft::MembershipOf({{1}, {2}});
   const auto membership = [&] {
@@ -123,8 +122,8 @@ TEST(FoundingTest, WhatTheFirstReleaseCannotReadIsFound) {
   EXPECT_EQ(membership(), "");
   members.proposed_origin = {5};
   EXPECT_EQ(membership(), kProperty);
-  const auto command = [](const kv::Command& of) {
-    return BrokenBy(AppendOf(raft::EntryKind::kCommand, kv::EncodeCommand(of)));
+  const auto command = [](const kv::Command& value) {
+    return BrokenBy(AppendOf(raft::EntryKind::kCommand, kv::EncodeCommand(value)));
   };
   EXPECT_EQ(command(kv::OpenSession{Seconds(1)}), "");
   EXPECT_EQ(command(kv::CloseSession{.session = {7}}), kProperty);

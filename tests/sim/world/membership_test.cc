@@ -1,4 +1,4 @@
-// Machines that bootstrap, join and repair themselves, with a power cut at every third step in turn.
+// Tests bootstrap, join and repair with a power cut at every third disk operation.
 
 #include "core/raft/membership.h"
 
@@ -16,11 +16,11 @@
 namespace lockstep::sim {
 namespace {
 
-// The cluster runs by then, although the name server may have misled its machines.
+// The cluster is running by this time, even after wrong DNS responses.
 constexpr std::int64_t kRunningMs = 8'000;
 
 // Three members and one spare, without clients.
-Plan PlanOf(std::int64_t bootstrap) {
+Plan PlanWithSpare(std::int64_t bootstrap) {
   Plan plan;
   plan.seed = 5;
   plan.settings.nodes = 4;
@@ -32,8 +32,8 @@ Plan PlanOf(std::int64_t bootstrap) {
   return plan;
 }
 
-void Add(Plan& plan, std::int64_t at_ms, FaultKind kind, std::uint64_t node,
-         std::int64_t amount = 0) {
+void AddFault(Plan& plan, std::int64_t at_ms, FaultKind kind, std::uint64_t node,
+              std::int64_t amount = 0) {
   plan.faults.push_back({.at = SimTime{} + Milliseconds(at_ms),
                          .kind = kind,
                          .node = node,
@@ -43,12 +43,12 @@ void Add(Plan& plan, std::int64_t at_ms, FaultKind kind, std::uint64_t node,
                    [](const Fault& a, const Fault& b) { return a.at < b.at; });
 }
 
-struct Outcome {
+struct FinalState {
   std::string members;
   ProbeCounts probes;
 };
 
-Outcome RunToEnd(const Plan& plan) {
+FinalState RunToEnd(const Plan& plan) {
   EXPECT_EQ(Validate(plan), "");
   Trace trace;
   World world(plan, trace);
@@ -57,14 +57,14 @@ Outcome RunToEnd(const Plan& plan) {
   return {raft::ToText(world.judge().committed_membership()), world.probes()};
 }
 
-// Cuts the power of `node` at every third change of its next start after `at_ms`.
-void CutInTurn(const Plan& plan, std::int64_t at_ms, std::uint64_t node,
-               const std::string& members) {
+// Runs the plan repeatedly, cutting the power of `node` at every third disk operation of its next start after `at_ms`.
+void ExpectMembersAfterPowerCuts(const Plan& plan, std::int64_t at_ms, std::uint64_t node,
+                                 const std::string& members) {
   std::uint64_t cuts = 0;
   for (std::int64_t change = 1; change <= 60; change += 3) {
     Plan cut = plan;
-    Add(cut, at_ms, FaultKind::kCrashInStart, node, change);
-    const Outcome outcome = RunToEnd(cut);
+    AddFault(cut, at_ms, FaultKind::kCrashInStart, node, change);
+    const FinalState outcome = RunToEnd(cut);
     EXPECT_EQ(outcome.members, members) << "change " << change;
     cuts += outcome.probes.Of(Probe::kNodeCrashedInStart);
   }
@@ -74,32 +74,32 @@ void CutInTurn(const Plan& plan, std::int64_t at_ms, std::uint64_t node,
 class MembershipTest : public testing::TestWithParam<std::int64_t> {};
 
 TEST_P(MembershipTest, ABootstrapSurvivesPowerCuts) {
-  CutInTurn(PlanOf(GetParam()), 0, 1, "voters 1 2 3");
+  ExpectMembersAfterPowerCuts(PlanWithSpare(GetParam()), 0, 1, "voters 1 2 3");
 }
 
 TEST_P(MembershipTest, AReplacementSurvivesPowerCuts) {
-  Plan plan = PlanOf(GetParam());
-  Add(plan, kRunningMs, FaultKind::kReplace, 2);
+  Plan plan = PlanWithSpare(GetParam());
+  AddFault(plan, kRunningMs, FaultKind::kReplace, 2);
   // With etcd's API the new member may be a learner.
   const std::string members = RunToEnd(plan).members;
   EXPECT_TRUE(members == "voters 1 3 4" || members == "voters 1 3, learner 4") << members;
-  CutInTurn(plan, 0, 4, members);
+  ExpectMembersAfterPowerCuts(plan, 0, 4, members);
 }
 
 TEST_P(MembershipTest, ARepairSurvivesPowerCuts) {
-  Plan plan = PlanOf(GetParam());
+  Plan plan = PlanWithSpare(GetParam());
   plan.settings.repair = 1;
   for (std::int64_t place = 50'000; place < 1'000'000; place += 10'000) {
-    Add(plan, kRunningMs, FaultKind::kBitRot, 3, place);
+    AddFault(plan, kRunningMs, FaultKind::kBitRot, 3, place);
   }
-  Add(plan, kRunningMs + 10, FaultKind::kCrash, 3);
+  AddFault(plan, kRunningMs + 10, FaultKind::kCrash, 3);
   EXPECT_EQ(RunToEnd(plan).probes.Of(Probe::kNodeRepaired), 1U);
-  CutInTurn(plan, kRunningMs + 50, 3, "voters 1 2 4");
+  ExpectMembersAfterPowerCuts(plan, kRunningMs + 50, 3, "voters 1 2 4");
 }
 
 TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
-  Plan plan = PlanOf(GetParam());
-  Add(plan, kRunningMs, FaultKind::kMove, 2);
+  Plan plan = PlanWithSpare(GetParam());
+  AddFault(plan, kRunningMs, FaultKind::kMove, 2);
   Trace trace;
   World world(plan, trace);
   world.Start();

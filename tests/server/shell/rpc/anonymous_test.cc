@@ -29,10 +29,10 @@ class AnonymousConnectionTest : public Http2ConnectionTest {
         Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
   }
 
-  // Ends all checks, and returns their number.
-  int Settle() {
+  // Completes all credential checks, and returns their number.
+  int CompleteChecks() {
     int checks = 0;
-    for (Talk(); check_ != nullptr || connection_->has_input(); Talk()) {
+    for (Pump(); check_ != nullptr || connection_->has_input(); Pump()) {
       if (check_ != nullptr) {
         ++checks;
         if (check_->metadata.token != "valid") {
@@ -51,10 +51,10 @@ class AnonymousConnectionTest : public Http2ConnectionTest {
 TEST_F(AnonymousConnectionTest, NoBodyIsReadBeforeTheCheckAndOneValidTokenIsEnough) {
   client_.Call(kUnary, std::string(500'000, 'v'), {{"token", "valid"}});
   client_.Call(kUnary, std::string(500'000, 'v'));
-  Talk();
+  Pump();
   EXPECT_TRUE(connection_->is_paused());
   EXPECT_EQ(dependencies_.receiving_bytes, 0U);
-  EXPECT_EQ(Settle(), 1);
+  EXPECT_EQ(CompleteChecks(), 1);
   EXPECT_EQ(served_.size(), 2U);
   EXPECT_FALSE(connection_->is_anonymous());
 }
@@ -65,48 +65,48 @@ TEST_F(AnonymousConnectionTest, OnlyFewSmallDeniedCallsReachTheirMethod) {
   for (int i = 0; i < 90; ++i) {
     last = client_.Call(kUnary, std::string(768, 'v'));
   }
-  EXPECT_EQ(Settle(), 91);
+  EXPECT_EQ(CompleteChecks(), 91);
   EXPECT_EQ(served_.size(), 64U);
   EXPECT_EQ(StatusOf(large), "16");
   EXPECT_EQ(StatusOf(last), "16");
   now_ = now_ + Seconds(1);
   client_.Call(kUnary, "v");
-  Settle();
+  CompleteChecks();
   EXPECT_EQ(served_.size(), 65U);
 }
 
 TEST_F(AnonymousConnectionTest, AStreamThatEndsWithItsHeadersIsOpenedAfterTheCheck) {
   const std::int32_t stream = client_.Open(kEcho, {{"token", "valid"}});
   client_.Write(stream, "", true);
-  Talk();
-  EXPECT_EQ(echoes_, 0);
-  Settle();
+  Pump();
+  EXPECT_EQ(open_echoes_, 0);
+  CompleteChecks();
   EXPECT_EQ(client_.response(stream).headers["grpc-message"], "end");
 }
 
-TEST_F(AnonymousConnectionTest, ALoginVerifiesNoTokenAndLearnsThatItsClientHasLeft) {
+TEST_F(AnonymousConnectionTest, LoginSkipsTheTokenCheckAndSeesCancellation) {
   const std::int32_t stream = client_.Call(kLogin, "name", {{"token", "old"}});
-  EXPECT_EQ(Settle(), 0);
+  EXPECT_EQ(CompleteChecks(), 0);
   ASSERT_EQ(served_.size(), 1U);
   const auto& login = *served_.front();
   EXPECT_EQ(login.metadata.token, "");
   EXPECT_FALSE(login.cancellation.is_canceled());
   client_.Cancel(stream);
-  Settle();
+  CompleteChecks();
   EXPECT_TRUE(login.cancellation.is_canceled());
 }
 
-TEST_F(AnonymousConnectionTest, ATurnTakesOnlySomeFrames) {
+TEST_F(AnonymousConnectionTest, BoundsTheFramesPerTurn) {
   for (int i = 0; i < 90; ++i) {
     client_.Call(kLogin, "name");
   }
   ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
   EXPECT_LE(dependencies_.streams, 32U);
-  Settle();
+  CompleteChecks();
   EXPECT_EQ(served_.size(), 90U);
 }
 
-TEST(AnonymousMemoryTest, TheHostThatHoldsMostLosesItsLargeAndThenItsOldestConnections) {
+TEST(AnonymousMemoryTest, EvictsLargeThenOldestConnectionsOfTheHeaviestHost) {
   constexpr std::size_t kSmall = 100 << 10;
   AnonymousMemory memory;
   memory.Set(1, "user", kSmall);

@@ -48,13 +48,13 @@ Http2Client::Http2Client(std::uint32_t window) {
       });
   nghttp2_session_callbacks_set_on_frame_recv_callback(
       callbacks, [](nghttp2_session*, const nghttp2_frame* frame, void* self) {
-        static_cast<Http2Client*>(self)->told_to_go_ |= frame->hd.type == NGHTTP2_GOAWAY;
+        static_cast<Http2Client*>(self)->received_goaway_ |= frame->hd.type == NGHTTP2_GOAWAY;
         return 0;
       });
   nghttp2_option* option = nullptr;
   nghttp2_option_new(&option);
   nghttp2_option_set_no_auto_window_update(option, 1);
-  nghttp2_option_set_no_http_messaging(option, 1);  // lets a test say what is wrong
+  nghttp2_option_set_no_http_messaging(option, 1);  // lets tests violate HTTP semantics
   nghttp2_session_client_new2(&session_, callbacks, this, option);
   nghttp2_option_del(option);
   nghttp2_session_callbacks_del(callbacks);
@@ -116,7 +116,7 @@ void Http2Client::Cancel(std::int32_t stream) {
   nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, stream, NGHTTP2_CANCEL);
 }
 
-void Http2Client::ReadOn(std::int32_t stream, std::int32_t bytes) {
+void Http2Client::GrantWindow(std::int32_t stream, std::int32_t bytes) {
   nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, stream, bytes);
 }
 

@@ -1,4 +1,4 @@
-// The client's end of a connection, in memory: says what a test wants said, and keeps what it hears.
+// An in-memory HTTP/2 client for tests. The caller moves the bytes between client and server.
 
 #ifndef LOCKSTEP_TESTS_SERVER_SHELL_RPC_HTTP2_CLIENT_H_
 #define LOCKSTEP_TESTS_SERVER_SHELL_RPC_HTTP2_CLIENT_H_
@@ -20,33 +20,33 @@ class Http2Client {
   using Headers = std::vector<std::pair<std::string, std::string>>;
 
   struct Response {
-    std::map<std::string, std::string> headers;  // those that follow the messages, too
+    std::map<std::string, std::string> headers;  // including trailers
     std::string body;
     bool closed = false;
-    std::uint32_t error = 0;  // of a reset
+    std::uint32_t error = 0;  // the code of RST_STREAM
   };
 
-  // Takes so many bytes of a response until the test reads on.
+  // `window` is the flow-control window of each stream. Only GrantWindow() replenishes it.
   explicit Http2Client(std::uint32_t window = 65535);
   ~Http2Client();
 
-  // Begins a request whose body is what Write() gives. Returns the stream's number.
+  // Starts a request, whose body Write() supplies. Returns the stream ID.
   std::int32_t Open(const std::string& path, const Headers& more = {},
                     const std::string& method = "POST",
                     const std::string& content_type = "application/grpc");
   void Write(std::int32_t stream, std::string_view bytes, bool end);
-  // A whole request with one message.
+  // Sends a complete request with one message. Returns the stream ID.
   std::int32_t Call(const std::string& path, std::string_view message, const Headers& more = {});
   void Cancel(std::int32_t stream);
-  // Lets the server send so many bytes more on the stream.
-  void ReadOn(std::int32_t stream, std::int32_t bytes);
+  // Lets the server send `bytes` more on the stream.
+  void GrantWindow(std::int32_t stream, std::int32_t bytes);
 
-  // What is to be sent to the server now.
+  // Removes and returns the bytes that are ready for the server.
   std::string Output();
   void Input(std::string_view bytes);
 
   Response& response(std::int32_t stream) { return responses_[stream]; }
-  bool told_to_go() const { return told_to_go_; }
+  bool received_goaway() const { return received_goaway_; }
   nghttp2_session* session() { return session_; }
 
  private:
@@ -62,14 +62,14 @@ class Http2Client {
   nghttp2_session* session_ = nullptr;
   std::map<std::int32_t, Response> responses_;
   std::map<std::int32_t, std::unique_ptr<Body>> bodies_;
-  bool told_to_go_ = false;
+  bool received_goaway_ = false;
 };
 
-// A frame of HTTP/2, which may be one that no client should send.
+// Encodes an HTTP/2 frame, without validating it.
 std::string Frame(std::uint8_t type, std::uint8_t flags, std::int32_t stream,
                   std::string_view payload);
 
-// A message as gRPC frames it.
+// Prepends gRPC's length prefix to `message`.
 std::string Framed(std::string_view message, bool compressed = false);
 
 }  // namespace lockstep::server::rpc

@@ -1,5 +1,4 @@
-// A connection in memory with a client at its other end, and a service whose calls a test answers
-// when it wants.
+// A test fixture that connects an Http2Connection to a client in memory.
 
 #ifndef LOCKSTEP_TESTS_SERVER_SHELL_RPC_HTTP2_CONNECTION_FIXTURE_H_
 #define LOCKSTEP_TESTS_SERVER_SHELL_RPC_HTTP2_CONNECTION_FIXTURE_H_
@@ -18,7 +17,7 @@
 
 namespace lockstep::server::rpc {
 
-// As a protobuf message whose text is `text`.
+// Returns a serialized protobuf message that holds `text`.
 inline std::string Message(const std::string& text) {
   grpc::health::v1::HealthCheckRequest message;
   message.set_service(text);
@@ -28,7 +27,7 @@ inline std::string Message(const std::string& text) {
 inline constexpr char kUnary[] = "/test.Test/Unary";
 inline constexpr char kEcho[] = "/test.Test/Echo";
 
-// Sends each message back, and "end" when the client has sent all.
+// Echoes each message, and aborts with "end" when the client half-closes. `open` counts the live instances.
 class Echo final : public Exchange {
  public:
   Echo(Client* client, int* open) : client_(*client), open_(*open) { ++open_; }
@@ -47,7 +46,7 @@ class Echo final : public Exchange {
   int& open_;
 };
 
-// A connection with a client, and a unary method whose calls a test answers when it wants.
+// Calls of kUnary wait in `served_` until the test responds to them.
 class Http2ConnectionTest : public ::testing::Test, public CallReturn {
  protected:
   Http2ConnectionTest() {
@@ -57,7 +56,7 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
     dependencies_.methods[kUnary] =
         Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
     dependencies_.methods[kEcho] = {
-        .open = [this](Client* client) { return std::make_unique<Echo>(client, &echoes_); }};
+        .open = [this](Client* client) { return std::make_unique<Echo>(client, &open_echoes_); }};
     dependencies_.pages = [](const std::string& target) -> std::optional<Page> {
       return target.substr(0, target.find('?')) == "/page"
                  ? std::optional<Page>({"text/plain", "hello"})
@@ -71,8 +70,8 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
     connection_->Respond(std::move(call));
   }
 
-  // Carries everything to and fro until both are silent. False once the server wants to close.
-  bool Talk() {
+  // Moves bytes in both directions until there are none. Returns false once the server wants to close.
+  bool Pump() {
     for (bool moved = true; moved;) {
       const std::string request = client_.Output();
       alive_ = (request.empty() || connection_->Receive(request, now_)) && alive_;
@@ -84,8 +83,8 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
     return alive_;
   }
 
-  // Answers the oldest call that waits.
-  void AnswerNext(const std::string& text = "answer") {
+  // Responds to the oldest waiting call.
+  void RespondToNext(const std::string& text = "response") {
     ASSERT_FALSE(served_.empty());
     std::unique_ptr<Call> call = std::move(served_.front());
     served_.erase(served_.begin());
@@ -101,7 +100,7 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
 
   Dependencies dependencies_;
   std::vector<std::unique_ptr<Call>> served_;
-  int echoes_ = 0;
+  int open_echoes_ = 0;
   Instant now_{1'000'000'000};
   bool alive_ = true;
   Http2Client client_;

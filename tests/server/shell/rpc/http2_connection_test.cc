@@ -14,15 +14,15 @@
 namespace lockstep::server::rpc {
 namespace {
 
-TEST_F(Http2ConnectionTest, AnswersACall) {
+TEST_F(Http2ConnectionTest, RespondsToACall) {
   const std::int32_t stream = client_.Call(kUnary, "request", {{"grpc-timeout", "3S"}});
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   ASSERT_EQ(served_.size(), 1u);
   EXPECT_EQ(served_.front()->request, "request");
   EXPECT_EQ(*served_.front()->peer, "ipv4:10.0.0.1:1");
   EXPECT_EQ(served_.front()->deadline, now_ + Seconds(3));
-  AnswerNext("hello");
-  ASSERT_TRUE(Talk());
+  RespondToNext("hello");
+  ASSERT_TRUE(Pump());
   const Http2Client::Response& response = client_.response(stream);
   EXPECT_EQ(response.headers.at(":status"), "200");
   EXPECT_EQ(response.headers.at("content-type"), "application/grpc");
@@ -32,35 +32,35 @@ TEST_F(Http2ConnectionTest, AnswersACall) {
   EXPECT_TRUE(connection_->idle());
 }
 
-TEST_F(Http2ConnectionTest, AnEmptyAnswerIsAMessage) {
+TEST_F(Http2ConnectionTest, EmptyResponseIsAMessage) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  Talk();
-  AnswerNext("");
-  Talk();
+  Pump();
+  RespondToNext("");
+  Pump();
   EXPECT_EQ(client_.response(stream).body, std::string(5, '\0'));
   EXPECT_EQ(StatusOf(stream), "0");
 }
 
-TEST_F(Http2ConnectionTest, FramesMayCutARequestAnywhere) {
+TEST_F(Http2ConnectionTest, FramesMaySplitARequestAnywhere) {
   const std::int32_t stream = client_.Open(kUnary);
   const std::string request = Framed("a message");
   for (std::size_t i = 0; i < request.size(); ++i) {
     client_.Write(stream, request.substr(i, 1), i + 1 == request.size());
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
   }
   ASSERT_EQ(served_.size(), 1u);
   EXPECT_EQ(served_.front()->request, "a message");
 }
 
-TEST_F(Http2ConnectionTest, AnErrorTellsAllThatTheServiceSays) {
+TEST_F(Http2ConnectionTest, ErrorCarriesCodeTextAndDetail) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  Talk();
+  Pump();
   served_.front()->status = {.code = absl::StatusCode::kResourceExhausted,
                              .text = "é % full",
                              .detail_name = "why-bin",
                              .detail = "a"};
   Return(std::move(served_.front()));
-  Talk();
+  Pump();
   const auto& headers = client_.response(stream).headers;
   EXPECT_EQ(headers.at("grpc-status"), "8");
   EXPECT_EQ(headers.at("grpc-message"), "%C3%A9 %25 full");
@@ -69,14 +69,14 @@ TEST_F(Http2ConnectionTest, AnErrorTellsAllThatTheServiceSays) {
   EXPECT_EQ(client_.response(stream).body, "");
 }
 
-TEST_F(Http2ConnectionTest, WhatIsNoCallIsToldSo) {
+TEST_F(Http2ConnectionTest, RejectsMalformedCalls) {
   const std::int32_t unknown = client_.Call("/test.Test/Nothing", "");
   const std::int32_t none = client_.Open(kUnary);
   client_.Write(none, "", true);
   const std::int32_t two = client_.Open(kUnary);
   client_.Write(two, Framed("1") + Framed("2"), true);
-  const std::int32_t cut = client_.Open(kUnary);
-  client_.Write(cut, Framed("message").substr(0, 8), true);
+  const std::int32_t truncated = client_.Open(kUnary);
+  client_.Write(truncated, Framed("message").substr(0, 8), true);
   const std::int32_t prefix_only = client_.Open(kUnary);
   client_.Write(prefix_only, std::string(3, '\0'), true);
   const std::int32_t timeout = client_.Call(kUnary, "", {{"grpc-timeout", "5x"}});
@@ -84,14 +84,14 @@ TEST_F(Http2ConnectionTest, WhatIsNoCallIsToldSo) {
   client_.Write(coding, Framed("x", true), true);
   const std::int32_t no_coding = client_.Open(kUnary);
   client_.Write(no_coding, Framed("x", true), true);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(unknown), "12");
   EXPECT_EQ(client_.response(unknown).headers["grpc-message"],
             "unknown method Nothing for service test.Test");
   EXPECT_EQ(client_.response(unknown).headers[":status"], "200");
   EXPECT_EQ(StatusOf(none), "12");
   EXPECT_EQ(StatusOf(two), "12");
-  EXPECT_EQ(StatusOf(cut), "13");
+  EXPECT_EQ(StatusOf(truncated), "13");
   EXPECT_EQ(StatusOf(prefix_only), "13");
   EXPECT_EQ(StatusOf(timeout), "13");
   EXPECT_EQ(StatusOf(coding), "12");
@@ -102,79 +102,79 @@ TEST_F(Http2ConnectionTest, WhatIsNoCallIsToldSo) {
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
 }
 
-TEST_F(Http2ConnectionTest, ARequestThatIsTooLargeEndsAloneAndEarly) {
+TEST_F(Http2ConnectionTest, OversizedRequestFailsEarlyWithoutAffectingOthers) {
   const std::int32_t stream = client_.Open(kUnary);
   std::string prefix(Prefix::kBytes, '\0');
   Prefix{.compressed = false, .length = (1 << 20) + 1}.Write(prefix.data());
   client_.Write(stream, prefix, false);
   const std::int32_t other = client_.Call(kUnary, "other");
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(stream), "8");
   EXPECT_NE(client_.response(stream).headers["grpc-message"].find("message larger than max"),
             std::string::npos);
   EXPECT_TRUE(client_.response(stream).closed) << "the rest need not be sent";
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
-  AnswerNext();
-  Talk();
+  RespondToNext();
+  Pump();
   EXPECT_EQ(StatusOf(other), "0");
 }
 
-TEST_F(Http2ConnectionTest, UnfinishedRequestsAreBoundedTogether) {
+TEST_F(Http2ConnectionTest, IncompleteRequestsShareAMemoryLimit) {
   constexpr std::size_t kArrived = 1'000'000;
-  std::string begun(Prefix::kBytes + kArrived, '\0');
-  Prefix{.compressed = false, .length = 1 << 20}.Write(begun.data());
+  std::string partial(Prefix::kBytes + kArrived, '\0');
+  Prefix{.compressed = false, .length = 1 << 20}.Write(partial.data());
   std::vector<std::int32_t> streams;
   for (int i = 0; i < 4; ++i) {
     streams.push_back(client_.Open(kUnary));
-    client_.Write(streams.back(), begun, false);
-    ASSERT_TRUE(Talk());
+    client_.Write(streams.back(), partial, false);
+    ASSERT_TRUE(Pump());
   }
   EXPECT_EQ(dependencies_.receiving_bytes, 3 * kArrived);
   EXPECT_EQ(StatusOf(streams[3]), "8");
   EXPECT_EQ(StatusOf(streams[0]), "");
-  // What does not come is given up, and what was cancelled is forgotten.
+  // Canceled and timed-out requests release their bytes.
   client_.Cancel(streams[0]);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(dependencies_.receiving_bytes, 2 * kArrived);
   connection_->Tick(now_ + Seconds(61));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
   EXPECT_EQ(StatusOf(streams[1]), "4");
 }
 
-TEST_F(Http2ConnectionTest, AnAnswerToWhoHasGoneIsDropped) {
+TEST_F(Http2ConnectionTest, DropsTheResponseToACanceledCall) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  Talk();
+  Pump();
   client_.Cancel(stream);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_TRUE(connection_->idle());
-  AnswerNext();
-  ASSERT_TRUE(Talk());
+  RespondToNext();
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(client_.response(stream).body, "");
 }
 
-TEST_F(Http2ConnectionTest, CallsBeyondWhatIsServedAtOnceWait) {
+TEST_F(Http2ConnectionTest, QueuesCallsBeyondTheConcurrencyLimit) {
   constexpr std::size_t kCalls = 5000;
   std::vector<std::int32_t> streams;
   for (std::size_t i = 0; i < kCalls; ++i) {
     streams.push_back(client_.Call(kUnary, std::to_string(i)));
   }
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_LT(served_.size(), kCalls);
-  const std::size_t at_once = served_.size();
-  client_.Cancel(streams.back());  // one that waits
+  const std::size_t concurrency = served_.size();
+  client_.Cancel(streams.back());  // a queued call
   for (std::size_t i = 0; i + 1 < kCalls; ++i) {
-    ASSERT_LE(served_.size(), at_once);
+    ASSERT_LE(served_.size(), concurrency);
     ASSERT_EQ(served_.front()->request, std::to_string(i)) << "in their order";
-    AnswerNext();
-    ASSERT_TRUE(Talk());
+    RespondToNext();
+    ASSERT_TRUE(Pump());
   }
   EXPECT_TRUE(served_.empty());
   EXPECT_TRUE(std::all_of(streams.begin(), streams.end() - 1,
                           [this](std::int32_t stream) { return StatusOf(stream) == "0"; }));
 }
 
-TEST_F(Http2ConnectionTest, TakesCompressedMessages) {
+TEST_F(Http2ConnectionTest, AcceptsCompressedMessages) {
   // "hello" with gzip.
   const std::string gzip(
       "\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xcb\x48\xcd\xc9\xc9\x07\x00"
@@ -182,29 +182,29 @@ TEST_F(Http2ConnectionTest, TakesCompressedMessages) {
       25);
   const std::int32_t stream = client_.Open(kUnary, {{"grpc-encoding", "gzip"}});
   client_.Write(stream, Framed(gzip, true), true);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   ASSERT_EQ(served_.size(), 1u) << client_.response(stream).headers["grpc-message"];
   EXPECT_EQ(served_.front()->request, "hello");
 }
 
-TEST_F(Http2ConnectionTest, MessagesGoInBothDirections) {
+TEST_F(Http2ConnectionTest, StreamsInBothDirections) {
   const std::int32_t stream = client_.Open(kEcho);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(client_.response(stream).headers[":status"], "200") << "before there is a message";
   client_.Write(stream, Framed(Message("1")) + Framed(Message("2")), false);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(client_.response(stream).body, Framed(Message("1")) + Framed(Message("2")));
   EXPECT_EQ(StatusOf(stream), "");
   client_.Write(stream, Framed(Message("3")), true);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(client_.response(stream).body.size(), 3 * Framed(Message("1")).size());
   EXPECT_EQ(StatusOf(stream), "10");
   EXPECT_EQ(client_.response(stream).headers["grpc-message"], "end");
-  EXPECT_EQ(echoes_, 0);
+  EXPECT_EQ(open_echoes_, 0);
 }
 
-// What a client does not read takes no more memory than a window or two.
-TEST_F(Http2ConnectionTest, AnExchangeWaitsForItsClient) {
+// Unread responses use at most a window or two of memory.
+TEST_F(Http2ConnectionTest, StreamWaitsForASlowReader) {
   const std::int32_t stream = client_.Open(kEcho);
   const std::string message = Framed(Message(std::string(10'000, 'x')));
   constexpr std::size_t kMessages = 1000;
@@ -212,40 +212,40 @@ TEST_F(Http2ConnectionTest, AnExchangeWaitsForItsClient) {
     client_.Write(stream, message, i + 1 == kMessages);
   }
   const std::int32_t other = client_.Call(kUnary, "other");
-  ASSERT_TRUE(Talk());
-  ASSERT_EQ(served_.size(), 1u) << "other calls go on";
-  AnswerNext();
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
+  ASSERT_EQ(served_.size(), 1u) << "other calls proceed";
+  RespondToNext();
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(other), "0");
   EXPECT_LT(client_.response(stream).body.size(), 70'000u);
   for (int i = 0; i < 200 && StatusOf(stream).empty(); ++i) {
-    client_.ReadOn(stream, 100'000);
-    ASSERT_TRUE(Talk());
+    client_.GrantWindow(stream, 100'000);
+    ASSERT_TRUE(Pump());
   }
   EXPECT_EQ(StatusOf(stream), "10");
   EXPECT_EQ(client_.response(stream).body.size(), kMessages * message.size());
 }
 
-TEST_F(Http2ConnectionTest, ALargeAnswerFitsThroughASmallWindow) {
+TEST_F(Http2ConnectionTest, LargeResponseFitsThroughASmallWindow) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  Talk();
-  AnswerNext(std::string(5'000'000, 'x'));
+  Pump();
+  RespondToNext(std::string(5'000'000, 'x'));
   for (int i = 0; i < 100 && StatusOf(stream).empty(); ++i) {
-    ASSERT_TRUE(Talk());
-    client_.ReadOn(stream, 65'000);
+    ASSERT_TRUE(Pump());
+    client_.GrantWindow(stream, 65'000);
   }
-  Talk();
+  Pump();
   EXPECT_EQ(client_.response(stream).body.size(),
             Framed(Message(std::string(5'000'000, 'x'))).size());
   EXPECT_EQ(StatusOf(stream), "0");
 }
 
-TEST_F(Http2ConnectionTest, PagesAreServedToo) {
+TEST_F(Http2ConnectionTest, ServesHttpEndpoints) {
   const auto get = [this](const std::string& path, const std::string& method = "GET",
                           const std::string& type = "text/plain") {
     const std::int32_t stream = client_.Open(path, {}, method, type);
     client_.Write(stream, "", true);
-    EXPECT_TRUE(Talk());
+    EXPECT_TRUE(Pump());
     return client_.response(stream);
   };
   EXPECT_EQ(get("/page").body, "hello");
@@ -259,50 +259,50 @@ TEST_F(Http2ConnectionTest, PagesAreServedToo) {
   EXPECT_EQ(get(kUnary, "GET", "application/grpc").headers.at(":status"), "405");
 }
 
-TEST_F(Http2ConnectionTest, TooManyHeadersEndTheirCallAlone) {
+TEST_F(Http2ConnectionTest, TooManyHeadersResetOnlyTheirStream) {
   Http2Client::Headers headers;
   for (int i = 0; i < 400; ++i) {
     headers.emplace_back("header-" + std::to_string(i), std::string(200, 'x'));
   }
   const std::int32_t stream = client_.Call(kUnary, "", headers);
   const std::int32_t other = client_.Call(kUnary, "");
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_TRUE(client_.response(stream).closed);
   EXPECT_NE(client_.response(stream).error, 0u);
-  AnswerNext();
-  Talk();
+  RespondToNext();
+  Pump();
   EXPECT_EQ(StatusOf(other), "0");
 }
 
-TEST_F(Http2ConnectionTest, CancelledCallsInARowAreNoAttack) {
+TEST_F(Http2ConnectionTest, ToleratesRepeatedCancellations) {
   for (int i = 0; i < 5000; ++i) {
     const std::int32_t stream = client_.Call(kUnary, "");
     ASSERT_TRUE(connection_->Receive(client_.Output(), now_));
     client_.Cancel(stream);
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     ASSERT_EQ(served_.size(), 1u);
     Return(std::move(served_.front()));
     served_.clear();
   }
   const std::int32_t last = client_.Call("/test.Test/Nothing", "");
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(last), "12");
 }
 
-TEST_F(Http2ConnectionTest, FloodsEndTheConnection) {
+TEST_F(Http2ConnectionTest, PingFloodClosesTheConnection) {
   int sent = 0;
   while (sent < 20'000 && alive_) {
     for (int i = 0; i < 100; ++i, ++sent) {
       nghttp2_submit_ping(client_.session(), NGHTTP2_FLAG_NONE, nullptr);
     }
-    Talk();
+    Pump();
   }
   EXPECT_FALSE(alive_);
   EXPECT_LT(sent, 20'000);
 }
 
-// As gRPC's C library sends them. What comes may be cut anywhere.
-TEST_F(Http2ConnectionTest, CallsThatWereCancelledBeforeTheyBeganAreNoError) {
+// gRPC's C library resets streams that it has never opened. The input may be split at any byte.
+TEST_F(Http2ConnectionTest, ToleratesResetsOfIdleStreams) {
   constexpr std::uint8_t kReset = 3;
   const std::string cancel("\0\0\0\x8", 4);
   for (const std::size_t step : {1, 7, 10'000}) {
@@ -327,19 +327,19 @@ TEST_F(Http2ConnectionTest, CallsThatWereCancelledBeforeTheyBeganAreNoError) {
 }
 
 // gRPC's C library opens the window of each call by some bytes.
-TEST_F(Http2ConnectionTest, VeryManyCallsAtOnceAreNoAttack) {
+TEST_F(Http2ConnectionTest, ToleratesManyConcurrentCalls) {
   for (int i = 0; i < 15'000; ++i) {
-    client_.ReadOn(client_.Call(kUnary, ""), 5);
-    ASSERT_TRUE(Talk()) << i;
+    client_.GrantWindow(client_.Call(kUnary, ""), 5);
+    ASSERT_TRUE(Pump()) << i;
   }
 }
 
-TEST_F(Http2ConnectionTest, PingsNowAndThenAreWelcome) {
+TEST_F(Http2ConnectionTest, ToleratesAModeratePingRate) {
   for (int second = 0; second < 200; ++second) {
     for (int i = 0; i < 100; ++i) {
       nghttp2_submit_ping(client_.session(), NGHTTP2_FLAG_NONE, nullptr);
     }
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     now_ = now_ + Seconds(1);
     connection_->Tick(now_);
   }
@@ -348,23 +348,23 @@ TEST_F(Http2ConnectionTest, PingsNowAndThenAreWelcome) {
 TEST_F(Http2ConnectionTest, ADrainLosesNoCall) {
   const std::int32_t running = client_.Call(kUnary, "");
   const std::int32_t exchange = client_.Open(kEcho);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   connection_->Drain();
-  ASSERT_TRUE(Talk());
-  EXPECT_TRUE(client_.told_to_go());
+  ASSERT_TRUE(Pump());
+  EXPECT_TRUE(client_.received_goaway());
   EXPECT_EQ(StatusOf(exchange), "14");
   EXPECT_FALSE(connection_->idle());
-  AnswerNext();
-  Talk();
+  RespondToNext();
+  Pump();
   EXPECT_EQ(StatusOf(running), "0");
   EXPECT_TRUE(connection_->idle());
 }
 
-TEST_F(Http2ConnectionTest, WhatIsNoHttp2EndsIt) {
+TEST_F(Http2ConnectionTest, InvalidPrefaceClosesTheConnection) {
   EXPECT_FALSE(connection_->Receive(std::string(100, 'x'), now_));
 }
 
-// So many pieces of 10,000 bytes as a test says, and sees.
+// A message tail of `*pieces` pieces of 10,000 bytes. Encoding a piece decrements `*pieces`.
 class CountedTail final : public MessageTail {
  public:
   explicit CountedTail(std::size_t* pieces) : pieces_(*pieces) {}
@@ -378,33 +378,33 @@ class CountedTail final : public MessageTail {
   std::size_t& pieces_;
 };
 
-TEST_F(Http2ConnectionTest, ATailIsEncodedAsTheClientTakesIt) {
+TEST_F(Http2ConnectionTest, TailIsEncodedAsTheClientReads) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   std::size_t pieces = 100;
   served_.front()->SetMessage(grpc::health::v1::HealthCheckRequest(),
                               std::make_unique<CountedTail>(&pieces));
   Return(std::move(served_.front()));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(pieces, 93u) << "the client's window has 65,535 bytes";
   EXPECT_LT(connection_->unsent_bytes(), 10'000u) << "the tail holds back no other call";
-  client_.ReadOn(stream, 1'000'000);
-  ASSERT_TRUE(Talk());
+  client_.GrantWindow(stream, 1'000'000);
+  ASSERT_TRUE(Pump());
   EXPECT_TRUE(client_.response(stream).body == Framed(std::string(1'000'000, 'x')));
   EXPECT_EQ(StatusOf(stream), "0");
   EXPECT_EQ(connection_->unsent_bytes(), 0u);
 }
 
-TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
+TEST_F(Http2ConnectionTest, ContinuationSendsFragmentsAndMessagesInOrder) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   Client* sender = nullptr;
   served_.front()->continuation = [&](Client* client) {
     sender = client;
-    return std::make_unique<Echo>(client, &echoes_);
+    return std::make_unique<Echo>(client, &open_echoes_);
   };
   Return(std::move(served_.front()));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   std::array<std::size_t, 3> pieces = {20, 10, 1};
   sender->BeginMessage(300'000);
   sender->SendPart(std::make_unique<CountedTail>(&pieces[0]));
@@ -415,16 +415,16 @@ TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
   const std::string all =
       Framed(std::string(300'000, 'x')) + Framed("between") + Framed(std::string(10'000, 'x'));
   connection_->Drain();  // a unary call is served to its end
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(pieces, (std::array<std::size_t, 3>{13, 10, 1}));
   EXPECT_EQ(sender->waiting_bytes(), all.size() - 65'535);
   sender->Finish({});
-  client_.ReadOn(stream, 1'000'000);
-  ASSERT_TRUE(Talk());
+  client_.GrantWindow(stream, 1'000'000);
+  ASSERT_TRUE(Pump());
   EXPECT_TRUE(client_.response(stream).body == all);
   EXPECT_EQ(StatusOf(stream), "0");
   EXPECT_EQ(connection_->unsent_bytes(), 0u);
-  EXPECT_EQ(echoes_, 0);
+  EXPECT_EQ(open_echoes_, 0);
 }
 
 TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
@@ -432,7 +432,7 @@ TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
   const std::int32_t stream = client_.Open(kUnary);
   client_.Write(stream, Framed(std::string(101, 'x')).substr(0, Prefix::kBytes), false);
   client_.Call(kUnary, std::string(100, 'x'));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(stream), "8");
   EXPECT_EQ(client_.response(stream).headers["grpc-message"],
             "grpc: received message larger than max (101 vs. 100)");
@@ -446,14 +446,14 @@ TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
   std::vector<std::int32_t> streams;
   for (int i = 0; i < 1000; ++i) {  // three times what may be received
     streams.push_back(client_.Call(kUnary, std::string(10'000, 'x')));
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
   }
   EXPECT_EQ(served_.size(), 5u);
   EXPECT_LE(dependencies_.receiving_bytes, 1u << 20);
   EXPECT_EQ(StatusOf(streams.back()), "");
   while (!served_.empty()) {
-    AnswerNext();
-    ASSERT_TRUE(Talk());
+    RespondToNext();
+    ASSERT_TRUE(Pump());
   }
   EXPECT_TRUE(std::all_of(streams.begin(), streams.end(),
                           [this](std::int32_t stream) { return StatusOf(stream) == "0"; }));
@@ -464,32 +464,32 @@ TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
   dependencies_.connection_window = 4 << 20;
   dependencies_.receiving_bytes_max = 16 << 20;
   connection_ = std::make_unique<Http2Connection>(7, "", &dependencies_);
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   const std::string request(500'000, 'x');
   for (int burst = 0; burst < 2; ++burst) {
     for (int i = 0; i < 100; ++i) {
       client_.Call(kUnary, request);
     }
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     ASSERT_EQ(served_.size(), 100u);
     while (!served_.empty()) {
       EXPECT_TRUE(served_.front()->request == request);
-      AnswerNext();
+      RespondToNext();
     }
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     EXPECT_EQ(nghttp2_session_get_remote_settings(client_.session(),
                                                   NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE),
               dependencies_.stream_window);
   }
 }
 
-TEST_F(Http2ConnectionTest, BusyConnectionsShareWhatIsServed) {
+TEST_F(Http2ConnectionTest, BusyConnectionsShareTheConcurrencyLimit) {
   dependencies_.served.calls = 12;
   dependencies_.busy_connections = 3;
   for (int i = 0; i < 10; ++i) {
     client_.Call(kUnary, "");
   }
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_EQ(served_.size(), 3u);
   connection_.reset();
   EXPECT_EQ(dependencies_.busy_connections, 3u);

@@ -1,4 +1,4 @@
-// Clients that mean harm, or have gone wrong: each costs its own connection, and no memory that grows.
+// A malicious or broken client may lose its own connection, but must not cause unbounded memory use.
 
 #include <gtest/gtest.h>
 #include <malloc.h>
@@ -24,21 +24,21 @@ std::size_t AllocatedBytes() {
 
 class Http2FloodTest : public Http2ConnectionTest {
  protected:
-  // Sends `frames` again and again after what `client` has to say. How often they were taken.
+  // Sends the pending output of `client`, then `frames` up to kFlood times. Returns how often they were accepted.
   int Flood(Http2Client& client, std::string_view frames) {
     Http2Connection connection(8, "", &dependencies_);
     EXPECT_TRUE(connection.Receive(client.Output(), now_));
-    int taken = 0;
-    while (taken < kFlood && connection.Receive(frames, now_)) {
-      std::string response;  // is read, so that nothing piles up
+    int accepted = 0;
+    while (accepted < kFlood && connection.Receive(frames, now_)) {
+      std::string response;  // drained, so that no output accumulates
       connection.TakeOutput(&response, 1 << 20);
-      ++taken;
+      ++accepted;
     }
-    return taken;
+    return accepted;
   }
 };
 
-TEST_F(Http2FloodTest, FramesWithoutUseEndTheConnection) {
+TEST_F(Http2FloodTest, UselessFramesCloseTheConnection) {
   struct Useless {
     const char* name;
     std::uint8_t type;
@@ -62,14 +62,14 @@ TEST_F(Http2FloodTest, FramesWithoutUseEndTheConnection) {
   }
 }
 
-TEST_F(Http2FloodTest, PaddingIsNoData) {
+TEST_F(Http2FloodTest, PaddingDoesNotCountAsData) {
   const std::int32_t stream = client_.Open(kUnary);
   constexpr std::uint8_t kPadded = 8;
   EXPECT_LT(Flood(client_, Frame(0, kPadded, stream, std::string("\1\0", 2))), kFlood);
 }
 
-TEST_F(Http2FloodTest, HeadersWithoutEndEndTheConnection) {
-  const std::string header("\0\1a\1b", 5);  // not to be kept: "a" is "b"
+TEST_F(Http2FloodTest, ContinuationFloodClosesTheConnection) {
+  const std::string header("\0\1a\1b", 5);  // HPACK literal without indexing, "a: b"
   std::string frames = Frame(1, 0, 1, header);
   for (int i = 0; i < 100; ++i) {
     frames += Frame(9, 0, 1, header);
@@ -77,18 +77,18 @@ TEST_F(Http2FloodTest, HeadersWithoutEndEndTheConnection) {
   EXPECT_EQ(Flood(client_, frames), 0);
 }
 
-TEST_F(Http2FloodTest, ResetsThatTheServerIsMadeToSendEndTheConnection) {
+TEST_F(Http2FloodTest, ProvokedResetsCloseTheConnection) {
   int calls = 0;
   for (; calls < kFlood && alive_; ++calls) {
     const std::int32_t stream = client_.Call(kUnary, "");
-    Talk();
-    // The window of a stream cannot grow so much.
+    Pump();
+    // This increment overflows the stream's window.
     alive_ = connection_->Receive(Frame(8, 0, stream, "\x7f\xff\xff\xff"), now_) && alive_;
   }
   EXPECT_LT(calls, 3000);
 }
 
-TEST_F(Http2FloodTest, ResetsByTheClientEndTheConnectionInTheEnd) {
+TEST_F(Http2FloodTest, RapidResetsCloseTheConnection) {
   // nghttp2 refills its allowance by the real clock, so a slow build needs more resets.
   constexpr int kResets = 10 * kFlood;
   int calls = 0;
@@ -96,16 +96,16 @@ TEST_F(Http2FloodTest, ResetsByTheClientEndTheConnectionInTheEnd) {
     const std::int32_t stream = client_.Call(kUnary, "");
     alive_ = connection_->Receive(client_.Output(), now_);
     client_.Cancel(stream);
-    Talk();
+    Pump();
   }
   EXPECT_LT(calls, kResets);
-  EXPECT_LT(served_.size(), 3000u) << "what was cancelled counts until it is done";
+  EXPECT_LT(served_.size(), 3000u) << "a canceled call counts until it completes";
 }
 
-// One header in the table of the connection, named again by a byte each time.
-TEST_F(Http2FloodTest, HeadersThatGrowWhileTheyAreReadEndTheirCall) {
-  Talk();
-  for (const char first : {'x', ' '}) {  // no value of a header begins with a blank
+// One large header enters the dynamic table, and then each byte refers to it.
+TEST_F(Http2FloodTest, HpackBombResetsItsStream) {
+  Pump();
+  for (const char first : {'x', ' '}) {  // a leading space makes the value invalid
     const std::string value = first + std::string(3000, 'x');
     std::string block("\x40\4name\x7f", 7);
     block += static_cast<char>((value.size() - 127) % 128 + 128);
@@ -122,58 +122,58 @@ TEST_F(Http2FloodTest, HeadersThatGrowWhileTheyAreReadEndTheirCall) {
   }
 }
 
-// What follows is about clients that ask and ask, and do not read on.
+// The clients below keep sending requests, but do not read the responses.
 
-TEST_F(Http2FloodTest, AnswersThatNobodyTakesHoldUpFurtherCalls) {
+TEST_F(Http2FloodTest, UnreadResponsesDelayFurtherCalls) {
   dependencies_.pages = [](const std::string&) {
     return Page{"text/plain", std::string(100'000, 'x')};
   };
   for (int i = 0; i < 2000; ++i) {
     client_.Write(client_.Open("/page", {}, "GET", "text/plain"), "", true);
     client_.Call(kUnary, "");
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     while (!served_.empty()) {
-      AnswerNext(std::string(100'000, 'x'));
+      RespondToNext(std::string(100'000, 'x'));
     }
   }
   EXPECT_GT(connection_->unsent_bytes(), 10'000'000u);
   EXPECT_LT(connection_->unsent_bytes(), 20'000'000u);
 }
 
-TEST_F(Http2FloodTest, AllExchangesTogetherWaitForTheirClient) {
+TEST_F(Http2FloodTest, StreamsShareALimitOnUnsentBytes) {
   const std::string message = Framed(Message(std::string(100'000, 'x')));
   for (int i = 0; i < 1000; ++i) {
     client_.Write(client_.Open(kEcho), message + message + message, false);
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
   }
   EXPECT_GT(connection_->unsent_bytes(), 10'000'000u);
   EXPECT_LT(connection_->unsent_bytes(), 20'000'000u);
   EXPECT_LE(dependencies_.receiving_bytes, dependencies_.receiving_bytes_max);
 }
 
-TEST_F(Http2FloodTest, AnAnswerThatNobodyTakesIsGivenUp) {
+TEST_F(Http2FloodTest, UnreadResponseTimesOut) {
   const std::int32_t stream = client_.Call(kUnary, "");
-  Talk();
-  AnswerNext(std::string(500'000, 'x'));
-  Talk();
+  Pump();
+  RespondToNext(std::string(500'000, 'x'));
+  Pump();
   EXPECT_GT(connection_->unsent_bytes(), 0u);
   connection_->Tick(now_ + Seconds(30));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_FALSE(client_.response(stream).closed);
   connection_->Tick(now_ + Seconds(61));
-  ASSERT_TRUE(Talk());
+  ASSERT_TRUE(Pump());
   EXPECT_TRUE(client_.response(stream).closed);
   EXPECT_EQ(connection_->unsent_bytes(), 0u);
 }
 
-TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
+TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
   dependencies_.streams_max = 1000;
   for (int i = 0; i < 1500; ++i) {
     client_.Open(kUnary);
   }
-  Talk();
+  Pump();
   EXPECT_EQ(dependencies_.streams, 1000u);
-  // Others have room for some calls whatever one client does.
+  // Other connections can still open a few streams.
   Http2Connection other(8, "", &dependencies_);
   Http2Client other_client;
   const std::int32_t stream = other_client.Call("/test.Test/Nothing", "");
@@ -182,50 +182,50 @@ TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
   other.TakeOutput(&response, 1 << 20);
   other_client.Input(response);
   EXPECT_EQ(other_client.response(stream).headers["grpc-status"], "12");
-  // In the end they are given up.
+  // The abandoned streams time out.
   connection_->Tick(now_ + Seconds(61));
-  Talk();
+  Pump();
   EXPECT_EQ(dependencies_.streams, 0u);
 }
 
-TEST_F(Http2FloodTest, RequestsThatStallCountOnlyWithWhatHasArrived) {
-  const std::string begun = Framed(std::string(1'000'000, 'x')).substr(0, 105);
+TEST_F(Http2FloodTest, StalledRequestsCountOnlyReceivedBytes) {
+  const std::string partial = Framed(std::string(1'000'000, 'x')).substr(0, 105);
   for (int i = 0; i < 10; ++i) {
     const std::int32_t stream = client_.Open(kUnary);
-    client_.Write(stream, begun, false);
-    ASSERT_TRUE(Talk());
+    client_.Write(stream, partial, false);
+    ASSERT_TRUE(Pump());
     EXPECT_EQ(StatusOf(stream), "");
   }
   EXPECT_EQ(dependencies_.receiving_bytes, 1000u);
 }
 
-TEST_F(Http2FloodTest, CompressedRequestsCountAsWhatTheyBecome) {
+TEST_F(Http2FloodTest, CompressedRequestsCountAtTheirDecompressedSize) {
   const std::string plain(1'000'000, 'x');
-  std::string packed(10'000, '\0');
-  uLongf size = packed.size();
-  ASSERT_EQ(compress(reinterpret_cast<Bytef*>(packed.data()), &size,
+  std::string compressed(10'000, '\0');
+  uLongf size = compressed.size();
+  ASSERT_EQ(compress(reinterpret_cast<Bytef*>(compressed.data()), &size,
                      reinterpret_cast<const Bytef*>(plain.data()), plain.size()),
             Z_OK);
-  packed.resize(size);
+  compressed.resize(size);
   for (int i = 0; i < 10; ++i) {
     const std::int32_t stream = client_.Open(kUnary, {{"grpc-encoding", "deflate"}});
-    client_.Write(stream, Framed(packed, true), false);
-    ASSERT_TRUE(Talk());
-    EXPECT_EQ(StatusOf(stream), i < 3 ? "" : "8") << "3 MiB may be on their way";
+    client_.Write(stream, Framed(compressed, true), false);
+    ASSERT_TRUE(Pump());
+    EXPECT_EQ(StatusOf(stream), i < 3 ? "" : "8") << "3 MiB may be in flight";
   }
 }
 
-TEST_F(Http2FloodTest, WhatASlowClientHasTakenIsNotKept) {
+TEST_F(Http2FloodTest, FreesBytesThatASlowClientHasRead) {
   const std::string message = Framed(Message(std::string(100'000, 'x')));
   const std::int32_t stream = client_.Open(kEcho);
   client_.Write(stream, message, false);
   const std::size_t before = AllocatedBytes();
   for (int i = 0; i < 300; ++i) {
     client_.Write(stream, message, false);
-    ASSERT_TRUE(Talk());
+    ASSERT_TRUE(Pump());
     client_.response(stream).body.clear();
-    client_.ReadOn(stream, static_cast<std::int32_t>(message.size()));
-    ASSERT_TRUE(Talk());
+    client_.GrantWindow(stream, static_cast<std::int32_t>(message.size()));
+    ASSERT_TRUE(Pump());
     ASSERT_EQ(client_.response(stream).body.size(), message.size());
     ASSERT_GT(connection_->unsent_bytes(), 0u) << "the client is always a little behind";
   }

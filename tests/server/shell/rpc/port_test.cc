@@ -23,7 +23,7 @@
 namespace lockstep::server::rpc {
 namespace {
 
-constexpr std::chrono::seconds kPatience(20);
+constexpr std::chrono::seconds kTimeout(20);
 
 // A client at the other end of a real socket.
 class SocketClient {
@@ -38,17 +38,17 @@ class SocketClient {
 
   Http2Client& http2() { return client_; }
 
-  // Sends what is to be sent with one write.
+  // Sends all pending output in one write.
   void Flush() {
     const std::string bytes = client_.Output();
     EXPECT_EQ(send(connection_, bytes.data(), bytes.size(), MSG_NOSIGNAL),
               static_cast<ssize_t>(bytes.size()));
   }
 
-  // Reads until `holds` holds. False if it does not, or the server hangs up.
+  // Reads until `holds` is true. Returns false on timeout, or if the server closes the connection first.
   bool WaitFor(const std::function<bool()>& holds) {
     Flush();
-    const auto end = std::chrono::steady_clock::now() + kPatience;
+    const auto end = std::chrono::steady_clock::now() + kTimeout;
     while (!holds()) {
       pollfd ready{.fd = connection_, .events = POLLIN, .revents = 0};
       poll(&ready, 1, 100);
@@ -65,8 +65,8 @@ class SocketClient {
     return true;
   }
 
-  // Reads what has come, and says nothing to it. False if the server has not hung up.
-  bool WasLetGo() {
+  // Discards pending input. Returns true if the server has closed the connection.
+  bool IsClosed() {
     std::array<char, 65536> bytes;
     ssize_t length = 0;
     while ((length = read(connection_, bytes.data(), bytes.size())) > 0) {
@@ -74,8 +74,8 @@ class SocketClient {
     return length == 0;
   }
 
-  // The error with which the connection ends; 0 if the server has hung up as it should.
-  int WaitForTheEnd() {
+  // Waits for the connection to close. Returns 0 for an orderly close, or else errno.
+  int WaitForClose() {
     std::array<char, 65536> bytes;
     while (true) {
       pollfd ready{.fd = connection_, .events = POLLIN, .revents = 0};
@@ -86,13 +86,13 @@ class SocketClient {
     }
   }
 
-  // Sends bytes that are no HTTP/2, as many as the connection takes.
-  void Babble() {
+  // Fills the socket buffer with bytes that are not HTTP/2.
+  void SendGarbage() {
     const std::string bytes(1 << 20, 'x');
     EXPECT_GT(write(connection_, bytes.data(), bytes.size()), 100'000);
   }
 
-  bool WaitForAnswer(std::int32_t stream) {
+  bool WaitForResponse(std::int32_t stream) {
     return WaitFor([&] { return client_.response(stream).closed; }) &&
            client_.response(stream).headers["grpc-status"] == "0";
   }
@@ -112,12 +112,12 @@ class SlowCall final : public Call {
   std::shared_future<void> gate;
 };
 
-void AnswerEmpty(std::unique_ptr<Call> call) {
+void RespondEmpty(std::unique_ptr<Call> call) {
   call->message = std::string(5, '\0');
   Call::Return(std::move(call));
 }
 
-TEST(PortTest, NoAnswerWaitsForOneThatTakesLong) {
+TEST(PortTest, SlowResponseDelaysNoOther) {
   std::promise<void> gate;
   PortOptions options;
   options.methods["/slow"] =
@@ -125,19 +125,19 @@ TEST(PortTest, NoAnswerWaitsForOneThatTakesLong) {
         call->gate = opened;
         Call::Return(std::move(call));
       });
-  options.methods["/quick"] = Unary<Call>(&AnswerEmpty);
+  options.methods["/quick"] = Unary<Call>(&RespondEmpty);
   Port port(std::move(options));
   SocketClient client(&port);
   const std::int32_t slow = client.http2().Call("/slow", "");
   const std::int32_t quick = client.http2().Call("/quick", "");
-  EXPECT_TRUE(client.WaitForAnswer(quick));
+  EXPECT_TRUE(client.WaitForResponse(quick));
   EXPECT_FALSE(client.http2().response(slow).closed);
   gate.set_value();
-  EXPECT_TRUE(client.WaitForAnswer(slow));
+  EXPECT_TRUE(client.WaitForResponse(slow));
 }
 
-TEST(PortTest, RequestsOfOneReadAreHandedOnTogether) {
-  constexpr std::size_t kCalls = 100;  // as many as a client may make before it knows the server
+TEST(PortTest, RequestsOfOneReadAreBatched) {
+  constexpr std::size_t kCalls = 100;  // a client's limit until it gets the server's SETTINGS
   std::vector<std::unique_ptr<Call>> gathered;
   std::atomic<std::size_t> largest = 0;
   PortOptions options;
@@ -146,7 +146,7 @@ TEST(PortTest, RequestsOfOneReadAreHandedOnTogether) {
   options.after_turn = [&] {
     largest = std::max(largest.load(), gathered.size());
     for (std::unique_ptr<Call>& call : std::exchange(gathered, {})) {
-      AnswerEmpty(std::move(call));
+      RespondEmpty(std::move(call));
     }
   };
   Port port(std::move(options));
@@ -155,24 +155,24 @@ TEST(PortTest, RequestsOfOneReadAreHandedOnTogether) {
   for (std::size_t i = 0; i < kCalls; ++i) {
     last = client.http2().Call("/gather", "");
   }
-  EXPECT_TRUE(client.WaitForAnswer(last));
+  EXPECT_TRUE(client.WaitForResponse(last));
   EXPECT_EQ(largest, kCalls);
 }
 
-// Its client says nothing after the first message.
-class Listened final : public Exchange {
+// Ignores all input.
+class PassiveExchange final : public Exchange {
  public:
   void OnMessage(std::string) override {}
   void OnHalfClosed() override {}
 };
 
-TEST(PortTest, WhatAnExchangeSaysByItselfGoesOutAtOnce) {
+TEST(PortTest, ServerInitiatedMessagesAreSentImmediately) {
   constexpr std::size_t kMessages = 20;
-  std::atomic<Client*> told = nullptr;
+  std::atomic<Client*> sender = nullptr;
   PortOptions options;
-  options.methods["/listen"] = {.open = [&told](Client* client) {
-    told = client;
-    return std::make_unique<Listened>();
+  options.methods["/listen"] = {.open = [&sender](Client* client) {
+    sender = client;
+    return std::make_unique<PassiveExchange>();
   }};
   Port port(std::move(options));
   SocketClient client(&port);
@@ -180,15 +180,15 @@ TEST(PortTest, WhatAnExchangeSaysByItselfGoesOutAtOnce) {
   ASSERT_TRUE(client.WaitFor([&] { return !client.http2().response(stream).headers.empty(); }));
   const auto began = std::chrono::steady_clock::now();
   for (std::size_t i = 1; i <= kMessages; ++i) {
-    port.Run([&told] { told.load()->SendBytes("news"); });
+    port.Run([&sender] { sender.load()->SendBytes("news"); });
     ASSERT_TRUE(client.WaitFor(
         [&] { return client.http2().response(stream).body.size() == i * Framed("news").size(); }));
   }
-  // The port looks after its connections once a second, which is not to be waited for.
+  // The messages must not wait for the port's tick, which comes once a second.
   EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(kMessages / 4));
 }
 
-TEST(PortTest, AStopWaitsForRunningCallsAndSendsTheirAnswers) {
+TEST(PortTest, StopWaitsForRunningCallsAndSendsTheirResponses) {
   std::promise<std::unique_ptr<Call>> arrived;
   PortOptions options;
   options.methods["/hold"] =
@@ -199,29 +199,29 @@ TEST(PortTest, AStopWaitsForRunningCallsAndSendsTheirAnswers) {
   client.Flush();
   std::unique_ptr<Call> call = arrived.get_future().get();
   std::thread stop([&] { port->Stop(Seconds(20)); });
-  EXPECT_TRUE(client.WaitFor([&] { return client.http2().told_to_go(); }));
-  AnswerEmpty(std::move(call));
-  EXPECT_TRUE(client.WaitForAnswer(stream));
+  EXPECT_TRUE(client.WaitFor([&] { return client.http2().received_goaway(); }));
+  RespondEmpty(std::move(call));
+  EXPECT_TRUE(client.WaitForResponse(stream));
   stop.join();
 }
 
-// A socket that is closed with unread input takes back what was sent last.
-TEST(PortTest, AClientThatIsSentAwayHearsWhy) {
+// Closing a socket with unread input resets the connection, which can discard the last output.
+TEST(PortTest, SendsGoawayBeforeClosing) {
   PortOptions options;
-  options.methods["/quick"] = Unary<Call>(&AnswerEmpty);
+  options.methods["/quick"] = Unary<Call>(&RespondEmpty);
   Port port(std::move(options));
   SocketClient client(&port);
-  EXPECT_TRUE(client.WaitForAnswer(client.http2().Call("/quick", "")));
-  client.Babble();
-  EXPECT_TRUE(client.WaitFor([&] { return client.http2().told_to_go(); }));
-  EXPECT_EQ(client.WaitForTheEnd(), 0);
+  EXPECT_TRUE(client.WaitForResponse(client.http2().Call("/quick", "")));
+  client.SendGarbage();
+  EXPECT_TRUE(client.WaitFor([&] { return client.http2().received_goaway(); }));
+  EXPECT_EQ(client.WaitForClose(), 0);
 }
 
-TEST(PortTest, AnUnansweredPingClosesAConnectionExceptBetweenCalls) {
+TEST(PortTest, PingTimeoutClosesOnlyConnectionsWithOpenCalls) {
   PortOptions options;
   options.keepalive_interval = Milliseconds(50);
   options.keepalive_timeout = Milliseconds(50);
-  options.methods["/quick"] = Unary<Call>(&AnswerEmpty);
+  options.methods["/quick"] = Unary<Call>(&RespondEmpty);
   Port port(std::move(options));
   SocketClient responsive(&port);
   SocketClient silent(&port);
@@ -230,15 +230,15 @@ TEST(PortTest, AnUnansweredPingClosesAConnectionExceptBetweenCalls) {
     if (client != &idle) {
       client->http2().Open("/quick");
     }
-    EXPECT_TRUE(client->WaitForAnswer(client->http2().Call("/quick", "")));
+    EXPECT_TRUE(client->WaitForResponse(client->http2().Call("/quick", "")));
   }
   // Only a client that reads responds to pings.
   const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(1000);
   EXPECT_TRUE(responsive.WaitFor([&] { return std::chrono::steady_clock::now() > end; }));
   for (SocketClient* const client : {&responsive, &idle}) {
-    EXPECT_TRUE(client->WaitForAnswer(client->http2().Call("/quick", "")));
+    EXPECT_TRUE(client->WaitForResponse(client->http2().Call("/quick", "")));
   }
-  EXPECT_TRUE(silent.WasLetGo());
+  EXPECT_TRUE(silent.IsClosed());
 }
 
 }  // namespace

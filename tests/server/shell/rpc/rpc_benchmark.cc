@@ -1,5 +1,5 @@
-// What a request costs between the socket and the core: HTTP/2, gRPC's frames, protobuf and the
-// codec, both ways. Instructions are the same on a busy machine:
+// Measures the cost of a request and its response between the socket and the core: HTTP/2, gRPC framing, protobuf and
+// the codec. On a busy machine, count instructions:
 //   valgrind --tool=callgrind build/tests/server/rpc_benchmark --benchmark_min_time=0.01
 
 #include <benchmark/benchmark.h>
@@ -20,7 +20,7 @@ namespace {
 constexpr char kPath[] = "/lockstep.v1.Kv/Put";
 constexpr int kCallsInARead = 50;
 
-// Answers each put as a replica does that has executed it.
+// Responds to each put as if a replica had executed it.
 class Service final : public CallReturn {
  public:
   Service() {
@@ -35,7 +35,7 @@ class Service final : public CallReturn {
 
   void Return(std::unique_ptr<Call>) override {}
 
-  void AnswerAll() {
+  void RespondToAll() {
     kv::TransactionResult result;
     result.results.emplace_back(kv::PutResult());
     for (std::unique_ptr<Call>& call : std::exchange(served_, {})) {
@@ -71,7 +71,7 @@ void Put(benchmark::State& state) {
     const std::string input = client.Output();
     state.ResumeTiming();
     service.connection.Receive(input, Instant{1});
-    service.AnswerAll();
+    service.RespondToAll();
     service.connection.TakeOutput(&output, 1 << 20);
   }
   state.SetItemsProcessed(state.iterations() * kCallsInARead);

@@ -8,7 +8,7 @@
 namespace lockstep::server::rpc {
 namespace {
 
-TEST(PrefixTest, ComesBackAsItWas) {
+TEST(PrefixTest, RoundTrips) {
   for (const std::uint32_t length : {0U, 1U, 255U, 256U, 70'000U, 0xffffffffU}) {
     std::array<char, Prefix::kBytes> bytes{};
     Prefix{.compressed = length % 2 == 1, .length = length}.Write(bytes.data());
@@ -17,29 +17,29 @@ TEST(PrefixTest, ComesBackAsItWas) {
   }
 }
 
-TEST(TimeoutTest, ReadsWhatClientsSend) {
+TEST(TimeoutTest, ParsesEveryUnit) {
   EXPECT_EQ(ParseTimeout("3S"), Seconds(3));
   EXPECT_EQ(ParseTimeout("3010m"), Milliseconds(3010));
   EXPECT_EQ(ParseTimeout("1999993u"), Microseconds(1999993));
   EXPECT_EQ(ParseTimeout("1n"), Duration{1});
   EXPECT_EQ(ParseTimeout("2M"), Seconds(120));
   EXPECT_EQ(ParseTimeout("1H"), Seconds(3600));
-  EXPECT_EQ(ParseTimeout("99999999H"), Seconds(24 * 3600)) << "more than the clock can tell";
+  EXPECT_EQ(ParseTimeout("99999999H"), Seconds(24 * 3600)) << "capped to avoid an overflow";
 }
 
-TEST(TimeoutTest, RefusesAllElse) {
+TEST(TimeoutTest, RejectsMalformedValues) {
   for (const char* text : {"", "S", "5", "5x", "5s", "-1S", "1.5S", " 1S", "123456789m"}) {
     EXPECT_EQ(ParseTimeout(text), std::nullopt) << text;
   }
 }
 
-TEST(EscapeTextTest, LeavesOnlyWhatHeadersMayHold) {
+TEST(EscapeTextTest, PercentEncodesBytesThatHeadersForbid) {
   EXPECT_EQ(EscapeText("no such key"), "no such key");
   EXPECT_EQ(EscapeText("100 %\n"), "100 %25%0A");
   EXPECT_EQ(EscapeText("é"), "%C3%A9");
 }
 
-TEST(EscapeTextTest, CutsALongTextBetweenCharacters) {
+TEST(EscapeTextTest, TruncatesAtACharacterBoundary) {
   std::string text(1999, 'x');
   text += "éé";
   EXPECT_EQ(EscapeText(text), std::string(1999, 'x'));
@@ -67,14 +67,14 @@ std::string Compress(const std::string& text, int window_bits) {
   return compressed;
 }
 
-TEST(DecompressTest, ReadsBothOfGrpcsKinds) {
+TEST(DecompressTest, ReadsGzipAndDeflate) {
   const std::string text(300'000, 'x');
   EXPECT_EQ(*Decompress(Compress(text, MAX_WBITS + 16), text.size()), text) << "gzip";
   EXPECT_EQ(*Decompress(Compress(text, MAX_WBITS), text.size()), text) << "deflate";
   EXPECT_EQ(*Decompress(Compress("", MAX_WBITS + 16), 0), "");
 }
 
-TEST(DecompressTest, WhatIsTooLargeOrBrokenIsAnError) {
+TEST(DecompressTest, RejectsOversizedOrCorruptInput) {
   const std::string compressed = Compress(std::string(300'000, 'x'), MAX_WBITS + 16);
   EXPECT_TRUE(absl::IsResourceExhausted(Decompress(compressed, 299'999).status()));
   EXPECT_TRUE(absl::IsInvalidArgument(Decompress("not compressed", 1000).status()));
