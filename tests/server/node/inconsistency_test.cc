@@ -10,8 +10,8 @@
 #include "net/proto/cluster.pb.h"
 #include "server/shell/observe/health_pages.h"
 #include "server/shell/rpc/page.h"
-#include "server/tools/ctl/options.h"
-#include "server/tools/ctl/output.h"
+#include "server/tools/ctl/commands/status.h"
+#include "server/tools/ctl/output/output.h"
 
 namespace lockstep::server {
 namespace {

@@ -68,17 +68,17 @@ TEST(PeerDirectoryTest, ListsEveryKnownAddressOfAMember) {
   directory.SetDiscovered({2}, "found:2");
   directory.SetDiscovered({3}, "three:3");
   directory.SetDiscovered({4}, "four:4");
-  directory.SetInbound({{2}, "said:2"}, true);
-  const Targets expected = {{{2}, {"old:2", "two:2", "found:2", "said:2"}, {22}},
+  directory.SetInbound({{2}, "inbound:2"}, true);
+  const Targets expected = {{{2}, {"old:2", "two:2", "found:2", "inbound:2"}, {22}},
                             {{3}, {"three:3"}}};
   EXPECT_EQ(directory.Peers(), expected);
-  directory.SetInbound({{2}, "said:2"}, false);
+  directory.SetInbound({{2}, "inbound:2"}, false);
   EXPECT_EQ(directory.Peers(), expected) << "this node may be connected to it there";
   EXPECT_EQ(directory.PeerAddressOf({2}), "old:2") << "the membership's address";
-  membership.members.at({2}).peer_address = "said:2";
+  membership.members.at({2}).peer_address = "inbound:2";
   directory.SetMembership(membership);
   EXPECT_EQ(directory.Peers().front().addresses,
-            (std::vector<std::string>{"said:2", "two:2", "found:2"}));
+            (std::vector<std::string>{"inbound:2", "two:2", "found:2"}));
 }
 
 TEST(PeerDirectoryTest, ListsANonMemberWhileItIsConnected) {

@@ -72,7 +72,7 @@ Arguments Joining(const Arguments& more = {}) {
 }
 
 // Of one of two machines that form a cluster.
-Arguments BootstrapProtocol(const Arguments& more = {}) {
+Arguments Forming(const Arguments& more = {}) {
   Arguments arguments = {"--bootstrap-expect", "2",    "--discover",    "a:1", "--discover", "b:1",
                          "--data-dir",         "data", "--listen-peer", "a:1"};
   arguments.insert(arguments.end(), more.begin(), more.end());
@@ -81,7 +81,7 @@ Arguments BootstrapProtocol(const Arguments& more = {}) {
 
 TEST(FlagsTest, ANodeThatFormsAClusterNeedsNoNumber) {
   const absl::StatusOr<Invocation> invocation =
-      ParseCommandLine(BootstrapProtocol({"--listen-client", "0.0.0.0:2"}));
+      ParseCommandLine(Forming({"--listen-client", "0.0.0.0:2"}));
   ASSERT_TRUE(invocation.ok()) << invocation.status();
   EXPECT_TRUE(invocation->settings.bootstraps());
   EXPECT_FALSE(invocation->settings.joins());
@@ -181,18 +181,17 @@ TEST(FlagsTest, EachMistakeIsNamed) {
       {Joining({"--listen-peer", "c:7101", "--discovery-srv", "example.test"}),
        "join and discovery-srv are mutually exclusive"},
       {Joining({"--discovery-srv", "exa mple"}), "--discovery-srv: 'exa mple' is not a domain"},
-      {BootstrapProtocol({"--listen-client", "a:2", "--node-id", "1"}),
+      {Forming({"--listen-client", "a:2", "--node-id", "1"}),
        "bootstrap-expect and node-id are mutually exclusive"},
-      {BootstrapProtocol({"--listen-client", "a:2", "--join", "b:2"}),
+      {Forming({"--listen-client", "a:2", "--join", "b:2"}),
        "bootstrap-expect and join are mutually exclusive"},
-      {BootstrapProtocol({"--listen-client", "a:2", "--discovery-srv", "example.test"}),
+      {Forming({"--listen-client", "a:2", "--discovery-srv", "example.test"}),
        "bootstrap-expect requires either discover or discovery-srv"},
-      {BootstrapProtocol({"--listen-client", "a:2", "--discover", "b:1"}),
-       "discover: b:1 is listed twice"},
-      {BootstrapProtocol({"--listen-client", "a:2", "--discover", "c:1"}),
+      {Forming({"--listen-client", "a:2", "--discover", "b:1"}), "discover: b:1 is listed twice"},
+      {Forming({"--listen-client", "a:2", "--discover", "c:1"}),
        "discover lists 3 nodes, but bootstrap-expect is 2"},
-      {BootstrapProtocol(), "bootstrap-expect: listen-peer and listen-client are required"},
-      {BootstrapProtocol({"--listen-client", "a:0"}),
+      {Forming(), "bootstrap-expect: listen-peer and listen-client are required"},
+      {Forming({"--listen-client", "a:0"}),
        "bootstrap-expect: listen-peer and listen-client need fixed ports, not 0"},
       {Valid({"--discover", "b:1"}), "discover does not apply to a node with a static peer list"},
       {Joining({"--bootstrap-expect", "65"}),

@@ -15,8 +15,6 @@
 namespace lockstep::sim {
 namespace {
 
-using Listener = NodeListener;
-
 // Three nodes that have committed k0 at revision 2.
 class CheckersTest : public testing::Test {
  protected:
@@ -51,9 +49,9 @@ class CheckersTest : public testing::Test {
 
   std::string Respond(NodeId id, decltype(Request::body) body, decltype(Reply::result) result) {
     request_ = request_.Next();
-    Inject(id, &Listener::RequestArrives,
+    Inject(id, &NodeListener::RequestArrives,
            Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
-    return Inject(id, &Listener::Responds, Reply{.id = request_, .result = std::move(result)});
+    return Inject(id, &NodeListener::Responds, Reply{.id = request_, .result = std::move(result)});
   }
 
   // The cluster time is that of the last entry only when it is appended.
@@ -86,7 +84,7 @@ class CheckersTest : public testing::Test {
     Effects effects;
     effects.events.push_back({.kind = kind});
     effects.deadline = world_.node(id).driver().replica_deadline();
-    return Inject(id, &Listener::EffectsTaken, effects);
+    return Inject(id, &NodeListener::EffectsTaken, effects);
   }
 
   const Plan plan_ = MakePlan();
@@ -156,9 +154,9 @@ TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
   for (const RefusalKind kind :
        {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotReady,
         RefusalKind::kDropped, RefusalKind::kUnknown}) {
-    Inject(follower_, &Listener::RequestArrives, put);
-    Inject(follower_, &Listener::BeforeInput, world_.node(follower_).LocalTime());
-    EXPECT_VERDICT(Inject(follower_, &Listener::Responds,
+    Inject(follower_, &NodeListener::RequestArrives, put);
+    Inject(follower_, &NodeListener::BeforeInput, world_.node(follower_).LocalTime());
+    EXPECT_VERDICT(Inject(follower_, &NodeListener::Responds,
                           Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
                    "refusal-reason: ");
   }
@@ -168,10 +166,10 @@ TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
   const Bytes put = kv::EncodeCommand(kv::Transact{.transaction = kv::PutTransaction("x", "v")});
   for (const RefusalKind kind :
        {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotLeader}) {
-    Inject(leader_, &Listener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
+    Inject(leader_, &NodeListener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
     const raft::ForwardReply refusal{
         .number = 1, .refusal = static_cast<std::uint8_t>(kind), .text = "no"};
-    EXPECT_VERDICT(Inject(leader_, &Listener::Sends, From(leader_, follower_, refusal), 1U),
+    EXPECT_VERDICT(Inject(leader_, &NodeListener::Sends, From(leader_, follower_, refusal), 1U),
                    "refusal-reason: ");
   }
 }
@@ -180,7 +178,7 @@ TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   Effects effects;
   effects.deadline = world_.node(follower_).driver().replica_deadline();
   effects.work.applied = world_.node(follower_).config().slice_units + 1;
-  EXPECT_VERDICT(Inject(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::EffectsTaken, effects), "bounded-work: ");
 }
 
 TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
@@ -189,16 +187,16 @@ TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
     request_ = request_.Next();
     const Read read{.consistency = Consistency::kSerializable,
                     .range = kv::Range{.keys = {"k", "l"}}};
-    Inject(leader_, &Listener::RequestArrives,
+    Inject(leader_, &NodeListener::RequestArrives,
            Request{.id = request_, .deadline = Instant::Never(), .body = read, .client = 1});
     ReadResult result = Current();
     result.range = {.found = {*std::exchange(result.keys, {}).front()}, .count = 1};
     result.path = ReadPath::kLocal;
-    return Inject(leader_, &Listener::Responds,
+    return Inject(leader_, &NodeListener::Responds,
                   Reply{.id = request_, .result = result, .is_counted = true});
   };
   EXPECT_EQ(list(), "");
-  Inject(leader_, &Listener::ResponseTaken, request_);
+  Inject(leader_, &NodeListener::ResponseTaken, request_);
   EXPECT_EQ(list(), "");
   EXPECT_VERDICT(list(), "resource-bounds: ");
 }
@@ -208,7 +206,7 @@ TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
   for (int i = 0; i < 1000 && verdict.empty(); ++i) {
     request_ = request_.Next();
     verdict =
-        Inject(leader_, &Listener::RequestArrives,
+        Inject(leader_, &NodeListener::RequestArrives,
                Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
   }
   EXPECT_VERDICT(verdict, "idleness: ");
@@ -218,7 +216,7 @@ TEST_F(CheckersTest, DoesNotMistakeAScanForABusyLoop) {
   for (int i = 0; i < 1000; ++i) {
     request_ = request_.Next();
     const Read page{.range = kv::Range{.keys = {std::to_string(i), "l"}, .limit = 1}};
-    ASSERT_EQ(Inject(leader_, &Listener::RequestArrives,
+    ASSERT_EQ(Inject(leader_, &NodeListener::RequestArrives,
                      Request{.id = request_, .deadline = Instant::Never(), .body = page}),
               "");
   }
@@ -233,13 +231,13 @@ TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
   request.term = request.term.Next();
   request.incarnation = world_.node(leader_).config().raft.incarnation;
   request.origin = world_.node(leader_).replica().node().membership().membership.origin;
-  EXPECT_VERDICT(Inject(follower_, &Listener::MessageDone, request), "voting: ");
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::MessageDone, request), "voting: ");
 }
 
 TEST_F(CheckersTest, FindsAnUnsolicitedTransferCampaign) {
   raft::Message request = From(follower_, leader_, raft::RequestVote{.transfer = true});
   request.term = request.term.Next();
-  EXPECT_VERDICT(Inject(follower_, &Listener::Sends, request, 1U), "leadership-transfer: ");
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::Sends, request, 1U), "leadership-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsATransferWithoutACause) {
@@ -247,34 +245,36 @@ TEST_F(CheckersTest, FindsATransferWithoutACause) {
 }
 
 TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {
-  Inject(leader_, &Listener::RequestArrives, Request{.id = request_, .body = TransferLeadership()});
+  Inject(leader_, &NodeListener::RequestArrives,
+         Request{.id = request_, .body = TransferLeadership()});
   ASSERT_EQ(InjectEvent(leader_, raft::Event::Kind::kTransferBegan), "");
   EXPECT_THROW(world_.RunUntil(world_.now() + Seconds(2)), Violation);
 }
 
 TEST_F(CheckersTest, FindsALeaderThatPostponesItsTimer) {
-  EXPECT_VERDICT(Inject(leader_, &Listener::EffectsTaken, Effects()), "postponed its timer");
+  EXPECT_VERDICT(Inject(leader_, &NodeListener::EffectsTaken, Effects()), "postponed its timer");
 }
 
 TEST_F(CheckersTest, FindsAnAppendOverItsLimit) {
   raft::AppendEntries append;
   append.entries.resize(3);
-  EXPECT_VERDICT(Inject(leader_, &Listener::Sends, From(leader_, follower_, append), 1U),
+  EXPECT_VERDICT(Inject(leader_, &NodeListener::Sends, From(leader_, follower_, append), 1U),
                  "message-size: ");
 }
 
 TEST_F(CheckersTest, FindsASnapshotViewThatAFollowerKeeps) {
-  Inject(follower_, &Listener::ChunkRead, PartWanted());
-  EXPECT_VERDICT(Inject(follower_, &Listener::StepDone), "snapshot-transfer: ");
+  Inject(follower_, &NodeListener::ChunkRead, PartWanted());
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::StepDone), "snapshot-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsAStorageErrorWithoutAFault) {
-  EXPECT_VERDICT(Inject(follower_, &Listener::StorageFailed, absl::InternalError("lost"), "saving"),
-                 "storage-errors: ");
+  EXPECT_VERDICT(
+      Inject(follower_, &NodeListener::StorageFailed, absl::InternalError("lost"), "saving"),
+      "storage-errors: ");
 }
 
 TEST_F(CheckersTest, FindsAMemberThatExitsWithoutBeingRemoved) {
-  EXPECT_VERDICT(Inject(follower_, &Listener::Removed), "cluster-identity: ");
+  EXPECT_VERDICT(Inject(follower_, &NodeListener::Removed), "cluster-identity: ");
 }
 
 TEST(PropertiesTest, EachLimitOfTheCoreNamesThePropertyThatChecksIt) {

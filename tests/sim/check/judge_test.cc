@@ -15,21 +15,12 @@
 #include "core/raft/node.h"
 #include "core/random.h"
 #include "sim/base/violation.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr NodeId kNode{1};
-
-// The property that `act` finds broken; empty if it finds none.
-std::string Broken(const std::function<void()>& act) {
-  try {
-    act();
-  } catch (const Violation& violation) {
-    return violation.property();
-  }
-  return "";
-}
 
 raft::Write Appending(std::uint64_t index) {
   raft::Write write;

@@ -21,32 +21,13 @@
 #include "sim/check/model/log_shadow.h"
 #include "sim/check/model/reference.h"
 #include "sim/check/raft/safety.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
 
-constexpr NodeId kA{1};
-constexpr NodeId kB{2};
-constexpr NodeId kC{3};
-
-// The property that `act` finds broken; empty if it finds none.
-std::string Broken(const std::function<void()>& act) {
-  try {
-    act();
-  } catch (const Violation& violation) {
-    return violation.property();
-  }
-  return "";
-}
-
-// What it rests on.
 std::vector<Evidence> EvidenceOf(const std::function<void()>& act) {
-  try {
-    act();
-  } catch (const Violation& violation) {
-    return violation.evidence();
-  }
-  return {};
+  return ViolationOf(act).evidence();
 }
 
 raft::Entry Command(std::uint64_t index, std::uint64_t term, const kv::Command& command) {

@@ -18,6 +18,7 @@
 #include "sim/check/model/log_shadow.h"
 #include "sim/check/model/reference.h"
 #include "sim/check/raft/safety.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
@@ -26,20 +27,11 @@ constexpr NodeId kNode1{1};
 constexpr NodeId kNode2{2};
 constexpr NodeId kNode3{3};
 
-Violation ViolationOf(const std::function<void()>& act) {
-  try {
-    act();
-  } catch (const Violation& violation) {
-    return violation;
-  }
-  return {"crash", "no violation"};
-}
-
-std::string VerdictOf(const std::function<void()>& act) { return ViolationOf(act).what(); }
+std::string ViolationText(const std::function<void()>& act) { return ViolationOf(act).what(); }
 
 raft::Membership ThreeVoters() { return raft::MembershipOf({kNode1, kNode2, kNode3}); }
 
-raft::Entry EntryWith(std::uint64_t index, std::uint64_t term, const kv::Command& command) {
+raft::Entry CommandEntry(std::uint64_t index, std::uint64_t term, const kv::Command& command) {
   return {.index = {index},
           .term = {term},
           .time = {},
@@ -48,7 +40,7 @@ raft::Entry EntryWith(std::uint64_t index, std::uint64_t term, const kv::Command
 }
 
 raft::Entry PutEntry(std::uint64_t index, std::uint64_t term, const std::string& value = "v") {
-  return EntryWith(index, term, kv::Transact{.transaction = kv::PutTransaction("k0", value)});
+  return CommandEntry(index, term, kv::Transact{.transaction = kv::PutTransaction("k0", value)});
 }
 
 LogShadow LogWith(std::vector<raft::Entry> entries, raft::HardState hard_state = {}) {
@@ -61,9 +53,9 @@ TEST(VerdictsTest, ElectionSafetyNamesBothLeaders) {
   oracle.HardStateDurable(kNode1, {Term{4}, kNode1});
   oracle.HardStateDurable(kNode2, {Term{4}, kNode1});
   oracle.Elected(kNode1, Term{4}, ThreeVoters());
-  EXPECT_EQ(VerdictOf([&] { oracle.Elected(kNode2, Term{4}, ThreeVoters()); }),
+  EXPECT_EQ(ViolationText([&] { oracle.Elected(kNode2, Term{4}, ThreeVoters()); }),
             "node 2 became leader of term 4, but node 1 had already been elected in that term");
-  EXPECT_EQ(VerdictOf([&] { oracle.Elected(kNode3, Term{5}, ThreeVoters()); }),
+  EXPECT_EQ(ViolationText([&] { oracle.Elected(kNode3, Term{5}, ThreeVoters()); }),
             "node 3 became leader of term 5, but only 0 of 3 voters had stored a vote for it, "
             "which is no majority");
 }
@@ -72,7 +64,7 @@ TEST(VerdictsTest, AChangedVoteNamesBothCandidates) {
   ElectionSafety oracle(3);
   oracle.HardStateDurable(kNode2, {Term{4}, kNode1});
   const auto stores = [&](Term term, NodeId vote) {
-    return VerdictOf([&] { oracle.HardStateDurable(kNode2, {term, vote}); });
+    return ViolationText([&] { oracle.HardStateDurable(kNode2, {term, vote}); });
   };
   EXPECT_EQ(stores(Term{4}, kNode3),
             "node 2 voted for node 3 in term 4, but had already voted for node 1 in that term");
@@ -84,11 +76,12 @@ TEST(VerdictsTest, AChangedVoteNamesBothCandidates) {
 TEST(VerdictsTest, LogMatchingNamesBothNodesAndWhatDiffers) {
   LogMatching oracle;
   oracle.Appended(kNode1, LogWith({PutEntry(1, 1), PutEntry(2, 3)}), Index{1});
-  EXPECT_EQ(VerdictOf([&] { oracle.Appended(kNode3, LogWith({PutEntry(1, 1, "w")}), Index{1}); }),
-            "node 3 appended index 1 of term 1, but node 1 had appended different contents at that "
-            "index and term");
+  EXPECT_EQ(
+      ViolationText([&] { oracle.Appended(kNode3, LogWith({PutEntry(1, 1, "w")}), Index{1}); }),
+      "node 3 appended index 1 of term 1, but node 1 had appended different contents at that "
+      "index and term");
   const LogShadow other = LogWith({PutEntry(1, 2), PutEntry(2, 3)});
-  EXPECT_EQ(VerdictOf([&] { oracle.Appended(kNode3, other, Index{2}); }),
+  EXPECT_EQ(ViolationText([&] { oracle.Appended(kNode3, other, Index{2}); }),
             "node 3 appended index 2 of term 3 after an entry of term 2, but node 1 had appended "
             "it after an entry of term 1");
 }
@@ -96,8 +89,9 @@ TEST(VerdictsTest, LogMatchingNamesBothNodesAndWhatDiffers) {
 TEST(VerdictsTest, DigestsNameBothValues) {
   Digests digests;
   digests.Applied(kNode3, {.applied_index = {17}, .digest = 0xc3d4});
-  EXPECT_EQ(VerdictOf([&] { digests.Applied(kNode1, {.applied_index = {17}, .digest = 0xa1b2}); }),
-            "node 1 applied index 17 with digest a1b2, but node 3 applied it with digest c3d4");
+  EXPECT_EQ(
+      ViolationText([&] { digests.Applied(kNode1, {.applied_index = {17}, .digest = 0xa1b2}); }),
+      "node 1 applied index 17 with digest a1b2, but node 3 applied it with digest c3d4");
 }
 
 TEST(VerdictsTest, UnsyncedVoteNamesTheDiskState) {
@@ -106,14 +100,14 @@ TEST(VerdictsTest, UnsyncedVoteNamesTheDiskState) {
                            .to = kNode2,
                            .term = {4},
                            .body = raft::RequestVoteReply{.granted = true}};
-  EXPECT_EQ(VerdictOf([&] {
+  EXPECT_EQ(ViolationText([&] {
               CheckDurableBeforeSend(vote, LogWith({}, {Term{3}, NodeId()}), Index());
             }),
             "node 1 granted its vote to node 2 in term 4, but its disk has term 3 and no vote");
 }
 
 TEST(VerdictsTest, AFalseMatchIndexNamesTheFollower) {
-  EXPECT_EQ(VerdictOf([&] {
+  EXPECT_EQ(ViolationText([&] {
               CheckAcknowledged(kNode1, Term{4}, kNode2, {Index{7}, Term{3}}, LogWith({}), Index());
             }),
             "node 1, the leader of term 4, counted index 7 of term 3 as stored on node 2, but that "
@@ -130,7 +124,7 @@ TEST(VerdictsTest, ALostWriteNamesWhatWasSynced) {
   judge.Wrote(kNode1, write);
   judge.StoringLog(kNode1, {&write, 1});
   judge.LogStored(kNode1);
-  EXPECT_EQ(VerdictOf([&] { judge.Started(kNode1, {}); }),
+  EXPECT_EQ(ViolationText([&] { judge.Started(kNode1, {}); }),
             "node 1 restarted with a log that differs from what it had synced: log.db has 0 "
             "entries instead of 1");
 }
@@ -145,28 +139,28 @@ class CommittedVerdictsTest : public testing::Test {
 
   const kv::Transact put_{
       .session = {1}, .sequence = 1, .transaction = kv::PutTransaction("k0", "v")};
-  const raft::Entry open_ = EntryWith(1, 1, kv::OpenSession{.time_to_live = Seconds(60)});
-  const LogShadow log_ = LogWith({open_, EntryWith(2, 2, put_)});
+  const raft::Entry open_ = CommandEntry(1, 1, kv::OpenSession{.time_to_live = Seconds(60)});
+  const LogShadow log_ = LogWith({open_, CommandEntry(2, 2, put_)});
   CanonicalLog canonical_;
   ExactlyOnce exactly_once_;
 };
 
 TEST_F(CommittedVerdictsTest, StateMachineSafetyNamesBothEntries) {
   const LogShadow other = LogWith({open_, PutEntry(2, 3)});
-  EXPECT_EQ(VerdictOf([&] { canonical_.Committed(kNode3, other, Index(), Index{2}); }),
+  EXPECT_EQ(ViolationText([&] { canonical_.Committed(kNode3, other, Index(), Index{2}); }),
             "node 3 committed index 2 of term 3, but node 1 had committed index 2 of term 2");
 }
 
 TEST_F(CommittedVerdictsTest, LeaderCompletenessNamesTheMissingEntry) {
   EXPECT_EQ(
-      VerdictOf([&] { CheckLeaderIsComplete(kNode2, Term{3}, LogWith({open_}), canonical_); }),
+      ViolationText([&] { CheckLeaderIsComplete(kNode2, Term{3}, LogWith({open_}), canonical_); }),
       "node 2 became leader of term 3, but its log lacks the committed entry at index 2 of term 2");
 }
 
 TEST_F(CommittedVerdictsTest, AWrongCommitNamesTheRuleThatItBreaks) {
   const LogShadow behind = LogWith({open_});
   const auto commits = [&](bool leads, Term term) {
-    return VerdictOf([&] {
+    return ViolationText([&] {
       CheckCommitIsOnAQuorum(kNode1, leads, term, Index(), canonical_, ThreeVoters(),
                              {&log_, &behind, &behind});
     });
@@ -185,7 +179,7 @@ TEST_F(CommittedVerdictsTest, AWrongStateNamesBothValues) {
   (void)machine.Apply(open_);
   (void)machine.Apply(PutEntry(2, 2, "w"));
   EXPECT_EQ(
-      VerdictOf([&] { exactly_once_.Applied(kNode2, Index(), machine); }),
+      ViolationText([&] { exactly_once_.Applied(kNode2, Index(), machine); }),
       "node 2 has k0 = \"w\" (create revision 2, mod revision 2, version 1) after index 2, but "
       "executing each committed entry once gives k0 = \"v\" (create revision 2, mod revision 2, "
       "version 1)");
@@ -193,14 +187,14 @@ TEST_F(CommittedVerdictsTest, AWrongStateNamesBothValues) {
 
 TEST_F(CommittedVerdictsTest, ASecondExecutionNamesTheFirst) {
   const kv::TransactionResult again{.succeeded = true, .revision = {3}, .results = {}};
-  EXPECT_EQ(VerdictOf([&] { exactly_once_.Responded(kNode2, put_, again); }),
+  EXPECT_EQ(ViolationText([&] { exactly_once_.Responded(kNode2, put_, again); }),
             "node 2 returned a result at revision 3 for sequence 1 of session 1, but its only "
             "execution, at index 2, gave a different result at revision 2");
 }
 
 TEST_F(CommittedVerdictsTest, AFalseRefusalNamesTheExecution) {
   EXPECT_EQ(
-      VerdictOf([&] { exactly_once_.CheckNotExecuted(put_, 0); }),
+      ViolationText([&] { exactly_once_.CheckNotExecuted(put_, 0); }),
       "sequence 1 of session 1 was reported as certainly not done, but was executed at index 2");
 }
 

@@ -21,8 +21,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kFile[] = "data.db";
-const DbMode kShared{.exclusive = false};
+const DbMode kCheckpointMode{.exclusive = false};
 
 class DiskCheckpointTest : public testing::Test {
  protected:
@@ -32,7 +31,7 @@ class DiskCheckpointTest : public testing::Test {
       database_syncs_ += operation.kind == OperationKind::kSync && operation.file == kFile ? 1 : 0;
     });
     writer_ = std::make_unique<Db>(kFile, vfs_.name());
-    EXPECT_EQ(Configure(*writer_, kShared), SQLITE_OK);
+    EXPECT_EQ(Configure(*writer_, kCheckpointMode), SQLITE_OK);
     EXPECT_EQ(writer_->Run("PRAGMA wal_autocheckpoint=0;"
                            "CREATE TABLE kept (body BLOB); CREATE TABLE other (n INT);"
                            "PRAGMA wal_checkpoint(TRUNCATE)"),

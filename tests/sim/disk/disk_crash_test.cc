@@ -30,7 +30,7 @@ Files ContentsOf(const Disk& disk) {
 }
 
 // What a hunt over all crash points of one mode has seen.
-struct Tally {
+struct CrashTally {
   int crash_points = 0;
   int checks = 0;
   int lost = 0;    // acknowledged transactions were missing
@@ -63,7 +63,7 @@ struct HuntOptions {
 // Cuts the power again at every change that recovery makes, and checks what the second recovery
 // makes of it.
 void CrashInRecovery(const Disk& crashed, const HuntOptions& options, int acknowledged,
-                     const std::string& where, Tally& tally) {
+                     const std::string& where, CrashTally& tally) {
   bool reached = true;
   for (std::uint64_t nth = 1; reached; ++nth) {
     const std::unique_ptr<Disk> disk = crashed.Clone();
@@ -81,8 +81,8 @@ void CrashInRecovery(const Disk& crashed, const HuntOptions& options, int acknow
 }
 
 // The states that a power cut may leave are tried on clones.
-void CheckOutcomes(const Disk& cut, const HuntOptions& options, int acknowledged,
-                   const std::string& where, Tally& tally) {
+void CheckDbOutcomes(const Disk& cut, const HuntOptions& options, int acknowledged,
+                     const std::string& where, CrashTally& tally) {
   for (std::uint64_t seed = 0; seed < kRandomSeeds + 2; ++seed) {
     const CrashMode mode = seed == 0   ? CrashMode::kDropAll
                            : seed == 1 ? CrashMode::kKeepAll
@@ -99,8 +99,8 @@ void CheckOutcomes(const Disk& cut, const HuntOptions& options, int acknowledged
   }
 }
 
-Tally Hunt(const HuntOptions& options) {
-  Tally tally;
+CrashTally Hunt(const HuntOptions& options) {
+  CrashTally tally;
   bool reached = true;
   for (std::uint64_t nth = 1; reached; nth += options.stride) {
     SeedSqlite(1);
@@ -120,12 +120,12 @@ Tally Hunt(const HuntOptions& options) {
     } else {
       EXPECT_EQ(code, SQLITE_OK);
     }
-    CheckOutcomes(disk, options, workload.acknowledged(), "change " + std::to_string(nth), tally);
+    CheckDbOutcomes(disk, options, workload.acknowledged(), "change " + std::to_string(nth), tally);
   }
   return tally;
 }
 
-void ExpectNothingLost(const Tally& tally, int crash_points_min) {
+void ExpectNothingLost(const CrashTally& tally, int crash_points_min) {
   EXPECT_EQ(tally.first_broken, "");
   EXPECT_EQ(tally.lost, 0);
   EXPECT_EQ(tally.broken, 0);
@@ -153,25 +153,26 @@ TEST(DiskCrashTest, APowerCutDuringRecoveryLosesNothing) {
 // The manual of PRAGMA synchronous: with FULL, the deletion of the journal that commits a
 // transaction may be undone. It shows that names are at risk, not only contents.
 TEST(DiskCrashTest, ARollbackJournalWithoutExtraMayUndoTheLastTransaction) {
-  const Tally tally =
+  const CrashTally tally =
       Hunt({.mode = {.exclusive = false, .synchronous = "FULL", .journal = "delete"}, .stride = 3});
   EXPECT_GT(tally.lost, 0);
 }
 
 TEST(DiskCrashTest, SynchronousNormalLosesTransactionsAndTearsNone) {
-  const Tally tally = Hunt({.mode = {.exclusive = true, .synchronous = "NORMAL"}, .stride = 3});
+  const CrashTally tally =
+      Hunt({.mode = {.exclusive = true, .synchronous = "NORMAL"}, .stride = 3});
   EXPECT_GT(tally.lost, 0);
   EXPECT_EQ(tally.broken, 0) << tally.first_broken;
 }
 
 TEST(DiskCrashTest, SynchronousOffLosesTransactionsAndBreaksDatabases) {
-  const Tally tally = Hunt({.mode = {.exclusive = true, .synchronous = "OFF"}, .stride = 3});
+  const CrashTally tally = Hunt({.mode = {.exclusive = true, .synchronous = "OFF"}, .stride = 3});
   EXPECT_GT(tally.lost, 0);
   EXPECT_GT(tally.broken, 0);
 }
 
 TEST(DiskCrashTest, ADiskThatLiesAboutSyncsIsFoundOut) {
-  const Tally tally = Hunt({.mode = {.exclusive = true}, .syncs_lie = true, .stride = 3});
+  const CrashTally tally = Hunt({.mode = {.exclusive = true}, .syncs_lie = true, .stride = 3});
   EXPECT_GT(tally.lost, 0);
   EXPECT_GT(tally.broken, 0);
 }

@@ -12,6 +12,8 @@
 
 namespace lockstep::sim {
 
+inline constexpr char kFile[] = "data.db";
+
 class Db {
  public:
   // Opens or makes `name` on the VFS; open_code() says how it went.

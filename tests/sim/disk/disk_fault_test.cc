@@ -15,7 +15,7 @@ namespace lockstep::sim {
 namespace {
 
 // What failing each operation in turn has shown.
-struct Tally {
+struct FaultTally {
   int struck = 0;
   int reported = 0;  // SQLite told the caller
   int wrong = 0;     // checks that failed
@@ -24,8 +24,8 @@ struct Tally {
 
 // The caller stops at the first error, as a node does; then the process ends or, worse, the power
 // goes.
-Tally FailEachOperation(const DbMode& mode, DiskFault fault) {
-  Tally tally;
+FaultTally FailEachOperation(const DbMode& mode, DiskFault fault) {
+  FaultTally tally;
   bool reached = true;
   for (std::uint64_t nth = 1; reached; ++nth) {
     SeedSqlite(1);
@@ -59,32 +59,32 @@ Tally FailEachOperation(const DbMode& mode, DiskFault fault) {
   return tally;
 }
 
-struct Case {
+struct FaultCase {
   const char* name;
   DbMode mode;
   DiskFault fault;  // the loop sets its nth
 };
 
-const DbMode kExclusive{.exclusive = true};
-const DbMode kShared{.exclusive = false};
+const DbMode kExclusiveMode{.exclusive = true};
+const DbMode kSharedMode{.exclusive = false};
 const DbMode kRollback{.exclusive = false, .synchronous = "EXTRA", .journal = "delete"};
 const DiskFault kDiskFull{.kinds = OperationKinds::NeedSpace(), .error = IoResult::kFull};
 const DiskFault kDiskStaysFull{
     .kinds = OperationKinds::NeedSpace(), .error = IoResult::kFull, .for_ever = true};
 
-const Case kCases[] = {
-    {"an error once, exclusive", kExclusive, {}},
-    {"errors for ever, exclusive", kExclusive, {.for_ever = true}},
-    {"an error once, shared", kShared, {}},
-    {"errors for ever, shared", kShared, {.for_ever = true}},
+const FaultCase kFaultCases[] = {
+    {"an error once, exclusive", kExclusiveMode, {}},
+    {"errors for ever, exclusive", kExclusiveMode, {.for_ever = true}},
+    {"an error once, shared", kSharedMode, {}},
+    {"errors for ever, shared", kSharedMode, {.for_ever = true}},
     {"an error once, rollback journal", kRollback, {}},
-    {"full for a moment, exclusive", kExclusive, kDiskFull},
-    {"full for ever, shared", kShared, kDiskStaysFull},
+    {"full for a moment, exclusive", kExclusiveMode, kDiskFull},
+    {"full for ever, shared", kSharedMode, kDiskStaysFull},
 };
 
 TEST(DiskFaultTest, AnErrorAtAnyOperationLosesNoAcknowledgedTransaction) {
-  for (const Case& c : kCases) {
-    const Tally tally = FailEachOperation(c.mode, c.fault);
+  for (const FaultCase& c : kFaultCases) {
+    const FaultTally tally = FailEachOperation(c.mode, c.fault);
     EXPECT_EQ(tally.wrong, 0) << c.name << ": " << tally.last_wrong;
     EXPECT_GT(tally.struck, 250) << c.name;
     // What SQLite keeps to itself is what goes wrong while it closes a connection.

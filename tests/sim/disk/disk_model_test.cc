@@ -19,13 +19,13 @@ namespace {
 
 enum class Act { kWrite, kTruncate, kSync, kRead };
 
-struct Step {
+struct FileStep {
   Act act;
   std::size_t offset;  // or the new size
   std::string data;
 };
 
-std::ostream& operator<<(std::ostream& out, const Step& step) {
+std::ostream& operator<<(std::ostream& out, const FileStep& step) {
   switch (step.act) {
     case Act::kWrite:
       return out << "write " << step.offset << "+" << step.data.size();
@@ -45,10 +45,10 @@ std::ostream& operator<<(std::ostream& out, const Step& step) {
 namespace rc {
 
 template <>
-struct Arbitrary<lockstep::sim::Step> {
-  static Gen<lockstep::sim::Step> arbitrary() {
+struct Arbitrary<lockstep::sim::FileStep> {
+  static Gen<lockstep::sim::FileStep> arbitrary() {
     using lockstep::sim::Act;
-    using lockstep::sim::Step;
+    using lockstep::sim::FileStep;
     const auto act = gen::weightedElement<Act>(
         {{8, Act::kWrite}, {2, Act::kTruncate}, {2, Act::kSync}, {3, Act::kRead}});
     const auto data = gen::map(gen::pair(gen::inRange(1, 1300), gen::inRange(1, 255)),
@@ -60,7 +60,7 @@ struct Arbitrary<lockstep::sim::Step> {
                                  }
                                  return bytes;
                                });
-    return gen::construct<Step>(act, gen::inRange<std::size_t>(0, 3000), data);
+    return gen::construct<FileStep>(act, gen::inRange<std::size_t>(0, 3000), data);
   }
 };
 
@@ -74,7 +74,7 @@ struct Model {
   std::string durable;
   std::vector<std::string> since_sync;  // `current` after each change
 
-  void Apply(const Step& step) {
+  void Apply(const FileStep& step) {
     if (step.act == Act::kWrite) {
       if (current.size() < step.offset + step.data.size()) {
         current.resize(step.offset + step.data.size());
@@ -107,7 +107,7 @@ struct Model {
   }
 };
 
-void Apply(FileHandle& file, const Step& step) {
+void Apply(FileHandle& file, const FileStep& step) {
   switch (step.act) {
     case Act::kWrite:
       RC_ASSERT(file.Write(step.offset, step.data) == IoResult::kOk);
@@ -158,13 +158,13 @@ void CheckPowerCuts(const Disk& disk, const Model& model, std::uint64_t seed) {
 }
 
 RC_GTEST_PROP(DiskModelTest, TheDiskIsAsTheModel,
-              (const std::vector<Step>& steps, std::uint64_t seed)) {
+              (const std::vector<FileStep>& steps, std::uint64_t seed)) {
   Disk disk;
   disk.Replace("f", "");
   Model model;
   std::unique_ptr<FileHandle> file;
   RC_ASSERT(disk.Open("f", {}, file) == IoResult::kOk);
-  for (const Step& step : steps) {
+  for (const FileStep& step : steps) {
     Apply(*file, step);
     model.Apply(step);
     if (step.act == Act::kRead) {

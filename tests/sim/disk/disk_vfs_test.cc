@@ -20,8 +20,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kFile[] = "data.db";
-
 class DiskVfsTest : public testing::Test {
  protected:
   std::unique_ptr<Db> Open(bool exclusive) {

@@ -10,7 +10,6 @@ namespace lockstep::sim {
 namespace {
 
 constexpr int kRowsEach = 3;
-constexpr char kFile[] = "data.db";
 
 // What row `part` of a transaction holds. Sizes go past a page now and then.
 std::string Body(int transaction, int part) {

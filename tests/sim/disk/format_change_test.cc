@@ -12,12 +12,11 @@
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"
 #include "storage/node_store.h"
+#include "tests/sim/disk/storage_workload.h"
 #include "tests/storage/models.h"
 
 namespace lockstep::sim {
 namespace {
-
-constexpr storage::Identity kIdentity = {{7}, {2}};
 
 absl::Status Migrate(const std::string& vfs) {
   return storage::NodeStore::Open("", vfs, kIdentity).status();

@@ -9,8 +9,6 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr storage::Identity kIdentity = {{7}, {2}};
-
 std::vector<raft::Write> DrawWrites(Random& random, storage::LogModel& log) {
   std::vector<raft::Write> writes;
   const std::uint64_t count = 1 + random.Below(3);

@@ -16,6 +16,8 @@
 
 namespace lockstep::sim {
 
+inline constexpr storage::Identity kIdentity = {{7}, {2}};
+
 // What a node does to its files.
 struct ReadState {};  // the view stays open
 struct Reopen {};     // a clean end of the process, and the next one

@@ -12,6 +12,7 @@
 #include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
 #include "sim/world/run.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
@@ -34,12 +35,6 @@ Plan QuietPlan() {
                                .keys = {static_cast<std::uint64_t>(i % 5)}});
   }
   return plan;
-}
-
-void Add(Plan& plan, Fault fault) {
-  plan.faults.push_back(fault);
-  std::stable_sort(plan.faults.begin(), plan.faults.end(),
-                   [](const Fault& a, const Fault& b) { return a.at < b.at; });
 }
 
 // A sensible fault of the kind, at a node that leads if the kind allows it.
@@ -127,7 +122,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       Plan plan = QuietPlan();
       Fault fault = Sensible(row, SimTime{} + Milliseconds(2000));
       fault.amount += attempt * (row.kind == FaultKind::kPageRot ? 8 * 4096 : 1);
-      Add(plan, fault);
+      InsertFault(plan, fault);
       ASSERT_EQ(Validate(plan), "") << row.name;
       const RunResult result = RunPlan(plan);
       EXPECT_FALSE(result.failure.has_value())
@@ -149,11 +144,11 @@ TEST(FaultsTest, ANodeMayFailAtEveryStorageOperationInTurn) {
       Plan plan = QuietPlan();
       plan.settings.fault_phase_us = 2'000'000;
       plan.operations.resize(70);
-      Add(plan, {.at = SimTime{} + Milliseconds(1000),
-                 .kind = kind,
-                 .node = kCurrentLeader,
-                 .lasts = Milliseconds(400),
-                 .amount = nth});
+      InsertFault(plan, {.at = SimTime{} + Milliseconds(1000),
+                         .kind = kind,
+                         .node = kCurrentLeader,
+                         .lasts = Milliseconds(400),
+                         .amount = nth});
       const RunResult result = RunPlan(plan);
       EXPECT_FALSE(result.failure.has_value())
           << Describe(plan.faults.front()) << ": " << result.failure->property << ": "
@@ -173,10 +168,10 @@ TEST(FaultsTest, AFirstStartMayBeCutAtEveryChangeInTurn) {
     plan.settings.fault_phase_us = 2'000'000;
     plan.operations.resize(70);
     for (const std::uint64_t node : {1, 2}) {
-      Add(plan, {.kind = FaultKind::kCrashInStart,
-                 .node = node,
-                 .lasts = Milliseconds(100),
-                 .amount = nth});
+      InsertFault(plan, {.kind = FaultKind::kCrashInStart,
+                         .node = node,
+                         .lasts = Milliseconds(100),
+                         .amount = nth});
     }
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value())
@@ -190,14 +185,14 @@ TEST(FaultsTest, ANodeWhoseFilesAreDamagedStopsAndTheOthersGoOn) {
   int given_up = 0;
   for (std::int64_t place = 0; place < 1'000'000; place += 20'011) {
     Plan plan = QuietPlan();
-    Add(plan, {.at = SimTime{} + Milliseconds(3000),
-               .kind = FaultKind::kBitRot,
-               .node = 3,
-               .amount = place});
-    Add(plan, {.at = SimTime{} + Milliseconds(3001),
-               .kind = FaultKind::kCrash,
-               .node = 3,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3000),
+                       .kind = FaultKind::kBitRot,
+                       .node = 3,
+                       .amount = place});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3001),
+                       .kind = FaultKind::kCrash,
+                       .node = 3,
+                       .lasts = Milliseconds(100)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value())
         << place << ": " << result.failure->property << ": " << result.failure->text;
@@ -213,16 +208,17 @@ TEST(FaultsTest, AFaultMayBeginWhileAnotherEnds) {
     Plan plan = QuietPlan();
     const auto at = [](std::int64_t ms) { return SimTime{} + Milliseconds(ms); };
     // The fifth fault is the one that makes a vector of them move.
-    Add(plan, {.at = at(1000), .kind = FaultKind::kCheckpoint, .node = 1});
-    Add(plan, {.at = at(2000), .kind = FaultKind::kIsolate, .node = 3, .lasts = Seconds(2)});
-    Add(plan, {.at = at(2500),
-               .kind = FaultKind::kCutSnapshot,
-               .node = kCurrentLeader,
-               .lasts = Milliseconds(50)});
-    Add(plan, {.at = at(3900 + offset),
-               .kind = FaultKind::kPause,
-               .node = kCurrentLeader,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = at(1000), .kind = FaultKind::kCheckpoint, .node = 1});
+    InsertFault(plan,
+                {.at = at(2000), .kind = FaultKind::kIsolate, .node = 3, .lasts = Seconds(2)});
+    InsertFault(plan, {.at = at(2500),
+                       .kind = FaultKind::kCutSnapshot,
+                       .node = kCurrentLeader,
+                       .lasts = Milliseconds(50)});
+    InsertFault(plan, {.at = at(3900 + offset),
+                       .kind = FaultKind::kPause,
+                       .node = kCurrentLeader,
+                       .lasts = Milliseconds(100)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
     lost += result.probes.Of(Probe::kSnapshotLost);
@@ -234,10 +230,10 @@ TEST(FaultsTest, AFaultMayBeginWhileAnotherEnds) {
 TEST(FaultsTest, WithoutAMajorityTheClusterStandsStill) {
   Plan plan = QuietPlan();
   for (std::uint64_t node = 1; node <= 3; ++node) {
-    Add(plan, {.at = SimTime{} + Milliseconds(2000 + 10 * static_cast<std::int64_t>(node)),
-               .kind = FaultKind::kWipe,
-               .node = node,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(2000 + 10 * static_cast<std::int64_t>(node)),
+                       .kind = FaultKind::kWipe,
+                       .node = node,
+                       .lasts = Milliseconds(100)});
   }
   const RunResult result = RunPlan(plan);
   EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
@@ -256,12 +252,12 @@ TEST(FaultsTest, WhatBreaksAfterADiskLiedIsExcused) {
     plan.settings.nodes = 1;
     plan.clocks.resize(1);
     plan.settings.checkpoint_entries = 10'000;
-    Add(plan, {.at = SimTime{} + Milliseconds(1000),
-               .kind = FaultKind::kLyingDisk,
-               .lasts = Milliseconds(3000)});
-    Add(plan, {.at = SimTime{} + Milliseconds(3500),
-               .kind = FaultKind::kCrashAll,
-               .lasts = Milliseconds(300)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(1000),
+                       .kind = FaultKind::kLyingDisk,
+                       .lasts = Milliseconds(3000)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3500),
+                       .kind = FaultKind::kCrashAll,
+                       .lasts = Milliseconds(300)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
     excused += result.excused.has_value() ? 1 : 0;

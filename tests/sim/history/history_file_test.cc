@@ -260,12 +260,13 @@ std::string DrawBytes() {
       rc::gen::element('a', 'b', '?', '%', '"', '\\', '\n', '\0', '\x7f', '\xc3', '\xa9', '\xff');
   return *rc::gen::container<std::string>(alphabet);
 }
-Value DrawValue() { return *rc::gen::inRange(0, 4) == 0 ? Value() : Value(DrawBytes()); }
+Value DrawBinaryValue() { return *rc::gen::inRange(0, 4) == 0 ? Value() : Value(DrawBytes()); }
 
-std::vector<Step> DrawSteps() {
+std::vector<Step> DrawBinarySteps() {
   std::vector<Step> steps;
   for (int i = *rc::gen::inRange(0, 4); i > 0; --i) {
-    steps.push_back(*rc::gen::inRange(0, 2) == 0 ? R(DrawBytes()) : W(DrawBytes(), DrawValue()));
+    steps.push_back(*rc::gen::inRange(0, 2) == 0 ? R(DrawBytes())
+                                                 : W(DrawBytes(), DrawBinaryValue()));
   }
   return steps;
 }
@@ -274,7 +275,7 @@ std::vector<StepResult> DrawResults(const std::vector<Step>& steps) {
   std::vector<StepResult> results;
   for (const Step& step : steps) {
     const bool claims = step.kind == Step::Kind::kRead && *rc::gen::inRange(0, 4) > 0;
-    results.push_back(claims                            ? Saw(DrawValue())
+    results.push_back(claims                            ? Saw(DrawBinaryValue())
                       : step.kind == Step::Kind::kWrite ? Nothing()
                                                         : SawSomething());
   }
@@ -284,25 +285,25 @@ std::vector<StepResult> DrawResults(const std::vector<Step>& steps) {
 Operation DrawOperation() {
   switch (*rc::gen::inRange(0, 6)) {
     case 0:
-      return Get(DrawBytes(), DrawValue());
+      return Get(DrawBytes(), DrawBinaryValue());
     case 1:
       return Put(DrawBytes(), DrawBytes());
     case 2:
       return Delete(DrawBytes(), *rc::gen::arbitrary<bool>());
     case 3: {
       const std::string key = DrawBytes();
-      const Value from = DrawValue();
-      return Cas(key, from, DrawValue(), *rc::gen::arbitrary<bool>());
+      const Value from = DrawBinaryValue();
+      return Cas(key, from, DrawBinaryValue(), *rc::gen::arbitrary<bool>());
     }
     case 4: {
-      const std::vector<Step> steps = DrawSteps();
+      const std::vector<Step> steps = DrawBinarySteps();
       return Txn(steps, DrawResults(steps));
     }
     default: {
-      const std::vector<Condition> conditions = {Is(DrawBytes(), DrawValue()),
-                                                 IsNot(DrawBytes(), DrawValue())};
-      const std::vector<Step> then = DrawSteps();
-      const Operation operation = If(conditions, then, DrawSteps());
+      const std::vector<Condition> conditions = {Is(DrawBytes(), DrawBinaryValue()),
+                                                 IsNot(DrawBytes(), DrawBinaryValue())};
+      const std::vector<Step> then = DrawBinarySteps();
+      const Operation operation = If(conditions, then, DrawBinarySteps());
       return *rc::gen::arbitrary<bool>() ? Held(operation, DrawResults(then))
                                          : DidNotHold(operation, DrawResults(operation.else_steps));
     }
@@ -326,7 +327,7 @@ RC_GTEST_PROP(HistoryFileTest, AHistoryIsReadAsItWasWritten, ()) {
     operations.push_back(outcome == 0 ? Unknown({now}, operation)
                                       : Failed({now, now + 1}, operation));
   }
-  History history = HistoryOf(Model::kStore, operations, DrawValue());
+  History history = HistoryOf(Model::kStore, operations, DrawBinaryValue());
   history.name = "a \"name\"";
   RC_ASSERT(ValidateHistory(history).ok());
   const std::string text = Written(history);

@@ -10,7 +10,7 @@
 namespace lockstep::sim::history {
 namespace {
 
-std::string ErrorOf(const History& history, std::size_t* bad = nullptr) {
+std::string ValidationErrorOf(const History& history, std::size_t* bad = nullptr) {
   return std::string(ValidateHistory(history, bad).message());
 }
 
@@ -22,14 +22,14 @@ Operation By(std::int64_t client, Operation operation) {
 TEST(HistoryTest, AHistoryInTheMakingIsValid) {
   History history;
   history.model = Model::kStore;
-  EXPECT_EQ(ErrorOf(history), "");
+  EXPECT_EQ(ValidationErrorOf(history), "");
   history.operations.push_back(By(1, Unknown({10}, Put("k", "a"))));
   history.operations.push_back(By(2, Unknown({11}, Get("k"))));
-  EXPECT_EQ(ErrorOf(history), "");
+  EXPECT_EQ(ValidationErrorOf(history), "");
   history.operations[0].outcome = Outcome::kOk;
   history.operations[0].returned_at = 15;
   history.operations.push_back(By(1, Unknown({15}, Put("k", "b"))));
-  EXPECT_EQ(ErrorOf(history), "");
+  EXPECT_EQ(ValidationErrorOf(history), "");
 }
 
 struct Case {
@@ -80,7 +80,7 @@ TEST(HistoryTest, WhatIsMalformedIsNamed) {
        "0"},
   };
   for (const Case& c : cases) {
-    EXPECT_EQ(ErrorOf(HistoryOf(c.model, c.operations, c.initial)), c.error);
+    EXPECT_EQ(ValidationErrorOf(HistoryOf(c.model, c.operations, c.initial)), c.error);
   }
 }
 
@@ -88,7 +88,7 @@ TEST(HistoryTest, OperationsAreInTheOrderOfTheirCalls) {
   History history;
   history.operations = {By(1, Ok({5, 6}, Write("a"))), By(2, Ok({4, 6}, Write("b")))};
   std::size_t bad = 0;
-  EXPECT_EQ(ErrorOf(history, &bad),
+  EXPECT_EQ(ValidationErrorOf(history, &bad),
             "call 4 comes after call 5: operations must be in the order of calls");
   EXPECT_EQ(bad, 1U);
 }
@@ -96,18 +96,20 @@ TEST(HistoryTest, OperationsAreInTheOrderOfTheirCalls) {
 TEST(HistoryTest, AClientDoesOneThingAtATime) {
   History history;
   history.operations = {By(1, Ok({0, 5}, Write("a"))), By(1, Ok({5, 6}, Write("b")))};
-  EXPECT_EQ(ErrorOf(history), "");
+  EXPECT_EQ(ValidationErrorOf(history), "");
   history.operations[1].called_at = 4;
-  EXPECT_EQ(ErrorOf(history), "client 1 has another operation under way, which returns at 5");
+  EXPECT_EQ(ValidationErrorOf(history),
+            "client 1 has another operation under way, which returns at 5");
 }
 
 TEST(HistoryTest, AClientWithAnUnknownWriteIsNotUsedAgain) {
   History history;
   history.operations = {By(1, Unknown({0}, Write("a"))), By(1, Ok({5, 6}, Write("b")))};
-  EXPECT_EQ(ErrorOf(history), "client 1 is used again after an operation with unknown outcome");
+  EXPECT_EQ(ValidationErrorOf(history),
+            "client 1 is used again after an operation with unknown outcome");
   history.operations[0].action = Action::kRead;
   history.operations[0].value.reset();
-  EXPECT_EQ(ErrorOf(history), "") << "an unknown read leaves nothing behind";
+  EXPECT_EQ(ValidationErrorOf(history), "") << "an unknown read leaves nothing behind";
 }
 
 TEST(HistoryTest, OnlyWhatCannotMatterMakesNoClaim) {

@@ -7,7 +7,7 @@
 namespace lockstep::sim::history {
 namespace {
 
-Operation Put(std::int64_t client, const char* key, const char* value, std::int64_t at) {
+Operation PutAt(std::int64_t client, const char* key, const char* value, std::int64_t at) {
   return {.client = client,
           .action = Action::kPut,
           .outcome = Outcome::kOk,
@@ -20,9 +20,9 @@ Operation Put(std::int64_t client, const char* key, const char* value, std::int6
 TEST(LinearizabilityProofTest, AStaleReadIsShownByWhatItSawAndByWhatItShouldHaveSeen) {
   History history;
   history.model = Model::kStore;
-  history.operations = {Put(0, "x", "old", 0),
-                        Put(0, "y", "other", 2),
-                        Put(1, "x", "new", 4),
+  history.operations = {PutAt(0, "x", "old", 0),
+                        PutAt(0, "y", "other", 2),
+                        PutAt(1, "x", "new", 4),
                         {.client = 2,
                          .action = Action::kGet,
                          .outcome = Outcome::kOk,

@@ -26,7 +26,7 @@ namespace {
 
 using Json = nlohmann::json;
 
-std::string Read(const std::string& path) {
+std::string FileText(const std::string& path) {
   std::ifstream file(path);
   std::ostringstream text;
   text << file.rdbuf();
@@ -205,16 +205,16 @@ TEST_F(HuntTest, ShrinksAndLeavesArtifacts) {
 
   const std::string artifacts = folder_ + "/01-the-planted-one";
   std::string error;
-  EXPECT_EQ(ReadPlan(Read(artifacts + "/plan.txt"), &error),
+  EXPECT_EQ(ReadPlan(FileText(artifacts + "/plan.txt"), &error),
             DrawPlan(json_["causes"][0]["seed"].get<std::uint64_t>()));
-  const std::optional<Plan> small = ReadPlan(Read(artifacts + "/shrunk.txt"), &error);
+  const std::optional<Plan> small = ReadPlan(FileText(artifacts + "/shrunk.txt"), &error);
   ASSERT_TRUE(small.has_value()) << error;
   EXPECT_EQ(small->faults.size(), 1u);
-  EXPECT_EQ(Read(artifacts + "/output.txt"), "breaks: the planted one\npaused\n\nthe trace\n");
-  EXPECT_EQ(Read(artifacts + "/story.html"), "the page\n");
-  EXPECT_NE(Read(artifacts + "/repeat.txt").find("lockstep-sim run --seed"), std::string::npos);
-  EXPECT_EQ(Json::parse(Read(folder_ + "/summary.json")), json_);
-  EXPECT_NE(Read(folder_ + "/summary.txt").find("broken: the planted one"), std::string::npos);
+  EXPECT_EQ(FileText(artifacts + "/output.txt"), "breaks: the planted one\npaused\n\nthe trace\n");
+  EXPECT_EQ(FileText(artifacts + "/story.html"), "the page\n");
+  EXPECT_NE(FileText(artifacts + "/repeat.txt").find("lockstep-sim run --seed"), std::string::npos);
+  EXPECT_EQ(Json::parse(FileText(folder_ + "/summary.json")), json_);
+  EXPECT_NE(FileText(folder_ + "/summary.txt").find("broken: the planted one"), std::string::npos);
 }
 
 TEST_F(HuntTest, AResumedHuntDoesEverySeedOnceAndReportsAll) {
@@ -222,7 +222,7 @@ TEST_F(HuntTest, AResumedHuntDoesEverySeedOnceAndReportsAll) {
   // The first session is over after 30 seeds; two more were under way.
   EXPECT_EQ(Hunt({.seeds = 30, .jobs = 2, .folder = folder_, .run = run}), kExitClean);
   std::string error;
-  std::optional<HuntRecord> record = ReadRecord(Read(folder_ + "/hunt.json"), &error);
+  std::optional<HuntRecord> record = ReadRecord(FileText(folder_ + "/hunt.json"), &error);
   ASSERT_TRUE(record.has_value()) << error;
   EXPECT_TRUE(record->under_way.empty());
   record->under_way = {11, 29};
@@ -236,7 +236,7 @@ TEST_F(HuntTest, AResumedHuntDoesEverySeedOnceAndReportsAll) {
   };
   EXPECT_EQ(Hunt({.seeds = 40, .folder = folder_, .resume = true, .run = told}), kExitClean);
   EXPECT_EQ(json_["seeds"], 40);
-  std::istringstream lines(Read(done));
+  std::istringstream lines(FileText(done));
   std::multiset<std::uint64_t> seeds;
   for (std::uint64_t seed = 0; lines >> seed;) {
     seeds.insert(seed);
@@ -256,7 +256,7 @@ TEST_F(HuntTest, AnInterruptedHuntGoesOnWhereItWas) {
     _exit(sim::Hunt({.seeds = 1000, .jobs = 2, .folder = folder_, .run = slow}, "lockstep-sim"));
   }
   // Until it has saved something.
-  while (Read(folder_ + "/hunt.json").find("\"next_seed\"") == std::string::npos) {
+  while (FileText(folder_ + "/hunt.json").find("\"next_seed\"") == std::string::npos) {
     usleep(10'000);
   }
   kill(child, SIGINT);
@@ -265,7 +265,7 @@ TEST_F(HuntTest, AnInterruptedHuntGoesOnWhereItWas) {
   ASSERT_TRUE(WIFEXITED(status));
   EXPECT_EQ(WEXITSTATUS(status), kExitInterrupted);
   std::string error;
-  const std::optional<HuntRecord> record = ReadRecord(Read(folder_ + "/hunt.json"), &error);
+  const std::optional<HuntRecord> record = ReadRecord(FileText(folder_ + "/hunt.json"), &error);
   ASSERT_TRUE(record.has_value()) << error;
   EXPECT_TRUE(record->under_way.count(8) == 1);
   EXPECT_EQ(record->seeds + record->under_way.size(), record->next_seed - 1);
@@ -282,7 +282,7 @@ TEST_F(HuntTest, AFolderOfAnotherHuntIsRefused) {
       Hunt({.first_seed = 2, .seeds = 3, .folder = folder_, .resume = true, .run = Runs(Never)}),
       kExitUsage);
   std::string error;
-  HuntRecord record = *ReadRecord(Read(folder_ + "/hunt.json"), &error);
+  HuntRecord record = *ReadRecord(FileText(folder_ + "/hunt.json"), &error);
   record.program += "x";
   std::ofstream(folder_ + "/hunt.json") << WriteRecord(record);
   EXPECT_EQ(Hunt({.seeds = 3, .folder = folder_, .resume = true, .run = Runs(Never)}), kExitUsage);

@@ -5,11 +5,10 @@
 #include <optional>
 #include <vector>
 
+#include "tests/sim/helpers.h"
+
 namespace lockstep::sim {
 namespace {
-
-constexpr NodeId kA{1};
-constexpr NodeId kB{2};
 
 // A heartbeat that can be told from others by its round.
 raft::Message Heartbeat(NodeId from, NodeId to, std::uint64_t round) {

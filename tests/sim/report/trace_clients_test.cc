@@ -176,7 +176,7 @@ std::vector<std::string> ProofTexts(std::vector<Event> events, const Violation& 
 }
 
 TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
-  constexpr NodeId kNode{1};
+  constexpr NodeId kWatchNode{1};
   constexpr WatchStreamId kStream{4};
   ModelStore store;
   store.KeepHistory();
@@ -189,12 +189,12 @@ TEST(WatchVerdictTest, AMissedPutIsNamedWithTheWatchAndBothRevisions) {
   WatchResponseChecker oracle;
   const auto respond = [&](decltype(WatchResponse::said) body) {
     const WatchResponse response{.stream = kStream, .said = std::move(body)};
-    events.push_back(WatchResponded(kNode, response));
-    oracle.Responded(kNode, response, {}, store);
+    events.push_back(WatchResponded(kWatchNode, response));
+    oracle.Responded(kWatchNode, response, {}, store);
   };
   for (const char* key : {"other", "k0"}) {
     const CreateWatch request{.keys = {key}, .start = {2}};
-    events.push_back(WatchRequested(kNode, kStream, request));
+    events.push_back(WatchRequested(kWatchNode, kStream, request));
     oracle.Requested(kStream, request);
   }
   respond(WatchCreated{0, {4}});

@@ -3,17 +3,16 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 
 #include "core/kv/codec.h"
 #include "core/raft/membership.h"
-#include "sim/base/violation.h"
 #include "sim/machine/first_release.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
@@ -97,13 +96,10 @@ TEST(BootstrapTest, ClusterVersionRisesOnceAllNodesAreUpgraded) {
 
 // Returns the property that is violated if a member of release 0.1 receives `body`, or "".
 std::string BrokenBy(raft::Body body) {
-  try {
+  return Broken([&] {
     CheckFirstReleaseReads(
         {.cluster = kCluster, .from = {1}, .to = {2}, .term = {1}, .body = std::move(body)});
-  } catch (const Violation& violation) {
-    return violation.property();
-  }
-  return "";
+  });
 }
 
 raft::Body AppendOf(raft::EntryKind kind, const std::string& payload) {

@@ -4,7 +4,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <string>
 
@@ -12,6 +11,7 @@
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
@@ -34,13 +34,11 @@ Plan PlanWithSpare(std::int64_t bootstrap) {
 
 void AddFault(Plan& plan, std::int64_t at_ms, FaultKind kind, std::uint64_t node,
               std::int64_t amount = 0) {
-  plan.faults.push_back({.at = SimTime{} + Milliseconds(at_ms),
-                         .kind = kind,
-                         .node = node,
-                         .lasts = Milliseconds(100),
-                         .amount = amount});
-  std::stable_sort(plan.faults.begin(), plan.faults.end(),
-                   [](const Fault& a, const Fault& b) { return a.at < b.at; });
+  InsertFault(plan, {.at = SimTime{} + Milliseconds(at_ms),
+                     .kind = kind,
+                     .node = node,
+                     .lasts = Milliseconds(100),
+                     .amount = amount});
 }
 
 struct FinalState {
