@@ -26,7 +26,7 @@ extern "C" int LLVMFuzzerInitialize(const int* argc, char*** argv) {
     const std::string_view argument = (*argv)[i];
     constexpr std::string_view kTarget = "--target=";
     constexpr std::string_view kExamples = "--examples=";
-    if (argument.substr(0, kExamples.size()) == kExamples) {
+    if (argument.starts_with(kExamples)) {
       directory = argument.substr(kExamples.size());
     }
     for (const lockstep::fuzz::Target* target : lockstep::fuzz::AllTargets()) {

@@ -14,6 +14,7 @@
 #include "core/assert.h"
 #include "server/shell/rpc/client_connection.h"
 #include "tests/fuzz/target.h"
+#include "tests/server/shell/rpc/http2_client.h"
 
 namespace lockstep::fuzz {
 namespace {
@@ -64,11 +65,6 @@ void ReadAsPeerClient(std::string_view bytes) {
   close(server);  // unread requests cause a reset, which leaves no port in TIME_WAIT
 }
 
-std::string ServerFrame(char type, char flags, char stream, const std::string& payload) {
-  return std::string{0, 0, static_cast<char>(payload.size()), type, flags, 0, 0, 0, stream} +
-         payload;
-}
-
 // HPACK's literal without indexing.
 std::string LiteralHeader(const std::string& name, const std::string& value) {
   return std::string{0, static_cast<char>(name.size())} + name + static_cast<char>(value.size()) +
@@ -76,19 +72,19 @@ std::string LiteralHeader(const std::string& name, const std::string& value) {
 }
 
 std::vector<std::string> ServerResponses() {
-  const std::string settings = ServerFrame(4, 0, 0, "");
+  using server::rpc::Frame;
+  const std::string settings = Frame(4, 0, 0, "");
   const std::string head = LiteralHeader(":status", "200") + LiteralHeader("wanted", "1") +
                            LiteralHeader("content-type", "application/grpc");
-  const std::string message("\0\0\0\0\2ok", 7);
-  return {settings + ServerFrame(1, 4, 1, head) + ServerFrame(1, 4, 3, head) +
-              ServerFrame(0, 0, 1, message) + ServerFrame(0, 0, 3, message) +
-              ServerFrame(1, 5, 1, LiteralHeader("grpc-status", "0")),
+  const std::string message = server::rpc::Framed("ok");
+  return {settings + Frame(1, 4, 1, head) + Frame(1, 4, 3, head) + Frame(0, 0, 1, message) +
+              Frame(0, 0, 3, message) + Frame(1, 5, 1, LiteralHeader("grpc-status", "0")),
           settings +
-              ServerFrame(1, 5, 1,
-                          head + LiteralHeader("grpc-status", "14") +
-                              LiteralHeader("grpc-message", "no%20leader")) +
-              ServerFrame(3, 0, 3, std::string("\0\0\0\7", 4)) +
-              ServerFrame(7, 0, 0, std::string(8, '\0') + "bye")};
+              Frame(1, 5, 1,
+                    head + LiteralHeader("grpc-status", "14") +
+                        LiteralHeader("grpc-message", "no%20leader")) +
+              Frame(3, 0, 3, std::string("\0\0\0\7", 4)) +
+              Frame(7, 0, 0, std::string(8, '\0') + "bye")};
 }
 
 }  // namespace

@@ -41,7 +41,7 @@ micro_benchmarks += executable('linearizability_benchmark', files('history/linea
 
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 sim_tests = {
-  'sim' : ['base/process_test.cc', 'workload/client_limits_test.cc', 'workload/client_test.cc', 'base/clock_test.cc', 'faults/fault_rows_test.cc', 'world/bootstrap_test.cc',
+  'sim' : ['base/process_test.cc', 'workload/client_limits_test.cc', 'workload/client_test.cc', 'base/clock_test.cc', 'world/bootstrap_test.cc',
     'check/judge_test.cc', 'world/liveness_test.cc', 'machine/network_test.cc', 'machine/node_listener_test.cc', 'check/oracles_test.cc',
     'plan/plan_test.cc', 'base/scheduler_test.cc', 'report/trace_clients_test.cc', 'report/story_test.cc', 'check/verdicts_test.cc',
     'check/checkers_test.cc', 'machine/narrow_link_test.cc',

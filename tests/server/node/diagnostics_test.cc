@@ -40,6 +40,7 @@ struct DiagnosedNode {
     }
     return events;
   }
+  ClusterMatch Match() const { return MatchCluster(settings, status); }
   std::string Text() const { return DiagnoseNode(settings, status, links).at(0).text; }
 
   Settings settings;
@@ -52,7 +53,7 @@ using Events = std::vector<std::string>;
 TEST(DiagnosticsTest, NoneWhileThereIsALeader) {
   const DiagnosedNode node{1, 2, 3};
   EXPECT_EQ(node.Events(), Events());
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster);
+  EXPECT_EQ(node.Match(), ClusterMatch::kSameCluster);
 }
 
 TEST(DiagnosticsTest, NamesDisconnectedVoters) {
@@ -62,8 +63,7 @@ TEST(DiagnosticsTest, NamesDisconnectedVoters) {
                 {.peer = {3}, .addresses = {"n3:1"}, .connected = true}};
   EXPECT_EQ(node.Text(),
             "no leader: 2 of 3 voters are connected, and a quorum needs 2; missing: node 2 at n2:1 "
-            "or m2:1 "
-            "(Connection refused)");
+            "or m2:1 (Connection refused)");
 }
 
 TEST(DiagnosticsTest, AdvisesANonMemberToJoin) {
@@ -73,18 +73,16 @@ TEST(DiagnosticsTest, AdvisesANonMemberToJoin) {
   node.AddForeignNode({2}, {7});
   EXPECT_EQ(node.Events(), Events({"no-member"}));
   EXPECT_NE(node.Text().find("lockstepd --join n2:2 "), std::string::npos) << node.Text();
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
-      << "it has no data";
+  EXPECT_EQ(node.Match(), ClusterMatch::kSameCluster) << "it has no data";
 }
 
 TEST(DiagnosticsTest, ReportsPeersOfAnotherCluster) {
   DiagnosedNode node{1};
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
-      << "no foreign node is known";
+  EXPECT_EQ(node.Match(), ClusterMatch::kSameCluster) << "no foreign node is known";
   node.AddForeignNode({2}, Origin());
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kUndetermined);
+  EXPECT_EQ(node.Match(), ClusterMatch::kUndetermined);
   node.AddForeignNode({3}, {7});
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kOtherCluster);
+  EXPECT_EQ(node.Match(), ClusterMatch::kOtherCluster);
   EXPECT_EQ(node.Events(), Events({"data-of-other-cluster"}));
   EXPECT_NE(node.Text().find("to another cluster than that of nodes 2, 3"), std::string::npos)
       << node.Text();
@@ -130,14 +128,13 @@ TEST(DiagnosticsTest, AdvisesUpgradingOutdatedMembers) {
 TEST(DiagnosticsTest, OneForeignNodeLeavesTheClusterHealthy) {
   DiagnosedNode node{1, 2, 3};
   node.AddForeignNode({3}, {7});
-  EXPECT_EQ(MatchCluster(node.settings, node.status), ClusterMatch::kSameCluster)
-      << "two of three peers match";
+  EXPECT_EQ(node.Match(), ClusterMatch::kSameCluster) << "two of three peers match";
   EXPECT_EQ(node.Events(), Events({""}));
   EXPECT_NE(node.Text().find("node 3 belongs to another cluster: it says so"), std::string::npos);
   EXPECT_NE(node.Text().find("which cluster has the data to keep"), std::string::npos);
   DiagnosedNode replaced{1, 4, 5};
   replaced.AddForeignNode({2}, {7});
-  EXPECT_EQ(MatchCluster(replaced.settings, replaced.status), ClusterMatch::kSameCluster)
+  EXPECT_EQ(replaced.Match(), ClusterMatch::kSameCluster)
       << "the list is outdated, and one of the old machines was started with an empty disk";
 }
 

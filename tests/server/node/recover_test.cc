@@ -81,6 +81,10 @@ class RecoverTest : public testing::Test {
             .client_address = "127.0.0.1:17502"};
   }
 
+  static absl::Status PlanStatus(const RecoverOptions& options) {
+    return PlanRecovery(SystemFileSystem(), options).status();
+  }
+
   // Starts lockstepd, as a supervisor would. Returns its stderr if it exits with code 3, or else "".
   std::string Start(const std::string& cluster) const {
     const e2e::Result result = e2e::RunToEnd(
@@ -147,15 +151,15 @@ TEST_F(RecoverTest, TheNextRunRemovesTheCopyOfAnInterruptedOne) {
 
 TEST_F(RecoverTest, FailsIfTheJoinRecordCannotBeRead) {
   fs::create_symlink(kJoinRecordName, data_ / kJoinRecordName);  // ELOOP
-  EXPECT_TRUE(absl::StrContains(PlanRecovery(SystemFileSystem(), Options()).status().message(),
-                                (data_ / kJoinRecordName).string()));
+  EXPECT_TRUE(
+      absl::StrContains(PlanStatus(Options()).message(), (data_ / kJoinRecordName).string()));
 }
 
 TEST_F(RecoverTest, FailsWhileANodeIsRunning) {
   const auto store =
       storage::NodeStore::Open(data_.string(), "", {ClusterIdFromName("old"), kNode});
   ASSERT_TRUE(store.ok());
-  EXPECT_TRUE(absl::IsUnavailable(PlanRecovery(SystemFileSystem(), Options()).status()));
+  EXPECT_TRUE(absl::IsUnavailable(PlanStatus(Options())));
   EXPECT_TRUE(absl::IsUnavailable(Recover(SystemHost(), Options()).status()));
 }
 
@@ -210,9 +214,7 @@ TEST_F(RecoverTest, RewritesTheJoinRecord) {
 
 TEST_F(RecoverTest, RepeatedRecoveryReportsCompletion) {
   ASSERT_TRUE(Recover(SystemHost(), Options()).ok());
-  EXPECT_NE(std::string(PlanRecovery(SystemFileSystem(), Options()).status().message())
-                .find("already recovered"),
-            std::string::npos);
+  EXPECT_TRUE(absl::StrContains(PlanStatus(Options()).message(), "already recovered"));
   RecoverOptions again = Options();
   again.node = kNode;
   again.cluster_name = "new";
@@ -254,13 +256,11 @@ TEST_F(RecoverTest, AnUnfinishedRepairDoesNotHideTheOldFiles) {
 TEST_F(RecoverTest, ChecksClusterNamesAgainstTheDataDirectory) {
   RecoverOptions options = Options();
   options.cluster_name = "wrong";
-  EXPECT_NE(
-      std::string(PlanRecovery(SystemFileSystem(), options).status().message()).find("'wrong'"),
-      std::string::npos);
+  EXPECT_TRUE(absl::StrContains(PlanStatus(options).message(), "'wrong'"));
   options.cluster_name = "";
   EXPECT_TRUE(PlanRecovery(SystemFileSystem(), options).ok());
   options.new_cluster_name = "old";
-  EXPECT_TRUE(absl::IsFailedPrecondition(PlanRecovery(SystemFileSystem(), options).status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(PlanStatus(options)));
 }
 
 }  // namespace

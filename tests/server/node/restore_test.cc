@@ -57,6 +57,12 @@ std::string PutRecord(const std::string& key, std::uint64_t revision, LeaseId le
                               .value = "v"});
 }
 
+// Returns the row of the bucket "key" that creates `key` at `revision`.
+std::pair<const std::string, std::string> PutRow(const std::string& key, std::uint64_t revision,
+                                                 LeaseId lease = {}) {
+  return {ToBytes({.revision = revision}), PutRecord(key, revision, lease)};
+}
+
 class RestoreTest : public testing::Test {
  protected:
   RestoreTest() {
@@ -111,9 +117,10 @@ class RestoreTest : public testing::Test {
     return kv::Opened(files->stored.image);
   }
 
-  absl::Status Failure(const std::string& file) const {
-    return RestoreFromEtcd(SystemHost(), file, options_).status();
+  auto Restore(const std::string& file) const {
+    return RestoreFromEtcd(SystemHost(), file, options_);
   }
+  absl::Status Failure(const std::string& file) const { return Restore(file).status(); }
 
   const storage::TemporaryFolder directory_;
   RestoreOptions options_;
@@ -146,7 +153,7 @@ TEST_F(RestoreTest, RestoresAllData) {
   const kv::OpenImage old = kv::Opened(log.machine.ToImage());
   ASSERT_GT(old.keys.size(), 20U);
 
-  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  const auto restored = Restore(Export(&log.machine));
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, old.summary.revision);
   EXPECT_EQ(restored->compacted, Revision{20});
@@ -170,7 +177,7 @@ TEST_F(RestoreTest, RestoresAllData) {
 TEST_F(RestoreTest, RestoresAnEmptyStore) {
   kv::LoggedMachine log;
   log.NoOp();
-  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  const auto restored = Restore(Export(&log.machine));
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{1});
   EXPECT_EQ(restored->keys, 0U);
@@ -182,7 +189,7 @@ TEST_F(RestoreTest, RestoresTheRevisionWithoutHistory) {
   log.Transact(Put("a", "1"));
   log.Transact(Put("b", "1"));
   log.Transact(Delete("b"));
-  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
+  const auto restored = Restore(Export(&log.machine));
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{4});
   EXPECT_EQ(restored->compacted, Revision{4});
@@ -194,11 +201,11 @@ TEST_F(RestoreTest, MembersBeginWithTheSameState) {
   kv::LoggedMachine log = MachineWithHistory();
   const std::string file = Export(&log.machine);
   options_.members = MembershipWithAddresses({{1}, {2}});
-  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  ASSERT_TRUE(Restore(file).ok());
   const kv::OpenImage first = Restored(options_.data_dir);
   options_.data_dir = directory_ / "second";
   options_.identity.node = {2};
-  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  ASSERT_TRUE(Restore(file).ok());
   const kv::OpenImage second = Restored(options_.data_dir);
   EXPECT_EQ(first.summary, second.summary);
   EXPECT_EQ(first.membership, second.membership);
@@ -206,7 +213,7 @@ TEST_F(RestoreTest, MembersBeginWithTheSameState) {
   // Another cluster restored from the same file starts at a different index.
   options_.data_dir = directory_ / "third";
   options_.identity.cluster = {9};
-  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  ASSERT_TRUE(Restore(file).ok());
   EXPECT_NE(Restored(options_.data_dir).summary.applied_index, first.summary.applied_index);
 }
 
@@ -216,7 +223,7 @@ TEST_F(RestoreTest, BumpsTheRevision) {
   options_.bump_revision = 1000;
   EXPECT_TRUE(absl::IsInvalidArgument(Failure(file)));
   options_.mark_compacted = true;
-  const auto restored = RestoreFromEtcd(SystemHost(), file, options_);
+  const auto restored = Restore(file);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{log.machine.revision().value - 1 + 1000});
   EXPECT_EQ(restored->compacted, restored->revision);
@@ -225,12 +232,9 @@ TEST_F(RestoreTest, BumpsTheRevision) {
 
 // etcd's tools bump the revision with a record that has no key.
 TEST_F(RestoreTest, RecordWithoutAKeyOnlyBumpsTheRevision) {
-  const auto restored = RestoreFromEtcd(
-      SystemHost(),
-      Write({{"key",
-              {{ToBytes({.revision = 2}), PutRecord("a", 2)}, {ToBytes({.revision = 900}), ""}}},
-             {"meta", {{"scheduledCompactRev", ToBytes({.revision = 900})}}}}),
-      options_);
+  const auto restored =
+      Restore(Write({{"key", {PutRow("a", 2), {ToBytes({.revision = 900}), ""}}},
+                     {"meta", {{"scheduledCompactRev", ToBytes({.revision = 900})}}}}));
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{900});
   EXPECT_EQ(restored->compacted, Revision{900});
@@ -238,12 +242,8 @@ TEST_F(RestoreTest, RecordWithoutAKeyOnlyBumpsTheRevision) {
 }
 
 TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
-  const auto restored =
-      RestoreFromEtcd(SystemHost(),
-                      Write({{"key",
-                              {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)},
-                               {ToBytes({.revision = 3}), PutRecord("b", 3)}}}}),
-                      options_);
+  const auto restored = Restore(Write(
+      {{"key", {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)}, PutRow("b", 3)}}}));
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{3});
   EXPECT_EQ(restored->keys, 2U);
@@ -252,16 +252,14 @@ TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
 }
 
 TEST_F(RestoreTest, KeepsAKeyWhoseLeaseIsMissing) {
-  const auto restored = RestoreFromEtcd(
-      SystemHost(),
-      Write({{"key",
-              {{ToBytes({.revision = 2}), PutRecord("a", 2, {5})},
-               {ToBytes({.revision = 3}), PutRecord("b", 3, {6})},
-               {ToBytes({.revision = 4}), PutRecord("c", 4, {6})},
-               {ToBytes({.revision = 5, .is_delete = true}),
-                etcd_files::ValueOf({.id = {{5}, 0}, .key = "b", .create_revision = {}})}}},
-             {"lease", {{BigEndian(5), etcd_files::LeaseRecord({5}, Seconds(9))}}}}),
-      options_);
+  const auto restored =
+      Restore(Write({{"key",
+                      {PutRow("a", 2, {5}),
+                       PutRow("b", 3, {6}),
+                       PutRow("c", 4, {6}),
+                       {ToBytes({.revision = 5, .is_delete = true}),
+                        etcd_files::ValueOf({.id = {{5}, 0}, .key = "b", .create_revision = {}})}}},
+                     {"lease", {{BigEndian(5), etcd_files::LeaseRecord({5}, Seconds(9))}}}}));
   ASSERT_TRUE(restored.ok()) << restored.status();
   const kv::OpenImage image = Restored(options_.data_dir);
   ASSERT_EQ(image.keys.size(), 4U);
@@ -292,21 +290,16 @@ TEST_F(RestoreTest, RejectsInvalidSnapshots) {
 
 // The error shows only once all versions of a key are read. No node may then start with an empty store.
 TEST_F(RestoreTest, DetectsInconsistentHistoryBeforeANodeStarts) {
-  const absl::Status failure = Failure(Write({{"key",
-                                               {{ToBytes({.revision = 2}), PutRecord("a", 2)},
-                                                {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
+  const absl::Status failure = Failure(Write({{"key", {PutRow("a", 2), PutRow("a", 3)}}}));
   EXPECT_TRUE(absl::IsDataLoss(failure)) << failure;
   EXPECT_TRUE(IsRestoreInterrupted(SystemFileSystem(), options_.data_dir).value());
-  ASSERT_TRUE(RestoreFromEtcd(SystemHost(),
-                              Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}),
-                              options_)
-                  .ok());
+  ASSERT_TRUE(Restore(Write({{"key", {PutRow("a", 2)}}})).ok());
   EXPECT_FALSE(IsRestoreInterrupted(SystemFileSystem(), options_.data_dir).value());
 }
 
 TEST_F(RestoreTest, NeverOverwritesADataDirectory) {
-  const std::string file = Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
-  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  const std::string file = Write({{"key", {PutRow("a", 2)}}});
+  ASSERT_TRUE(Restore(file).ok());
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   EXPECT_EQ(Restored(options_.data_dir).keys.size(), 1U);
 
@@ -314,16 +307,15 @@ TEST_F(RestoreTest, NeverOverwritesADataDirectory) {
   fs::remove(options_.data_dir / "log.db");
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   fs::create_directory(options_.data_dir / "restored.new");
-  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
+  EXPECT_TRUE(Restore(file).ok());
 }
 
 TEST_F(RestoreTest, BareDatabaseRequiresSkippingTheHashCheck) {
   const std::string path = directory_ / "db";
-  std::ofstream(path, std::ios::binary)
-      << bolt::BytesOf({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
+  std::ofstream(path, std::ios::binary) << bolt::BytesOf({{"key", {PutRow("a", 2)}}});
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(path))) << Failure(path);
   options_.checks_hash = false;
-  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), path, options_).ok());
+  EXPECT_TRUE(Restore(path).ok());
 }
 
 }  // namespace

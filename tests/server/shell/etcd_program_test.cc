@@ -90,12 +90,11 @@ TEST(EtcdFlagsTest, AcceptsKubeadmsCommandLine) {
 }
 
 TEST(EtcdFlagsTest, AutoTlsAppliesOnlyWithoutCertificates) {
-  const Texts urls = {"--listen-client-urls=https://127.0.0.1:2379",
-                      "--advertise-client-urls=https://127.0.0.1:2379",
-                      "--listen-peer-urls=https://127.0.0.1:2380",
-                      "--initial-advertise-peer-urls=https://127.0.0.1:2380",
-                      "--initial-cluster=default=https://127.0.0.1:2380"};
-  Texts arguments = urls;
+  Texts arguments = {"--listen-client-urls=https://127.0.0.1:2379",
+                     "--advertise-client-urls=https://127.0.0.1:2379",
+                     "--listen-peer-urls=https://127.0.0.1:2380",
+                     "--initial-advertise-peer-urls=https://127.0.0.1:2380",
+                     "--initial-cluster=default=https://127.0.0.1:2380"};
   arguments.insert(arguments.end(), {"--auto-tls", "--peer-auto-tls"});
   Settings settings = Parsed(arguments);
   EXPECT_TRUE(settings.auto_tls);

@@ -14,8 +14,10 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -193,117 +195,123 @@ bool Eventually(const std::function<bool()>& holds) {
   return true;
 }
 
+PeerLinkStats LinkOf(const PeerTransport& transport) { return transport.Stats().front(); }
+
+// These wait for a state of the first link, and return false on timeout.
 bool Connected(const PeerTransport& transport) {
-  return Eventually([&] { return transport.Stats().front().connected; });
+  return Eventually([&] { return LinkOf(transport).connected; });
+}
+bool OpensStreams(const PeerTransport& transport, std::uint64_t count) {
+  return Eventually([&] { return LinkOf(transport).streams_opened == count; });
+}
+bool FailsWith(const PeerTransport& transport, const std::string& text) {
+  return Eventually([&] { return LinkOf(transport).error.find(text) != std::string::npos; });
 }
 
-TEST(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+// Starts a receiver on a free port.
+class PeerTransportTest : public ::testing::Test {
+ protected:
+  // Starts the receiver again at `address_`. Returns false if the port is in use.
+  bool RestartReceiver() { return receiver_.emplace(&inbox_, address_).started(); }
+
+  Inbox inbox_;
+  std::optional<Receiver> receiver_{std::in_place, &inbox_};
+  const std::string address_ = receiver_->address();
+  const std::vector<PeerTarget> peers_ = {{kReceiver, {address_}}};
+};
+
+class PeerServiceTest : public PeerTransportTest {};
+
+TEST_F(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
+  PeerTransport transport({}, peers_);
   ASSERT_TRUE(Connected(transport));
   constexpr std::uint64_t kCount = 3000;
   for (std::uint64_t i = 0; i < kCount; i += 2) {
     transport.Send({Numbered(i), Numbered(i + 1)});
   }
-  ASSERT_TRUE(inbox.WaitForCount(kCount));
-  const std::vector<raft::Message> messages = inbox.messages();
+  ASSERT_TRUE(inbox_.WaitForCount(kCount));
+  const std::vector<raft::Message> messages = inbox_.messages();
   ASSERT_EQ(messages.size(), kCount);
   for (std::uint64_t i = 0; i < kCount; ++i) {
     ASSERT_EQ(messages[i], Numbered(i));
   }
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == kCount; }));
-  const PeerLinkStats stats = transport.Stats().front();
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == kCount; }));
+  const PeerLinkStats stats = LinkOf(transport);
   EXPECT_EQ(stats.dropped_messages, 0u);
   EXPECT_EQ(stats.queued_messages, 0u);
   EXPECT_LT(stats.sent_batches, kCount) << "messages sent together share a batch";
 }
 
-TEST(PeerTransportTest, QueuesMessagesUntilConnected) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, QueuesMessagesUntilConnected) {
+  PeerTransport transport({}, peers_);
   transport.Send({Numbered(1)});
   transport.Send({Numbered(2)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
 }
 
-TEST(PeerTransportTest, ReconnectsToARestartedPeerWithinTheBackoff) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
+TEST_F(PeerTransportTest, ReconnectsToARestartedPeerWithinTheBackoff) {
   PeerTransportOptions options;
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   // Wait for both streams, or the first restart could happen between them.
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
+  ASSERT_TRUE(OpensStreams(transport, 2));
   for (std::uint64_t restart = 1; restart <= 3; ++restart) {
-    receiver.reset();
-    ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().connected; }))
+    receiver_.reset();
+    ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).connected; }))
         << "an idle sender also notices the disconnect";
     // Let the backoff reach its maximum.
     std::this_thread::sleep_for(milliseconds(600));
-    inbox.Clear();
-    receiver = std::make_unique<Receiver>(&inbox, address);
-    ASSERT_TRUE(receiver->started());
+    inbox_.Clear();
+    ASSERT_TRUE(RestartReceiver());
     const auto start = std::chrono::steady_clock::now();
     ASSERT_TRUE(Connected(transport));
     const auto took = std::chrono::steady_clock::now() - start;
     // Allow for the backoff and one connection attempt, each plus 20%, and for a busy machine.
     EXPECT_LT(took, std::chrono::nanoseconds(options.backoff_max.ns * 12 / 5) + milliseconds(500));
-    EXPECT_TRUE(
-        Eventually([&] { return transport.Stats().front().streams_opened == 2 * restart + 2; }));
+    EXPECT_TRUE(OpensStreams(transport, 2 * restart + 2));
     transport.Send({Numbered(restart)});
-    EXPECT_TRUE(inbox.WaitFor([restart](const std::vector<raft::Message>& messages) {
+    EXPECT_TRUE(inbox_.WaitFor([restart](const std::vector<raft::Message>& messages) {
       return !messages.empty() && NumberOf(messages.back()) == restart;
     }));
   }
 }
 
 // The port of a stopping peer may stay open for a moment, but rejects streams.
-TEST(PeerTransportTest, OpensNoStreamToAStoppingPeer) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  receiver.service().Refuse();
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().error.empty(); }));
-  const PeerLinkStats stats = transport.Stats().front();
+TEST_F(PeerTransportTest, OpensNoStreamToAStoppingPeer) {
+  receiver_->service().Refuse();
+  PeerTransport transport({}, peers_);
+  ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).error.empty(); }));
+  const PeerLinkStats stats = LinkOf(transport);
   EXPECT_EQ(stats.error, "the node is stopping");
   EXPECT_EQ(stats.streams_opened, 0u);
 }
 
-TEST(PeerTransportTest, KeepsOnlyTheNewestMessagesWhileAPeerIsDown) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, KeepsOnlyTheNewestMessagesWhileAPeerIsDown) {
+  receiver_.reset();
   PeerTransportOptions options;
   options.outbox.messages_max = 100;
   options.kept_while_down = 10;
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   for (std::uint64_t i = 1; i <= 1000; ++i) {
     transport.Send({Numbered(i)});
   }
-  const PeerLinkStats while_down = transport.Stats().front();
+  const PeerLinkStats while_down = LinkOf(transport);
   EXPECT_FALSE(while_down.connected);
   EXPECT_EQ(while_down.queued_messages, 100u);
   EXPECT_EQ(while_down.dropped_messages, 900u);
   EXPECT_EQ(while_down.sent_messages, 0u);
 
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(10));
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(10));
   std::uint64_t expected = 991;
-  for (const raft::Message& message : inbox.messages()) {
+  for (const raft::Message& message : inbox_.messages()) {
     EXPECT_EQ(NumberOf(message), expected++);
   }
-  EXPECT_EQ(transport.Stats().front().dropped_messages, 990u);
+  EXPECT_EQ(LinkOf(transport).dropped_messages, 990u);
 }
 
-TEST(PeerTransportTest, CarriesAWholeSnapshotWithoutBlockingHeartbeats) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, CarriesAWholeSnapshotWithoutBlockingHeartbeats) {
+  PeerTransport transport({}, peers_);
   ASSERT_TRUE(Connected(transport));
   constexpr std::size_t kSnapshotBytes = 64 << 20;
   transport.Send({SnapshotOf(kSnapshotBytes)});
@@ -316,12 +324,12 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWithoutBlockingHeartbeats) {
     return false;
   };
   std::uint64_t sent = 0;
-  while (sent < 500 && !has_snapshot(inbox.messages())) {
+  while (sent < 500 && !has_snapshot(inbox_.messages())) {
     transport.Send({Numbered(sent++)});
     std::this_thread::sleep_for(milliseconds(10));
   }
-  ASSERT_TRUE(inbox.WaitFor(has_snapshot));
-  const std::vector<raft::Message> messages = inbox.messages();
+  ASSERT_TRUE(inbox_.WaitFor(has_snapshot));
+  const std::vector<raft::Message> messages = inbox_.messages();
   EXPECT_TRUE(std::holds_alternative<raft::AppendEntries>(messages.front().body))
       << "a heartbeat overtook the snapshot";
   for (const raft::Message& message : messages) {
@@ -339,111 +347,93 @@ raft::Message AppendOf(std::uint64_t index) {
   return ToReceiver(append);
 }
 
-TEST(PeerTransportTest, ReportsAppendsLostWithTheirStream) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
+TEST_F(PeerTransportTest, ReportsAppendsLostWithTheirStream) {
   std::atomic<int> lost = 0;
   PeerTransportOptions options;
   options.on_lost = [&](NodeId peer) { lost += peer == kReceiver ? 1 : 100; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   transport.Send({AppendOf(2)});
-  ASSERT_TRUE(inbox.WaitForCount(1)) << "the append waits for the first connection";
+  ASSERT_TRUE(inbox_.WaitForCount(1)) << "the append waits for the first connection";
   EXPECT_EQ(lost, 0);
-  receiver.reset();
+  receiver_.reset();
   ASSERT_TRUE(Eventually([&] { return lost == 1; }));
   // The next append starts a new sequence, and so does its retransmission.
   transport.Send({AppendOf(7)});
   transport.Send({AppendOf(7)});
-  inbox.Clear();
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(1));
+  inbox_.Clear();
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
   transport.Send({AppendOf(8)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
   transport.Shutdown();
   EXPECT_EQ(lost, 1) << "a shutdown reports no loss";
 }
 
-TEST(PeerTransportTest, ReportsAppendsDroppedWhileAPeerIsDown) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, ReportsAppendsDroppedWhileAPeerIsDown) {
+  receiver_.reset();
   std::atomic<int> lost = 0;
   PeerTransportOptions options;
   options.on_lost = [&](NodeId) { ++lost; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   transport.Send({AppendOf(2), AppendOf(3)});
   ASSERT_TRUE(Eventually([&] { return lost == 1; })) << "when an attempt to connect fails";
   transport.Send({AppendOf(2)});
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  EXPECT_EQ(inbox.messages(), std::vector<raft::Message>{AppendOf(2)});
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  EXPECT_EQ(inbox_.messages(), std::vector<raft::Message>{AppendOf(2)});
   EXPECT_EQ(lost, 2);
 }
 
-TEST(PeerTransportTest, RetriesWithoutBackoffAfterAPeerAppears) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, RetriesWithoutBackoffAfterAPeerAppears) {
+  receiver_.reset();
   PeerTransportOptions options;
   options.backoff_min = options.backoff_max = Seconds(3600);
   std::atomic<int> refused = 0;
   options.on_refused = [&](NodeId) { ++refused; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Eventually([&] { return refused == 1; }));
   transport.PeerAppeared(kReceiver);
   ASSERT_TRUE(Eventually([&] { return refused >= 2; }));
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
+  ASSERT_TRUE(RestartReceiver());
   EXPECT_TRUE(Connected(transport));
 }
 
-TEST(PeerTransportTest, IgnoresHttpProxy) {
+TEST_F(PeerTransportTest, IgnoresHttpProxy) {
   setenv("http_proxy", "http://127.0.0.1:1", 1);
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+  PeerTransport transport({}, peers_);
   EXPECT_TRUE(Connected(transport));
   unsetenv("http_proxy");
 }
 
-TEST(PeerTransportTest, DropsMessagesToUnknownPeersAndAfterShutdown) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, DropsMessagesToUnknownPeersAndAfterShutdown) {
+  PeerTransport transport({}, peers_);
   raft::Message stray = Numbered(1);
   stray.to = {99};
   transport.Send({stray});
   ASSERT_TRUE(Connected(transport));
   transport.Shutdown();
   transport.Shutdown();
-  EXPECT_FALSE(transport.Stats().front().connected);
+  EXPECT_FALSE(LinkOf(transport).connected);
   transport.Send({Numbered(2)});
-  EXPECT_EQ(transport.Stats().front().dropped_messages, 1u);
-  EXPECT_TRUE(inbox.messages().empty());
+  EXPECT_EQ(LinkOf(transport).dropped_messages, 1u);
+  EXPECT_TRUE(inbox_.messages().empty());
 }
 
-TEST(PeerTransportTest, AddsMovesAndRemovesPeers) {
-  Inbox inbox;
+TEST_F(PeerTransportTest, AddsMovesAndRemovesPeers) {
   Inbox moved_inbox;
-  const Receiver receiver(&inbox);
   const Receiver moved(&moved_inbox);
   PeerTransport transport({}, {});
   transport.Send({Numbered(1)});  // there is no peer yet
   EXPECT_TRUE(transport.Stats().empty());
 
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
+  transport.SetPeers(peers_);
   transport.Send({Numbered(2)});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  EXPECT_EQ(NumberOf(inbox.messages().front()), 2u);
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  EXPECT_EQ(NumberOf(inbox_.messages().front()), 2u);
 
   // An unchanged peer keeps its streams.
-  transport.SetPeers({{{3}, {moved.address()}}, {kReceiver, {receiver.address()}}});
+  transport.SetPeers({{{3}, {moved.address()}}, {kReceiver, {address_}}});
   ASSERT_EQ(transport.Stats().size(), 2u);
   EXPECT_EQ(transport.Stats()[0].peer, NodeId{3});
   EXPECT_TRUE(transport.Stats()[1].connected);
@@ -453,26 +443,25 @@ TEST(PeerTransportTest, AddsMovesAndRemovesPeers) {
   transport.Send({Numbered(3)});
   ASSERT_TRUE(moved_inbox.WaitForCount(1));
   EXPECT_EQ(NumberOf(moved_inbox.messages().front()), 3u);
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == 1; }));
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == 1; }));
 
   transport.SetPeers({});
   EXPECT_TRUE(transport.Stats().empty());
   transport.Send({Numbered(4)});
   transport.Shutdown();
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
+  transport.SetPeers(peers_);
   EXPECT_TRUE(transport.Stats().empty()) << "no link starts after shutdown";
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  EXPECT_EQ(inbox_.messages().size(), 1u);
   EXPECT_EQ(moved_inbox.messages().size(), 1u);
 }
 
 // A removed member exits at about the time when the others disconnect from it.
-TEST(PeerTransportTest, PeerMayExitWhileItIsRemoved) {
-  Inbox inbox;
+TEST_F(PeerTransportTest, PeerMayExitWhileItIsRemoved) {
   PeerTransport transport({}, {});
   for (int i = 0; i < 300; ++i) {
-    auto receiver = std::make_unique<Receiver>(&inbox);
+    auto receiver = std::make_unique<Receiver>(&inbox_);
     transport.SetPeers({{kReceiver, {receiver->address()}}});
-    ASSERT_TRUE(Eventually([&] { return transport.Stats().front().connected; }));
+    ASSERT_TRUE(Connected(transport));
     std::thread end([&] { receiver.reset(); });
     std::this_thread::sleep_for(std::chrono::microseconds(20 * (i % 100)));
     transport.SetPeers({});
@@ -480,10 +469,8 @@ TEST(PeerTransportTest, PeerMayExitWhileItIsRemoved) {
   }
 }
 
-TEST(PeerTransportTest, PeersMayChangeDuringConcurrentSends) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string dead = Receiver(&inbox).address();
+TEST_F(PeerTransportTest, PeersMayChangeDuringConcurrentSends) {
+  const std::string dead = Receiver(&inbox_).address();
   PeerTransport transport({}, {});
   std::atomic<bool> stop = false;
   std::thread sender([&] {
@@ -493,102 +480,93 @@ TEST(PeerTransportTest, PeersMayChangeDuringConcurrentSends) {
     }
   });
   for (int i = 0; i < 100; ++i) {
-    transport.SetPeers({{kReceiver, {i % 2 == 0 ? receiver.address() : dead}}, {{3}, {dead}}});
+    transport.SetPeers({{kReceiver, {i % 2 == 0 ? address_ : dead}}, {{3}, {dead}}});
     std::this_thread::sleep_for(milliseconds(i % 3));
     transport.SetPeers({});
   }
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
-  inbox.Clear();
-  EXPECT_TRUE(inbox.WaitForCount(1));
+  transport.SetPeers(peers_);
+  inbox_.Clear();
+  EXPECT_TRUE(inbox_.WaitForCount(1));
   stop = true;
   sender.join();
 }
 
-TEST(PeerTransportTest, IdentifiesItselfWhileItsStreamsAreOpen) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, IdentifiesItselfWhileItsStreamsAreOpen) {
   PeerTransportOptions options;
   options.cluster = kCluster;
   options.self = {kSender, "there:7101"};
   {
-    PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
-    ASSERT_TRUE(Eventually([&] { return receiver.inbound_peers().size() == 2; }));
-    EXPECT_EQ(receiver.inbound_peers().front(), options.self);
+    PeerTransport transport(options, peers_);
+    ASSERT_TRUE(Eventually([&] { return receiver_->inbound_peers().size() == 2; }));
+    EXPECT_EQ(receiver_->inbound_peers().front(), options.self);
   }
-  EXPECT_TRUE(Eventually([&] { return receiver.inbound_peers().empty(); }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->inbound_peers().empty(); }));
 
   // A sender of another cluster, or without an identity, is not reported.
   options.cluster = {8};
-  PeerTransport foreign(options, {{kReceiver, {receiver.address()}}});
-  PeerTransport anonymous({}, {{kReceiver, {receiver.address()}}});
+  PeerTransport foreign(options, peers_);
+  PeerTransport anonymous({}, peers_);
   ASSERT_TRUE(Connected(anonymous));
-  ASSERT_TRUE(Eventually([&] { return foreign.Stats().front().streams_opened == 2; }));
-  EXPECT_FALSE(foreign.Stats().front().connected);
-  EXPECT_EQ(foreign.Stats().front().error, "a node of cluster 7 responds at this address");
-  EXPECT_TRUE(receiver.inbound_peers().empty());
+  ASSERT_TRUE(OpensStreams(foreign, 2));
+  EXPECT_FALSE(LinkOf(foreign).connected);
+  EXPECT_EQ(LinkOf(foreign).error, "a node of cluster 7 responds at this address");
+  EXPECT_TRUE(receiver_->inbound_peers().empty());
 }
 
-TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
-  Inbox inbox;
-  const std::string dead = Receiver(&inbox).address();
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string first = receiver->address();
+TEST_F(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
+  const std::string dead = Receiver(&inbox_).address();
   PeerTransport transport({}, {{kReceiver, {dead}}});
-  ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().error.empty(); }));
-  EXPECT_NE(transport.Stats().front().error.find("refused"), std::string::npos)
-      << transport.Stats().front().error;
-  EXPECT_EQ(transport.Stats().front().address, dead);
+  ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).error.empty(); }));
+  EXPECT_NE(LinkOf(transport).error.find("refused"), std::string::npos) << LinkOf(transport).error;
+  EXPECT_EQ(LinkOf(transport).address, dead);
   // Adding a second address keeps the queued messages, and adding a third keeps the connection.
   transport.Send({Numbered(1)});
-  transport.SetPeers({{kReceiver, {dead, first}}});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
-  const Receiver moved(&inbox);
-  transport.SetPeers({{kReceiver, {dead, moved.address(), first}}});
-  EXPECT_EQ(transport.Stats().front().address, first);
-  EXPECT_TRUE(transport.Stats().front().connected);
-  receiver.reset();
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().address == moved.address(); }));
+  transport.SetPeers({{kReceiver, {dead, address_}}});
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  ASSERT_TRUE(OpensStreams(transport, 2));
+  const Receiver moved(&inbox_);
+  transport.SetPeers({{kReceiver, {dead, moved.address(), address_}}});
+  EXPECT_EQ(LinkOf(transport).address, address_);
+  EXPECT_TRUE(LinkOf(transport).connected);
+  receiver_.reset();
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).address == moved.address(); }));
   ASSERT_TRUE(Connected(transport));
 }
 
 // An address may be reassigned, even to a node of another cluster with the same name and node IDs.
-TEST(PeerTransportTest, DetectsAnotherNodeAtAPeersAddress) {
+TEST_F(PeerTransportTest, DetectsAnotherNodeAtAPeersAddress) {
   Inbox others;
-  Inbox inbox;
   PeerTransportOptions options;
   options.cluster = kCluster;
   options.election_timeout = Milliseconds(100);
   const Receiver other_node(&others, "127.0.0.1:0", {3}, {33});
   const Receiver other_incarnation(&others, "127.0.0.1:0", kReceiver, {44});
-  const Receiver receiver(&inbox, "127.0.0.1:0", kReceiver, {22});
+  const Receiver receiver(&inbox_, "127.0.0.1:0", kReceiver, {22});
   PeerTransport transport(
       options,
       {{kReceiver, {other_node.address(), other_incarnation.address(), receiver.address()}, {22}}});
   std::uint64_t number = 0;
   ASSERT_TRUE(Eventually([&] {
     transport.Send({Numbered(++number)});
-    return !inbox.messages().empty();
+    return !inbox_.messages().empty();
   }));
   EXPECT_TRUE(Connected(transport));
-  EXPECT_EQ(transport.Stats().front().address, receiver.address());
+  EXPECT_EQ(LinkOf(transport).address, receiver.address());
   EXPECT_EQ(other_node.service_stats().foreign, 0u) << "another node ID gets no messages";
   EXPECT_FALSE(others.messages().empty()) << "another incarnation must learn of the conflict";
 
   // Without another address, the link stays open but does not count as connected.
   PeerTransport only(options, {{kReceiver, {other_node.address()}}});
-  ASSERT_TRUE(Eventually([&] { return only.Stats().front().streams_opened == 2; }));
-  EXPECT_FALSE(only.Stats().front().connected);
-  EXPECT_EQ(only.Stats().front().error, "node 3 responds at this address");
+  ASSERT_TRUE(OpensStreams(only, 2));
+  EXPECT_FALSE(LinkOf(only).connected);
+  EXPECT_EQ(LinkOf(only).error, "node 3 responds at this address");
 }
 
-TEST(PeerTransportTest, ShutsDownPromptlyAtAnyMoment) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string dead = Receiver(&inbox).address();
+TEST_F(PeerTransportTest, ShutsDownPromptlyAtAnyMoment) {
+  const std::string dead = Receiver(&inbox_).address();
   const auto start = std::chrono::steady_clock::now();
   for (int i = 0; i < 40; ++i) {
-    PeerTransport transport({}, {{kReceiver, {receiver.address()}}, {{3}, {dead}}});
+    PeerTransport transport({}, {{kReceiver, {address_}}, {{3}, {dead}}});
     std::thread sender([&transport] {
       for (std::uint64_t n = 0; n < 50; ++n) {
         transport.Send({Numbered(n, std::string(10'000, 'x'))});
@@ -604,36 +582,26 @@ TEST(PeerTransportTest, ShutsDownPromptlyAtAnyMoment) {
   EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5));
 }
 
-TEST(PeerTransportTest, KeepsAnIdleStreamAlive) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, KeepsAnIdleStreamAlive) {
   PeerTransportOptions options;
   options.election_timeout = Milliseconds(400);  // long enough for a busy machine
-  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Connected(transport));
   // A gRPC server with default settings treats such pings as abuse, and disconnects after four seconds.
   std::this_thread::sleep_for(milliseconds(5500));
-  EXPECT_TRUE(transport.Stats().front().connected);
-  EXPECT_EQ(transport.Stats().front().streams_opened, 2u)
-      << "one for small and one for large messages";
+  EXPECT_TRUE(LinkOf(transport).connected);
+  EXPECT_EQ(LinkOf(transport).streams_opened, 2u) << "one for small and one for large messages";
 }
 
-bool FailsWith(const PeerTransport& transport, const std::string& text) {
-  return Eventually(
-      [&] { return transport.Stats().front().error.find(text) != std::string::npos; });
-}
-
-TEST(PeerTransportTest, DisconnectsFromAHungPeerAndReconnects) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, DisconnectsFromAHungPeerAndReconnects) {
   PeerTransportOptions options;
   options.election_timeout = Milliseconds(200);
-  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Connected(transport));
-  auto hang = receiver.Hang();
+  auto hang = receiver_->Hang();
   EXPECT_TRUE(FailsWith(transport, "timed out"));
-  EXPECT_FALSE(transport.Stats().front().connected);
-  PeerTransport later(options, {{kReceiver, {receiver.address()}}});
+  EXPECT_FALSE(LinkOf(transport).connected);
+  PeerTransport later(options, peers_);
   EXPECT_TRUE(FailsWith(later, "timed out")) << "TCP connects, but no stream is accepted";
   hang.reset();
   EXPECT_TRUE(Connected(transport));
@@ -643,7 +611,7 @@ TEST(PeerTransportTest, DisconnectsFromAHungPeerAndReconnects) {
 void ExpectDeliveryAfterAStall(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
   options.election_timeout = Seconds(600);
   PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
+  ASSERT_TRUE(OpensStreams(transport, 2));
   auto hang = receiver.Hang();
   std::vector<raft::Message> sent;
   for (std::uint64_t index = 2; index < 400; ++index) {
@@ -652,25 +620,21 @@ void ExpectDeliveryAfterAStall(PeerTransportOptions options, Receiver& receiver,
         Bytes(std::string(100'000, static_cast<char>(index)));
     transport.Send({sent.back()});
   }
-  EXPECT_GT(transport.Stats().front().queued_messages, 0u);
+  EXPECT_GT(LinkOf(transport).queued_messages, 0u);
   hang.reset();
   ASSERT_TRUE(inbox.WaitForCount(sent.size()));
   EXPECT_TRUE(inbox.messages() == sent);
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == sent.size(); }));
-  EXPECT_LT(transport.Stats().front().sent_batches, sent.size())
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == sent.size(); }));
+  EXPECT_LT(LinkOf(transport).sent_batches, sent.size())
       << "messages queued behind a write share a batch";
 }
 
-TEST(PeerTransportTest, BackpressureNeitherBlocksNorLosesMessages) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  ExpectDeliveryAfterAStall({}, receiver, inbox);
+TEST_F(PeerTransportTest, BackpressureNeitherBlocksNorLosesMessages) {
+  ExpectDeliveryAfterAStall({}, *receiver_, inbox_);
 }
 
-TEST(PeerTransportTest, AcceptsHostNamesAndGrpcSchemes) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string port = receiver.address().substr(receiver.address().rfind(':'));
+TEST_F(PeerTransportTest, AcceptsHostNamesAndGrpcSchemes) {
+  const std::string port = address_.substr(address_.rfind(':'));
   for (const char* const host : {"localhost", "dns:///localhost", "ipv4:127.0.0.1"}) {
     EXPECT_TRUE(Connected(PeerTransport({}, {{kReceiver, {host + port}}}))) << host;
   }
@@ -702,9 +666,8 @@ class LibraryReceiver final : public v1::Peer::Service {
   Inbox& inbox_;
 };
 
-TEST(PeerTransportTest, InteroperatesWithTheLibraryOfGrpc) {
-  Inbox inbox;
-  LibraryReceiver receiver(&inbox);
+TEST_F(PeerTransportTest, InteroperatesWithTheLibraryOfGrpc) {
+  LibraryReceiver receiver(&inbox_);
   int port = 0;
   const std::unique_ptr<grpc::Server> server =
       grpc::ServerBuilder()
@@ -713,10 +676,10 @@ TEST(PeerTransportTest, InteroperatesWithTheLibraryOfGrpc) {
           .BuildAndStart();
   PeerTransport transport({}, {{kReceiver, {"127.0.0.1:" + std::to_string(port)}}});
   transport.Send({Numbered(1), Numbered(2, std::string(3 << 20, 'x'))});
-  ASSERT_TRUE(inbox.WaitForCount(2));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
   transport.Send({Numbered(0)});
   ASSERT_TRUE(FailsWith(transport, "no?more"));
-  EXPECT_LE(transport.Stats().front().error.size(), 200u);
+  EXPECT_LE(LinkOf(transport).error.size(), 200u);
 }
 
 class PeerTlsTest : public ::testing::Test {
@@ -819,31 +782,29 @@ class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNoti
   std::optional<grpc::Status> status_;
 };
 
-TEST(PeerServiceTest, DropsOnlyTheInvalidMessagesOfABatch) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
+TEST_F(PeerServiceTest, DropsOnlyTheInvalidMessagesOfABatch) {
   raft::Message foreign = Numbered(3);
   foreign.cluster = {8};
   raft::Message misaddressed = Numbered(4);
   misaddressed.to = {9};
   raft::Message termless = Numbered(5);
   termless.term = {0};
-  RawPeer peer(receiver.address());
+  RawPeer peer(address_);
   peer.Send({net::EncodeMessage(Numbered(1)), "\xff\xff garbage", net::EncodeMessage(foreign), "",
              net::EncodeMessage(misaddressed), net::EncodeMessage(Numbered(2)),
              net::EncodeMessage(termless)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  ASSERT_TRUE(Eventually([&] { return receiver.service().stats().malformed == 3; }));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
-  const PeerServiceStats stats = receiver.service().stats();
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  ASSERT_TRUE(Eventually([&] { return receiver_->service_stats().malformed == 3; }));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
+  const PeerServiceStats stats = receiver_->service_stats();
   EXPECT_EQ(stats.streams, 1u) << "the stream stays open";
   EXPECT_EQ(stats.delivered, 2u);
   EXPECT_EQ(stats.foreign, 2u);
-  EXPECT_NE(receiver.service().last_rejection().find("peer message: term"), std::string::npos)
-      << receiver.service().last_rejection();
+  EXPECT_NE(receiver_->service().last_rejection().find("peer message: term"), std::string::npos)
+      << receiver_->service().last_rejection();
   peer.Cancel();
   peer.Wait();
-  EXPECT_TRUE(Eventually([&] { return receiver.service().stats().streams == 0; }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->service_stats().streams == 0; }));
 }
 
 // A peer whose frames are not even batches.
@@ -869,40 +830,34 @@ class RawFrames final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::B
   std::promise<grpc::Status> ended_;
 };
 
-TEST(PeerServiceTest, MalformedBatchClosesOnlyItsStream) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  RawPeer other(receiver.address());
+TEST_F(PeerServiceTest, MalformedBatchClosesOnlyItsStream) {
+  RawPeer other(address_);
   other.Send({net::EncodeMessage(Numbered(1))});
-  ASSERT_TRUE(inbox.WaitForCount(1));
+  ASSERT_TRUE(inbox_.WaitForCount(1));
   RawFrames frames;
-  EXPECT_EQ(frames.Send(receiver.address(), "\x0a\xff\xff\xff\xff\x0f cut off").error_code(),
+  EXPECT_EQ(frames.Send(address_, "\x0a\xff\xff\xff\xff\x0f cut off").error_code(),
             grpc::StatusCode::INVALID_ARGUMENT);
-  EXPECT_TRUE(Eventually([&] { return receiver.service().stats().streams == 1; }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->service_stats().streams == 1; }));
   other.Cancel();
   other.Wait();
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  EXPECT_EQ(inbox_.messages().size(), 1u);
 }
 
-TEST(PeerServiceTest, RefusesStreamsWhenItIsShutDown) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  RawPeer before(receiver.address());
+TEST_F(PeerServiceTest, RefusesStreamsWhenItIsShutDown) {
+  RawPeer before(address_);
   before.Send({net::EncodeMessage(Numbered(1))});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  receiver.service().Refuse();
-  RawPeer after(receiver.address());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  receiver_->service().Refuse();
+  RawPeer after(address_);
   after.Send({net::EncodeMessage(Numbered(2))});
   EXPECT_EQ(after.Wait().error_code(), grpc::StatusCode::UNAVAILABLE);
-  receiver.Stop();
+  receiver_->Stop();
   EXPECT_FALSE(before.Wait().ok());
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  EXPECT_EQ(inbox_.messages().size(), 1u);
 }
 
-TEST(PeerServiceTest, ASecondServerOnThePortDoesNotStart) {
-  Inbox inbox;
-  const Receiver first(&inbox);
-  EXPECT_FALSE(Receiver(&inbox, first.address()).started());
+TEST_F(PeerServiceTest, ASecondServerOnThePortDoesNotStart) {
+  EXPECT_FALSE(Receiver(&inbox_, address_).started());
 }
 
 }  // namespace

@@ -47,10 +47,15 @@ class CheckersTest : public testing::Test {
     return "";
   }
 
-  std::string Respond(NodeId id, decltype(Request::body) body, decltype(Reply::result) result) {
+  // Injects a request with the next ID.
+  std::string InjectRequest(NodeId id, decltype(Request::body) body) {
     request_ = request_.Next();
-    Inject(id, &NodeListener::RequestArrives,
-           Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
+    return Inject(id, &NodeListener::RequestArrives,
+                  Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
+  }
+
+  std::string Respond(NodeId id, decltype(Request::body) body, decltype(Reply::result) result) {
+    InjectRequest(id, std::move(body));
     return Inject(id, &NodeListener::Responds, Reply{.id = request_, .result = std::move(result)});
   }
 
@@ -204,21 +209,15 @@ TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
 TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
   std::string verdict;
   for (int i = 0; i < 1000 && verdict.empty(); ++i) {
-    request_ = request_.Next();
-    verdict =
-        Inject(leader_, &NodeListener::RequestArrives,
-               Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
+    verdict = InjectRequest(leader_, Read{.keys = {"k0"}});
   }
   EXPECT_VERDICT(verdict, "idleness: ");
 }
 
 TEST_F(CheckersTest, DoesNotMistakeAScanForABusyLoop) {
   for (int i = 0; i < 1000; ++i) {
-    request_ = request_.Next();
     const Read page{.range = kv::Range{.keys = {std::to_string(i), "l"}, .limit = 1}};
-    ASSERT_EQ(Inject(leader_, &NodeListener::RequestArrives,
-                     Request{.id = request_, .deadline = Instant::Never(), .body = page}),
-              "");
+    ASSERT_EQ(InjectRequest(leader_, page), "");
   }
 }
 

@@ -22,16 +22,12 @@ absl::Status Migrate(const std::string& vfs) {
   return storage::NodeStore::Open("", vfs, kIdentity).status();
 }
 
-absl::Status DowngradeTo01(const std::string& vfs) {
+absl::Status Downgrade(const std::string& vfs, storage::Release release) {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
-  return files.ok() ? storage::LowerNodeFiles(*std::move(files)) : files.status();
+  return files.ok() ? storage::LowerNodeFiles(*std::move(files), release) : files.status();
 }
-
-absl::Status DowngradeTo02(const std::string& vfs) {
-  absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
-  return files.ok() ? storage::LowerNodeFiles(*std::move(files), storage::Release::k02)
-                    : files.status();
-}
+absl::Status DowngradeTo01(const std::string& vfs) { return Downgrade(vfs, storage::Release::k01); }
+absl::Status DowngradeTo02(const std::string& vfs) { return Downgrade(vfs, storage::Release::k02); }
 
 struct StoredFiles {
   raft::DurableState log;
@@ -109,10 +105,7 @@ class FormatChangeTest : public ::testing::Test {
 TEST_F(FormatChangeTest, DowngradeLosesNothing) { CutPowerEverywhere(DowngradeTo01); }
 
 TEST_F(FormatChangeTest, MigrationLosesNothing) {
-  {
-    const Vfs vfs(disk_, "downgrade", Random(1));
-    ASSERT_EQ(DowngradeTo01(vfs.name()), absl::OkStatus());
-  }
+  ASSERT_EQ(DowngradeTo01(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
   EXPECT_EQ(ReadStoredFiles(disk_).state_format, 3u);
   EXPECT_EQ(ReadStoredFiles(disk_).log_format, 2u);
   CutPowerEverywhere(Migrate);
@@ -120,10 +113,7 @@ TEST_F(FormatChangeTest, MigrationLosesNothing) {
 
 TEST_F(FormatChangeTest, ChangesToAndFromRelease02LoseNothing) {
   CutPowerEverywhere(DowngradeTo02);
-  {
-    const Vfs vfs(disk_, "downgrade", Random(1));
-    ASSERT_EQ(DowngradeTo02(vfs.name()), absl::OkStatus());
-  }
+  ASSERT_EQ(DowngradeTo02(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
   EXPECT_EQ(ReadStoredFiles(disk_).state_format, 6u);
   CutPowerEverywhere(Migrate);
   CutPowerEverywhere(DowngradeTo01);

@@ -76,12 +76,11 @@ TEST_F(AnonymousConnectionTest, OnlyFewSmallDeniedCallsReachTheirMethod) {
 }
 
 TEST_F(AnonymousConnectionTest, AStreamThatEndsWithItsHeadersIsOpenedAfterTheCheck) {
-  const std::int32_t stream = client_.Open(kEcho, {{"token", "valid"}});
-  client_.Write(stream, "", true);
+  const std::int32_t stream = client_.CallRaw(kEcho, "", {{"token", "valid"}});
   Pump();
   EXPECT_EQ(open_echoes_, 0);
   CompleteChecks();
-  EXPECT_EQ(client_.response(stream).headers["grpc-message"], "end");
+  EXPECT_EQ(StatusTextOf(stream), "end");
 }
 
 TEST_F(AnonymousConnectionTest, LoginSkipsTheTokenCheckAndSeesCancellation) {

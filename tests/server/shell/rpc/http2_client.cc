@@ -107,8 +107,13 @@ void Http2Client::Write(std::int32_t stream, std::string_view bytes, bool end) {
 
 std::int32_t Http2Client::Call(const std::string& path, std::string_view message,
                                const Headers& more) {
+  return CallRaw(path, Framed(message), more);
+}
+
+std::int32_t Http2Client::CallRaw(const std::string& path, std::string_view body,
+                                  const Headers& more) {
   const std::int32_t stream = Open(path, more);
-  Write(stream, Framed(message), true);
+  Write(stream, body, true);
   return stream;
 }
 

@@ -37,6 +37,8 @@ class Http2Client {
   void Write(std::int32_t stream, std::string_view bytes, bool end);
   // Sends a complete request with one message. Returns the stream ID.
   std::int32_t Call(const std::string& path, std::string_view message, const Headers& more = {});
+  // Like Call(), but sends `body` without adding a length prefix.
+  std::int32_t CallRaw(const std::string& path, std::string_view body, const Headers& more = {});
   void Cancel(std::int32_t stream);
   // Lets the server send `bytes` more on the stream.
   void GrantWindow(std::int32_t stream, std::int32_t bytes);

@@ -97,6 +97,9 @@ class Http2ConnectionTest : public ::testing::Test, public CallReturn {
   std::string StatusOf(std::int32_t stream) {
     return client_.response(stream).headers["grpc-status"];
   }
+  std::string StatusTextOf(std::int32_t stream) {
+    return client_.response(stream).headers["grpc-message"];
+  }
 
   Dependencies dependencies_;
   std::vector<std::unique_ptr<Call>> served_;

@@ -71,23 +71,17 @@ TEST_F(Http2ConnectionTest, ErrorCarriesCodeTextAndDetail) {
 
 TEST_F(Http2ConnectionTest, RejectsMalformedCalls) {
   const std::int32_t unknown = client_.Call("/test.Test/Nothing", "");
-  const std::int32_t none = client_.Open(kUnary);
-  client_.Write(none, "", true);
-  const std::int32_t two = client_.Open(kUnary);
-  client_.Write(two, Framed("1") + Framed("2"), true);
-  const std::int32_t truncated = client_.Open(kUnary);
-  client_.Write(truncated, Framed("message").substr(0, 8), true);
-  const std::int32_t prefix_only = client_.Open(kUnary);
-  client_.Write(prefix_only, std::string(3, '\0'), true);
+  const std::int32_t none = client_.CallRaw(kUnary, "");
+  const std::int32_t two = client_.CallRaw(kUnary, Framed("1") + Framed("2"));
+  const std::int32_t truncated = client_.CallRaw(kUnary, Framed("message").substr(0, 8));
+  const std::int32_t prefix_only = client_.CallRaw(kUnary, std::string(3, '\0'));
   const std::int32_t timeout = client_.Call(kUnary, "", {{"grpc-timeout", "5x"}});
-  const std::int32_t coding = client_.Open(kUnary, {{"grpc-encoding", "snappy"}});
-  client_.Write(coding, Framed("x", true), true);
-  const std::int32_t no_coding = client_.Open(kUnary);
-  client_.Write(no_coding, Framed("x", true), true);
+  const std::int32_t coding =
+      client_.CallRaw(kUnary, Framed("x", true), {{"grpc-encoding", "snappy"}});
+  const std::int32_t no_coding = client_.CallRaw(kUnary, Framed("x", true));
   ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(unknown), "12");
-  EXPECT_EQ(client_.response(unknown).headers["grpc-message"],
-            "unknown method Nothing for service test.Test");
+  EXPECT_EQ(StatusTextOf(unknown), "unknown method Nothing for service test.Test");
   EXPECT_EQ(client_.response(unknown).headers[":status"], "200");
   EXPECT_EQ(StatusOf(none), "12");
   EXPECT_EQ(StatusOf(two), "12");
@@ -110,8 +104,7 @@ TEST_F(Http2ConnectionTest, OversizedRequestFailsEarlyWithoutAffectingOthers) {
   const std::int32_t other = client_.Call(kUnary, "other");
   ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(stream), "8");
-  EXPECT_NE(client_.response(stream).headers["grpc-message"].find("message larger than max"),
-            std::string::npos);
+  EXPECT_NE(StatusTextOf(stream).find("message larger than max"), std::string::npos);
   EXPECT_TRUE(client_.response(stream).closed) << "the rest need not be sent";
   EXPECT_EQ(dependencies_.receiving_bytes, 0u);
   RespondToNext();
@@ -180,10 +173,10 @@ TEST_F(Http2ConnectionTest, AcceptsCompressedMessages) {
       "\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xcb\x48\xcd\xc9\xc9\x07\x00"
       "\x86\xa6\x10\x36\x05\x00\x00\x00",
       25);
-  const std::int32_t stream = client_.Open(kUnary, {{"grpc-encoding", "gzip"}});
-  client_.Write(stream, Framed(gzip, true), true);
+  const std::int32_t stream =
+      client_.CallRaw(kUnary, Framed(gzip, true), {{"grpc-encoding", "gzip"}});
   ASSERT_TRUE(Pump());
-  ASSERT_EQ(served_.size(), 1u) << client_.response(stream).headers["grpc-message"];
+  ASSERT_EQ(served_.size(), 1u) << StatusTextOf(stream);
   EXPECT_EQ(served_.front()->request, "hello");
 }
 
@@ -199,7 +192,7 @@ TEST_F(Http2ConnectionTest, StreamsInBothDirections) {
   ASSERT_TRUE(Pump());
   EXPECT_EQ(client_.response(stream).body.size(), 3 * Framed(Message("1")).size());
   EXPECT_EQ(StatusOf(stream), "10");
-  EXPECT_EQ(client_.response(stream).headers["grpc-message"], "end");
+  EXPECT_EQ(StatusTextOf(stream), "end");
   EXPECT_EQ(open_echoes_, 0);
 }
 
@@ -434,8 +427,7 @@ TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
   client_.Call(kUnary, std::string(100, 'x'));
   ASSERT_TRUE(Pump());
   EXPECT_EQ(StatusOf(stream), "8");
-  EXPECT_EQ(client_.response(stream).headers["grpc-message"],
-            "grpc: received message larger than max (101 vs. 100)");
+  EXPECT_EQ(StatusTextOf(stream), "grpc: received message larger than max (101 vs. 100)");
   EXPECT_EQ(served_.size(), 1u);
 }
 
