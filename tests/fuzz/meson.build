@@ -1,4 +1,4 @@
-# Fuzz targets for the code that parses untrusted input. scripts/fuzz searches for failing inputs; the test replays them.
+# Fuzz targets for the code that parses untrusted input. scripts/fuzz finds failing inputs; the test replays them.
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'gateway_target.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc',
   'peer_client_target.cc', 'peer_messages_target.cc', 'requests_target.cc', 'token_target.cc',
   '../server/shell/rpc/http2_client.cc')

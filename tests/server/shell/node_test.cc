@@ -184,17 +184,17 @@ TEST_F(NodeTest, AnswersRequestsWithItsHeader) {
 // next one is served.
 TEST_F(NodeTest, RequestsBeyondALimitNameIt) {
   StartAndLead();
-  struct Wrong {
+  struct InvalidRequest {
     std::string key;
     std::string value;
     const char* named;
   };
-  const Wrong kCases[] = {{"", "v", "key"},
-                          {std::string(17, 'k'), "v", "16"},
-                          {"k", std::string(101, 'v'), "100"},
-                          {"k", std::string(10 << 20, 'v'), "100"}};
+  const InvalidRequest kCases[] = {{"", "v", "key"},
+                                   {std::string(17, 'k'), "v", "16"},
+                                   {"k", std::string(101, 'v'), "100"},
+                                   {"k", std::string(10 << 20, 'v'), "100"}};
   const std::uint64_t before = GetStatus().revision();
-  for (const Wrong& wrong : kCases) {
+  for (const InvalidRequest& wrong : kCases) {
     const Answer answer = Put(wrong.key, wrong.value);
     EXPECT_EQ(answer.status.error_code(), grpc::StatusCode::INVALID_ARGUMENT);
     EXPECT_TRUE(answer.error.certain);
