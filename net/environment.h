@@ -11,25 +11,29 @@
 #include <functional>
 #include <memory>
 
+#include "absl/base/thread_annotations.h"
 #include "core/types.h"
 
 namespace lockstep::net {
 
-// A mutex with a condition variable.
-class Monitor {
+// A mutex with a condition variable, annotated for clang's -Wthread-safety. Overrides need no annotations.
+class ABSL_LOCKABLE Monitor {
  public:
   virtual ~Monitor() = default;
 
-  virtual void Lock() = 0;
-  virtual void Unlock() = 0;
+  virtual void Lock() ABSL_EXCLUSIVE_LOCK_FUNCTION() = 0;
+  virtual void Unlock() ABSL_UNLOCK_FUNCTION() = 0;
   // Releases the lock until NotifyAll() or `deadline`, and may wake spuriously. Returns false if the deadline has
-  // passed. REQUIRES: the caller holds the lock.
-  virtual bool Wait(Instant deadline) = 0;
+  // passed.
+  virtual bool Wait(Instant deadline) ABSL_EXCLUSIVE_LOCKS_REQUIRED(this) = 0;
   virtual void NotifyAll() = 0;
 
-  // Waits until `condition()` holds or `deadline` has passed, and returns whether it holds.
+  // Waits until `condition()` holds or `deadline` has passed, and returns whether it holds. A condition that reads
+  // guarded state needs ABSL_EXCLUSIVE_LOCKS_REQUIRED. The body is not analyzed, because clang cannot tell that the
+  // lock that the condition names is this one.
   template <class Condition>
-  bool Await(Instant deadline, const Condition& condition) {
+  bool Await(Instant deadline, const Condition& condition)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(this) ABSL_NO_THREAD_SAFETY_ANALYSIS {
     while (!condition()) {
       if (!Wait(deadline)) {
         return condition();
@@ -39,10 +43,12 @@ class Monitor {
   }
 };
 
-class MonitorLock {
+class ABSL_SCOPED_LOCKABLE MonitorLock {
  public:
-  explicit MonitorLock(Monitor& monitor) : monitor_(monitor) { monitor_.Lock(); }
-  ~MonitorLock() { monitor_.Unlock(); }
+  explicit MonitorLock(Monitor& monitor) ABSL_EXCLUSIVE_LOCK_FUNCTION(monitor) : monitor_(monitor) {
+    monitor_.Lock();
+  }
+  ~MonitorLock() ABSL_UNLOCK_FUNCTION() { monitor_.Unlock(); }
   MonitorLock(const MonitorLock&) = delete;
   MonitorLock& operator=(const MonitorLock&) = delete;
 

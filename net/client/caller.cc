@@ -238,7 +238,8 @@ void Caller::Close() {
 
 void Caller::AwaitCalls() {
   const MonitorLock lock(*monitor_);
-  monitor_->Await(Instant::Never(), [this] { return calls_ == 0; });
+  monitor_->Await(Instant::Never(),
+                  [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return calls_ == 0; });
 }
 
 bool Caller::AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition) {
@@ -312,7 +313,7 @@ void Caller::FailOver(Call& call, const std::string& address, const Error& error
 
 std::optional<Error> Caller::Admit(Call& call) {
   const MonitorLock lock(*monitor_);
-  if (std::optional<Error> interrupted = Await(call, [&] {
+  if (std::optional<Error> interrupted = Await(call, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
         return !call.needs_slot_ || calls_in_flight_ < options_.calls_in_flight_max;
       })) {
     return interrupted;
@@ -403,7 +404,8 @@ std::optional<Error> Caller::Authenticate(const Call& call, const std::string& a
     // A login at a member that hangs must not hold up calls to others for long.
     const Instant now = environment_.Now();
     AwaitUntil(call, now + (parameters.deadline - now) / 2,
-               [this] { return token_ || !is_logging_in_; });
+               [this]()
+                   ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return token_ || !is_logging_in_; });
     if (token_) {
       return std::nullopt;
     }

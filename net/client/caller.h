@@ -124,21 +124,23 @@ class Caller {
   std::optional<std::string> CurrentAddress();
 
   // Guards any state that calls wait for. Close() wakes all waiters.
-  Monitor& monitor() { return *monitor_; }
-  // Waits for `condition`. Fails if the call times out or is cancelled. REQUIRES: the caller holds monitor().
-  std::optional<Error> Await(const Call& call, const std::function<bool()>& condition);
+  Monitor& monitor() ABSL_LOCK_RETURNED(monitor_) { return *monitor_; }
+  // Waits for `condition`. Fails if the call times out or is cancelled.
+  std::optional<Error> Await(const Call& call, const std::function<bool()>& condition)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
 
   void Close();
   void AwaitCalls();
 
  private:
-  // These four require monitor_.
   // Returns false if the call is interrupted, or `until` passes, before `condition` holds.
-  bool AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition);
-  std::optional<Error> CheckInterrupted(const Call& call);
-  void BackOff(Call& call);
+  bool AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
+  std::optional<Error> CheckInterrupted(const Call& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
+  void BackOff(Call& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
   // Chooses the member for the next attempt. Backs off, except on a first redirect or a switch to forwarding.
-  void FailOver(Call& call, const std::string& address, const Error& error);
+  void FailOver(Call& call, const std::string& address, const Error& error)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
 
   // Waits for one of the calls_in_flight_max slots. Fails if the call times out or is cancelled.
   std::optional<Error> Admit(Call& call);
@@ -163,18 +165,18 @@ class Caller {
   Environment& environment_;
   const std::shared_ptr<StreamingTransport> transport_;
 
-  const std::unique_ptr<Monitor> monitor_;  // guards all below
-  Endpoints endpoints_;
-  Random random_;
-  bool closed_ = false;
-  std::uint64_t calls_ = 0;  // in flight, or waiting for a slot
-  std::uint64_t calls_in_flight_ = 0;
+  const std::unique_ptr<Monitor> monitor_;
+  Endpoints endpoints_ ABSL_GUARDED_BY(monitor_);
+  Random random_ ABSL_GUARDED_BY(monitor_);
+  bool closed_ ABSL_GUARDED_BY(monitor_) = false;
+  std::uint64_t calls_ ABSL_GUARDED_BY(monitor_) = 0;  // in flight, or waiting for a slot
+  std::uint64_t calls_in_flight_ ABSL_GUARDED_BY(monitor_) = 0;
   // The auth token of options_.user. Nullopt if a login is needed; empty if authentication is disabled.
-  std::optional<std::string> token_;
-  bool is_logging_in_ = false;
-  bool is_looking_up_ = false;
-  Instant looked_up_at_;
-  std::uint64_t looked_up_in_round_ = 0;
+  std::optional<std::string> token_ ABSL_GUARDED_BY(monitor_);
+  bool is_logging_in_ ABSL_GUARDED_BY(monitor_) = false;
+  bool is_looking_up_ ABSL_GUARDED_BY(monitor_) = false;
+  Instant looked_up_at_ ABSL_GUARDED_BY(monitor_);
+  std::uint64_t looked_up_in_round_ ABSL_GUARDED_BY(monitor_) = 0;
 };
 
 }  // namespace lockstep::net

@@ -85,7 +85,8 @@ bool LeaseKeeper::IsStopped() const {
 void LeaseKeeper::Keep() {
   for (Instant next = expiry() + (time_to_live_ / 5 - time_to_live_); !lost(); next = Renew()) {
     const MonitorLock lock(*monitor_);
-    if (monitor_->Await(next, [this] { return is_stopped_; })) {
+    if (monitor_->Await(next,
+                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return is_stopped_; })) {
       return;
     }
   }

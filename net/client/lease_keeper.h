@@ -52,11 +52,11 @@ class LeaseKeeper {
   Client& client_;
   const std::int64_t id_;
   const Duration time_to_live_;
-  const std::unique_ptr<Monitor> monitor_;  // guards the next four
-  Instant expiry_;
-  bool is_gone_ = false;
-  bool is_stopped_ = false;
-  std::string key_;
+  const std::unique_ptr<Monitor> monitor_;
+  Instant expiry_ ABSL_GUARDED_BY(monitor_);
+  bool is_gone_ ABSL_GUARDED_BY(monitor_) = false;
+  bool is_stopped_ ABSL_GUARDED_BY(monitor_) = false;
+  std::string key_ ABSL_GUARDED_BY(monitor_);
   std::unique_ptr<Task> task_;
 };
 

@@ -18,7 +18,7 @@ constexpr char kExecute[] = "/lockstep.v1.Kv/Execute";
 // A write's sequence number in a session.
 class SessionWriter::Ticket {
  public:
-  explicit Ticket(SessionWriter& writer) : writer_(writer), monitor_(writer.caller_.monitor()) {}
+  explicit Ticket(SessionWriter& writer) : writer_(writer) {}
   ~Ticket() { Finish(); }
   Ticket(const Ticket&) = delete;
   Ticket& operator=(const Ticket&) = delete;
@@ -30,7 +30,7 @@ class SessionWriter::Ticket {
         return error;
       }
     }
-    const MonitorLock lock(monitor_);
+    const MonitorLock lock(monitor());
     stamp->set_id(session_->id().value);
     stamp->set_sequence(sequence_);
     stamp->set_acknowledged(session_->Acknowledged());
@@ -41,7 +41,7 @@ class SessionWriter::Ticket {
   // The session has expired or was closed: the next Stamp() of any new write opens another.
   void DiscardSession() {
     {
-      const MonitorLock lock(monitor_);
+      const MonitorLock lock(monitor());
       if (writer_.session_ == session_) {
         writer_.session_ = nullptr;
       }
@@ -51,19 +51,23 @@ class SessionWriter::Ticket {
 
   // A write that was executed has restarted the TTL of its session, no earlier than at `began`.
   void RecordSuccess(Instant began) {
-    const MonitorLock lock(monitor_);
+    const MonitorLock lock(monitor());
     if (writer_.session_ == session_) {
       writer_.refreshed_ = std::max(writer_.refreshed_, began);
     }
   }
 
  private:
+  Monitor& monitor() const ABSL_LOCK_RETURNED(writer_.caller_.monitor()) {
+    return writer_.caller_.monitor();
+  }
+
   std::optional<Error> AllocateSequence(Caller::Call& call) {
     const Outcome<std::shared_ptr<ClientSession>> found = writer_.FindSession(call);
     if (!found.done()) {
       return found.error();
     }
-    const MonitorLock lock(monitor_);
+    const MonitorLock lock(monitor());
     return writer_.caller_.Await(call, [&] {
       const std::optional<std::uint64_t> sequence = found.value()->Begin();
       if (sequence) {
@@ -76,14 +80,13 @@ class SessionWriter::Ticket {
 
   void Finish() {
     if (session_ != nullptr) {
-      const MonitorLock lock(monitor_);
+      const MonitorLock lock(monitor());
       std::exchange(session_, nullptr)->Finish(sequence_);
-      monitor_.NotifyAll();
+      monitor().NotifyAll();
     }
   }
 
   SessionWriter& writer_;
-  Monitor& monitor_;
   std::shared_ptr<ClientSession> session_;
   std::uint64_t sequence_ = 0;
 };
@@ -137,7 +140,9 @@ std::optional<Error> SessionWriter::Write(Caller::Call& call, const Method& meth
 Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call& call) {
   {
     const MonitorLock lock(caller_.monitor());
-    if (const std::optional<Error> over = caller_.Await(call, [this] { return !is_opening_; })) {
+    if (const std::optional<Error> over = caller_.Await(
+            call,
+            [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(caller_.monitor()) { return !is_opening_; })) {
       return *over;
     }
     // In an expired session, one lost response would make the outcome of a write unknown.

@@ -53,11 +53,13 @@ class SessionWriter {
   Outcome<std::shared_ptr<ClientSession>> FindSession(Caller::Call& call);
 
   Caller& caller_;
-  // Guarded by the caller's monitor, as is the content of all sessions.
-  std::shared_ptr<ClientSession> session_;
-  Instant refreshed_;  // when session_ was opened, or its last successful write began
-  bool is_opening_ = false;
-  bool has_execute_ = false;  // whether the last member that responded supports Execute
+  // The monitor also guards the content of all sessions. clang 14 rejects ABSL_PT_GUARDED_BY on a shared_ptr.
+  std::shared_ptr<ClientSession> session_ ABSL_GUARDED_BY(caller_.monitor());
+  // When session_ was opened, or its last successful write began.
+  Instant refreshed_ ABSL_GUARDED_BY(caller_.monitor());
+  bool is_opening_ ABSL_GUARDED_BY(caller_.monitor()) = false;
+  // Whether the last member that responded supports Execute.
+  bool has_execute_ ABSL_GUARDED_BY(caller_.monitor()) = false;
 };
 
 }  // namespace lockstep::net

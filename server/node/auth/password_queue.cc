@@ -45,7 +45,9 @@ void PasswordQueue::Add(const std::string& peer, std::size_t request_bytes, Job 
 
 std::optional<PasswordQueue::Job> PasswordQueue::Next() {
   const net::MonitorLock lock(*monitor_);
-  monitor_->Await(Instant::Never(), [this] { return stop_ || !jobs_.empty(); });
+  monitor_->Await(Instant::Never(), [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
+    return stop_ || !jobs_.empty();
+  });
   if (stop_) {
     return std::nullopt;
   }
@@ -65,10 +67,12 @@ std::optional<PasswordQueue::Job> PasswordQueue::Next() {
 
 void PasswordQueue::Stop() {
   std::map<std::string, std::deque<Waiting>> left;
+  std::vector<std::unique_ptr<net::Task>> tasks;
   {
     const net::MonitorLock lock(*monitor_);
     stop_ = true;
     left.swap(jobs_);
+    tasks.swap(tasks_);
     monitor_->NotifyAll();
   }
   for (const auto& [host, jobs] : left) {
@@ -76,7 +80,7 @@ void PasswordQueue::Stop() {
       each.job(Admission::kStopping);
     }
   }
-  tasks_.clear();
+  tasks.clear();  // waits for the running jobs
 }
 
 }  // namespace lockstep::server

@@ -50,12 +50,14 @@ class PasswordQueue {
   std::optional<Job> Next();
 
   const ServiceContext& node_;
-  const std::unique_ptr<net::Monitor> monitor_;      // guards all below
-  std::map<std::string, std::deque<Waiting>> jobs_;  // by host; none is empty
-  std::size_t size_ = 0;                             // in slots
-  std::string served_last_;
-  bool stop_ = false;
-  std::vector<std::unique_ptr<net::Task>> tasks_;  // started by the first job
+  const std::unique_ptr<net::Monitor> monitor_;
+  // By host; none is empty.
+  std::map<std::string, std::deque<Waiting>> jobs_ ABSL_GUARDED_BY(monitor_);
+  std::size_t size_ ABSL_GUARDED_BY(monitor_) = 0;  // in slots
+  std::string served_last_ ABSL_GUARDED_BY(monitor_);
+  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
+  // Started by the first job.
+  std::vector<std::unique_ptr<net::Task>> tasks_ ABSL_GUARDED_BY(monitor_);
 };
 
 }  // namespace lockstep::server

@@ -51,7 +51,7 @@ class BackupScheduler {
   Duration retry_delay_;
 
   const std::unique_ptr<net::Monitor> monitor_;
-  BackupStatus published_;  // guarded by monitor_
+  BackupStatus published_ ABSL_GUARDED_BY(monitor_);
   std::optional<PeriodicTask> task_;
 };
 

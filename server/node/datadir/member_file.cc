@@ -182,7 +182,9 @@ void MemberFileKeeper::Keep(const raft::Membership& membership) {
 
 std::optional<raft::Membership> MemberFileKeeper::Next() {
   const net::MonitorLock lock(*monitor_);
-  monitor_->Await(Instant::Never(), [this] { return stop_ || to_write_.has_value(); });
+  monitor_->Await(Instant::Never(), [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
+    return stop_ || to_write_.has_value();
+  });
   return std::exchange(to_write_, std::nullopt);
 }
 

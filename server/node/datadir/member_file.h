@@ -80,9 +80,9 @@ class MemberFileKeeper {
   EventLog* const log_;
 
   const std::unique_ptr<net::Monitor> monitor_;
-  std::optional<raft::Membership> to_write_;  // guarded by monitor_
-  bool stop_ = false;                         // guarded by monitor_
-  std::unique_ptr<net::Task> task_;           // declared last, because it uses the other members
+  std::optional<raft::Membership> to_write_ ABSL_GUARDED_BY(monitor_);
+  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
+  std::unique_ptr<net::Task> task_;  // declared last, because it uses the other members
 };
 
 }  // namespace lockstep::server

@@ -61,7 +61,8 @@ bool AddressKeeper::stopping() {
 
 bool AddressKeeper::Sleep(Duration duration) {
   const net::MonitorLock lock(*monitor_);
-  return !monitor_->Await(node_.Now() + duration, [this] { return stop_; });
+  return !monitor_->Await(node_.Now() + duration,
+                          [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; });
 }
 
 void AddressKeeper::Run() {

@@ -91,7 +91,7 @@ class AddressKeeper {
   Index tried_at_index_;  // of the configuration at the last try
 
   const std::unique_ptr<net::Monitor> monitor_;
-  bool stop_ = false;  // guarded by monitor_
+  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
   std::unique_ptr<net::Task> task_;
 };
 

@@ -93,16 +93,16 @@ class Bootstrapper {
       const bool has_listened = environment_.Now() >= listens_until;
       Resolve();
       Record(PollAll());
-      const BootstrapState& state = protocol_.state();
-      const bool is_held =
-          state.phase == BootstrapPhase::kFree && (!has_listened || !backups.empty());
+      const bool is_held = CopyProtocol().state().phase == BootstrapPhase::kFree &&
+                           (!has_listened || !backups.empty());
       if (std::optional<StartFailure> failure = is_held ? std::nullopt : Advance()) {
         return *failure;
       }
-      if (state.phase == BootstrapPhase::kDecided) {
-        return state.proposal;
+      const BootstrapProtocol protocol = CopyProtocol();
+      if (protocol.state().phase == BootstrapPhase::kDecided) {
+        return protocol.state().proposal;
       }
-      if (std::optional<std::string> refusal = protocol_.Refusal()) {
+      if (std::optional<std::string> refusal = protocol.Refusal()) {
         return Existing(*std::move(refusal));
       }
       if (is_held && !settings_.auto_join) {
@@ -112,7 +112,7 @@ class Bootstrapper {
         log_.WriteLimited(is_held ? LogLevel::kWarning : LogLevel::kInfo, "forming-waits",
                           kLogInterval, "forming-waits",
                           {Field("for", is_held              ? backups
-                                        : dns_error_.empty() ? protocol_.Waiting()
+                                        : dns_error_.empty() ? protocol.Waiting()
                                                              : dns_error_)});
       }
       environment_.Sleep(kPollInterval);
@@ -121,6 +121,12 @@ class Bootstrapper {
   }
 
  private:
+  // Lets Run() read the protocol without holding the lock during I/O. The port's thread calls only Notice() and view().
+  BootstrapProtocol CopyProtocol() const {
+    const net::MonitorLock lock(*monitor_);
+    return protocol_;
+  }
+
   ExistingCluster Existing(std::string refusal) {
     ExistingCluster existing{.refusal = std::move(refusal), .members = {}};
     const net::MonitorLock lock(*monitor_);
@@ -214,8 +220,7 @@ class Bootstrapper {
     return results;
   }
 
-  // REQUIRES: the caller holds monitor_.
-  void UpdateAddresses() {
+  void UpdateAddresses() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
     const bool listed = std::find(found_.begin(), found_.end(), configured_own_) != found_.end();
     own_ = listed ? configured_own_ : detected_own_;
     std::string client;
@@ -249,9 +254,9 @@ class Bootstrapper {
   }
 
   std::optional<StartFailure> Advance() {
-    while (const std::optional<BootstrapState> next = protocol_.Next()) {
-      const absl::Status stored =
-          WriteBootstrapState(launcher_.host().files, settings_.data_dir, protocol_.state(), *next);
+    while (const std::optional<BootstrapState> next = CopyProtocol().Next()) {
+      const absl::Status stored = WriteBootstrapState(launcher_.host().files, settings_.data_dir,
+                                                      CopyProtocol().state(), *next);
       if (!stored.ok()) {
         return DataFailure(stored);
       }
@@ -276,9 +281,8 @@ class Bootstrapper {
   std::string dns_error_;
   std::optional<Instant> resolved_at_;
 
-  // Run() changes protocol_ with the lock held. The port's thread calls only Notice() and view().
   const std::unique_ptr<net::Monitor> monitor_;
-  BootstrapProtocol protocol_;
+  BootstrapProtocol protocol_ ABSL_GUARDED_BY(monitor_);
 };
 
 }  // namespace

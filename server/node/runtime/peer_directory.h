@@ -70,24 +70,24 @@ class PeerDirectory {
   // Exceeds any cluster's size, and limits how many addresses other hosts can make this node dial.
   static constexpr std::size_t kInboundMax = 2 * raft::kMembersMax;
 
-  // These require monitor_ to be held.
-  std::vector<PeerTarget> PeersLocked() const;
-  std::vector<std::string> AddressesLocked(NodeId node) const;
+  std::vector<PeerTarget> PeersLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
+  std::vector<std::string> AddressesLocked(NodeId node) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
   // Returns the connected or else the last announced address of `node`, or "".
-  std::string ReachedAt(NodeId node) const;
-  void UpdateTransport();
+  std::string ReachedAt(NodeId node) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
+  void UpdateTransport() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_);
 
   const NodeId self_;
   const std::map<NodeId, Member> configured_;
   const std::unique_ptr<net::Monitor> monitor_;
-  PeerLinks* transport_ = nullptr;
-  raft::Membership membership_;
-  std::map<NodeId, std::string> discovered_;  // members only
+  PeerLinks* transport_ ABSL_GUARDED_BY(monitor_) = nullptr;
+  raft::Membership membership_ ABSL_GUARDED_BY(monitor_);
+  std::map<NodeId, std::string> discovered_ ABSL_GUARDED_BY(monitor_);  // members only
   // Each member's last announced address. It outlives the inbound stream, since an outbound one may use it.
-  std::map<NodeId, std::string> announced_;
-  std::vector<net::PeerAddress> inbound_;  // one per stream, oldest first
-  std::set<std::string> callers_;
-  std::string claim_;
+  std::map<NodeId, std::string> announced_ ABSL_GUARDED_BY(monitor_);
+  std::vector<net::PeerAddress> inbound_ ABSL_GUARDED_BY(monitor_);  // one per stream, oldest first
+  std::set<std::string> callers_ ABSL_GUARDED_BY(monitor_);
+  std::string claim_ ABSL_GUARDED_BY(monitor_);
   std::atomic<bool> is_claimed_ = false;
 };
 

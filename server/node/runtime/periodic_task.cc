@@ -26,7 +26,8 @@ PeriodicTask::~PeriodicTask() {
 
 bool PeriodicTask::Pause() {
   const net::MonitorLock lock(*monitor_);
-  return !monitor_->Await(environment_.Now() + pause_, [this] { return stop_; });
+  return !monitor_->Await(environment_.Now() + pause_,
+                          [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; });
 }
 
 }  // namespace lockstep::server

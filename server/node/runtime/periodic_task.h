@@ -31,7 +31,7 @@ class PeriodicTask {
   net::Environment& environment_;
   const Duration pause_;
   const std::unique_ptr<net::Monitor> monitor_;
-  bool stop_ = false;  // guarded by monitor_
+  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
   std::unique_ptr<net::Task> task_;
 };
 

@@ -28,14 +28,16 @@ class Promise {
   // Waits for the value and moves it out. Returns nullopt if it is not set by `deadline`.
   std::optional<Value> Take(Instant deadline) const {
     const net::MonitorLock lock(*state_->monitor);
-    state_->monitor->Await(deadline, [this] { return state_->value.has_value(); });
+    state_->monitor->Await(deadline, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(state_->monitor) {
+      return state_->value.has_value();
+    });
     return std::exchange(state_->value, std::nullopt);
   }
 
  private:
   struct State {
     std::unique_ptr<net::Monitor> monitor;
-    std::optional<Value> value;
+    std::optional<Value> value ABSL_GUARDED_BY(monitor);
   };
 
   std::shared_ptr<State> state_;

@@ -34,9 +34,9 @@ class SyncTimes {
   };
 
   const std::unique_ptr<net::Monitor> monitor_;
-  std::optional<Instant> began_;  // guarded by monitor_, as all below
-  std::array<Sync, kKept> syncs_ = {};
-  std::size_t count_ = 0;
+  std::optional<Instant> began_ ABSL_GUARDED_BY(monitor_);
+  std::array<Sync, kKept> syncs_ ABSL_GUARDED_BY(monitor_) = {};
+  std::size_t count_ ABSL_GUARDED_BY(monitor_) = 0;
 };
 
 }  // namespace lockstep::server
