@@ -10,12 +10,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <limits>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,6 +21,7 @@
 #include <vector>
 
 #include "net/shell/call_status.h"
+#include "net/shell/mutex.h"
 #include "net/srv.h"
 #include "net/system_environment.h"
 #include "net/tls.h"
@@ -205,6 +204,30 @@ class GrpcStream final : public CallStream {
   std::optional<CallStatus> status_;
 };
 
+// Passes the status of a unary call from gRPC's callback to the caller.
+class PendingStatus {
+ public:
+  void Set(grpc::Status status) {
+    const MutexLock lock(mutex_);
+    status_ = std::move(status);
+    changed_.NotifyOne();  // under the mutex, since the waiter destroys this object
+  }
+
+  // Returns nullopt on timeout.
+  std::optional<grpc::Status> Take(Duration timeout) {
+    const auto deadline = CondVar::Clock::now() + std::chrono::nanoseconds(timeout.ns);
+    const MutexLock lock(mutex_);
+    while (!status_ && changed_.WaitUntil(mutex_, deadline)) {
+    }
+    return std::exchange(status_, std::nullopt);
+  }
+
+ private:
+  Mutex mutex_;
+  CondVar changed_;
+  std::optional<grpc::Status> status_ ABSL_GUARDED_BY(mutex_);
+};
+
 class GrpcTransport final : public StreamingTransport {
  public:
   explicit GrpcTransport(const ClientOptions& options)
@@ -239,26 +262,16 @@ class GrpcTransport final : public StreamingTransport {
     Configure(parameters, &context);
     const grpc::ByteBuffer sent = ToBuffer(request);
     grpc::ByteBuffer received;
-    std::mutex mutex;
-    std::condition_variable ended;
-    bool has_ended = false;
-    grpc::Status status;
-    stub.UnaryCall(&context, path, grpc::StubOptions(), &sent, &received, [&](grpc::Status result) {
-      const std::lock_guard<std::mutex> lock(mutex);
-      status = std::move(result);
-      has_ended = true;
-      ended.notify_one();  // under the mutex, since the waiter destroys `ended`
-    });
-    std::unique_lock<std::mutex> lock(mutex);
-    while (!ended.wait_for(lock, std::chrono::nanoseconds(kCancelPollInterval.ns),
-                           [&] { return has_ended; })) {
-      lock.unlock();  // the call may complete on this thread
+    PendingStatus pending;
+    stub.UnaryCall(&context, path, grpc::StubOptions(), &sent, &received,
+                   [&pending](grpc::Status result) { pending.Set(std::move(result)); });
+    std::optional<grpc::Status> status;
+    while (!(status = pending.Take(kCancelPollInterval))) {
       if (IsCancelled(parameters)) {
         context.TryCancel();
       }
-      lock.lock();
     }
-    return {CallStatusOf(status, context), FromBuffer(received)};
+    return {CallStatusOf(*status, context), FromBuffer(received)};
   }
 
   std::unique_ptr<CallStream> Open(const std::string& address, std::string_view method,
@@ -274,7 +287,7 @@ class GrpcTransport final : public StreamingTransport {
 
  private:
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const MutexLock lock(mutex_);
     std::shared_ptr<grpc::Channel>& channel = channels_[address];
     if (channel == nullptr) {
       channel = grpc::CreateCustomChannel(address, credentials_, arguments_);
@@ -285,8 +298,8 @@ class GrpcTransport final : public StreamingTransport {
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
   const std::string dns_server_;
   grpc::ChannelArguments arguments_;
-  std::mutex mutex_;
-  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;  // guarded by mutex_
+  Mutex mutex_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace

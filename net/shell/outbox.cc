@@ -16,7 +16,7 @@ Outbox::Outbox(Limits limits) : limits_(limits) {
 }
 
 void Outbox::Push(raft::Message message, std::uint64_t bytes) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   if (limits_.in_sequence) {
     if (Waits(message)) {
       return;
@@ -78,7 +78,7 @@ bool Outbox::Waits(const raft::Message& message) const {
 }
 
 bool Outbox::NoticedLoss() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!refuses_ || queue_.size() > limits_.messages_max / 2 ||
       queued_bytes_ > limits_.bytes_max / 2) {
     return false;
@@ -88,7 +88,7 @@ bool Outbox::NoticedLoss() {
 }
 
 std::vector<raft::Message> Outbox::TakeBatch() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<raft::Message> batch;
   std::uint64_t bytes = 0;
   while (!queue_.empty() && batch.size() < limits_.batch_messages_max &&
@@ -103,14 +103,14 @@ std::vector<raft::Message> Outbox::TakeBatch() {
 }
 
 void Outbox::KeepNewest(std::uint64_t messages) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   while (queue_.size() > messages) {
     DropOldest();
   }
 }
 
 void Outbox::DropStale() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   std::deque<Waiting> kept;
   while (!queue_.empty()) {
     if (queue_.size() > 1 &&
@@ -125,12 +125,12 @@ void Outbox::DropStale() {
 }
 
 void Outbox::CountDropped(std::uint64_t messages) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   dropped_ += messages;
 }
 
 Outbox::Stats Outbox::stats() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const MutexLock lock(mutex_);
   return {queue_.size(), queued_bytes_, taken_, dropped_};
 }
 

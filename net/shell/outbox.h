@@ -12,10 +12,10 @@
 
 #include <cstdint>
 #include <deque>
-#include <mutex>
 #include <vector>
 
 #include "core/raft/message.h"
+#include "net/shell/mutex.h"
 
 namespace lockstep::net {
 
@@ -71,19 +71,19 @@ class Outbox {
     std::uint64_t bytes;
   };
 
-  // With mutex_ held:
-  void DropOldest();
-  void DropPartsUnlessContinuedBy(const raft::SnapshotPart& part);
-  bool HasRoomFor(std::uint64_t bytes) const;
-  bool Waits(const raft::Message& message) const;
+  void DropOldest() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void DropPartsUnlessContinuedBy(const raft::SnapshotPart& part)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasRoomFor(std::uint64_t bytes) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool Waits(const raft::Message& message) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Limits limits_;
-  mutable std::mutex mutex_;
-  std::deque<Waiting> queue_;
-  std::uint64_t queued_bytes_ = 0;
-  std::uint64_t taken_ = 0;
-  std::uint64_t dropped_ = 0;
-  bool refuses_ = false;
+  mutable Mutex mutex_;
+  std::deque<Waiting> queue_ ABSL_GUARDED_BY(mutex_);
+  std::uint64_t queued_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t taken_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t dropped_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool refuses_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace lockstep::net

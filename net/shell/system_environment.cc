@@ -3,11 +3,11 @@
 #include <pthread.h>
 
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <random>
 #include <thread>
 #include <utility>
+
+#include "net/shell/mutex.h"
 
 namespace lockstep::net {
 namespace {
@@ -20,27 +20,22 @@ std::int64_t NanosecondsOf() {
 
 class SystemMonitor final : public Monitor {
  public:
-  void Lock() override { mutex_.lock(); }
-  void Unlock() override { mutex_.unlock(); }
-  void NotifyAll() override { changed_.notify_all(); }
+  void Lock() override ABSL_EXCLUSIVE_LOCK_FUNCTION(mutex_) { mutex_.Lock(); }
+  void Unlock() override ABSL_UNLOCK_FUNCTION(mutex_) { mutex_.Unlock(); }
+  void NotifyAll() override { changed_.NotifyAll(); }
 
-  bool Wait(Instant deadline) override {
-    std::unique_lock<std::mutex> lock(mutex_, std::adopt_lock);
-    bool in_time = true;
+  bool Wait(Instant deadline) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (deadline == Instant::Never()) {
-      changed_.wait(lock);  // NOLINT(bugprone-spuriously-wake-up-functions): the caller loops
-    } else {
-      const std::chrono::steady_clock::time_point until(std::chrono::nanoseconds(deadline.ns));
-      // NOLINTNEXTLINE(bugprone-spuriously-wake-up-functions)
-      in_time = changed_.wait_until(lock, until) == std::cv_status::no_timeout;
+      changed_.Wait(mutex_);
+      return true;
     }
-    lock.release();
-    return in_time;
+    const CondVar::Clock::time_point until(std::chrono::nanoseconds(deadline.ns));
+    return changed_.WaitUntil(mutex_, until);
   }
 
  private:
-  std::mutex mutex_;
-  std::condition_variable changed_;
+  Mutex mutex_;
+  CondVar changed_;
 };
 
 class ThreadTask final : public Task {

@@ -7,13 +7,13 @@
 
 #include <algorithm>
 #include <deque>
-#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
+#include "net/shell/mutex.h"
 #include "server/node/base/text.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/rpc/wire.h"
@@ -300,7 +300,7 @@ class Gateway::Outbox {
 
   // Counts `bytes` of requests until the client has taken all responses so far. False if they do not fit.
   bool Charge(std::size_t bytes) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (!budget_->Admits(charged_ + bytes)) {
       return false;
     }
@@ -309,11 +309,11 @@ class Gateway::Outbox {
     return true;
   }
   void Refund(std::size_t bytes) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     RefundLocked(std::min(bytes, charged_));
   }
   std::size_t charged() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return charged_;
   }
 
@@ -322,16 +322,16 @@ class Gateway::Outbox {
 
   // Discards all further output.
   void Close() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     wake_ = nullptr;
   }
   bool is_closed() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return wake_ == nullptr;
   }
 
   void Wake() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
       wake_();
     }
@@ -339,19 +339,19 @@ class Gateway::Outbox {
 
   // Queues output that is already JSON.
   void PutChunk(HttpResponse::Chunk chunk) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
       chunk_ = std::move(chunk);
       wake_();
     }
   }
   std::optional<HttpResponse::Chunk> TakeChunk() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return std::exchange(chunk_, std::nullopt);
   }
 
   void PutCall(std::unique_ptr<rpc::Call> call) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
       RefundLocked(charged_);
       call_ = std::move(call);
@@ -360,12 +360,12 @@ class Gateway::Outbox {
   }
   // Returns null while the call is in flight.
   std::unique_ptr<rpc::Call> TakeCall() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return std::move(call_);
   }
 
   void PutMessage(std::string message) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
       bytes_ += message.size();
       awaits_writable_ = awaits_writable_ || bytes_ > rpc::Client::kWritableBelowBytes;
@@ -374,14 +374,14 @@ class Gateway::Outbox {
     }
   }
   void PutEnd(rpc::Status status) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (wake_ != nullptr) {
       end_ = std::move(status);
       wake_();
     }
   }
   std::size_t bytes() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return bytes_;
   }
 
@@ -391,7 +391,7 @@ class Gateway::Outbox {
     bool became_writable = false;    // the stream's handler needs OnWritable()
   };
   Taken Take() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (messages_.empty()) {
       return {.message = std::nullopt, .end = end_};
     }
@@ -405,21 +405,21 @@ class Gateway::Outbox {
   }
 
  private:
-  void RefundLocked(std::size_t bytes) {
+  void RefundLocked(std::size_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     charged_ -= bytes;
     budget_->bytes -= bytes;
   }
 
   const std::shared_ptr<Budget> budget_;
-  mutable std::mutex mutex_;
-  std::function<void()> wake_;  // guarded by mutex_, as all below
-  std::size_t charged_ = 0;
-  std::optional<HttpResponse::Chunk> chunk_;
-  std::unique_ptr<rpc::Call> call_;
-  std::deque<std::string> messages_;
-  std::size_t bytes_ = 0;  // the size of messages_
-  bool awaits_writable_ = false;
-  std::optional<rpc::Status> end_;
+  mutable net::Mutex mutex_;
+  std::function<void()> wake_ ABSL_GUARDED_BY(mutex_);
+  std::size_t charged_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::optional<HttpResponse::Chunk> chunk_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<rpc::Call> call_ ABSL_GUARDED_BY(mutex_);
+  std::deque<std::string> messages_ ABSL_GUARDED_BY(mutex_);
+  std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // the size of messages_
+  bool awaits_writable_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<rpc::Status> end_ ABSL_GUARDED_BY(mutex_);
 };
 
 class Gateway::UnaryResponse final : public HttpResponse {

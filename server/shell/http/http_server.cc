@@ -457,14 +457,14 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
 }
 
 void HttpServer::Serve(int connection, std::string peer, bool is_encrypted) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   accepted_.push_back(
       {.descriptor = connection, .peer = std::move(peer), .is_encrypted = is_encrypted});
   WakeLocked();
 }
 
 void HttpServer::Wake(std::uint64_t request) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   woken_.push_back(request);
   WakeLocked();
 }
@@ -474,7 +474,7 @@ void HttpServer::WakeLocked() const { eventfd_write(wake_, 1); }
 HttpServer::~HttpServer() {
   if (thread_.joinable()) {
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       stopping_ = true;
       WakeLocked();
     }
@@ -543,7 +543,7 @@ bool HttpServer::ProcessInbox() {
   std::vector<Connection> accepted;
   std::vector<std::uint64_t> woken;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (stopping_) {
       return false;
     }

@@ -12,7 +12,6 @@
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,6 +20,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "net/shell/mutex.h"
 #include "server/shell/http/page_renderer.h"
 #include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/page.h"
@@ -75,8 +75,8 @@ class HttpServer {
 
   // Schedules Continue() for the request with this ID. Thread-safe.
   void Wake(std::uint64_t request);
-  // Wakes the server's thread. REQUIRES: mutex_ is held.
-  void WakeLocked() const;
+  // Wakes the server's thread.
+  void WakeLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // The server's thread.
   void Loop();
@@ -109,10 +109,10 @@ class HttpServer {
   int epoll_ = -1;
   int wake_ = -1;
 
-  std::mutex mutex_;
-  std::deque<Connection> accepted_;   // guarded by mutex_, as all below
-  std::vector<std::uint64_t> woken_;  // requests
-  bool stopping_ = false;
+  net::Mutex mutex_;
+  std::deque<Connection> accepted_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::uint64_t> woken_ ABSL_GUARDED_BY(mutex_);  // requests
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
 
   // The server's thread only.
   std::unordered_map<int, Connection> connections_;  // by descriptor

@@ -38,27 +38,27 @@ PageRenderer::PageRenderer(Pages pages, std::function<void(std::uint64_t)> wake)
 
 PageRenderer::~PageRenderer() {
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     stopping_ = true;
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
   waiting_thread_.join();
   prompt_thread_.join();
 }
 
 void PageRenderer::Submit(std::uint64_t id, std::string target) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   requests_.emplace(id, Request{.target = std::move(target)});
-  changed_.notify_all();
+  changed_.NotifyAll();
 }
 
 std::shared_ptr<const Page> PageRenderer::Find(std::uint64_t id) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return requests_.at(id).page;
 }
 
 void PageRenderer::Remove(std::uint64_t id) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   requests_.erase(id);
 }
 
@@ -80,31 +80,31 @@ const PageRenderer::Request* PageRenderer::Next(const std::string& last, bool ma
 void PageRenderer::Loop(bool may_wait) {
   pthread_setname_np(pthread_self(), "pages-render");
   std::string target;
-  std::unique_lock<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   while (!stopping_) {
     const std::chrono::nanoseconds began = ThreadCpuTime();
     const Request* const next = Next(target, may_wait);
     if (next == nullptr) {
-      changed_.wait(lock);
+      changed_.Wait(mutex_);
       continue;
     }
     target = next->target;
     for (auto& [id, request] : requests_) {
       request.is_started = request.is_started || request.target == target;
     }
-    lock.unlock();
+    mutex_.Unlock();
     const auto page = std::make_shared<const Page>(
         pages_(target).value_or(Page{"text/plain", "not found\n", 404}));
-    lock.lock();
+    mutex_.Lock();
     for (auto& [id, request] : requests_) {
       if (request.is_started && request.target == target && request.page == nullptr) {
         request.page = page;
         wake_(id);
       }
     }
-    lock.unlock();
+    mutex_.Unlock();
     std::this_thread::sleep_for(kPauseFactor * (ThreadCpuTime() - began));
-    lock.lock();
+    mutex_.Lock();
   }
 }
 

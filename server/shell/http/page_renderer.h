@@ -4,15 +4,14 @@
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 
+#include "net/shell/mutex.h"
 #include "server/shell/rpc/page.h"
 
 namespace lockstep::server {
@@ -43,15 +42,15 @@ class PageRenderer {
 
   void Loop(bool may_wait);
   // Returns a thread's oldest waiting request for the path whose turn is after `last`, or null.
-  // REQUIRES: mutex_ is held.
-  const Request* Next(const std::string& last, bool may_wait) const;
+  const Request* Next(const std::string& last, bool may_wait) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Pages pages_;
   const std::function<void(std::uint64_t)> wake_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::map<std::uint64_t, Request> requests_;  // guarded by mutex_
-  bool stopping_ = false;                      // guarded by mutex_
+  net::Mutex mutex_;
+  net::CondVar changed_;
+  std::map<std::uint64_t, Request> requests_ ABSL_GUARDED_BY(mutex_);
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread waiting_thread_;
   std::thread prompt_thread_;
 };

@@ -125,12 +125,12 @@ NodeLog::NodeLog(NodeId node, LogLevel level, LogFormat format, LineSink sink)
     : level_(level), format_(format), sink_(std::move(sink)), node_(node) {}
 
 void NodeLog::SetNode(NodeId node) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   node_ = node;
 }
 
 void NodeLog::SetContext(Term term, Role role) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   term_ = term;
   role_ = role;
 }
@@ -140,7 +140,7 @@ void NodeLog::Write(LogLevel level, std::string_view event, const std::vector<Fi
     return;
   }
   const auto now = std::chrono::system_clock::now();
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   const std::vector<Field> context = {Field("node", node_), Field("term", term_),
                                       Field("role", Name(role_))};
   if (dropped_ > reported_dropped_ &&
@@ -160,7 +160,7 @@ void NodeLog::WriteLimited(LogLevel level, const std::string& key, Duration inte
   }
   const auto now = std::chrono::steady_clock::now();
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     const auto [found, first] = limited_.try_emplace(key, Limited{now, 0});
     Limited& limited = found->second;
     if (!first && now - limited.last < std::chrono::nanoseconds(interval.ns)) {
@@ -177,7 +177,7 @@ void NodeLog::WriteLimited(LogLevel level, const std::string& key, Duration inte
 }
 
 std::uint64_t NodeLog::dropped() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return dropped_;
 }
 

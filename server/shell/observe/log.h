@@ -8,13 +8,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "core/replica.h"
 #include "core/types.h"
+#include "net/shell/mutex.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
 
@@ -62,14 +62,14 @@ class NodeLog final : public EventLog {
 
   const LogLevel level_;
   const LogFormat format_;
-  const LineSink sink_;  // called with mutex_ held
-  mutable std::mutex mutex_;
-  NodeId node_;                             // guarded by mutex_
-  Term term_;                               // guarded by mutex_
-  Role role_ = Role::kFollower;             // guarded by mutex_
-  std::map<std::string, Limited> limited_;  // guarded by mutex_
-  std::uint64_t dropped_ = 0;               // guarded by mutex_
-  std::uint64_t reported_dropped_ = 0;      // guarded by mutex_
+  mutable net::Mutex mutex_;
+  const LineSink sink_ ABSL_GUARDED_BY(mutex_);
+  NodeId node_ ABSL_GUARDED_BY(mutex_);
+  Term term_ ABSL_GUARDED_BY(mutex_);
+  Role role_ ABSL_GUARDED_BY(mutex_) = Role::kFollower;
+  std::map<std::string, Limited> limited_ ABSL_GUARDED_BY(mutex_);
+  std::uint64_t dropped_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t reported_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace lockstep::server

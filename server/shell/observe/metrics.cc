@@ -9,12 +9,12 @@
 #include <atomic>
 #include <limits>
 #include <map>
-#include <mutex>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "net/shell/mutex.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
 #include "server/shell/observe/health_metrics.h"
@@ -146,8 +146,8 @@ class Metrics::Impl {
   std::vector<Histogram*> request_times;        // by method
   std::vector<Counter*> reads;                  // by path
   std::atomic<std::uint64_t> sampled_commit = 0;
-  std::mutex sampled_mutex;
-  std::map<NodeId, Index> sampled_matches;  // guarded by sampled_mutex
+  net::Mutex sampled_mutex;
+  std::map<NodeId, Index> sampled_matches ABSL_GUARDED_BY(sampled_mutex);
 
   Histogram& commit_time =
       OneHistogram(*registry, "lockstep_commit_duration_seconds",
@@ -337,7 +337,7 @@ void Metrics::Sample(const Status& status) {
     impl_->commit_time.Observe(ToSeconds(*status.commit_time));
   }
   // So does its last round trip, or one slow append would keep the percentiles high.
-  const std::lock_guard<std::mutex> lock(impl_->sampled_mutex);
+  const net::MutexLock lock(impl_->sampled_mutex);
   for (const PeerStatus& peer : status.peers) {
     if (peer.replication_time &&
         std::exchange(impl_->sampled_matches[peer.id], peer.match_index) != peer.match_index) {

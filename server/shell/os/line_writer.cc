@@ -22,54 +22,58 @@ LineWriter::LineWriter(int descriptor, std::size_t queued_bytes_max)
 
 LineWriter::~LineWriter() {
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     stop_ = true;
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
   thread_.join();
 }
 
 bool LineWriter::Put(std::string line) {
   line += '\n';
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (queued_bytes_ != 0 && queued_bytes_ + line.size() > queued_bytes_max_) {
       return false;
     }
     queued_bytes_ += line.size();
     lines_.push_back(std::move(line));
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
   return true;
 }
 
 bool LineWriter::Flush(Duration timeout) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  return changed_.wait_for(lock, std::chrono::nanoseconds(timeout.ns),
-                           [this] { return queued_bytes_ == 0; });
+  const net::MutexLock lock(mutex_);
+  const auto deadline = net::CondVar::Clock::now() + std::chrono::nanoseconds(timeout.ns);
+  while (queued_bytes_ != 0 && changed_.WaitUntil(mutex_, deadline)) {
+  }
+  return queued_bytes_ == 0;
 }
 
 std::uint64_t LineWriter::TakeFailures() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return std::exchange(failures_, 0);
 }
 
 void LineWriter::Run() {
-  std::unique_lock<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   while (true) {
-    changed_.wait(lock, [this] { return stop_ || !lines_.empty(); });
+    while (!stop_ && lines_.empty()) {
+      changed_.Wait(mutex_);
+    }
     if (stop_) {
       return;
     }
     const std::string line = std::move(lines_.front());
     lines_.pop_front();
-    lock.unlock();
+    mutex_.Unlock();
     const bool is_written = Write(line);
-    lock.lock();
+    mutex_.Lock();
     failures_ += is_written ? 0 : 1;
     queued_bytes_ -= line.size();
     if (queued_bytes_ == 0) {
-      changed_.notify_all();
+      changed_.NotifyAll();
     }
   }
 }
@@ -79,7 +83,7 @@ bool LineWriter::Write(const std::string& line) {
   while (written < line.size()) {
     pollfd writable{.fd = descriptor_, .events = POLLOUT, .revents = 0};
     if (poll(&writable, 1, kStopPollMs) == 0) {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       if (stop_) {
         return false;
       }

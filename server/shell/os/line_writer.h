@@ -4,15 +4,14 @@
 #ifndef LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
 #define LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
 
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <mutex>
 #include <string>
 #include <thread>
 
 #include "core/types.h"
+#include "net/shell/mutex.h"
 
 namespace lockstep::server {
 
@@ -45,12 +44,12 @@ class LineWriter {
 
   const int descriptor_;
   const std::size_t queued_bytes_max_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<std::string> lines_;  // guarded by mutex_, as are those below
-  std::size_t queued_bytes_ = 0;   // includes the line being written
-  std::uint64_t failures_ = 0;
-  bool stop_ = false;
+  net::Mutex mutex_;
+  net::CondVar changed_;
+  std::deque<std::string> lines_ ABSL_GUARDED_BY(mutex_);
+  std::size_t queued_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // includes the line being written
+  std::uint64_t failures_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool stop_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

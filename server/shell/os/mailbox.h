@@ -4,13 +4,13 @@
 #define LOCKSTEP_SERVER_SHELL_OS_MAILBOX_H_
 
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <iterator>
-#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
+
+#include "net/shell/mutex.h"
 
 namespace lockstep::server {
 
@@ -24,7 +24,7 @@ class Mailbox {
   // Never waits for the consumer. Returns false, leaving `item` intact, if the mailbox is closed.
   bool Put(Item&& item) {
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       if (closed_) {
         return false;
       }
@@ -33,7 +33,7 @@ class Mailbox {
         return true;  // the first Put() has woken the consumer, or EndInline() will
       }
     }
-    changed_.notify_one();
+    changed_.NotifyOne();
     return true;
   }
 
@@ -41,7 +41,7 @@ class Mailbox {
   bool PutAll(std::vector<Item>* items) {
     bool first = false;
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       if (closed_) {
         return false;
       }
@@ -55,7 +55,7 @@ class Mailbox {
       }
     }
     if (first) {
-      changed_.notify_one();
+      changed_.NotifyOne();
     }
     return true;
   }
@@ -64,17 +64,15 @@ class Mailbox {
   // timeout. Returns false once the mailbox is closed and empty.
   // REQUIRES: taken->empty().
   bool TakeAll(std::optional<Clock::time_point> deadline, std::vector<Item>* taken) {
-    std::unique_lock<std::mutex> lock(mutex_);
-    const auto ready = [this] { return !runs_inline_ && MustWake(); };
+    const net::MutexLock lock(mutex_);
     waits_until_ = deadline.value_or(Clock::time_point::max());
-    if (deadline) {
-      changed_.wait_until(lock, *deadline, ready);
-    } else {
-      changed_.wait(lock, ready);
-    }
-    if (runs_inline_) {  // the deadline passed during an inline run
-      wake_requested_ = true;
-      changed_.wait(lock, ready);
+    while (runs_inline_ || !MustWake()) {
+      if (!deadline) {
+        changed_.Wait(mutex_);
+      } else if (!changed_.WaitUntil(mutex_, *deadline)) {
+        wake_requested_ = true;  // ends the wait now, or after an inline run
+        deadline.reset();
+      }
     }
     waits_until_.reset();
     wake_requested_ = false;
@@ -85,7 +83,7 @@ class Mailbox {
   // Lets the caller do the consumer's work, which saves a wake-up. Succeeds only if the consumer is idle in TakeAll().
   // The consumer then stays there until EndInline(), and each thread sees the other's writes.
   [[nodiscard]] bool TryRunInline() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (!waits_until_ || runs_inline_ || MustWake()) {
       return false;
     }
@@ -96,40 +94,44 @@ class Mailbox {
   // Ends an inline run. Wakes the consumer if it would otherwise sleep past `deadline`.
   void EndInline(std::optional<Clock::time_point> deadline) {
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       runs_inline_ = false;
       wake_requested_ = wake_requested_ || (deadline && deadline < waits_until_);
       if (!MustWake()) {
         return;
       }
     }
-    changed_.notify_one();
+    changed_.NotifyOne();
   }
 
   // Rejects further items. Queued items can still be taken.
   void Close() {
     {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       closed_ = true;
     }
-    changed_.notify_all();
+    changed_.NotifyAll();
   }
 
   std::size_t size() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return items_.size();
   }
 
  private:
-  bool MustWake() const { return closed_ || wake_requested_ || !items_.empty(); }
+  bool MustWake() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return closed_ || wake_requested_ || !items_.empty();
+  }
 
-  mutable std::mutex mutex_;
-  std::condition_variable changed_;
-  std::vector<Item> items_;
-  bool closed_ = false;
-  std::optional<Clock::time_point> waits_until_;  // set while the consumer is in TakeAll()
-  bool runs_inline_ = false;
-  bool wake_requested_ = false;  // ends the consumer's wait even without an item
+  mutable net::Mutex mutex_;
+  net::CondVar changed_;
+  std::vector<Item> items_ ABSL_GUARDED_BY(mutex_);
+  bool closed_ ABSL_GUARDED_BY(mutex_) = false;
+  // Set while the consumer is in TakeAll().
+  std::optional<Clock::time_point> waits_until_ ABSL_GUARDED_BY(mutex_);
+  bool runs_inline_ ABSL_GUARDED_BY(mutex_) = false;
+  // Ends the consumer's wait even without an item.
+  bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace lockstep::server

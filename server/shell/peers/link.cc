@@ -3,6 +3,7 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <mutex>
 #include <random>
 #include <thread>
 #include <utility>
@@ -49,7 +50,7 @@ void PeerLink::Open() {
 }
 
 bool PeerLink::Retarget(const PeerTarget& target) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (ready_ && !AddressIndex(address_, target)) {
     return false;
   }
@@ -78,7 +79,7 @@ std::string PeerLink::DescribeMismatch(const std::optional<net::Answerer>& respo
 
 void PeerLink::Queue(raft::Message message) {
   const std::uint64_t bytes = net::EncodedBytesBound(message);
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (bytes > net::kPeerMessageBytesMax || stopped_) {
     outbox_.CountDropped(1);
     return;
@@ -87,14 +88,21 @@ void PeerLink::Queue(raft::Message message) {
 }
 
 void PeerLink::Pump() {
-  const std::unique_lock<std::mutex> writing(writing_, std::try_to_lock);
+  if (!writing_.TryLock()) {
+    const net::MutexLock lock(mutex_);
+    if (ready_) {
+      stream_->Wake();
+    }
+    return;
+  }
+  const net::MutexLock writing(writing_, std::adopt_lock);
   PeerStream* stream = nullptr;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (!ready_) {
       return;
     }
-    if (!writing || outbox_.stats().queued_bytes > kInlineWriteBytesMax) {
+    if (outbox_.stats().queued_bytes > kInlineWriteBytesMax) {
       stream_->Wake();
       return;
     }
@@ -115,7 +123,7 @@ bool PeerLink::WriteBatch(PeerStream& stream) {
   }
   const std::vector<raft::Message> messages = outbox_.TakeBatch();
   const std::size_t bytes = messages.empty() ? 0 : stream.Write(messages);
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (!stream.failure().empty()) {
     outbox_.CountDropped(messages.size());
     return false;
@@ -131,7 +139,7 @@ bool PeerLink::WriteBatch(PeerStream& stream) {
 
 void PeerLink::Run() {
   pthread_setname_np(pthread_self(), "peer-link");
-  std::unique_lock<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   while (!stopped_) {
     const std::string address = address_ = target_.addresses[address_index_];
     accepted_ = false;
@@ -139,32 +147,33 @@ void PeerLink::Run() {
       backoff_ = std::min(options_.backoff_min, kBackoffAfterAppearance);
     }
     mismatch_.clear();
-    lock.unlock();
+    mutex_.Unlock();
     const std::string why = Serve(address);
-    lock.lock();
+    mutex_.Lock();
     const Duration backoff = OnStreamEnded(why);
-    changed_.wait_for(lock, std::chrono::nanoseconds(backoff.ns),
-                      [this] { return stopped_ || peer_appeared_; });
+    const Clock::time_point retry_at = Clock::now() + std::chrono::nanoseconds(backoff.ns);
+    while (!stopped_ && !peer_appeared_ && changed_.WaitUntil(mutex_, retry_at)) {
+    }
   }
   done_ = true;
-  changed_.notify_all();
+  changed_.NotifyAll();
 }
 
 std::string PeerLink::Serve(const std::string& address) {
   const std::int64_t timeouts = kind_ == LinkKind::kSequence ? kSequencePingTimeouts : 1;
   PeerStream stream(address, options_, options_.election_timeout * timeouts);
-  std::unique_lock<std::mutex> writing(writing_);
+  const net::MutexLock writing(writing_);
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     stream_ = &stream;
   }
   while (stream.failure().empty() && ShouldContinue(stream)) {
     if (WriteBatch(stream)) {
       stream.Wake();
     }
-    stream.Poll(writing);
+    stream.Poll(writing_);
   }
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   stream_ = nullptr;
   ready_ = false;
   if (stream.was_refused() && kind_ == LinkKind::kMessages && options_.on_refused && !stopped_) {
@@ -174,7 +183,7 @@ std::string PeerLink::Serve(const std::string& address) {
 }
 
 bool PeerLink::ShouldContinue(const PeerStream& stream) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (stopped_) {
     return false;
   }
@@ -224,7 +233,7 @@ void PeerLink::DropStale() {
 }
 
 void PeerLink::Reconnect() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (std::exchange(ready_, false)) {
     stream_->Wake();
   }
@@ -272,29 +281,30 @@ Duration PeerLink::OnStreamEnded(const std::string& why) {
 }
 
 void PeerLink::PeerAppeared() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   peer_appeared_ = !ready_;
-  changed_.notify_all();
+  changed_.NotifyAll();
 }
 
 void PeerLink::Stop() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   stopped_ = true;
   ready_ = false;
   outbox_.KeepNewest(0);
   if (stream_ != nullptr) {
     stream_->Wake();
   }
-  changed_.notify_all();
+  changed_.NotifyAll();
 }
 
 void PeerLink::WaitUntilStopped(Clock::time_point deadline) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  changed_.wait_until(lock, deadline, [this] { return done_; });
+  const net::MutexLock lock(mutex_);
+  while (!done_ && changed_.WaitUntil(mutex_, deadline)) {
+  }
 }
 
 PeerLink::Stats PeerLink::stats() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return {address_,      target_.addresses, ready_ && mismatch_.empty(),
           error_,        outbox_.stats(),   sent_messages_,
           sent_batches_, streams_opened_,   streams_failed_,

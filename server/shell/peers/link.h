@@ -4,16 +4,15 @@
 #define LOCKSTEP_SERVER_SHELL_PEERS_LINK_H_
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "core/random.h"
 #include "net/introduction.h"
+#include "net/shell/mutex.h"
 #include "net/shell/outbox.h"
 #include "server/shell/peers/stream.h"
 #include "server/shell/peers/transport.h"
@@ -77,27 +76,28 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Ends the stream, if it is up, so that the next one gets a new connection.
   void Reconnect();
   // Writes one batch if the stream is writable. Returns whether another could follow immediately.
-  // REQUIRES: writing_ is held.
-  bool WriteBatch(PeerStream& stream);
+  bool WriteBatch(PeerStream& stream) ABSL_EXCLUSIVE_LOCKS_REQUIRED(writing_);
 
   // The link's thread:
   void Run();
   // Serves one stream to its end, and returns why it has ended.
   std::string Serve(const std::string& address);
   // Returns whether to keep the stream. Calls Accept() once the peer has accepted it.
-  bool ShouldContinue(const PeerStream& stream);
+  bool ShouldContinue(const PeerStream& stream) ABSL_EXCLUSIVE_LOCKS_REQUIRED(writing_);
 
-  // The following require mutex_.
   // Returns false if the stream must not be used.
-  bool Accept(const std::optional<net::Answerer>& responder);
+  bool Accept(const std::optional<net::Answerer>& responder) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Chooses the next address, and returns how long to wait before it is tried.
-  Duration OnStreamEnded(const std::string& why);
+  Duration OnStreamEnded(const std::string& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Describes the responder if it is not the expected peer. Otherwise returns "".
-  std::string DescribeMismatch(const std::optional<net::Answerer>& responder) const;
-  bool HasOtherAddresses() const { return target_.addresses.size() > 1; }
-  void ReportLoss() const;
+  std::string DescribeMismatch(const std::optional<net::Answerer>& responder) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasOtherAddresses() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return target_.addresses.size() > 1;
+  }
+  void ReportLoss() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Drops ordered messages that became stale while the link was down, and reports any loss.
-  void DropStale();
+  void DropStale() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const NodeId peer_;
   const LinkKind kind_;
@@ -106,30 +106,30 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   net::Outbox outbox_;
 
   // Guards the use of the stream. Only the link's thread blocks on it, and never while holding mutex_.
-  std::mutex writing_;
+  net::Mutex writing_;
 
-  mutable std::mutex mutex_;
-  std::condition_variable changed_;
-  // Guarded by mutex_:
-  bool stopped_ = false;
-  bool done_ = false;  // the thread has finished
-  PeerTarget target_;
-  std::size_t address_index_ = 0;  // into target_.addresses
-  std::string address_;            // the address of the latest stream
-  std::string mismatch_;           // DescribeMismatch() for that stream
-  Clock::time_point accepted_at_;
-  std::string error_;
-  PeerStream* stream_ = nullptr;  // owned by the thread; cleared with both mutexes held
-  bool accepted_ = false;         // the peer has accepted the last stream
-  bool ready_ = false;            // the accepted stream is still in use
-  bool peer_appeared_ = false;    // since the last attempt began
-  Duration backoff_;
-  Random random_;
-  std::uint64_t sent_messages_ = 0;
-  std::uint64_t sent_batches_ = 0;
-  std::uint64_t sent_bytes_ = 0;
-  std::uint64_t streams_failed_ = 0;
-  std::uint64_t streams_opened_ = 0;
+  mutable net::Mutex mutex_;
+  net::CondVar changed_;
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  bool done_ ABSL_GUARDED_BY(mutex_) = false;  // the thread has finished
+  PeerTarget target_ ABSL_GUARDED_BY(mutex_);
+  std::size_t address_index_ ABSL_GUARDED_BY(mutex_) = 0;  // into target_.addresses
+  std::string address_ ABSL_GUARDED_BY(mutex_);            // the address of the latest stream
+  std::string mismatch_ ABSL_GUARDED_BY(mutex_);           // DescribeMismatch() for that stream
+  Clock::time_point accepted_at_ ABSL_GUARDED_BY(mutex_);
+  std::string error_ ABSL_GUARDED_BY(mutex_);
+  // Owned by the thread; cleared with both mutexes held.
+  PeerStream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  bool accepted_ ABSL_GUARDED_BY(mutex_) = false;       // the peer has accepted the last stream
+  bool ready_ ABSL_GUARDED_BY(mutex_) = false;          // the accepted stream is still in use
+  bool peer_appeared_ ABSL_GUARDED_BY(mutex_) = false;  // since the last attempt began
+  Duration backoff_ ABSL_GUARDED_BY(mutex_);
+  Random random_ ABSL_GUARDED_BY(mutex_);
+  std::uint64_t sent_messages_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t sent_batches_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t streams_failed_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t streams_opened_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace lockstep::server

@@ -81,7 +81,7 @@ void PeerService::Flush() {
 
 void PeerService::CountReceived(NodeId sender, std::size_t bytes) {
   constexpr std::size_t kSendersMax = 1024;  // a sender may claim any ID
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   if (received_bytes_.size() > kSendersMax) {
     received_bytes_.clear();
   }
@@ -106,17 +106,17 @@ void PeerService::Receive(const std::string& sender, std::string_view bytes) {
 }
 
 void PeerService::Reject(const std::string& sender, std::string_view why) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   last_rejection_ = sender + ": " + std::string(why);
 }
 
 PeerServiceStats PeerService::stats() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return {streams_, delivered_, malformed_, foreign_, received_bytes_};
 }
 
 std::string PeerService::last_rejection() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return last_rejection_;
 }
 

@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +18,7 @@
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "net/introduction.h"
+#include "net/shell/mutex.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/rpc/port.h"
 
@@ -78,9 +78,9 @@ class PeerService {
   std::atomic<std::uint64_t> delivered_ = 0;
   std::atomic<std::uint64_t> malformed_ = 0;
   std::atomic<std::uint64_t> foreign_ = 0;
-  mutable std::mutex mutex_;
-  std::string last_rejection_;                      // guarded by mutex_
-  std::map<NodeId, std::uint64_t> received_bytes_;  // guarded by mutex_
+  mutable net::Mutex mutex_;
+  std::string last_rejection_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, std::uint64_t> received_bytes_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Returns the peer port's options, without methods. A whole snapshot fits in a message, and keepalives detect a

@@ -97,7 +97,7 @@ std::size_t PeerStream::Write(const std::vector<raft::Message>& messages) {
   return batch.ByteSizeLong();
 }
 
-void PeerStream::Poll(std::unique_lock<std::mutex>& lock) {
+void PeerStream::Poll(net::Mutex& mutex) {
   if (!failure_.empty()) {
     return;
   }
@@ -106,9 +106,9 @@ void PeerStream::Poll(std::unique_lock<std::mutex>& lock) {
     ready[0].events |= POLLOUT;
   }
   const int wait_ms = WholeMilliseconds(due_ - Clock::now());
-  lock.unlock();
+  mutex.Unlock();
   poll(ready.data(), ready.size(), wait_ms);
-  lock.lock();
+  mutex.Lock();
   if (ready[1].revents != 0) {
     eventfd_t count = 0;
     eventfd_read(wake_, &count);

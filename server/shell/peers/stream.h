@@ -5,13 +5,13 @@
 
 #include <chrono>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "core/raft/message.h"
 #include "net/introduction.h"
+#include "net/shell/mutex.h"
 #include "server/shell/peers/transport.h"
 #include "server/shell/rpc/client_connection.h"
 
@@ -45,9 +45,9 @@ class PeerStream {
   // REQUIRES: is_writable().
   std::size_t Write(const std::vector<raft::Message>& messages);
 
-  // Waits for input, writability, the next ping or Wake(), and handles the event. `lock` guards this stream, and is
+  // Waits for input, writability, the next ping or Wake(), and handles the event. `mutex` guards this stream, and is
   // released during the wait.
-  void Poll(std::unique_lock<std::mutex>& lock);
+  void Poll(net::Mutex& mutex) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
   // Interrupts the current or next Poll(). Thread-safe.
   void Wake() const;
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <mutex>
 #include <utility>
 
 #include "core/assert.h"
@@ -59,7 +58,7 @@ PeerTransport::~PeerTransport() { Shutdown(); }
 void PeerTransport::SetPeers(const std::vector<PeerTarget>& targets) {
   std::vector<std::shared_ptr<Peer>> added;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (shut_down_) {
       return;
     }
@@ -141,7 +140,7 @@ std::vector<PeerLinkStats> PeerTransport::Stats() const {
 void PeerTransport::Shutdown() {
   std::vector<std::shared_ptr<Peer>> all;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     shut_down_ = true;
     all = peers_;
   }
@@ -163,7 +162,7 @@ std::shared_ptr<PeerTransport::Peer> PeerTransport::Find(
 }
 
 std::vector<std::shared_ptr<PeerTransport::Peer>> PeerTransport::peers() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return peers_;
 }
 

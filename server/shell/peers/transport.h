@@ -14,13 +14,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "net/introduction.h"
+#include "net/shell/mutex.h"
 #include "net/shell/outbox.h"
 #include "server/node/runtime/peer_links.h"
 
@@ -88,9 +88,9 @@ class PeerTransport final : public PeerLinks {
   std::vector<std::shared_ptr<Peer>> peers() const;
 
   const PeerTransportOptions options_;
-  mutable std::mutex mutex_;
-  std::vector<std::shared_ptr<Peer>> peers_;  // guarded by mutex_
-  bool shut_down_ = false;                    // guarded by mutex_
+  mutable net::Mutex mutex_;
+  std::vector<std::shared_ptr<Peer>> peers_ ABSL_GUARDED_BY(mutex_);
+  bool shut_down_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace lockstep::server

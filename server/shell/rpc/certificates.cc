@@ -133,15 +133,17 @@ void Certificates::ReadExpiries() {
       ASN1_TIME_to_tm(X509_get0_notAfter(certificate.get()), &time);
       latest = std::max<std::int64_t>(latest, timegm(&time));
     }
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     expiries_[setting] = latest;
   }
 }
 
 std::map<std::string, std::int64_t> Certificates::SecondsUntilExpiry() const {
-  std::unique_lock<std::mutex> lock(mutex_);
-  std::map<std::string, std::int64_t> left = expiries_;
-  lock.unlock();
+  std::map<std::string, std::int64_t> left;
+  {
+    const net::MutexLock lock(mutex_);
+    left = expiries_;
+  }
   for (const Port* const port : {&clients_, &peers_}) {
     if (port->tls != nullptr && port->is_from_file) {
       left[port->setting] = port->tls->expires().time_since_epoch().count();

@@ -7,12 +7,12 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "net/shell/mutex.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
 #include "server/shell/rpc/port.h"
@@ -73,8 +73,9 @@ class Certificates {
   std::chrono::steady_clock::time_point next_reload_;
   std::map<std::string, std::string> other_files_;  // files that no port presents, by setting
   std::chrono::steady_clock::time_point next_read_;
-  mutable std::mutex mutex_;
-  std::map<std::string, std::int64_t> expiries_;  // Unix times for other_files_; guarded by mutex_
+  mutable net::Mutex mutex_;
+  // Unix times for other_files_.
+  std::map<std::string, std::int64_t> expiries_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace lockstep::server

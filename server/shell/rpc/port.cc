@@ -174,7 +174,7 @@ void Port::WakeLocked() {
 }
 
 void Port::Serve(int connection, bool is_plaintext) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   accepted_.emplace_back(connection, is_plaintext);
   WakeLocked();
 }
@@ -184,19 +184,19 @@ void Port::Return(std::unique_ptr<Call> call) {
     slow_calls_.Put(std::move(call));
     return;
   }
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   returned_.push_back(std::move(call));
   WakeLocked();
 }
 
 void Port::Run(std::function<void()> task) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   tasks_.push_back(std::move(task));
   WakeLocked();
 }
 
 std::size_t Port::waiting_responses() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   return returned_.size() + slow_calls_.size();
 }
 
@@ -214,7 +214,7 @@ void Port::Stop(Duration grace) {
     return;
   }
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     stopping_ = true;
     stop_at_ = Now() + grace;
     asleep_ = false;
@@ -231,7 +231,7 @@ void Port::RunSlowCalls() {
   while (slow_calls_.TakeAll(std::nullopt, &calls)) {
     for (std::unique_ptr<Call>& call : calls) {
       call->Complete();
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       completed_.push_back(std::move(call));
       WakeLocked();
     }
@@ -308,7 +308,7 @@ void Port::ProcessInbox() {
   std::vector<std::pair<int, bool>> accepted;
   std::vector<std::function<void()>> tasks;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     returned.swap(returned_);
     completed.swap(completed_);
     accepted.swap(accepted_);
@@ -335,7 +335,7 @@ void Port::ProcessInbox() {
 }
 
 bool Port::MaySleep() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   asleep_ = returned_.empty() && completed_.empty() && accepted_.empty() && tasks_.empty() &&
             stopping_ == draining_;
   return asleep_;
@@ -794,7 +794,7 @@ bool Port::Drained() const {
 
 bool Port::Finished() {
   if (stop_by_ == Instant::Never()) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     if (stopping_) {
       stop_by_ = stop_at_;
       StartDraining();

@@ -14,13 +14,13 @@
 #include <functional>
 #include <future>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "net/shell/mutex.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/rpc/http2_connection.h"
@@ -104,8 +104,8 @@ class Port final : public CallReturn {
  private:
   struct Connection;
 
-  // Wakes the port's thread. REQUIRES: mutex_ is held.
-  void WakeLocked();
+  // Wakes the port's thread.
+  void WakeLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Loop();
   // Handles the connections, tasks and calls that other threads have queued.
   void ProcessInbox();
@@ -150,14 +150,14 @@ class Port final : public CallReturn {
   int epoll_ = -1;
   int wake_ = -1;
 
-  std::mutex mutex_;
-  bool asleep_ = false;  // guarded by mutex_, as all below
-  std::vector<std::unique_ptr<Call>> returned_;
-  std::vector<std::unique_ptr<Call>> completed_;  // by slow_thread_
-  std::vector<std::pair<int, bool>> accepted_;    // the arguments of Serve()
-  std::vector<std::function<void()>> tasks_;
-  bool stopping_ = false;
-  Instant stop_at_;
+  net::Mutex mutex_;
+  bool asleep_ ABSL_GUARDED_BY(mutex_) = false;
+  std::vector<std::unique_ptr<Call>> returned_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Call>> completed_ ABSL_GUARDED_BY(mutex_);  // by slow_thread_
+  std::vector<std::pair<int, bool>> accepted_ ABSL_GUARDED_BY(mutex_);  // the arguments of Serve()
+  std::vector<std::function<void()>> tasks_ ABSL_GUARDED_BY(mutex_);
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  Instant stop_at_ ABSL_GUARDED_BY(mutex_);
 
   // Changed by the port's thread.
   std::atomic<std::uint64_t> received_bytes_ = 0;

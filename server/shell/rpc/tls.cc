@@ -197,7 +197,7 @@ absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings set
 Socket::Tls TlsServer::Start(int descriptor) {
   Socket::Tls tls;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     tls.reset(SSL_new(context_.get()));  // keeps a reference to the context
   }
   if (tls != nullptr) {
@@ -216,13 +216,13 @@ TlsReload TlsServer::Renew() {
       reload.errors.push_back(std::move(rebuilt));
     }
   }
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   context_ = files_.context();
   return reload;
 }
 
 std::chrono::sys_seconds TlsServer::expires() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MutexLock lock(mutex_);
   std::tm time{};
   ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context_.get())), &time);
   return std::chrono::sys_seconds(std::chrono::seconds(timegm(&time)));
@@ -248,7 +248,7 @@ absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsF
 Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
   Socket::Tls tls;
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     files_.Reload();
     tls.reset(SSL_new(files_.context().get()));
   }

@@ -5,13 +5,13 @@
 
 #include <chrono>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "net/shell/mutex.h"
 #include "net/tls.h"
 #include "server/node/base/tls_version.h"
 #include "server/shell/rpc/socket.h"
@@ -66,8 +66,8 @@ class TlsServer {
 
   ReloadingContext files_;
   const bool is_self_signed_;
-  mutable std::mutex mutex_;
-  TlsContext context_;  // guarded by mutex_
+  mutable net::Mutex mutex_;
+  TlsContext context_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Thread-safe.
@@ -84,8 +84,8 @@ class TlsClient {
  private:
   explicit TlsClient(ReloadingContext files) : files_(std::move(files)) {}
 
-  mutable std::mutex mutex_;
-  mutable ReloadingContext files_;  // guarded by mutex_
+  mutable net::Mutex mutex_;
+  mutable ReloadingContext files_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace lockstep::server::rpc

@@ -7,7 +7,6 @@
 #include <cstdlib>
 #include <iostream>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -15,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
+#include "net/shell/mutex.h"
 #include "server/tools/ctl/job/supervisor.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/output.h"
@@ -55,7 +55,7 @@ class TlsErrorLog {
     }
   }
   static std::string last() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MutexLock lock(mutex_);
     return last_;
   }
 
@@ -64,14 +64,14 @@ class TlsErrorLog {
     constexpr std::string_view kMark = "SSL routines:";
     const std::string_view text = line->message;
     if (const std::size_t found = text.find(kMark); found != std::string_view::npos) {
-      const std::lock_guard<std::mutex> lock(mutex_);
+      const net::MutexLock lock(mutex_);
       last_ = text.substr(text.find_first_not_of(':', found + kMark.size()));
     }
   }
 
   // Never destroyed: gRPC's threads write until the process ends.
-  static inline std::mutex& mutex_ = *new std::mutex;
-  static inline std::string& last_ = *new std::string;
+  static inline net::Mutex& mutex_ = *new net::Mutex;
+  static inline std::string& last_ ABSL_GUARDED_BY(mutex_) = *new std::string;
 };
 
 int Main(const std::vector<std::string>& arguments) {
