@@ -83,7 +83,8 @@ test('compare_traces', import('python').find_installation('python3'),
   args : [files('repo/compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
-test('alerts', import('python').find_installation(), args : files('repo/alerts_test.py'), protocol : 'tap', timeout : 300)
+test('alerts', import('python').find_installation(), args : ['-m', 'pytest', '--tap', files('repo/alerts_test.py')],
+  protocol : 'tap', timeout : 300)
 
 # What each room may use, by its includes and by what its object files import.
 test('layers', import('python').find_installation('python3'),

@@ -1,25 +1,14 @@
-#!/usr/bin/env python3
-"""Runs `promtool test rules` on the alert rules, and compares them with doctor's findings and thresholds.
+"""Runs `promtool test rules` on the alert rules, and compares them with doctor's findings and thresholds."""
 
-usage: alerts_test.py
-
-Speaks TAP.
-"""
-
-import functools
 import re
-import subprocess
-import sys
-import tempfile
-from pathlib import Path
 
+import pytest
 import yaml  # type: ignore[import]
 
-sys.path.insert(0, str(Path(__file__).parents[1] / 'e2e'))
-import etcd_alerts  # noqa: E402
-from nodes import run_tests  # noqa: E402
-from prometheus_server import ALERTS, ROOT, alert_rules  # noqa: E402
+from harness import ROOT, run
+from harness.prometheus import ALERTS, ETCD_RULES, packaged_rules
 
+PAGE = (ROOT / 'docs/operate/monitoring.md').read_text()
 MINUTES = 90
 BACKUP = 'backup_interval_seconds=3600 uptime_seconds={} backup_age_seconds={}'.format
 LAG = 'commit_index=0+100 peer_match_index[peer=2]={} peer_unreachable[peer=2]={} peer_is_learner[peer=2]={}'.format
@@ -86,63 +75,44 @@ def series_of(cluster):
                    'values': values}
 
 
-def promtool(*arguments):
-    run = subprocess.run(['promtool', *arguments], capture_output=True, text=True, check=False, timeout=120)
-    assert run.returncode == 0, run.stdout + run.stderr
-
-
-def fires_only_when_it_should(name):
+@pytest.mark.parametrize('name', CASES)
+def test_alert_fires_only_when_it_should(name, tmp_path):
     query = 'count(ALERTS{alertstate="firing"}) or vector(0)'
     tests = [{'name': cluster, 'interval': '1m', 'input_series': list(series_of(cluster)),
               'promql_expr_test': [{'expr': query, 'eval_time': f'{MINUTES}m',
                                     'exp_samples': [{'labels': '{}', 'value': fires}]}]}
              for fires, clusters in zip((1, 0), CASES[name], strict=True) for cluster in clusters]
-    with tempfile.TemporaryDirectory() as directory:
-        rules, cases = Path(directory, 'rules.yml'), Path(directory, 'cases.yml')
-        rules.write_text(yaml.safe_dump({'groups': [{'name': 'one', 'rules': [alert_rules()[name]]}]}))
-        cases.write_text(yaml.safe_dump({'rule_files': [str(rules)], 'evaluation_interval': '1m', 'tests': tests}))
-        promtool('test', 'rules', str(cases))
+    rules, cases = tmp_path / 'rules.yml', tmp_path / 'cases.yml'
+    rules.write_text(yaml.safe_dump({'groups': [{'name': 'one', 'rules': [packaged_rules()[name]]}]}))
+    cases.write_text(yaml.safe_dump({'rule_files': [str(rules)], 'evaluation_interval': '1m', 'tests': tests}))
+    run('promtool', 'test', 'rules', cases)
 
 
-def doctor_findings():
+def test_each_finding_has_an_alert_and_a_row_in_the_manual():
+    run('promtool', 'check', 'rules', ALERTS)
     source = (ROOT / 'server/tools/ctl/doctor/finding.h').read_text()
-    return {name: severity.lower() for name, severity in re.findall(r'\{"([a-z-]+)",\s+k(\w+)', source)}
-
-
-def each_finding_has_an_alert_and_a_row_in_the_manual():
-    promtool('check', 'rules', str(ALERTS))
-    findings = doctor_findings()
-    page = (ROOT / 'docs/operate/monitoring.md').read_text()
-    assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', page, re.MULTILINE))
+    findings = {name: severity.lower() for name, severity in re.findall(r'\{"([a-z-]+)",\s+k(\w+)', source)}
+    assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', PAGE, re.MULTILINE))
     del findings['client-port-unreachable']  # it depends on where doctor runs
-    labels = {name: rule['labels'] for name, rule in alert_rules().items()}
+    labels = {name: rule['labels'] for name, rule in packaged_rules().items()}
     assert {name: each for name, each in labels.items() if 'finding' in each} == {
         name: {'severity': severity, 'finding': name} for name, severity in findings.items()}
-    assert {alert_rules()[name]['alert']: each['severity'] for name, each in labels.items() if 'finding' not in each
-            } == dict(re.findall(r'^\| `(Lockstep\w+)` \| (\w+) \|', page, re.MULTILINE))
+    assert {packaged_rules()[name]['alert']: each['severity'] for name, each in labels.items() if 'finding' not in each
+            } == dict(re.findall(r'^\| `(Lockstep\w+)` \| (\w+) \|', PAGE, re.MULTILINE))
     assert labels.keys() == CASES.keys()
 
 
-def the_manual_claims_the_tested_alerts_of_etcd():
-    page = (ROOT / 'docs/operate/monitoring.md').read_text()
-    claimed = re.findall(r'`(etcd[A-Z]\w+)`', ''.join(re.findall(r'^\| `etcd[A-Z].*?\|', page, re.MULTILINE)))
-    assert set(claimed) == {rule['alert'] for rule in etcd_alerts.RULES}, claimed
+def test_manual_lists_the_tested_alerts_of_etcd():
+    listed = re.findall(r'`(etcd[A-Z]\w+)`', ''.join(re.findall(r'^\| `etcd[A-Z].*?\|', PAGE, re.MULTILINE)))
+    assert set(listed) == {rule['alert'] for rule in ETCD_RULES}
 
 
-def thresholds_are_those_of_doctor():
+def test_thresholds_match_doctor():
     source = (ROOT / 'server/node/base/health_rules.h').read_text().replace("'", '')
     for constant, finding, pattern in (('kSlowLogSync', 'slow-disk', r'>= (\S+)'),
                                        ('kStalledLogSync', 'disk-stalled', r'>= (\S+)'),
                                        ('kCertificateWarning', 'certificate-expiring', r'< (\S+)'),
                                        ('kBackupOverdueAfterIntervals', 'backup-overdue', r'(\S+) \*')):
         (unit, number), = re.findall(rf'{constant} = (Milliseconds\(|Seconds\(|)(\d+)', source)
-        in_rule = {float(each) for each in re.findall(pattern, alert_rules()[finding]['expr'])}
+        in_rule = {float(each) for each in re.findall(pattern, packaged_rules()[finding]['expr'])}
         assert in_rule == {int(number) / (1000 if unit == 'Milliseconds(' else 1)}, (constant, in_rule)
-
-
-if __name__ == '__main__':
-    sys.exit(run_tests({
-        **{test.__name__: test for test in (each_finding_has_an_alert_and_a_row_in_the_manual,
-                                            the_manual_claims_the_tested_alerts_of_etcd,
-                                            thresholds_are_those_of_doctor)},
-        **{name: functools.partial(fires_only_when_it_should, name) for name in CASES}}))

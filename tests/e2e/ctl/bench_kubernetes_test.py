@@ -1,45 +1,27 @@
-#!/usr/bin/env python3
-"""What the Kubernetes workload of lockstep-bench leaves in a real node.
-
-usage: bench_kubernetes_test.py BIN
-
-BIN holds lockstepd, lockstepctl and lockstep-bench. Speaks TAP.
-"""
+"""The Kubernetes workload of lockstep-bench, and the data that it leaves in a real member."""
 
 import json
-import os
-import subprocess
-import sys
 import zlib
 
-from kv_calls import Calls
-from nodes import Nodes, run_tests
+from harness import run
+from harness.rpc import Client
 
 
-def ratio(data):
+def compression_ratio(data):
     return len(data) / len(zlib.compress(data))
 
 
-def it_updates_lists_watches_and_compacts(programs):
-    with Nodes(1, programs) as nodes:
-        nodes.start(1, [1])
-        call = Calls(nodes)
-        run = subprocess.run([os.path.join(programs, 'lockstep-bench'), 'run', '--api', 'etcd', '--endpoints',
-                              nodes.client[1], '--op', 'kubernetes', '--fill', '--keys', '250', '--rate', '300',
-                              '--compact-every', '2s', '--warmup', '0s', '--duration', '7s', '--timeout', '1m',
-                              '--json'], capture_output=True, text=True, check=False, timeout=300)
-        assert run.returncode == 0, run
-        result = json.loads(run.stdout.splitlines()[-1])
-        assert result['compactions'] >= 1 and result['events'] > result['operations'], result
-        assert result['by_op']['list']['max_us'] > 0, result
-        assert 'compacted' in call.error('Range', key=b'k', revision=2)
+def test_workload_updates_lists_watches_and_compacts(member, programs):
+    client = Client(member.start())
+    output = run(programs / 'lockstep-bench', 'run', '--api', 'etcd', '--endpoints', member.client,
+                 '--op', 'kubernetes', '--fill', '--keys', 250, '--rate', 300, '--compact-every', '2s',
+                 '--warmup', '0s', '--duration', '7s', '--timeout', '1m', '--json', timeout=300).stdout
+    result = json.loads(output.splitlines()[-1])
+    assert result['compactions'] >= 1 and result['events'] > result['operations']
+    assert result['by_op']['list']['max_us'] > 0
+    assert 'compacted' in client.error('Range', key=b'k', revision=2)
 
-        pods = [each.value for each in call('Range', key=b'k', range_end=b'l').kvs]
-        assert len(pods) == 250 and 4000 <= min(map(len, pods)) < 6000 and 18_000 < max(map(len, pods)) <= 20_000
-        assert all(3.3 < ratio(pod) < 4.7 for pod in pods) and ratio(b''.join(pods)) < 4.7, ratio(b''.join(pods))
-        assert {len(each.value) for each in call('Range', key=b'c', range_end=b'd').kvs} == {500}
-
-
-if __name__ == '__main__':
-    sys.exit(run_tests({'it updates, lists, watches and compacts':
-                        lambda: it_updates_lists_watches_and_compacts(sys.argv[1])}))
+    pods = [kv.value for kv in client('Range', key=b'k', range_end=b'l').kvs]
+    assert len(pods) == 250 and 4000 <= min(map(len, pods)) < 6000 and 18_000 < max(map(len, pods)) <= 20_000
+    assert all(3.3 < compression_ratio(pod) < 4.7 for pod in pods) and compression_ratio(b''.join(pods)) < 4.7
+    assert {len(kv.value) for kv in client('Range', key=b'c', range_end=b'd').kvs} == {500}

@@ -1,23 +1,16 @@
-#!/usr/bin/env python3
-"""lockstepctl lock, elect and watch: one job at a time, terminals, a partitioned member, nested calls.
+"""lockstepctl lock, elect and watch: mutual exclusion of jobs, terminals, a partitioned member, nested calls."""
 
-usage: ctl_lock_test.py BIN [TEST...]
-
-BIN holds lockstepd and lockstepctl. Speaks TAP.
-"""
-
-import contextlib
-import functools
 import os
 import select
 import signal
 import subprocess
 import sys
 import tempfile
-from typing import Callable
+from pathlib import Path
 
-from ctl_support import Api, Cluster, Proxy, Running, encoded
-from nodes import TIMING, Nodes, run_tests
+import pytest
+
+from harness import Background, Proxy, b64, run, wait
 
 # Holds a file lock for as long as any of its processes lives. $2 is its handler of SIGTERM. It exits after a
 # minute, or when the file is removed.
@@ -25,7 +18,7 @@ WORKER = '''exec 9<"$1"; flock 9; trap "$2" TERM; echo started
 i=0; while [ -e "$1" ] && [ $((i += 1)) -lt 200 ]; do sleep 0.3; done'''
 SLOW_EXIT = 'trap "" TERM; sleep 1; echo stopped; exit'
 NO_EXIT = 'echo ignored'
-# Runs it as an orphan in a session of its own.
+# Runs WORKER as an orphan in a session of its own.
 DETACHED = '(setsid "$@" &); while [ -e "$5" ]; do sleep 0.3; done'
 # Echoes lines and reports SIGINT. Python would delay a handler until the next line if the signal came just before
 # read(2).
@@ -40,94 +33,95 @@ while line := input(): print(f"<{line}>")
 raise SystemExit(9)'''
 
 
-def hand_over(cluster: Cluster, event: Callable[[Running, Proxy], None], handler: str, wrapper: str = DETACHED,
-              hold: tuple[str, ...] = ('lock', 'job')) -> Running:
-    """Runs WORKER under a lock and causes `event`. The next holder must find none of its processes alive."""
-    with Proxy(cluster.nodes.client[1]) as proxy, tempfile.NamedTemporaryFile(dir=cluster.nodes.folder) as file:
-        with Running([cluster.command()[0], '--endpoints', proxy.address, *hold, '--ttl', '5s', '--',
-                      'sh', '-c', wrapper, 'sh', 'sh', '-c', WORKER, 'sh', file.name, handler]) as first:
-            try:
-                cluster.nodes.wait('the job', lambda: 'started' in first.out)
-                with cluster.begin(*hold, '--', 'flock', '--nonblock', file.name, 'true') as second:
-                    cluster.nodes.wait('the waiter', lambda: queued(cluster, 'job') == 2 or second.process.poll())
-                    event(first, proxy)
-                    assert second.end() == 0, ('two jobs ran', first.err, second.err)
-            finally:
-                file.close()
-                if first.process.poll() is None:
-                    os.killpg(first.process.pid, signal.SIGCONT)
-            first.end()
-    return first
+@pytest.fixture(scope='module')
+def member(new_module_cluster):
+    return new_module_cluster().start().leader()
 
 
-def queued(cluster: Cluster, name: str) -> int:
-    return sum(key.startswith(name + '/') for key in Api(cluster.nodes.client[1]).keys())
+def queue_length(member, name):
+    return sum(key.startswith(name + '/') for key in member.kvs())
 
 
-def a_signal_reaches_all_descendants(cluster: Cluster) -> None:
-    for wrapper, hold in (('"$@"; true', ('lock', 'job')), (DETACHED, ('elect', 'job', 'me'))):
-        first = hand_over(cluster, lambda holder, _: holder.process.terminate(), SLOW_EXIT, wrapper, hold)
-        assert first.end() == 128 + signal.SIGTERM and 'stopped' in first.out, (first.out, first.err)
+def interrupt_holder(member, interrupt, handler, wrapper=DETACHED, acquire=('lock', 'job')):
+    """Runs WORKER under a lock, calls interrupt(holder, proxy), and returns the holder after its exit.
+
+    The next holder must find no process of WORKER alive.
+    """
+    with (Proxy(member.client) as proxy, tempfile.NamedTemporaryFile(dir=member.directory) as file,
+          Background(member.programs / 'lockstepctl', '--endpoints', proxy.address, *acquire, '--ttl', '5s', '--',
+                     'sh', '-c', wrapper, 'sh', 'sh', '-c', WORKER, 'sh', file.name, handler) as holder):
+        try:
+            wait('the job', lambda: 'started' in holder.out)
+            with member.ctl_background(*acquire, '--', 'flock', '--nonblock', file.name, 'true') as waiter:
+                wait('the waiter', lambda: queue_length(member, 'job') == 2 or waiter.process.poll())
+                interrupt(holder, proxy)
+                assert waiter.finish() == 0, ('two jobs ran', holder.err, waiter.err)
+        finally:
+            file.close()
+            if holder.process.poll() is None:
+                os.killpg(holder.process.pid, signal.SIGCONT)
+        holder.finish()
+    return holder
 
 
-def background_processes_keep_the_lock(cluster: Cluster) -> None:
-    def event(holder: Running, _: Proxy) -> None:
-        cluster.nodes.wait('the notice', lambda: holder.said('background') or holder.process.poll())
+def test_signal_reaches_all_descendants(member):
+    for wrapper, acquire in (('"$@"; true', ('lock', 'job')), (DETACHED, ('elect', 'job', 'me'))):
+        holder = interrupt_holder(member, lambda holder, _: holder.process.terminate(), SLOW_EXIT, wrapper, acquire)
+        assert holder.finish() == 128 + signal.SIGTERM and 'stopped' in holder.out, holder.err
+
+
+def test_background_processes_keep_the_lock(member):
+    def interrupt(holder, _):
+        wait('the notice', lambda: holder.logged('background') or holder.process.poll())
         holder.process.terminate()
-    assert hand_over(cluster, event, SLOW_EXIT, '"$@" & exit 7').end() == 7
+    assert interrupt_holder(member, interrupt, SLOW_EXIT, '"$@" & exit 7').finish() == 7
 
 
-def a_daemon_outlives_a_normal_exit(cluster: Cluster) -> None:
+def test_daemon_outlives_a_normal_exit(member):
     with tempfile.NamedTemporaryFile() as file:
-        cluster.run('lock', 'daemon', '--', 'sh', '-c', '(setsid "$@" 2>&1 &) | head -1', 'sh',
-                    'sh', '-c', WORKER, 'sh', file.name, 'exit')
-        assert subprocess.call(['flock', '--nonblock', file.name, 'true']) == 1
+        member.ctl('lock', 'daemon', '--', 'sh', '-c', '(setsid "$@" 2>&1 &) | head -1', 'sh',
+                   'sh', '-c', WORKER, 'sh', file.name, 'exit')
+        run('flock', '--nonblock', file.name, 'true', code=1)
 
 
-def a_job_is_stopped_before_its_lease_expires(cluster: Cluster) -> None:
-    first = hand_over(cluster, lambda _, proxy: proxy.cut(), NO_EXIT)
-    assert 'ignored' in first.out and first.said('was lost') and first.end() != 0, (first.out, first.err)
+def test_job_is_stopped_before_its_lease_expires(member):
+    holder = interrupt_holder(member, lambda _, proxy: proxy.cut(), NO_EXIT)
+    assert 'ignored' in holder.out and holder.logged('was lost') and holder.finish() != 0, holder.err
 
 
-def lockstepctl_is_killed(cluster: Cluster) -> None:
-    assert 'ignored' in hand_over(cluster, lambda holder, _: holder.process.kill(), NO_EXIT).out
+def test_job_is_stopped_if_lockstepctl_is_killed(member):
+    assert 'ignored' in interrupt_holder(member, lambda holder, _: holder.process.kill(), NO_EXIT).out
 
 
-def the_process_group_is_suspended(cluster: Cluster) -> None:
-    assert hand_over(cluster, lambda holder, _: os.killpg(holder.process.pid, signal.SIGSTOP), NO_EXIT).end() != 0
+def test_job_is_stopped_if_the_process_group_is_suspended(member):
+    holder = interrupt_holder(member, lambda holder, _: os.killpg(holder.process.pid, signal.SIGSTOP), NO_EXIT)
+    assert holder.finish() != 0
 
 
-def the_supervisor_is_killed(cluster: Cluster) -> None:
-    first = hand_over(cluster, lambda holder, _: os.kill(int(holder.out[0]), signal.SIGKILL), NO_EXIT,
-                      'echo $PPID; ' + DETACHED)
-    assert first.end() == 128 + signal.SIGKILL
+def test_job_is_stopped_if_the_supervisor_is_killed(member):
+    holder = interrupt_holder(member, lambda holder, _: os.kill(int(holder.out[0]), signal.SIGKILL), NO_EXIT,
+                              'echo $PPID; ' + DETACHED)
+    assert holder.finish() == 128 + signal.SIGKILL
 
 
-def is_stopped(screen: bytes) -> bool:
-    """Of the process that has printed its ID."""
-    pid = int(screen.split(b'<pid ')[1].split(b'>')[0])
-    with open(f'/proc/{pid}/stat', encoding='utf-8') as stat:
-        return stat.read().rpartition(') ')[2].startswith('T')
-
-
-def a_job_uses_the_terminal(cluster: Cluster) -> None:
-    """Under an interactive shell: input, Ctrl-Z and fg, and a Ctrl-C that arrives once."""
+def test_job_uses_the_terminal(member):
+    """Under an interactive shell, the job gets input, Ctrl-Z and fg, and exactly one SIGINT for Ctrl-C."""
     master, terminal = os.openpty()
-    shell = subprocess.Popen(['setsid', '--ctty', 'sh', '-is', *cluster.command(
-        'lock', 'tty', '--ttl', '60s', '--', sys.executable, '-c', INTERACTIVE)],
-        stdin=terminal, stdout=terminal, stderr=terminal)
+    job = member.ctl_command('lock', 'tty', '--ttl', '60s', '--', sys.executable, '-c', INTERACTIVE)
+    shell = subprocess.Popen(['setsid', '--ctty', 'sh', '-is', *job], stdin=terminal, stdout=terminal, stderr=terminal)
     screen = b''
     try:
         for typed, expected in ((b'"$@"\n', b'<ready>'), (b'one\n', b'<one>'), (b'\x03', b'<sigint>'),
                                 (b'\x1a', b'Stopped'), (b'fg; echo "<$?>"\ntwo\n', b'<two>'), (b'\n', b'<9>')):
             if typed.startswith(b'fg'):
-                # The shell waits for lockstepctl alone. Until the job stops too, it reads what is typed.
-                cluster.nodes.wait('the job to stop', lambda: is_stopped(screen))
+                # The shell waits only for lockstepctl. The job would consume the input until it stops too.
+                pid = int(screen.split(b'<pid ')[1].split(b'>')[0])
+                wait('the job to stop', lambda: 'State:\tT' in Path(f'/proc/{pid}/status').read_text())
             os.write(master, typed)
             while expected not in screen:
                 assert select.select([master], [], [], 40)[0], (expected, screen)
                 screen += os.read(master, 4096)
-        assert screen.count(b'<sigint>') == 1, screen
+        assert screen.count(b'<sigint>') == 1
     finally:
         os.close(master)
         os.close(terminal)
@@ -135,87 +129,63 @@ def a_job_uses_the_terminal(cluster: Cluster) -> None:
         shell.wait()
 
 
-def start(nodes: Nodes, node: int, *flags: str) -> None:
-    nodes.start(node, list(nodes.peer), timing=[*TIMING, *flags])
+def test_clients_leave_a_partitioned_member(new_cluster):
+    def start_client(first, *arguments):
+        return enter(cluster.ctl_background('--endpoints', cluster.endpoints(first), *arguments))
+
+    cluster = new_cluster(3)
+    enter = cluster.cleanup.enter_context
+    proxies = {member: enter(Proxy(member.peer)) for member in cluster}
+    cluster.flags += [f'--peer={member.id}={proxies[member].address},{member.client}' for member in cluster]
+    for member in cluster:
+        member.start('--listen-peer', member.peer)
+    cluster.put('ready')
+    leader = cluster.leader()
+    follower = cluster.others(leader)[0]
+    holder = start_client(leader, 'lock', 'n')
+    wait('the lock', lambda: holder.out)
+    waiters = [start_client(follower, *acquire, '--ttl', '120s', '--', 'true')
+               for acquire in (['lock', 'n'], ['elect', 'n', 'me'])]
+    watch = start_client(follower, 'watch', 'w')
+    wait('the waiters', lambda: queue_length(leader, 'n') == 3 and watch.logged('watching'))
+    stream = enter(follower.send('watch', {'create_request': {'key': b64('w')}},
+                                 {'Grpc-Metadata-Hasleader': 'true'}).getresponse())
+    assert b'"created":true' in stream.readline()
+
+    proxies[follower].cut()
+    assert holder.finish(signal.SIGTERM) == 0, holder.err
+    cluster.put('w', 'news')
+    wait('the turn of both waiters', lambda: [waiter.process.poll() for waiter in waiters] == [0, 0])
+    wait('the event', lambda: watch.out)
+    assert b'etcdserver: no leader' in stream.readline()
 
 
-def a_partitioned_member_blocks_nobody(cluster: Cluster) -> None:
-    with Nodes(3, cluster.nodes.programs) as nodes, contextlib.ExitStack() as stack:
-        listen = dict(nodes.peer)
-        proxies = {node: stack.enter_context(Proxy(address)) for node, address in listen.items()}
-        nodes.peer = {node: proxy.address for node, proxy in proxies.items()}
-        for node, address in listen.items():
-            start(nodes, node, '--listen-peer', address)
-        three = Cluster(nodes)
-        leader = three.leader()
-        follower = leader % 3 + 1
-        holder = stack.enter_context(three.begin('lock', 'n', first=leader))
-        nodes.wait('the lock', lambda: holder.out)
-        waiters = [stack.enter_context(three.begin(*hold, '--ttl', '120s', '--', 'true', first=follower))
-                   for hold in (['lock', 'n'], ['elect', 'n', 'me'])]
-        watch = stack.enter_context(three.begin('watch', 'w', first=follower))
-        nodes.wait('the waiters', lambda: queued(three, 'n') == 3 and watch.said('watching'))
-        stream = stack.enter_context(Api(nodes.client[follower]).open(
-            'watch', {'create_request': {'key': encoded('w')}}, {'Grpc-Metadata-Hasleader': 'true'}))
-        assert b'"created":true' in stream.readline()
-
-        proxies[follower].cut()
-        assert holder.end(signal.SIGTERM) == 0, holder.err
-        nodes.put('w', 'news')
-        nodes.wait('the turn of both waiters', lambda: [one.process.poll() for one in waiters] == [0, 0])
-        nodes.wait('the event', lambda: watch.out)
-        assert b'etcdserver: no leader' in stream.readline()
-
-
-def check_nested_calls(nodes: Nodes, **variables: str) -> None:
+def check_nested_calls(member, **variables):
     ctl = ['env', *(f'LOCKSTEP_{name}={value}' for name, value in variables.items()),
-           f'LOCKSTEP_ENDPOINTS={nodes.client[1]}', f'PATH={nodes.programs}:{os.environ["PATH"]}', 'lockstepctl']
+           f'LOCKSTEP_ENDPOINTS={member.client}', f'PATH={member.programs}:{os.environ["PATH"]}', 'lockstepctl']
     script = ['sh', '-c', 'test "$LOCKSTEP_KEY" = "$LOCKSTEP_DATA_KEY" && lockstepctl get "$LOCKSTEP_KEY"']
-    with Running([*ctl, 'lock', 'outer', '--', 'lockstepctl', 'elect', 'inner', 'me', '--', *script]) as nested:
-        assert nested.end() == 0 and nested.out == ['me'], nested.err
-    revision = subprocess.check_output([*ctl, 'put', 'watched', 'v'], text=True).split()[1]
-    with Running([*ctl, 'watch', 'watched', '--revision', revision, '--', *script]) as watch:
-        nodes.wait('the command', lambda: watch.out or watch.said('the command exited'))
+    assert run(*ctl, 'lock', 'outer', '--', 'lockstepctl', 'elect', 'inner', 'me', '--', *script).stdout == 'me\n'
+    revision = run(*ctl, 'put', 'watched', 'v').stdout.split()[1]
+    with Background(*ctl, 'watch', 'watched', '--revision', revision, '--', *script) as watch:
+        wait('the command', lambda: watch.out or watch.logged('the command exited'))
         assert watch.out == ['v'], watch.err
     if 'TLS_KEY' not in variables:  # a command may still name a key file of its own
-        with Running([*ctl, 'lock', 'outer', '--', 'env', 'LOCKSTEP_KEY=missing', 'lockstepctl', 'status']) as own:
-            assert own.end() == 2, own.err
+        run(*ctl, 'lock', 'outer', '--', 'env', 'LOCKSTEP_KEY=missing', 'lockstepctl', 'status', code=2)
 
 
-def lockstepctl_works_inside_a_command(cluster: Cluster) -> None:
-    check_nested_calls(cluster.nodes)
-    with Nodes(1, cluster.nodes.programs) as nodes:
-        cert, key = (os.path.join(nodes.folder, name) for name in ('cert.pem', 'key.pem'))
-        subprocess.run(['openssl', 'req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
-                        '-subj', '/CN=test', '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert],
-                       check=True, capture_output=True)
-        start(nodes, 1, '--cert-file', cert, '--key-file', key, '--trusted-ca-file', cert, '--client-cert-auth', 'on')
-        check_nested_calls(nodes, CACERT=cert, CERT=cert, KEY=key)
-        check_nested_calls(nodes, CACERT=cert, CERT=cert, TLS_KEY=key, KEY='overridden')
-        other = os.path.join(nodes.folder, 'other.pem')
-        subprocess.run(['openssl', 'genpkey', '-algorithm', 'ed25519', '-out', other], check=True)
-        error = cluster.explained('--cert', cert, '--key', other, 'get', 'a', code=2)
-        assert f'{other}: the key does not match the certificate in {cert}' in error, error
+def test_lockstepctl_works_inside_a_command(member, new_cluster):
+    check_nested_calls(member)
+    secure = new_cluster()
+    secure.certificates.make('test')
+    cert, key, other = (secure.directory / name for name in ('test.pem', 'test.key', 'other.key'))
+    secure.start('--cert-file', cert, '--key-file', key, '--trusted-ca-file', cert, '--client-cert-auth', 'on')
+    check_nested_calls(secure[1], CACERT=cert, CERT=cert, KEY=key)
+    check_nested_calls(secure[1], CACERT=cert, CERT=cert, TLS_KEY=key, KEY='overridden')
+    run('openssl', 'genpkey', '-algorithm', 'ed25519', '-out', other)
+    error = member.ctl('--cert', cert, '--key', other, 'get', 'a', code=2).stderr
+    assert f'{other}: the key does not match the certificate in {cert}' in error
 
 
-def a_permanent_refusal_ends_the_wait(cluster: Cluster) -> None:
-    for hold in (['lock', 'n' * 4096], ['elect', 'n' * 4096, 'me']):
-        error = cluster.explained(*hold, '--wait', '60s', '--', 'true', code=4)
-        assert 'key-bytes-max' in error.splitlines()[-1], error[-500:]
-
-
-TESTS = [a_signal_reaches_all_descendants, background_processes_keep_the_lock, a_daemon_outlives_a_normal_exit,
-         a_job_is_stopped_before_its_lease_expires, lockstepctl_is_killed, the_process_group_is_suspended,
-         the_supervisor_is_killed, a_job_uses_the_terminal, a_partitioned_member_blocks_nobody,
-         lockstepctl_works_inside_a_command, a_permanent_refusal_ends_the_wait]
-
-
-def main() -> int:
-    with Nodes(1, os.path.abspath(sys.argv[1])) as nodes:
-        cluster = Cluster(nodes)
-        known = {test.__name__: functools.partial(test, cluster) for test in TESTS}
-        return run_tests({name: known[name] for name in sys.argv[2:] or known})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_permanent_error_ends_the_wait(member):
+    for acquire in (['lock', 'n' * 4096], ['elect', 'n' * 4096, 'me']):
+        assert 'key-bytes-max' in member.ctl(*acquire, '--wait', '60s', '--', 'true', code=4).stderr.splitlines()[-1]

@@ -1,377 +1,316 @@
-#!/usr/bin/env python3
-"""lockstepctl as people use it: ranges, watches, locks, and a cluster that is taken over, while leaders die.
+"""lockstepctl's ranges, leases, watches, locks and imports, also while leaders are killed."""
 
-usage: ctl_test.py BIN [TEST...]
-
-BIN holds lockstepd and lockstepctl; etcd must be in PATH. Speaks TAP.
-"""
-
+import contextlib
 import json
-import os
 import signal
-import subprocess
-import sys
-import tempfile
-import threading
 import time
-from typing import Callable
 
-from ctl_support import Cluster, Etcd, Proxy
-from nodes import TIMING, Nodes, free_ports, run_tests
+import pytest
 
-
-class Tests:
-    """Those of one cluster."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster = cluster
-        self.wait = cluster.nodes.wait
-        self.run = cluster.run
-
-    def a_range_is_read_in_pages(self) -> None:
-        self.cluster.fill('page/', 2500)
-        revision = json.loads(self.run('--json', 'get', '--prefix', 'page/', '--limit', '1'))['revision']
-        self.run('put', 'page/00001', 'new')
-        names = [f'page/{number:05}' for number in range(2500)]
-        assert self.run('get', '--prefix', 'page/', '--keys-only').split() == names
-        assert self.run('get', '--prefix', 'page/', '--keys-only', '--order', 'descend').split() == names[::-1]
-        then = self.run('get', 'page/', '--range-end', 'page/00003', '--revision', str(revision))
-        assert then == 'page/00000 0\npage/00001 1\npage/00002 2\n', then
-        assert self.run('get', '--prefix', 'page/', '--count-only') == '2500\n'
-        some = json.loads(self.run('--json', 'get', '--from-key', 'page/00100', '--limit', '1200'))
-        assert [one['key'] for one in some['keys']] == names[100:1300]
-        assert some['ok'] and some['more'] and some['count'] >= 2400
-        newest = self.run('get', '--prefix', 'page/', '--sort-by', 'modify', '--order', 'descend', '--limit', '1')
-        assert newest == 'page/00001 new\n'
-        assert self.run('get', '--prefix', 'page/', '--min-mod-rev', str(revision + 1)) == 'page/00001 new\n'
-        assert self.run('get', '--prefix', 'none/', code=1) == ''
-        assert json.loads(self.run('--json', 'get', '--prefix', 'none/', code=1))['keys'] == []
-
-    def a_range_is_deleted(self) -> None:
-        self.cluster.fill('gone/', 3)
-        told = self.run('delete', '--prefix', 'gone/', '--previous')
-        assert told == 'gone/00000 0\ngone/00001 1\ngone/00002 2\ndeleted 3\n', told
-        self.run('delete', '--prefix', 'gone/', code=1)
-        self.run('delete', '--prefix', '', code=2)
-
-    def a_lease_holds_a_key(self) -> None:
-        lease = self.run('lease', 'grant', '60s').strip()
-        assert self.run('put', 'leased', 'v', '--lease', lease, '--previous').endswith(', was (absent)\n')
-        shown = json.loads(self.run('--json', 'lease', 'show', lease))
-        assert shown['ttl'] == 60 and shown['keys'] == [{'key': 'leased'}], shown
-        assert self.run('lease', 'keep-alive', '--once', lease) == 'renewed for 60 s\n'
-        assert lease in self.run('lease', 'list').split()
-        assert self.run('lease', 'revoke', lease) == 'revoked 1 of 1\n'
-        self.run('get', 'leased', code=1)
-        self.run('lease', 'show', lease, code=1)
-        self.run('lease', 'revoke', lease, code=1)
-        self.run('put', 'leased', 'v', '--lease', lease, code=4)
-
-    def a_watch_outlives_a_killed_leader(self) -> None:
-        leader = self.cluster.leader()
-        with self.cluster.begin('--json', 'watch', '--prefix', 'w/', 'alone', first=leader) as watch:
-            self.wait('the watch', lambda: watch.said('watching from revision'))
-            assert watch.said(self.cluster.nodes.client[leader]), watch.err
-            for number in range(5):
-                self.run('put', f'w/{number}', 'before')
-            self.cluster.kill_leader()
-            for number in range(5):
-                self.run('put', f'w/{number}', 'after')
-            self.run('delete', 'w/0')
-            self.wait('all events', lambda: len(watch.out) >= 11)
-            assert watch.said('the watch was interrupted; trying another member'), watch.err
-        self.cluster.heal()
-        events = [json.loads(line) for line in watch.out]
-        told = [(event['event'], event['key'], event.get('value')) for event in events]
-        assert told == [*(('put', f'w/{number}', value) for value in ('before', 'after') for number in range(5)),
-                        ('delete', 'w/0', None)], told
-        revisions = [event['revision'] for event in events]
-        assert revisions == sorted(set(revisions)), revisions
-
-    def a_watch_runs_a_command(self) -> None:
-        script = 'read -r line; echo "$LOCKSTEP_EVENT|$LOCKSTEP_KEY|$LOCKSTEP_VALUE|$LOCKSTEP_PREVIOUS_VALUE|$line"'
-        with self.cluster.begin('watch', 'run', '--previous', '--', 'sh', '-c', script) as watch:
-            self.wait('the watch', lambda: watch.said('watching from'))
-            self.run('put', 'run', '$(echo no) *')
-            self.run('put', 'run', '2')
-            self.wait('two commands', lambda: len(watch.out) == 2)
-        assert watch.out[0].startswith('put|run|$(echo no) *||{"event":"put"'), watch.out
-        assert watch.out[1].startswith('put|run|2|$(echo no) *|'), watch.out
-
-    def what_was_compacted_is_named(self) -> None:
-        revision = int(self.run('put', 'old', '1').split()[1])
-        self.run('put', 'old', '2')
-        assert self.run('get', 'old', '--revision', str(revision)) == '1\n'
-        self.run('compact', str(revision + 1))
-        error = self.cluster.explained('watch', 'old', '--revision', str(revision), code=4)
-        assert f'the history before revision {revision + 1} was compacted' in error, error
-        self.cluster.explained('get', 'old', '--revision', str(revision), code=4)
-
-    def a_lock_is_held_by_one(self) -> None:
-        with tempfile.TemporaryDirectory() as folder:
-            # Each sees nobody else inside, and leaves again.
-            script = f'mkdir {folder}/inside && sleep 0.2 && rmdir {folder}/inside; exit $((7 * $?))'
-            lockers = [self.cluster.begin('lock', 'one', '--', 'sh', '-c', script) for _ in range(4)]
-            assert [locker.end() for locker in lockers] == [0, 0, 0, 0], [locker.err for locker in lockers]
-        self.run('lock', 'one', '--', 'sh', '-c', 'exit 9', code=9)
-        self.run('lock', 'one', '--', 'there-is-no-such-program', code=127)
-        self.run('get', '--prefix', 'one/', code=1)
-
-    def a_lock_outlives_a_killed_leader(self) -> None:
-        leader = self.cluster.leader()
-        with self.cluster.begin('lock', 'held', first=leader) as holder:
-            self.wait('the lock', lambda: len(holder.out) == 1)
-            assert holder.out[0].startswith('held/'), holder.out
-            with self.cluster.begin('lock', 'held', '--', 'echo', 'mine', first=leader) as next_one:
-                self.cluster.kill_leader()
-                self.cluster.leader()
-                time.sleep(1)
-                assert next_one.out == [], next_one.out
-                self.cluster.explained('lock', 'held', '--wait', '300ms', code=4)
-                assert holder.end(signal.SIGTERM) == 0, holder.err
-                assert next_one.end() == 0 and next_one.out == ['mine'], (next_one.out, next_one.err)
-        self.cluster.heal()
-
-    def who_loses_a_lock_is_told(self) -> None:
-        script = 'trap "echo told; exit 0" TERM; echo "$LOCKSTEP_LEASE"; while :; do sleep 0.1; done'
-        with self.cluster.begin('lock', 'lost', '--ttl', '3s', '--', 'sh', '-c', script) as holder:
-            self.wait('the lock', lambda: len(holder.out) == 1)
-            self.run('lease', 'revoke', holder.out[0])
-            assert holder.end() == 5 and holder.out[1:] == ['told'], (holder.out, holder.err)
-
-    def a_signal_reaches_the_command(self) -> None:
-        with self.cluster.begin('lock', 'signal', '--', 'sleep', '60') as holder:
-            self.wait('the lock', lambda: subprocess.run(self.cluster.command('get', '--prefix', 'signal/'),
-                                                         capture_output=True, check=False).returncode == 0)
-            assert holder.end(signal.SIGTERM) == 128 + signal.SIGTERM, holder.err
-        self.run('get', '--prefix', 'signal/', code=1)
-
-    def one_leads(self) -> None:
-        with self.cluster.begin('elect', 'president', 'first') as first:
-            self.wait('a leader', lambda: len(first.out) == 1)
-            with self.cluster.begin('elect', 'president', 'second') as second:
-                self.wait('a candidate', lambda: self.run('get', '--prefix', 'president/', '--count-only') == '2\n')
-                assert self.run('get', first.out[0]) == 'first\n' and not second.out
-                assert first.end(signal.SIGINT) == 0
-                self.wait('the next leader', lambda: len(second.out) == 1)
-
-    def what_is_exported_can_be_imported(self) -> None:
-        for key, value in (('x/1', b'\x00\xff\r\n'), ('x/2', 'ä"'.encode()), ('x/3', b'')):
-            self.run('put', key, '-', given=value)
-        lines = self.run('export', 'x/')
-        assert len(lines.splitlines()) == 3
-        self.run('delete', '--prefix', 'x/')
-        saved = '\ufeff' + lines.replace('\n', '\r\n')
-        assert self.run('import', '-', given=saved.encode('utf-16')) == 'imported 3 keys\n'
-        assert self.run('import', '-', given=saved.encode()) == 'imported 0 keys; 3 already existed\n'
-        values = [json.loads(line) for line in lines.splitlines()]
-        again = [json.loads(line) for line in self.run('export', 'x/').splitlines()]
-        assert [(one.get('value'), one.get('value_base64')) for one in again] == \
-               [(one.get('value'), one.get('value_base64')) for one in values]
-        self.run('put', 'x/3', 'mine')
-        self.run('import', '-', given=lines.encode(), code=3)
-        assert self.run('get', 'x/3') == 'mine\n'
-        self.run('import', '-', '--overwrite', given=lines.encode())
-        assert self.run('get', 'x/3') == '""\n'
-
-    def a_bad_line_has_a_number(self) -> None:
-        with tempfile.NamedTemporaryFile('w') as file:
-            file.write('{"key":"good","value":"1"}\n\n{"key":"bad"}\n')
-            file.flush()
-            error = self.cluster.explained('import', file.name, code=2)
-        assert 'line 3: expected either "value" or "value_base64"; imported 1 keys' in error, error
-        assert self.run('get', 'good') == '1\n'
+from harness import REAL_ETCD, Proxy, run, wait
+from harness.steps import Loop
 
 
-def contents(cluster: Cluster) -> dict[str, str]:
-    """All keys and values."""
-    keys = [json.loads(line) for line in cluster.run('export').splitlines()]
-    return {key.get('key', ''): key.get('value', '') for key in keys}
+@pytest.fixture(scope='module')
+def shared_cluster(new_module_cluster):
+    return new_module_cluster(3)
 
 
-def revoke_leases(cluster: Cluster) -> None:
-    """Those of earlier tests, whose keys could expire between an import and the comparison."""
-    for lease in cluster.run('lease', 'list').split():
-        subprocess.run(cluster.command('lease', 'revoke', lease), capture_output=True, check=False)  # may have expired
-    assert cluster.run('lease', 'list') == ''
+@pytest.fixture
+def cluster(shared_cluster):
+    """The shared cluster, after restarting the members that an earlier test has killed."""
+    shared_cluster.start().put('ready', '')
+    return shared_cluster
 
 
-def take_over(source: str, put: Callable[[str, str], None], target: Cluster, trouble: Callable[[], None]) -> None:
-    """Imports while a client goes on to write, and something happens."""
-    writing = threading.Event()
-    written: dict[str, str] = {}
-
-    def write() -> None:
-        number = 0
-        while writing.is_set():
-            key, value = f'live/{number % 50}', str(number)
-            put(key, value)
-            written[key] = value
-            number += 1
-    writing.set()
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
-        # It dies, and is begun again.
-        with target.begin('import', '--from', source) as first:
-            target.nodes.wait('the beginning', lambda: int(target.run('get', '--all', '--count-only')) > 200)
-            first.end(signal.SIGKILL)
-        with target.begin('import', '--from', source) as second:
-            trouble()
-            target.nodes.wait('all but the last changes',
-                              lambda: second.said('caught up') or second.process.poll() is not None, seconds=120)
-            assert second.said('caught up'), second.err
-            writing.clear()
-            writer.join()
-            assert second.end(signal.SIGTERM) == 0, second.err
-            assert second.out[0].startswith('imported '), second.out
-            assert second.said('resuming an unfinished import'), second.err
-    finally:
-        writing.clear()
-        writer.join()
-    there = contents(target)
-    assert {key: there.get(key) for key in written} == written
-    assert not any(key.startswith('lockstep/') for key in there)
+@pytest.fixture
+def ctl(cluster):
+    """A function that runs lockstepctl against `cluster`, and returns its stdout."""
+    return lambda *arguments, **options: cluster.ctl(*arguments, **options).stdout
 
 
-def a_cluster_is_taken_over(source: Cluster, programs: str) -> None:
-    """Leaders of both die meanwhile."""
-    revoke_leases(source)
-    source.fill('data/', 5000, size=20)
-    lease = source.run('lease', 'grant', '20s').strip()
-    source.run('put', 'leased', 'kept', '--lease', lease)
-    with source.begin('lease', 'keep-alive', lease), Nodes(3, programs) as nodes:
-        target = Cluster(nodes)
-        nodes.ctl(1, 'put', 'mine', 'in the way')
-        error = target.explained('import', '--from', source.nodes.client[1], code=4)
-        assert 'the target already has 2 keys' in error, error
-        target.run('delete', '--all')
-
-        def kill_leaders() -> None:
-            time.sleep(0.5)
-            for cluster in (source, target):
-                cluster.kill_leader()
-                cluster.heal()
-        take_over(','.join(source.nodes.client.values()), lambda key, value: void(source.run('put', key, value)),
-                  target, kill_leaders)
-        theirs = contents(source)
-        assert contents(target) == theirs and len(theirs) > 5000
-        assert json.loads(target.run('--json', 'lease', 'show', lease))['keys'] == [{'key': 'leased'}]
+def fill(cluster, prefix, count, size=1):
+    lines = (json.dumps({'key': f'{prefix}{number:05}', 'value': str(number) * size}) for number in range(count))
+    cluster.ctl('import', '-', stdin='\n'.join(lines))
 
 
-def a_copy_that_was_away_for_long_is_mended(source: Cluster, programs: str) -> None:
-    """The source has forgotten what has changed since, and the target has lost a lease."""
-    revoke_leases(source)
-    lease = source.run('lease', 'grant', '3s').strip()
-    with source.begin('lease', 'keep-alive', lease), Nodes(1, programs) as nodes:
-        source.run('put', 'alive', 'yes', '--lease', lease)
-        source.run('put', 'old', 'before')
-        target = Cluster(nodes)
-        with target.begin('import', '--overwrite', '--from', source.nodes.client[1]) as first:
-            nodes.wait('all keys', lambda: first.said('caught up'))
-            first.end(signal.SIGKILL)
-        nodes.wait('the end of the lease', lambda: 'alive' not in contents(target))
-        # With the history there, only the lease is to be mended.
-        target.run('import', '--once', '--from', source.nodes.client[1])
-        assert contents(target) == contents(source)
-
-        with target.begin('import', '--overwrite', '--from', source.nodes.client[1]) as second:
-            nodes.wait('all keys', lambda: second.said('caught up'))
-            second.end(signal.SIGKILL)
-        source.run('delete', 'old')
-        revision = source.run('put', 'new', 'after').split()[1]
-        source.run('compact', revision)
-        error = target.explained('import', '--once', '--from', source.nodes.client[1], code=0)
-        assert 'resuming an unfinished import' in error, error
-        assert contents(target) == contents(source)
+def test_range_is_read_in_pages(cluster, ctl):
+    fill(cluster, 'page/', 2500)
+    revision = json.loads(ctl('--json', 'get', '--prefix', 'page/', '--limit', '1'))['revision']
+    ctl('put', 'page/00001', 'new')
+    names = [f'page/{number:05}' for number in range(2500)]
+    assert ctl('get', '--prefix', 'page/', '--keys-only').split() == names
+    assert ctl('get', '--prefix', 'page/', '--keys-only', '--order', 'descend').split() == names[::-1]
+    output = ctl('get', 'page/', '--range-end', 'page/00003', '--revision', revision)
+    assert output == 'page/00000 0\npage/00001 1\npage/00002 2\n'
+    assert ctl('get', '--prefix', 'page/', '--count-only') == '2500\n'
+    page = json.loads(ctl('--json', 'get', '--from-key', 'page/00100', '--limit', '1200'))
+    assert [kv['key'] for kv in page['keys']] == names[100:1300]
+    assert page['ok'] and page['more'] and page['count'] >= 2400
+    newest = ctl('get', '--prefix', 'page/', '--sort-by', 'modify', '--order', 'descend', '--limit', '1')
+    assert newest == 'page/00001 new\n'
+    assert ctl('get', '--prefix', 'page/', '--min-mod-rev', revision + 1) == 'page/00001 new\n'
+    assert ctl('get', '--prefix', 'none/', code=1) == ''
+    assert json.loads(ctl('--json', 'get', '--prefix', 'none/', code=1))['keys'] == []
 
 
-def an_import_resumes_before_its_last_write_commits(programs: str) -> None:
-    with Nodes(1, programs) as source_nodes, Nodes(1, programs) as nodes:
-        source, target = Cluster(source_nodes), Cluster(nodes)
-        target.run('delete', '--all')
-        with target.begin('import', '--from', source_nodes.client[1]) as first:
-            nodes.wait('all keys', lambda: first.said('caught up'))
-            first.end(signal.SIGKILL)
-        source.run('put', 'late', 'v')
-        mark = json.loads(nodes.get(1, 'lockstep/import'))
-        source_nodes.running[1].send_signal(signal.SIGSTOP)
-        with target.begin('import', '--once', '--from', source_nodes.client[1]) as second:
-            nodes.wait('it has read the mark', lambda: second.said('resuming'))
-            # What the killed process could have had in flight.
-            target.run('put', 'late', 'v')
-            target.run('put', 'lockstep/import', json.dumps({**mark, 'step': mark['step'] + 1}))
-            source_nodes.running[1].send_signal(signal.SIGCONT)
-            assert second.end() == 0, second.err
-        assert contents(target) == contents(source)
+def test_range_is_deleted(cluster, ctl):
+    fill(cluster, 'gone/', 3)
+    output = ctl('delete', '--prefix', 'gone/', '--previous')
+    assert output == 'gone/00000 0\ngone/00001 1\ngone/00002 2\ndeleted 3\n'
+    ctl('delete', '--prefix', 'gone/', code=1)
+    ctl('delete', '--prefix', '', code=2)
 
 
-def void(_: object) -> None:
-    """For a call whose answer nobody needs."""
+def test_lease_commands(ctl):
+    lease = ctl('lease', 'grant', '60s').strip()
+    assert ctl('put', 'leased', 'v', '--lease', lease, '--previous').endswith(', was (absent)\n')
+    shown = json.loads(ctl('--json', 'lease', 'show', lease))
+    assert shown['ttl'] == 60 and shown['keys'] == [{'key': 'leased'}]
+    assert ctl('lease', 'keep-alive', '--once', lease) == 'renewed for 60 s\n'
+    assert lease in ctl('lease', 'list').split()
+    assert ctl('lease', 'revoke', lease) == 'revoked 1 of 1\n'
+    ctl('get', 'leased', code=1)
+    ctl('lease', 'show', lease, code=1)
+    ctl('lease', 'revoke', lease, code=1)
+    ctl('put', 'leased', 'v', '--lease', lease, code=4)
 
 
-def an_etcd_is_taken_over(programs: str) -> None:
-    with Nodes(1, programs) as nodes:
-        target = Cluster(nodes)
-        with Etcd(nodes) as etcd:
-            address = etcd.address
-            target.run('delete', '--all')
-            there = [os.path.join(programs, 'lockstepctl'), '--timeout', '20s', '--endpoints', address]
-            lines = ''.join(json.dumps({'key': f'data/{number}', 'value': 'etcd'}) + '\n' for number in range(3000))
-            subprocess.run([*there, 'import', '-'], input=lines, text=True, check=True, stdout=subprocess.DEVNULL)
-            lease = subprocess.run([*there, 'lease', 'grant', '600s'], check=True, capture_output=True, text=True)
-
-            def put(key: str, value: str) -> None:
-                subprocess.run([*there, 'put', key, value, '--lease', lease.stdout.strip()], check=True,
-                               stdout=subprocess.DEVNULL)
-            take_over(f'http://{address}', put, target, lambda: None)
-            theirs = subprocess.run([*there, 'get', '--all'], check=True, capture_output=True, text=True).stdout
-            assert target.run('get', '--all') == theirs
-
-
-def a_distant_member_is_reached(cluster: Cluster) -> None:
-    cluster.heal()
-    with Proxy(cluster.nodes.client[1], handshake_seconds=1.5) as proxy:
-        subprocess.run([cluster.command()[0], '--timeout', '20s', '--endpoints', proxy.address, 'put', 'far', 'away'],
-                       check=True, stdout=subprocess.DEVNULL)
+def test_watch_survives_a_killed_leader(cluster, ctl):
+    leader = cluster.leader()
+    leader_first = f'--endpoints={cluster.endpoints(leader)}'
+    with cluster.ctl_background(leader_first, '--json', 'watch', '--prefix', 'w/', 'alone') as watch:
+        wait('the watch', lambda: watch.logged('watching from revision'))
+        assert watch.logged(leader.client), watch.err
+        for number in range(5):
+            ctl('put', f'w/{number}', 'before')
+        cluster.leader().kill()
+        for number in range(5):
+            ctl('put', f'w/{number}', 'after')
+        ctl('delete', 'w/0')
+        wait('all events', lambda: len(watch.out) >= 11)
+        assert watch.logged('the watch was interrupted; trying another member'), watch.err
+    events = [json.loads(line) for line in watch.out]
+    seen = [(event['event'], event['key'], event.get('value')) for event in events]
+    assert seen == [*(('put', f'w/{number}', value) for value in ('before', 'after') for number in range(5)),
+                    ('delete', 'w/0', None)]
+    revisions = [event['revision'] for event in events]
+    assert revisions == sorted(set(revisions))
 
 
-def a_follower_is_enough(programs: str) -> None:
-    """The members know each other by client addresses at which the client reaches nobody."""
-    with Nodes(3, programs) as nodes:
-        reachable = dict(nodes.client)
-        nodes.client = {node: f'127.0.0.1:{port}' for node, port in zip(reachable, free_ports(3))}
-        for node, address in reachable.items():
-            nodes.start(node, list(reachable), timing=[*TIMING, '--listen-client', address])
-        nodes.client = reachable
-        for address in reachable.values():
-            subprocess.run([os.path.join(programs, 'lockstepctl'), '--timeout', '20s', '--endpoints', address,
-                            'put', 'k', 'v'], check=True, stdout=subprocess.DEVNULL)
+def test_watch_runs_a_command(cluster, ctl):
+    script = 'read -r line; echo "$LOCKSTEP_EVENT|$LOCKSTEP_KEY|$LOCKSTEP_VALUE|$LOCKSTEP_PREVIOUS_VALUE|$line"'
+    with cluster.ctl_background('watch', 'run', '--previous', '--', 'sh', '-c', script) as watch:
+        wait('the watch', lambda: watch.logged('watching from'))
+        ctl('put', 'run', '$(echo no) *')
+        ctl('put', 'run', '2')
+        wait('two commands', lambda: len(watch.out) == 2)
+    assert watch.out[0].startswith('put|run|$(echo no) *||{"event":"put"')
+    assert watch.out[1].startswith('put|run|2|$(echo no) *|')
 
 
-def the_server_is_not_linked(programs: str) -> None:
-    libraries = subprocess.check_output(['ldd', os.path.join(programs, 'lockstepctl')], text=True)
-    assert not any(name in libraries for name in ('microhttpd', 'prometheus', 'yaml')), libraries
+def test_compacted_revision_is_reported(cluster, ctl):
+    revision = int(ctl('put', 'old', '1').split()[1])
+    ctl('put', 'old', '2')
+    assert ctl('get', 'old', '--revision', revision) == '1\n'
+    ctl('compact', revision + 1)
+    error = cluster.ctl('watch', 'old', '--revision', revision, code=4).stderr
+    assert f'the history before revision {revision + 1} was compacted' in error
+    ctl('get', 'old', '--revision', revision, code=4)
 
 
-def main() -> int:
-    programs = os.path.abspath(sys.argv[1])
-    with Nodes(3, programs) as nodes:
-        cluster = Cluster(nodes)
-        tests = Tests(cluster)
-        known: dict[str, Callable[[], None]] = {
-            name: getattr(tests, name) for name in vars(Tests) if '_' in name and name[0] != '_'}
-        known['a_cluster_is_taken_over'] = lambda: a_cluster_is_taken_over(cluster, programs)
-        known['a_copy_that_was_away_for_long_is_mended'] = \
-            lambda: a_copy_that_was_away_for_long_is_mended(cluster, programs)
-        known['an_import_resumes_before_its_last_write_commits'] = \
-            lambda: an_import_resumes_before_its_last_write_commits(programs)
-        known['a_distant_member_is_reached'] = lambda: a_distant_member_is_reached(cluster)
-        known['a_follower_is_enough'] = lambda: a_follower_is_enough(programs)
-        known['the_server_is_not_linked'] = lambda: the_server_is_not_linked(programs)
-        known['an_etcd_is_taken_over'] = lambda: an_etcd_is_taken_over(programs)
-        return run_tests({name: known[name] for name in sys.argv[2:] or known})
+def test_lock_is_exclusive(cluster, ctl):
+    script = 'mkdir inside && sleep 0.2 && rmdir inside; exit $((7 * $?))'  # fails if two run concurrently
+    lockers = [cluster.ctl_background('lock', 'one', '--', 'sh', '-c', script) for _ in range(4)]
+    assert [locker.finish() for locker in lockers] == [0, 0, 0, 0], [locker.err for locker in lockers]
+    ctl('lock', 'one', '--', 'sh', '-c', 'exit 9', code=9)
+    ctl('lock', 'one', '--', 'there-is-no-such-program', code=127)
+    ctl('get', '--prefix', 'one/', code=1)
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_lock_survives_a_killed_leader(cluster, ctl):
+    leader_first = f'--endpoints={cluster.endpoints(cluster.leader())}'
+    with cluster.ctl_background(leader_first, 'lock', 'held') as holder:
+        wait('the lock', lambda: len(holder.out) == 1)
+        assert holder.out[0].startswith('held/')
+        with cluster.ctl_background(leader_first, 'lock', 'held', '--', 'echo', 'mine') as waiter:
+            cluster.leader().kill()
+            cluster.leader()
+            time.sleep(1)
+            assert waiter.out == []
+            ctl('lock', 'held', '--wait', '300ms', code=4)
+            assert holder.finish(signal.SIGTERM) == 0, holder.err
+            assert waiter.finish() == 0 and waiter.out == ['mine'], waiter.err
+
+
+def test_lost_lock_stops_the_command(cluster, ctl):
+    script = 'trap "echo stopped; exit 0" TERM; echo "$LOCKSTEP_LEASE"; while :; do sleep 0.1; done'
+    with cluster.ctl_background('lock', 'lost', '--ttl', '3s', '--', 'sh', '-c', script) as holder:
+        wait('the lock', lambda: len(holder.out) == 1)
+        ctl('lease', 'revoke', holder.out[0])
+        assert holder.finish() == 5 and holder.out[1:] == ['stopped'], holder.err
+
+
+def test_signal_reaches_the_command(cluster, ctl):
+    with cluster.ctl_background('lock', 'signal', '--', 'sleep', '60') as holder:
+        wait('the lock', lambda: cluster.ctl('get', '--prefix', 'signal/', code=None).returncode == 0)
+        assert holder.finish(signal.SIGTERM) == 128 + signal.SIGTERM, holder.err
+    ctl('get', '--prefix', 'signal/', code=1)
+
+
+def test_election_has_one_leader(cluster, ctl):
+    with cluster.ctl_background('elect', 'president', 'first') as first:
+        wait('a leader', lambda: len(first.out) == 1)
+        with cluster.ctl_background('elect', 'president', 'second') as second:
+            wait('a candidate', lambda: ctl('get', '--prefix', 'president/', '--count-only') == '2\n')
+            assert ctl('get', first.out[0]) == 'first\n' and not second.out
+            assert first.finish(signal.SIGINT) == 0
+            wait('the next leader', lambda: len(second.out) == 1)
+
+
+def test_export_can_be_imported(ctl):
+    for key, value in (('x/1', b'\x00\xff\r\n'), ('x/2', 'ä"'.encode()), ('x/3', b'')):
+        ctl('put', key, '-', stdin=value)
+    lines = ctl('export', 'x/')
+    assert len(lines.splitlines()) == 3
+    ctl('delete', '--prefix', 'x/')
+    windows_text = '\ufeff' + lines.replace('\n', '\r\n')
+    assert ctl('import', '-', stdin=windows_text.encode('utf-16')) == 'imported 3 keys\n'
+    assert ctl('import', '-', stdin=windows_text) == 'imported 0 keys; 3 already existed\n'
+    before, after = ([(kv.get('value'), kv.get('value_base64')) for kv in map(json.loads, text.splitlines())]
+                     for text in (lines, ctl('export', 'x/')))
+    assert after == before
+    ctl('put', 'x/3', 'mine')
+    ctl('import', '-', stdin=lines, code=3)
+    assert ctl('get', 'x/3') == 'mine\n'
+    ctl('import', '-', '--overwrite', stdin=lines)
+    assert ctl('get', 'x/3') == '""\n'
+
+
+def test_import_error_has_the_line_number(cluster, ctl):
+    (cluster.directory / 'lines').write_text('{"key":"good","value":"1"}\n\n{"key":"bad"}\n')
+    error = cluster.ctl('import', 'lines', code=2).stderr
+    assert 'line 3: expected either "value" or "value_base64"; imported 1 keys' in error
+    assert ctl('get', 'good') == '1\n'
+
+
+def exported(cluster):
+    kvs = map(json.loads, cluster.ctl('export').stdout.splitlines())
+    return {kv.get('key', ''): kv.get('value', '') for kv in kvs}
+
+
+def revoke_leases(ctl):
+    """Revokes the leases of earlier tests, whose keys could expire between an import and the comparison."""
+    for lease in ctl('lease', 'list').split():
+        ctl('lease', 'revoke', lease, code=None)  # it may have expired
+    assert ctl('lease', 'list') == ''
+
+
+def import_under_load(endpoints, put, target, inject_fault=lambda: None):
+    """Kills an import and resumes it, while put(key, value) keeps writing to the source at `endpoints`."""
+    with contextlib.ExitStack() as load:
+        writer = load.enter_context(Loop(lambda number: put(f'live/{number % 50}', number)))
+        with target.ctl_background('import', '--from', endpoints):
+            wait('the first keys', lambda: int(target.ctl('get', '--all', '--count-only').stdout) > 200)
+        with target.ctl_background('import', '--from', endpoints) as job:
+            inject_fault()
+            wait('the import to catch up', lambda: job.logged('caught up') or job.process.poll() is not None, 120)
+            assert job.logged('caught up'), job.err
+            load.close()
+            assert job.finish(signal.SIGTERM) == 0, job.err
+    assert job.out[0].startswith('imported ') and job.logged('resuming an unfinished import'), job.err
+    copy = exported(target)
+    assert {f'live/{number % 50}': str(number) for number in range(writer.count)}.items() <= copy.items()
+    assert not any(key.startswith('lockstep/') for key in copy)
+
+
+def kill_import_when_caught_up(target, *flags):
+    with target.ctl_background('import', *flags) as job:
+        wait('the import to catch up', lambda: job.logged('caught up'))
+
+
+def test_import_survives_killed_leaders(cluster, ctl, new_cluster):
+    def restart_leaders():
+        time.sleep(0.5)
+        cluster.leader().restart()
+        target.leader().restart()
+
+    revoke_leases(ctl)
+    fill(cluster, 'data/', 5000, size=20)
+    lease = ctl('lease', 'grant', '20s').strip()
+    ctl('put', 'leased', 'kept', '--lease', lease)
+    with cluster.ctl_background('lease', 'keep-alive', lease):
+        target = new_cluster(3).start()
+        target.put('a')
+        target.put('b')
+        assert 'the target already has 2 keys' in target.ctl('import', '--from', cluster[1].client, code=4).stderr
+        target.ctl('delete', '--all')
+        import_under_load(cluster.endpoints(), lambda *kv: ctl('put', *kv), target, restart_leaders)
+        original = exported(cluster)
+        assert exported(target) == original and len(original) > 5000
+        assert target.ctl_json('lease', 'show', lease, timeout='20s', code=0)['keys'] == [{'key': 'leased'}]
+
+
+def test_import_resumes_after_lease_expiry_and_compaction(cluster, ctl, member):
+    revoke_leases(ctl)
+    source = f'--from={cluster[1].client}'
+    lease = ctl('lease', 'grant', '3s').strip()
+    with cluster.ctl_background('lease', 'keep-alive', lease):
+        ctl('put', 'alive', 'yes', '--lease', lease)
+        ctl('put', 'old', 'before')
+        member.start().put('ready', '')
+        kill_import_when_caught_up(member, '--overwrite', source)
+        wait('the lease to expire', lambda: 'alive' not in exported(member))
+        member.ctl('import', '--once', source)  # the source still has the history, so only the lease needs repair
+        assert exported(member) == exported(cluster)
+
+        kill_import_when_caught_up(member, '--overwrite', source)
+        ctl('delete', 'old')
+        ctl('compact', ctl('put', 'new', 'after').split()[1])
+        assert 'resuming an unfinished import' in member.ctl('import', '--once', source).stderr
+        assert exported(member) == exported(cluster)
+
+
+def test_import_resumes_before_its_last_write_commits(new_cluster):
+    source, target = (new_cluster().start().leader() for _ in range(2))
+    source.put('early')
+    kill_import_when_caught_up(target, '--from', source.client)
+    source.put('late')
+    progress = json.loads(target.get('lockstep/import'))
+    source.pause()
+    with target.ctl_background('import', '--once', '--from', source.client) as job:
+        wait('the import to read its progress', lambda: job.logged('resuming'))
+        # The killed process could have had these writes in flight.
+        target.put('late')
+        target.put('lockstep/import', json.dumps({**progress, 'step': progress['step'] + 1}))
+        source.resume()
+        assert job.finish() == 0, job.err
+    assert exported(target) == exported(source)
+
+
+def test_import_from_etcd_under_load(new_cluster):
+    target = new_cluster().start().leader()
+    etcd = new_cluster(1, REAL_ETCD).start('--heartbeat-interval=30', '--election-timeout=300').leader()
+    fill(etcd, 'data/', 3000)
+    lease = etcd.ctl('lease', 'grant', '600s').stdout.strip()
+    import_under_load(etcd.client_url, lambda *kv: etcd.ctl('put', *kv, '--lease', lease), target)
+    assert target.ctl('get', '--all').stdout == etcd.ctl('get', '--all').stdout
+
+
+def test_slow_handshake_succeeds(cluster, ctl):
+    with Proxy(cluster[1].client, handshake_seconds=1.5) as proxy:
+        ctl('--endpoints', proxy.address, 'put', 'far', 'away')
+
+
+def test_follower_serves_if_advertised_addresses_are_unreachable(new_cluster):
+    cluster = new_cluster(3)
+    cluster.flags += [f'--peer={member.id}={member.peer},127.0.0.1:{member.spare_port}' for member in cluster]
+    for member in cluster:
+        member.start('--listen-client', member.client)
+    for member in cluster:
+        member.ctl('put', 'k', 'v')
+
+
+def test_server_libraries_are_not_linked(programs):
+    libraries = run('ldd', programs / 'lockstepctl').stdout
+    assert not [name for name in ('microhttpd', 'prometheus', 'yaml') if name in libraries]

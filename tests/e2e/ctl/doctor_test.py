@@ -1,391 +1,292 @@
-#!/usr/bin/env python3
-"""Faults of real processes: `lockstepctl doctor` names each, and its alert fires in a real Prometheus.
+"""Faults of real processes: `lockstepctl doctor` reports each, and its alert fires in a real Prometheus.
 
-Every packaged alert rule must fire in some scenario, and so must those of etcd's mixin in etcd_alerts.py.
-
-usage: [LOCKSTEP_OLD=OLD_BIN] doctor_test.py BIN [TEST...]
-
-BIN holds lockstepd and lockstepctl. With the lockstepd of an earlier release in OLD_BIN, it also tests a
-cluster of two versions. Speaks TAP.
+Every packaged alert rule, and every supported rule of etcd's mixin, must fire in some scenario.
 """
 
-import concurrent.futures
-import http.client
+import itertools
 import json
 import math
 import os
 import re
-import shlex
 import shutil
 import signal
-import subprocess
-import sys
-import tempfile
-import threading
 import time
-from pathlib import Path
+from concurrent.futures import ThreadPoolExecutor
 
-import auth_support
-import etcd_alerts
-import grpc  # type: ignore[import]
-from disk_faults_test import failing
-from etcd_members import AUTHORITY, Certificates, Members, wait
-from nodes import TIMING, TLS_TIMING, Nodes, Skip, free_ports, run_tests
-from prometheus_server import DASHBOARD, Prometheus, alert_rules
+import pytest
+
+from harness import AUTHORITY, MIB, TLS_TIMING, SyscallFault, can_mount, run, wait, with_tmpfs
+from harness.auth import FAST_BCRYPT
+from harness.prometheus import DASHBOARD, Prometheus
+from harness.rpc import Client
+from harness.steps import Loop
+from monitored_cluster import (CRITICAL, FIRED, IN_MEMORY, ONE_YEAR, TIMEOUT_S, UNREACHABLE, WARNING, MonitoredCluster,
+                               poll, tls_flags)
 
 ALL = [1, 2, 3]
-UNREACHABLE, WARNING, CRITICAL = 4, 7, 8
-PATIENCE = 90
-FIRED: set[tuple[str, str]] = set()  # the name and severity of each rule that a scenario has provoked
-# In memory, a sync is fast however busy the machine's disk is.
-IN_MEMORY = os.access('/dev/shm', os.W_OK) and shutil.disk_usage('/dev/shm').free > 2 << 30
-DEPEND_ON_THE_DISK = ['LockstepSlowDisk', 'etcdHighFsyncDurations', 'etcdGRPCRequestsSlow',
-                      'etcdMemberCommunicationSlow']
+SLOW_ELECTIONS = ['--election-timeout-ms=3000', '--heartbeat-ms=300']
+SCENARIOS: dict = {}
 
 
-def rules_of(prometheus):
-    return {(rule['alert'], rule['labels']['severity']) for rule in prometheus.rules}
+@pytest.fixture(scope='module')
+def prometheus():
+    """Also moves the module's temporary directories into memory, if possible."""
+    with pytest.MonkeyPatch.context() as patch:
+        if IN_MEMORY:
+            patch.setattr('tempfile.tempdir', '/dev/shm')
+        with Prometheus() as server:
+            yield server
 
 
-def can_mount():
-    return not subprocess.run('unshare --mount mount -t tmpfs none /tmp'.split(), capture_output=True,
-                              check=False).returncode
+@pytest.fixture(scope='module')
+def futures(request, programs, prometheus):
+    """Runs the selected scenarios in file order, four at a time because they mostly wait."""
+    def run_scenario(name):
+        with MonitoredCluster(programs, prometheus, name) as cluster:
+            SCENARIOS[name](cluster)
+    selected = {item.name for item in request.session.items if item.path == request.path}
+    pool = ThreadPoolExecutor(4)
+    yield {name: pool.submit(run_scenario, name) for name in SCENARIOS if name in selected}
+    pool.shutdown(cancel_futures=True)
 
 
-class Cluster(Nodes):
-    """Nodes that `prometheus` scrapes as `job`."""
-
-    def __init__(self, programs, prometheus, job):
-        super().__init__(4, programs)
-        self.prometheus = prometheus
-        self.job = job
-        self.credentials = []
-
-    def __exit__(self, *_):
-        self.prometheus.scrape(self.job, [])
-        super().__exit__()
-
-    def launch(self, *flags, nodes=ALL, members=None, programs=None, timing=TIMING):
-        for node in nodes:
-            self.metrics.setdefault(node, f'127.0.0.1:{free_ports(1)[0]}')
-            self.start(node, members or nodes, programs, [*timing, *flags])
-        self.prometheus.scrape(self.job, list(self.metrics.values()))
-
-    def post(self, node, path, request, headers=None):
-        connection = http.client.HTTPConnection(self.client[node], timeout=60)
-        try:
-            connection.request('POST', f'/v3/{path}', json.dumps(request), headers or {})
-            return json.loads(connection.getresponse().read())
-        finally:
-            connection.close()
-
-    def copy(self, source, target):
-        shutil.rmtree(Path(self.folder, target), ignore_errors=True)
-        shutil.copytree(Path(self.folder, source), Path(self.folder, target))
-
-    def enable_auth(self):
-        for command in ('user add root', 'user add monitor', 'user grant-role root root', 'auth enable'):
-            self.succeed(*command.split())
-
-    def run(self, *arguments, node=1):
-        return subprocess.run([os.path.join(self.programs, 'lockstepctl'), '--endpoints', self.client[node],
-                               *self.credentials, *arguments], cwd=self.folder, input='secret\n',
-                              capture_output=True, text=True, check=False, timeout=120)
-
-    def succeed(self, *arguments):
-        self.wait(f'{arguments} succeeds', lambda: self.run(*arguments).returncode == 0, PATIENCE)
-
-    def expect(self, code, expected, node=1, alerts=True, meanwhile=lambda: None):
-        """Waits until doctor reports exactly these findings: {(name, node ID): a part of its text}."""
-        runs = []
-
-        def matches():
-            meanwhile()
-            runs.append(self.run('--json', 'doctor', node=node))
-            report = json.loads(runs[-1].stdout)
-            found = {(each['name'], each['node_id']): each for each in report['findings']}
-            assert all(each['message'] and each['next_step'] for each in found.values()), report
-            assert report['ok'] == (runs[-1].returncode == 0) == (not found), runs[-1]
-            excused = {key for key in found if key[0] == 'slow-disk' and key not in expected and not IN_MEMORY}
-            return (found.keys() - excused == expected.keys() and
-                    runs[-1].returncode == max(code, WARNING if excused else 0) and
-                    all(text in found[key]['message'] + found[key]['next_step'] for key, text in expected.items()))
-        self.poll(matches, lambda: f'exit code {code} and {expected}\n{runs[-1]}\n{self.log(node)[-1500:]}')
-        if alerts and expected:
-            self.expect_alerts(*(name for name, _ in expected), meanwhile=meanwhile)
-        return len(runs)
-
-    def poll(self, holds, describe):
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            assert time.monotonic() < end, f'not in {PATIENCE} s: {describe()}'
-            time.sleep(0.5)
-
-    def expect_alerts(self, *names, meanwhile=lambda: None):
-        """Waits until each rule of these names has fired. Packaged rules go by their keys in alert_rules()."""
-        alerts = {alert_rules()[name]['alert'] if name in alert_rules() else name for name in names}
-        missing = {each for each in rules_of(self.prometheus) if each[0] in alerts}
-        assert {name for name, _ in missing} == alerts, names
-
-        def all_have_fired():
-            meanwhile()
-            fired = missing & self.prometheus.alerts(self.job, 'firing')
-            FIRED.update(fired)
-            missing.difference_update(fired)
-            return not missing
-        self.poll(all_have_fired, lambda: f'{missing} fire; active: {self.prometheus.alerts(self.job)}')
-
-    def expect_sample(self, query):
-        self.poll(lambda: self.prometheus.query(query.replace('$job', self.job)), lambda: query)
-
-    def expect_silence(self, **options):
-        """Three times in a row: a loaded machine causes real elections."""
-        wait('no finding', lambda: all(self.expect(0, {}, **options) == 1 for _ in range(3)), PATIENCE)
-
-    def expect_no_alert(self, members, among=None):
-        """Not even a pending one, at a time when the rules have had five scrapes of each member to judge by."""
-        self.expect_sample(f'count(count_over_time(lockstep_leader_id{{job="$job"}}[1m]) >= 5) >= {members}')
-
-        def active():
-            return [name for name, _ in self.prometheus.alerts(self.job)
-                    if (among is None or name in among) and (IN_MEMORY or name not in DEPEND_ON_THE_DISK)]
-        self.poll(lambda: not active(), lambda: f'no alert, but {active()}')
-
-    def certificates(self, days):
-        """Flags for mTLS. The CA, the client and `renewed` last a year."""
-        files = Certificates(self.folder)
-        files.make('ca', extensions=AUTHORITY, options=['-days', '365'])
-        for name, lifetime in (('root', 365), ('renewed', 365), ('node', days)):
-            files.make(name, 'ca', options=['-days', str(lifetime)])
-        self.credentials = ['--cacert=ca.pem', '--cert=root.pem', '--key=root.key']
-        return files, [f'--{port}{flag}-file={files.path(name)}' for port in ('', 'peer-')
-                       for flag, name in (('cert', 'node.pem'), ('key', 'node.key'), ('trusted-ca', 'ca.pem'))]
+def scenario(function):
+    """Registers function(MonitoredCluster) for the thread pool, and returns a test that waits for its result."""
+    SCENARIOS[function.__name__] = function
+    return lambda futures: futures[function.__name__].result()
 
 
-def healthy_under_load_and_with_a_new_learner(cluster):
+@scenario
+def test_stalled_disk_and_lagging_member(cluster):
+    cluster.launch(nodes=[1, 2], peers=ALL)
+    cluster.put('k', 'v')
+    fault = SyscallFault(cluster[3], 'fdatasync', 'delay_exit=300000000:when=6+', 'log.db-entries')
+    cluster.launch(nodes=[3], peers=ALL, wrapper=fault.wrapper)
+    strace = wait('strace to attach', lambda: cluster[3].proc_status('TracerPid'))
+    try:
+        cluster.expect(CRITICAL, {('disk-stalled', 3): 'dmesg', ('member-lagging', 3): 'status --cluster'},
+                       meanwhile=lambda: cluster.try_ctl('put', 'k', 'v'))
+    finally:
+        os.kill(strace, signal.SIGKILL)  # ends the delay
+    cluster.expect_no_finding()
+
+
+@scenario
+def test_expired_peer_ca(cluster):
+    files = cluster.enable_tls(days=100_000)  # overflows a 64-bit count of nanoseconds
+    files.make('old-ca', extensions=AUTHORITY, expired=True)
+    files.join('bundle', 'old-ca', 'ca')
+    cluster.launch('--peer-trusted-ca-file=bundle.pem', nodes=[1])
+    cluster.expect_no_finding()
+    files.join('bundle', 'old-ca')
+    cluster.expect(CRITICAL, {('certificate-expired', 1): 'peer-trusted-ca-file'})
+
+
+@scenario
+def test_paused_leader(cluster):
     cluster.launch()
-    cluster.expect_silence()
-    follower = cluster.leader() % 3 + 1  # its redirects are no failures
-    stop = threading.Event()
+    leader = cluster.leader()
+    leader.pause()
+    cluster.expect(WARNING, {('member-unreachable', leader.id): 'has not heard', ('no-fault-tolerance', 0): ''},
+                   node=cluster.others(leader)[0].id)
+
+
+@scenario
+def test_killed_member_then_lost_quorum(cluster):
+    cluster.launch()
+    cluster.expect_no_finding()
+    cluster[3].kill()
+    cluster.expect(WARNING, {('member-unreachable', 3): '--join-replaces 3', ('no-fault-tolerance', 0): '2 of 3'})
+    report = cluster.try_ctl('doctor').stdout
+    assert re.search(r'^warning member-unreachable: node 3 .*\n  next step: Start', report, re.M)
+    remark = re.compile(r'node 3 has not been heard for \d+ m?s; one more failure loses the quorum')
+    for node in (1, 2):
+        def is_reported(node=node):
+            status, members = cluster.try_ctl('status', node=node), cluster.try_ctl('member', 'list', node=node)
+            return (status.returncode == 0 and remark.search(status.stdout) and 'degraded' in status.stdout and
+                    re.search(r'^3 .* unreachable$', members.stdout, re.M) and remark.search(members.stderr))
+        wait('the remark in status and member list', is_reported)
+    for command in (['status'], ['member', 'list']):
+        wait('the JSON fields', lambda: {'unreachable_members': [3], 'fault_tolerance': 0}.items()
+             <= cluster[1].ctl_json(*command).items())
+    statuses = json.loads(cluster[1].ctl('--json', 'status', '--cluster', code=UNREACHABLE).stdout)['nodes']
+    assert [status.get('node_id') for status in statuses] == [1, 2, None]
+
+    cluster[2].kill()
+    cluster.expect(CRITICAL, {('quorum-lost', 0): 'lockstepctl recover', ('member-unreachable', 2): cluster[2].peer,
+                              ('member-unreachable', 3): cluster[3].peer}, alerts=False)
+    cluster.expect_alerts('quorum-lost')
+    cluster.launch(nodes=[2, 3], peers=ALL)
+    cluster.expect_no_finding()
+
+
+@scenario
+def test_slow_network_to_a_member(cluster):
+    cluster.launch(*SLOW_ELECTIONS, nodes=[1, 2], peers=ALL)
+    leader = cluster.leader()
+    fault = SyscallFault(cluster[3], 'sendto', 'delay_enter=250000')
+    cluster.launch(*SLOW_ELECTIONS, nodes=[3], peers=ALL, wrapper=fault.wrapper)
+    cluster.expect_alerts('etcdMemberCommunicationSlow', meanwhile=lambda: leader.try_put('k'))
+    cluster.expect_no_alert(3, among=['etcdMemberCommunicationSlow'])  # an idle leader does not repeat its last sample
+
+
+@scenario
+def test_compressible_values_fill_the_quota(cluster):
+    quota = 4 * MIB
+    cluster.launch(f'--data-bytes-max={quota}', nodes=[1])
+    cluster.expect_no_alert(1)
+    keys = itertools.count()
+
+    def put():
+        return cluster[1].try_put(f'k{next(keys)}', 'v' * 20_000)
+    cluster.expect_alerts('etcdExcessiveDatabaseGrowth', meanwhile=put)
+    wait('a full quota', lambda: 'space exceeded' in put().get('message', ''), 90)
+    cluster.expect_alerts('etcdDatabaseQuotaLowSpace')
+    status = cluster[1].try_call('maintenance/status')
+    assert 0.95 * quota < int(status['dbSizeInUse']) <= int(status['dbSize']) < 1.5 * quota
+    assert int(status['dbSizeQuota']) == quota
+
+
+@scenario
+def test_writes_without_a_quorum(cluster):
+    cluster.launch()
+    leader = cluster.leader()
+    for member in cluster.others(leader):
+        member.kill()
 
     def write():
-        while not stop.is_set():
-            cluster.run('put', 'k', 'v' * 50_000, node=follower)
-            stop.wait(0.2)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        writer = pool.submit(write)
-        try:
-            with open(os.path.join(cluster.folder, '4.log'), 'wb') as log:
-                cluster.running[4] = subprocess.Popen(
-                    [os.path.join(cluster.programs, 'lockstepd'), '--join', cluster.client[1], '--join-as=learner',
-                     '--listen-peer', cluster.peer[4], '--listen-client', cluster.client[4], '--listen-metrics=off',
-                     '--data-dir=4', *TIMING], cwd=cluster.folder, stdout=log, stderr=log)
-            cluster.wait('it has joined', lambda: 'checked 4 of 4' in cluster.run('doctor').stdout, PATIENCE)
-            cluster.expect_silence(node=4)
-            cluster.expect_sample('grpc_server_handled_total{job="$job",grpc_code="Redirected"} > 0')
-            cluster.expect_no_alert(3)
-            for direction in ('sent', 'received'):  # the leader sends the values to both other members
-                cluster.expect_sample(f'count(etcd_network_peer_{direction}_bytes_total{{job="$job"}} > 50000) >= 2')
-        finally:
-            stop.set()
-        writer.result()
+        for _ in range(30):
+            leader.try_put('k', '', headers={'Grpc-Timeout': '1m'})  # a millisecond
+    cluster.expect_alerts('etcdMembersDown', 'etcdInsufficientMembers', 'etcdNoLeader',
+                          'etcdHighNumberOfFailedGRPCRequests', 'etcdHighNumberOfFailedProposals', meanwhile=write)
+    # This is the second condition of etcd's own etcdMembersDown.
+    cluster.expect_sample('count(rate(etcd_network_peer_sent_failures_total{job="$job"}[10s]) > 0.01) == 2')
 
 
-def single_node_is_healthy_until_it_stops(cluster):
+@scenario
+def test_syncs_take_more_than_a_second(cluster):
+    fault = SyscallFault(cluster[1], 'fdatasync', 'delay_exit=1100000', 'log.db-entries')
+    cluster.launch(*SLOW_ELECTIONS, nodes=[1], wrapper=fault.wrapper)
+    cluster.leader()
+    cluster.expect_alerts('etcdHighFsyncDurations', 'etcdGRPCRequestsSlow', meanwhile=lambda: cluster[1].try_put('k'))
+
+
+@scenario
+def test_frequent_leader_changes(cluster):
+    cluster.launch()
+    nodes = itertools.cycle('123')
+
+    def transfer():
+        cluster.try_ctl('leader', 'transfer', next(nodes))
+        time.sleep(1)
+    cluster.expect_alerts('etcdHighNumberOfLeaderChanges', meanwhile=transfer)
+
+
+@scenario
+def test_single_node_is_healthy_until_it_stops(cluster):
     cluster.launch(nodes=[1])
-    cluster.expect_silence()
+    cluster.expect_no_finding()
     cluster.expect_no_alert(1)
-    cluster.stop(1)
+    cluster[1].stop()
     cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--endpoints'})
     cluster.prometheus.scrape(cluster.job, [])
     cluster.expect_alerts('targets-missing')
 
 
-def volume_is_rolled_back_and_then_lost(cluster):
-    cluster.launch(nodes=[1])
-    cluster.put('k', 'old')
-    before = cluster.post(1, 'maintenance/hash', {})['hash']
-    cluster.stop(1)
-    cluster.copy('1', 'image')
-    cluster.launch(nodes=[1])
-    cluster.wait('a restart keeps the hash', lambda: cluster.get(1, 'k') == 'old')
-    assert cluster.post(1, 'maintenance/hash', {})['hash'] == before
-    cluster.put('k', 'new')
-    assert cluster.post(1, 'maintenance/hash', {})['hash'] != before
-    cluster.expect_no_alert(1)
-    cluster.stop(1)
-    cluster.copy('image', '1')
-    cluster.launch(nodes=[1])
-    cluster.expect_alerts('revision-decreased')
-    cluster.expect_no_alert(1, among=['LockstepClusterReplaced'])
-    cluster.stop(1)
-    shutil.rmtree(Path(cluster.folder, '1'))
-    cluster.launch(nodes=[1])
-    cluster.expect_alerts('cluster-replaced')
-
-
-def killed_member_then_lost_quorum(cluster):
+@scenario
+def test_partitioned_member(cluster):
+    """Only node 3 uses TLS on its peer port."""
     cluster.launch()
-    cluster.expect_silence()
-    cluster.stop(3, signal.SIGKILL)
-    cluster.expect(WARNING, {('member-unreachable', 3): '--join-replaces 3', ('no-fault-tolerance', 0): '2 of 3'})
-    assert re.search(r'^warning member-unreachable: node 3 .*\n  next step: Start', cluster.run('doctor').stdout, re.M)
-    remark = re.compile(r'node 3 has not been heard for \d+ m?s; one more failure loses the quorum')
-    for node in (1, 2):
-        def shows_it(node=node):
-            status, members = cluster.run('status', node=node), cluster.run('member', 'list', node=node)
-            return (status.returncode == 0 and remark.search(status.stdout) and 'degraded' in status.stdout and
-                    re.search(r'^3 .* unreachable$', members.stdout, re.M) and remark.search(members.stderr))
-        cluster.wait('status and member list show it', shows_it)
-    for command in (['status'], ['member', 'list']):
-        cluster.wait('JSON has it', lambda command=command: {'unreachable_members': [3], 'fault_tolerance': 0}.items()
-                     <= cluster.ctl(1, *command).items())
-    everyone = cluster.run('--json', 'status', '--cluster')
-    assert everyone.returncode == UNREACHABLE, everyone
-    assert [each.get('node_id') for each in json.loads(everyone.stdout)['nodes']] == [1, 2, None], everyone
-
-    cluster.stop(2, signal.SIGKILL)
-    cluster.expect(CRITICAL, {('quorum-lost', 0): 'lockstepctl recover', ('member-unreachable', 2): cluster.peer[2],
-                              ('member-unreachable', 3): cluster.peer[3]}, alerts=False)
-    cluster.expect_alerts('quorum-lost')
-    cluster.launch(nodes=[2, 3], members=ALL)
-    cluster.expect_silence()
-
-
-def frozen_leader(cluster):
-    cluster.launch()
-    frozen = cluster.leader()
-    cluster.running[frozen].send_signal(signal.SIGSTOP)
-    cluster.expect(WARNING, {('member-unreachable', frozen): 'has not heard', ('no-fault-tolerance', 0): ''},
-                   node=frozen % 3 + 1)
-
-
-def partitioned_member(cluster):
-    """Its peer port speaks TLS, unlike those of the others."""
-    cluster.launch()
-    cluster.expect_silence()
-    cluster.stop(3)
-    cluster.launch('--peer-auto-tls=on', nodes=[3], members=ALL)
+    cluster.expect_no_finding()
+    cluster[3].stop()
+    cluster.launch('--peer-auto-tls=on', nodes=[3], peers=ALL)
     for node in (1, 3):
-        cluster.expect(WARNING, {('member-partitioned', 3): cluster.peer[3], ('no-fault-tolerance', 0): ''}, node=node)
+        cluster.expect(WARNING, {('member-partitioned', 3): cluster[3].peer, ('no-fault-tolerance', 0): ''}, node=node)
 
 
-def broken_link_between_followers(cluster):
+@scenario
+def test_broken_link_between_followers(cluster):
     """Each member has its own CA, and nodes 2 and 3 do not trust each other's."""
-    files = Certificates(cluster.folder)
+    files = cluster.certificates
     for node in ALL:
-        files.make(f'ca{node}', extensions=AUTHORITY, options=['-days', '365'])
-        files.make(f'node{node}', f'ca{node}', options=['-days', '365'])
+        files.make(f'ca{node}', extensions=AUTHORITY, options=ONE_YEAR)
+        files.make(f'node{node}', f'ca{node}', options=ONE_YEAR)
     for node, trusted in ((1, ALL), (2, [1, 2]), (3, [1, 3])):
-        bundle = Path(files.path(f'trusted{node}.pem'))
-        bundle.write_text(''.join(Path(files.path(f'ca{each}.pem')).read_text() for each in trusted))
-        own = files.path(f'node{node}')
-        cluster.launch(f'--peer-cert-file={own}.pem', f'--peer-key-file={own}.key', f'--peer-trusted-ca-file={bundle}',
-                       nodes=[node], members=ALL, timing=TLS_TIMING)
+        files.join(f'trusted{node}', *(f'ca{each}' for each in trusted))
+        cluster.launch(*tls_flags('peer-', f'node{node}', f'trusted{node}'), *TLS_TIMING, nodes=[node], peers=ALL)
     cluster.expect(WARNING, {('peer-link-down', 2): 'to node 3', ('peer-link-down', 3): 'to node 2'},
-                   meanwhile=lambda: cluster.run('leader', 'transfer', '1'))
+                   meanwhile=lambda: cluster.try_ctl('leader', 'transfer', '1'))
 
 
-def unreachable_client_port(cluster):
-    cluster.launch(nodes=[1, 2], members=ALL)
-    cluster.launch('--auto-tls=on', nodes=[3], members=ALL)
+@scenario
+def test_unreachable_client_port(cluster):
+    cluster.launch(nodes=[1, 2], peers=ALL)
+    cluster.launch('--auto-tls=on', nodes=[3], peers=ALL)
     cluster.expect(WARNING, {('client-port-unreachable', 3): 'member update 3'}, alerts=False)
 
 
-def slow_disk(cluster):
-    cluster.launch(nodes=[1], programs=failing(cluster, 'fdatasync', 'delay_exit=150000', '1/log.db-entries'))
-    cluster.expect(WARNING, {('slow-disk', 1): 'iostat'}, meanwhile=lambda: cluster.run('put', 'k', 'v'))
+@scenario
+def test_slow_disk(cluster):
+    fault = SyscallFault(cluster[1], 'fdatasync', 'delay_exit=150000', 'log.db-entries')
+    cluster.launch(nodes=[1], wrapper=fault.wrapper)
+    cluster.expect(WARNING, {('slow-disk', 1): 'iostat'}, meanwhile=lambda: cluster.try_ctl('put', 'k', 'v'))
 
 
-def stalled_disk_and_lagging_member(cluster):
-    cluster.launch(nodes=[1, 2], members=ALL)
-    cluster.put('k', 'v')
-    cluster.launch(nodes=[3], members=ALL,
-                   programs=failing(cluster, 'fdatasync', 'delay_exit=300000000:when=6+', '3/log.db-entries'))
-    status = Path(f'/proc/{cluster.running[3].pid}/status')
-    strace = wait('strace is attached', lambda: int(status.read_text().split('TracerPid:')[1].split()[0]))
-    try:
-        cluster.expect(CRITICAL, {('disk-stalled', 3): 'dmesg', ('member-lagging', 3): 'status --cluster'},
-                       meanwhile=lambda: cluster.run('put', 'k', 'v'))
-    finally:
-        os.kill(strace, signal.SIGKILL)  # ends the delay
-    cluster.expect_silence()
-
-
-def filling_then_full_disk(cluster):
+@scenario
+def test_filling_then_full_disk(cluster):
     if not can_mount():
-        raise Skip('cannot mount a file system')
-    data = Path(cluster.folder, '1')
+        pytest.skip('needs a mount namespace')
+    data = cluster[1].data_dir
     data.mkdir()
-    script = Path(cluster.folder, 'lockstepd')
-    mount = f'mount -t tmpfs -o size=96m none {shlex.quote(str(data))} && exec "$0" "$@"'
-    command = ['unshare', '--mount', 'sh', '-c', mount, os.path.join(cluster.programs, 'lockstepd')]
-    script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
-    script.chmod(0o755)
-    cluster.launch('--disk-reserve-mib=24', nodes=[1], programs=cluster.folder)
-    cluster.expect_silence()
-    with open(f'/proc/{cluster.running[1].pid}/root{data}/ballast', 'wb') as ballast:
-        os.posix_fallocate(ballast.fileno(), 0, 52 << 20)
+    cluster.launch('--disk-reserve-mib=24', nodes=[1], wrapper=with_tmpfs(data, '96m'))
+    cluster.expect_no_finding()
+    with open(f'/proc/{cluster[1].process.pid}/root{data}/ballast', 'wb') as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, 52 * MIB)
         cluster.expect(WARNING, {('disk-filling', 1): 'Free space'})
-        os.posix_fallocate(ballast.fileno(), 0, 76 << 20)
+        os.posix_fallocate(ballast.fileno(), 0, 76 * MIB)
         cluster.expect(CRITICAL, {('no-space', 1): 'disk of data-dir'})
         cluster.expect_alerts('etcdDatabaseQuotaLowSpace')
 
 
-def filling_then_full_quota(cluster):
+@scenario
+def test_filling_then_full_quota(cluster):
     cluster.launch('--data-bytes-max=100000', nodes=[1])
     cluster.put('a', 'v' * 70_000)
-    cluster.expect_silence()
+    cluster.expect_no_finding()
     cluster.put('b', 'v' * 15_000)
     cluster.expect(WARNING, {('quota-filling', 1): 'data-bytes-max'})
-    cluster.run('put', 'c', 'v' * 20_000)
+    cluster.try_ctl('put', 'c', 'v' * 20_000)
     cluster.expect(CRITICAL, {('no-space', 1): 'quota'})
 
 
-def filling_memory(cluster):
-    cluster.launch('--memory-bytes-max=64MiB', '--key-bytes-max=1MiB', nodes=[1], timing=etcd_alerts.SLOW_ELECTIONS)
-    with grpc.insecure_channel(cluster.client[1], [('grpc.enable_http_proxy', 0)]) as channel:
-        put = channel.unary_unary('/etcdserverpb.KV/Put')
-        for n in range(15):  # each counts twice, with the reserve for its delete; the index has 32 MiB
-            put(b'\x0a\x80\x80\x40' + bytes([n]) * (1 << 20), timeout=PATIENCE, wait_for_ready=True)  # only a key
-    cluster.expect(WARNING, {('memory-filling', 1): 'memory-bytes-max'})
-
-
-def expiring_certificate_is_renewed(cluster):
-    files, flags = cluster.certificates(days=10)
-    cluster.launch(*flags, timing=TLS_TIMING)
+@scenario
+def test_expiring_certificate_is_renewed(cluster):
+    files = cluster.enable_tls(days=10)
+    cluster.launch(*TLS_TIMING)
     cluster.expect(WARNING, {('certificate-expiring', node): 'expires in 9 days' for node in ALL})
     for suffix in ('pem', 'key'):
         os.replace(files.path(f'renewed.{suffix}'), files.path(f'node.{suffix}'))
-    cluster.expect_silence()
+    cluster.expect_no_finding()
 
 
-def expired_peer_ca(cluster):
-    files, flags = cluster.certificates(days=100_000)  # beyond what nanoseconds count
-    files.make('old-ca', extensions=AUTHORITY, expired=True)
-    files.join('bundle', 'old-ca', 'ca')
-    cluster.launch(*flags[:-1], f'--peer-trusted-ca-file={files.path("bundle.pem")}', nodes=[1])
-    cluster.expect_silence()
-    files.join('bundle', 'old-ca')
-    cluster.expect(CRITICAL, {('certificate-expired', 1): 'peer-trusted-ca-file'})
-
-
-def mismatched_setting(cluster):
-    cluster.launch(nodes=[1, 2], members=ALL)
-    cluster.launch('--history-age-ms=1h', '--cache-bytes=1MiB', nodes=[3], members=ALL)
+@scenario
+def test_mismatched_setting(cluster):
+    cluster.launch(nodes=[1, 2], peers=ALL)
+    cluster.launch('--history-age-ms=1h', '--cache-bytes=1MiB', nodes=[3], peers=ALL)
     cluster.expect(WARNING, {('setting-mismatch', 0): '3600000 on node 3; 86400000 on nodes 1, 2'})
 
 
-def two_histories(cluster):
+@scenario
+def test_diverged_histories(cluster):
     """The disks are reverted to an image, and later one of them to an image of the abandoned history."""
     pair = [1, 2]
 
     def write_and_stop(value):
         cluster.launch(nodes=pair)
         cluster.put('k', value)
-        cluster.wait('both have it', lambda: all(cluster.get(node, 'k') == value for node in pair))
+        wait('the value on both members', lambda: all(cluster[node].get('k') == value for node in pair))
         for node in pair:
-            cluster.stop(node)
+            cluster[node].stop()
     write_and_stop('common')
     for node in pair:
         cluster.copy(str(node), f'image-{node}')
@@ -396,113 +297,64 @@ def two_histories(cluster):
     write_and_stop('kept')
     cluster.copy('abandoned', '2')
     cluster.launch(nodes=pair)
-    cluster.wait('doctor names it', lambda: re.search(r'^critical digest-mismatch: .*\n  next step: .*snapshot save',
-                                                      cluster.run('doctor').stdout, re.M), PATIENCE)
+    finding = re.compile(r'^critical digest-mismatch: .*\n  next step: .*snapshot save', re.M)
+    wait('the finding', lambda: finding.search(cluster.try_ctl('doctor').stdout), TIMEOUT_S)
     cluster.expect_alerts('digest-mismatch')
 
 
-def failing_and_overdue_backup(cluster):
-    backups = Path(cluster.folder, 'volume', 'backups')
+@scenario
+def test_failing_and_overdue_backup(cluster):
+    backups = cluster.directory / 'volume/backups'
     backups.parent.mkdir()
     cluster.launch(f'--backup-dir={backups}', '--backup-interval-ms=2s', nodes=[1])
-    cluster.wait('a backup', lambda: any(backups.glob('*.snapshot')))
-    cluster.expect_silence()
-    backups.parent.rename(Path(cluster.folder, 'unmounted'))
+    wait('a backup', lambda: any(backups.glob('*.snapshot')))
+    cluster.expect_no_finding()
+    backups.parent.rename(cluster.directory / 'unmounted')
     shutil.rmtree(backups.parent, ignore_errors=True)
     backups.parent.touch()
     cluster.expect(WARNING, {('backup-failing', 1): 'snapshot save', ('backup-overdue', 1): str(backups)})
 
 
-def raised_alarm(cluster):
+@scenario
+def test_raised_alarm(cluster):
     cluster.launch(nodes=[1])
     cluster.put('k', 'v')
-    subprocess.run(['curl', '-sSf', '--noproxy', '*', f'http://{cluster.client[1]}/v3/maintenance/alarm', '--data',
-                    '{"action": "ACTIVATE", "memberID": 1, "alarm": "NOSPACE"}'], check=True, capture_output=True)
+    cluster[1].call('maintenance/alarm', {'action': 'ACTIVATE', 'memberID': 1, 'alarm': 'NOSPACE'})
     cluster.expect(CRITICAL, {('alarm-raised', 1): 'etcdctl alarm disarm'})
-    assert 'alarm raised' in cluster.run('status').stdout
+    assert 'alarm raised' in cluster.try_ctl('status').stdout
 
 
-def member_with_data_of_another_cluster(cluster):
+@scenario
+def test_member_with_data_of_another_cluster(cluster):
     cluster.launch(nodes=[3])
     cluster.put('k', 'alone')
-    cluster.stop(3)
-    cluster.launch(nodes=[1, 2], members=ALL)
+    cluster[3].stop()
+    cluster.launch(nodes=[1, 2], peers=ALL)
     cluster.put('k', 'v')
-    cluster.launch(nodes=[3], members=ALL)
-    cluster.wait('doctor names it', lambda: all(
-        f'{text}: ' in cluster.run('doctor').stdout for text in ('critical other-cluster', 'warning member-trouble')))
-    cluster.wait('the advice replaces it', lambda: 'DIRECTORY --join-replaces 3' in cluster.run('doctor').stdout)
+    cluster.launch(nodes=[3], peers=ALL)
+    wait('the findings', lambda: all(text in cluster.try_ctl('doctor').stdout
+                                     for text in ('critical other-cluster: ', 'warning member-trouble: ')))
+    wait('the advice to replace node 3', lambda: 'DIRECTORY --join-replaces 3' in cluster.try_ctl('doctor').stdout)
     cluster.expect_alerts('other-cluster', 'member-trouble')
 
 
-def etcd_flags_and_passwords(cluster):
-    with Members([os.path.join(cluster.programs, 'lockstepd'), 'etcd'], 3) as members:
-        first = members.start(auth_support.FAST, '--heartbeat-interval=50', '--election-timeout=300')
-        cluster.client[1] = f'127.0.0.1:{first.client}'
-        cluster.log = lambda _: first.log()
-        cluster.enable_auth()
-        cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--user'}, alerts=False)
-        cluster.credentials = ['--user=monitor:secret']
-        cluster.expect(WARNING, {('peer-auth-missing', 0): 'nodes 1, 2, 3'}, alerts=False)
-        assert 'checked 3 of 3' in cluster.run('doctor').stdout
-        for member in members.all[1:]:
-            member.kill()
-        cluster.expect(CRITICAL, {('quorum-lost', 0): 'the login needs a leader'}, alerts=False)
-
-
-def authentication_without_peer_certificates(cluster):
-    """No finding for a single member on loopback. peer-auto-tls verifies nobody."""
-    cluster.launch(auth_support.FAST, nodes=[1])
+@scenario
+def test_etcd_flags_and_passwords(cluster):
+    cluster.start_empty_in_etcd_mode(FAST_BCRYPT, '--heartbeat-interval=50', '--election-timeout=300')
     cluster.enable_auth()
-    cluster.credentials = ['--user=root:secret']
-    cluster.expect_silence()
-    cluster.expect_no_alert(1)
-    cluster.wait('a warning', lambda: cluster.log(1).count('event=peer-auth-missing') == 1)
-    cluster.stop(1)
-    cluster.launch(nodes=[1])
-    cluster.wait('another after the start', lambda: cluster.log(1).count('event=peer-auth-missing') == 2)
-    cluster.stop(1)
-    shutil.rmtree(Path(cluster.folder, '1'))
-    cluster.credentials = []
-    cluster.launch(auth_support.FAST, '--peer-auto-tls=on', timing=TLS_TIMING)
-    cluster.enable_auth()
-    cluster.credentials = ['--user=root:secret']
-    cluster.expect(WARNING, {('peer-auth-missing', 0): 'peer-cert-file'})
+    cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--user'}, alerts=False)
+    cluster.ctl_flags += ['--user=monitor:secret']
+    cluster.expect(WARNING, {('peer-auth-missing', 0): 'nodes 1, 2, 3'}, alerts=False)
+    assert 'checked 3 of 3' in cluster.try_ctl('doctor').stdout
+    cluster[2].kill()
+    cluster[3].kill()
+    cluster.expect(CRITICAL, {('quorum-lost', 0): 'the login needs a leader'}, alerts=False)
 
 
-def one_ca_for_clients_and_peers(cluster):
-    files, flags = cluster.certificates(days=365)
-    files.make('other-ca', extensions=AUTHORITY, options=['-days', '365'])
-    files.join('bundle', 'other-ca', 'ca')
-    flags[-1] = f'--peer-trusted-ca-file={files.path("bundle.pem")}'
-    cluster.launch(auth_support.FAST, *flags, timing=TLS_TIMING)
-    cluster.expect_silence()
-    cluster.expect_no_alert(3)
-    assert 'peer-ca-shared' not in cluster.log(1)
-    cluster.enable_auth()
-    cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
-    cluster.wait('warnings', lambda: all('event=peer-ca-shared' in cluster.log(node) for node in ALL))
-
-
-def peers_have_their_own_ca_or_allowed_names(cluster):
-    files, flags = cluster.certificates(days=365)
-    files.make('peer-ca', extensions=AUTHORITY, options=['-days', '365'])
-    files.make('peer', 'peer-ca', options=['-days', '365'])
-    own_ca = [f'--peer-{flag}-file={files.path(name)}'
-              for flag, name in (('cert', 'peer.pem'), ('key', 'peer.key'), ('trusted-ca', 'peer-ca.pem'))]
-    for protection in (own_ca, ['--peer-cert-allowed-cn=node']):
-        with Members([os.path.join(cluster.programs, 'lockstepd'), 'etcd'], 3) as members:
-            first = members.start(auth_support.FAST, *flags, '--client-cert-auth', *protection, client='https',
-                                  peer='https')
-            cluster.client[1] = f'127.0.0.1:{first.client}'
-            cluster.log = lambda _, first=first: first.log()
-            cluster.enable_auth()
-            cluster.expect_silence()
-
-
-def dashboard_has_data(cluster):
-    _, flags = cluster.certificates(days=365)
-    cluster.launch(*flags, f'--backup-dir={cluster.folder}/backups', timing=TLS_TIMING)
+@scenario
+def test_dashboard_has_data(cluster):
+    cluster.enable_tls()
+    cluster.launch(f'--backup-dir={cluster.directory}/backups', *TLS_TIMING)
     dashboard = json.loads(DASHBOARD.read_text())
     (metric, label), = re.findall(r'label_values\((\w+), (\w+)\)', json.dumps(dashboard['templating']))
     queries = [f'{metric}{{{label}="$job"}}'] + [target['expr'] for panel in dashboard['panels']
@@ -513,67 +365,134 @@ def dashboard_has_data(cluster):
         return any(math.isfinite(float(sample['value'][1])) for sample in samples)
 
     def all_have_data():
-        cluster.run('put', 'k', 'v')
-        cluster.run('put', '--lease', '1', 'k', 'v')  # fails
+        cluster.try_ctl('put', 'k', 'v')
+        cluster.try_ctl('put', '--lease', '1', 'k', 'v')  # fails
         queries[:] = [query for query in queries if not has_data(query)]
         return not queries
-    cluster.poll(all_have_data, lambda: f'data for {queries}')
+    poll(all_have_data, lambda: f'data for {queries}')
 
 
-def member_of_another_version(cluster):
-    """Its program is a copy of lockstepd in which the version is replaced."""
-    program, copy = Path(cluster.programs, 'lockstepd'), Path(cluster.folder, 'lockstepd')
-    version = subprocess.check_output([program, '--version']).split()[1]
-    subprocess.run(['strip', '-o', copy, program], check=True)
-    # Written by another process: a child that this one forks meanwhile would keep the file busy.
-    subprocess.run([b'sed', b'-i', b's/%b\\x00/9%b\\x00/g' % (re.escape(version), version[1:]), copy], check=True,
-                   env={**os.environ, 'LC_ALL': 'C'})
-    cluster.launch(nodes=[1, 2], members=ALL)
-    cluster.launch(nodes=[3], members=ALL, programs=cluster.folder)
+@scenario
+def test_volume_is_rolled_back_and_then_lost(cluster):
+    cluster.launch(nodes=[1])
+    cluster.put('k', 'old')
+    before = cluster[1].try_call('maintenance/hash')['hash']
+    cluster[1].stop()
+    cluster.copy('1', 'image')
+    cluster.launch(nodes=[1])
+    cluster[1].wait_value('k', 'old')
+    assert cluster[1].try_call('maintenance/hash')['hash'] == before
+    cluster.put('k', 'new')
+    assert cluster[1].try_call('maintenance/hash')['hash'] != before
+    cluster.expect_no_alert(1)
+    cluster[1].stop()
+    cluster.copy('image', '1')
+    cluster.launch(nodes=[1])
+    cluster.expect_alerts('revision-decreased')
+    cluster.expect_no_alert(1, among=['LockstepClusterReplaced'])
+    cluster[1].stop()
+    cluster[1].wipe()
+    cluster.launch(nodes=[1])
+    cluster.expect_alerts('cluster-replaced')
+
+
+@scenario
+def test_filling_memory(cluster):
+    cluster.launch('--memory-bytes-max=64MiB', '--key-bytes-max=1MiB', *SLOW_ELECTIONS, nodes=[1])
+    client = Client(cluster[1])
+    for number in range(15):  # each key counts twice, with the reserve for its delete; the index has 32 MiB
+        client('Put', key=bytes([number]) * MIB)
+    cluster.expect(WARNING, {('memory-filling', 1): 'memory-bytes-max'})
+
+
+@scenario
+def test_member_of_another_version(cluster):
+    """Node 3 runs a copy of lockstepd in which the version string is replaced."""
+    program, copy = cluster.programs / 'lockstepd', cluster.directory / 'lockstepd'
+    version = run(program, '--version').stdout.split()[1]
+    run('strip', '-o', copy, program)
+    # If this process wrote the file, a child that another thread forks meanwhile would keep it busy.
+    run('sed', '-i', rf's/{re.escape(version)}\x00/9{version[1:]}\x00/g', copy, env={'LC_ALL': 'C'})
+    cluster.launch(nodes=[1, 2], peers=ALL)
+    cluster.launch(nodes=[3], peers=ALL, programs=cluster.directory)
     cluster.expect_alerts('version-mismatch')
 
 
-def mismatched_versions(cluster):
-    old = os.environ['LOCKSTEP_OLD']
-    cluster.launch(programs=old)
-    cluster.expect_silence()
-    cluster.stop(1)
-    cluster.expect(WARNING, {('member-unreachable', 1): '', ('no-fault-tolerance', 0): ''}, node=2, alerts=False)
-    cluster.launch(nodes=[1], members=ALL)
-    cluster.expect(WARNING, {('version-mismatch', 0): 'rolling upgrade'})
+@scenario
+def test_authentication_without_peer_certificates(cluster):
+    """A single member on loopback gets no finding. peer-auto-tls does not authenticate peers."""
+    cluster.launch(FAST_BCRYPT, nodes=[1])
+    cluster.enable_auth()
+    cluster.ctl_flags += ['--user=root:secret']
+    cluster.expect_no_finding()
+    cluster.expect_no_alert(1)
+    wait('a warning', lambda: cluster[1].log().count('event=peer-auth-missing') == 1)
+    cluster[1].stop()
+    cluster.launch(nodes=[1])
+    wait('a second warning', lambda: cluster[1].log(all_starts=True).count('event=peer-auth-missing') == 2)
+    cluster[1].stop()
+    cluster[1].wipe()
+    cluster.ctl_flags.clear()
+    cluster.launch(FAST_BCRYPT, '--peer-auto-tls=on', *TLS_TIMING)
+    cluster.enable_auth()
+    cluster.ctl_flags += ['--user=root:secret']
+    cluster.expect(WARNING, {('peer-auth-missing', 0): 'peer-cert-file'})
 
 
-def main():
-    tests = [stalled_disk_and_lagging_member, expired_peer_ca, frozen_leader, killed_member_then_lost_quorum,
-             *etcd_alerts.SCENARIOS, single_node_is_healthy_until_it_stops, partitioned_member,
-             broken_link_between_followers, unreachable_client_port,
-             slow_disk, filling_then_full_disk, filling_then_full_quota,
-             expiring_certificate_is_renewed, mismatched_setting, two_histories, failing_and_overdue_backup,
-             raised_alarm, member_with_data_of_another_cluster, etcd_flags_and_passwords, dashboard_has_data,
-             volume_is_rolled_back_and_then_lost, filling_memory, member_of_another_version,
-             authentication_without_peer_certificates, one_ca_for_clients_and_peers,
-             peers_have_their_own_ca_or_allowed_names, healthy_under_load_and_with_a_new_learner]
-    if 'LOCKSTEP_OLD' in os.environ:
-        tests.append(mismatched_versions)
-    tests = [test for test in tests if test.__name__ in sys.argv[2:] or not sys.argv[2:]]
-    if IN_MEMORY:
-        tempfile.tempdir = '/dev/shm'
-
-    def run(test):
-        with Cluster(os.path.abspath(sys.argv[1]), prometheus, f'lockstep-etcd-{test.__name__}') as cluster:
-            test(cluster)
-
-    def every_rule_has_fired():
-        missing = rules_of(prometheus) - FIRED
-        if missing == {('LockstepDiskFilling', 'warning')} and not can_mount():
-            raise Skip('cannot mount a file system')
-        assert not missing, f'no scenario has provoked {missing}'
-    # The tests mostly wait.
-    with (Prometheus([*alert_rules().values(), *etcd_alerts.RULES]) as prometheus,
-          concurrent.futures.ThreadPoolExecutor(4) as pool):
-        results: dict = {test.__name__: pool.submit(run, test).result for test in tests}
-        return run_tests(results if sys.argv[2:] else {**results, 'every_rule_has_fired': every_rule_has_fired})
+@scenario
+def test_one_ca_for_clients_and_peers(cluster):
+    files = cluster.enable_tls()
+    files.make('other-ca', extensions=AUTHORITY, options=ONE_YEAR)
+    files.join('bundle', 'other-ca', 'ca')
+    cluster.launch(FAST_BCRYPT, '--peer-trusted-ca-file=bundle.pem', *TLS_TIMING)
+    cluster.expect_no_finding()
+    cluster.expect_no_alert(3)
+    assert 'peer-ca-shared' not in cluster[1].log()
+    cluster.enable_auth()
+    cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
+    wait('warnings', lambda: all('event=peer-ca-shared' in member.log() for member in cluster))
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+@scenario
+def test_peers_have_their_own_ca_or_allowed_names(cluster):
+    files = cluster.enable_tls()
+    files.make('peer-ca', extensions=AUTHORITY, options=ONE_YEAR)
+    files.make('peer', 'peer-ca', options=ONE_YEAR)
+    cluster.client_scheme = cluster.peer_scheme = 'https'
+    for peer_flags in (tls_flags('peer-', 'peer', 'peer-ca'), [*tls_flags('peer-'), '--peer-cert-allowed-cn=node']):
+        cluster.start_empty_in_etcd_mode(FAST_BCRYPT, *tls_flags(''), '--client-cert-auth', *peer_flags)
+        cluster.enable_auth()
+        cluster.expect_no_finding()
+
+
+@scenario
+def test_healthy_under_load_and_with_a_new_learner(cluster):
+    cluster.launch()
+    cluster.expect_no_finding()
+    follower = cluster.others(cluster.leader())[0]  # its redirects must not count as failures
+    with Loop(lambda _: follower.ctl('put', 'k', 'v' * 50_000, code=None), interval=0.2):
+        cluster.add().start('--join', cluster[1].client, '--join-as=learner', peers=[], wait=False)
+        wait('the learner', lambda: 'checked 4 of 4' in cluster.try_ctl('doctor').stdout, TIMEOUT_S)
+        cluster.expect_no_finding(node=4)
+        cluster.expect_sample('grpc_server_handled_total{job="$job",grpc_code="Redirected"} > 0')
+        cluster.expect_no_alert(3)
+        for direction in ('sent', 'received'):  # the leader sends the values to both other members
+            cluster.expect_sample(f'count(etcd_network_peer_{direction}_bytes_total{{job="$job"}} > 50000) >= 2')
+
+
+def test_mismatched_versions(programs, old_programs, prometheus):
+    with MonitoredCluster(programs, prometheus, 'mismatched_versions') as cluster:
+        cluster.launch(programs=old_programs)
+        cluster.expect_no_finding()
+        cluster[1].stop()
+        cluster.expect(WARNING, {('member-unreachable', 1): '', ('no-fault-tolerance', 0): ''}, node=2, alerts=False)
+        cluster.launch(nodes=[1], peers=ALL)
+        cluster.expect(WARNING, {('version-mismatch', 0): 'rolling upgrade'})
+
+
+def test_every_rule_has_fired(prometheus):
+    """Needs all of the scenarios above."""
+    missing = prometheus.all_alerts - FIRED
+    if missing == {('LockstepDiskFilling', 'warning')} and not can_mount():
+        pytest.skip('needs a mount namespace')
+    assert not missing

@@ -1,4 +1,4 @@
-"""A real Prometheus with alert rules whose times are scaled down."""
+"""Lockstep's and etcd's alert rules, and a real Prometheus that evaluates them with shortened durations."""
 
 import functools
 import http.client
@@ -10,21 +10,56 @@ import urllib.parse
 from pathlib import Path
 
 import yaml  # type: ignore[import]
-from nodes import free_ports
 
-ROOT = Path(__file__).resolve().parents[2]
+from .ports import free_ports
+from .process import ROOT
+
 ALERTS = ROOT / 'server/packaging/monitoring/alerts.yml'
 DASHBOARD = ALERTS.with_name('dashboard.json')
 
 SPEED_UP = 30
-INTERVAL = '2s'  # of scrapes and evaluations: a minute, scaled
-FOR_SECONDS_MAX = 2  # on a busy machine scrapes time out, and each that does restarts `for`
+INTERVAL = '2s'  # the scrape and evaluation interval: one minute, scaled
+FOR_SECONDS_MAX = 2  # on a busy machine scrapes time out, and each timeout restarts `for`
 UNITS = {'s': 1, 'm': 60, 'h': 3600, 'd': 86400}
+
+SERVER_ERRORS = 'DataLoss|DeadlineExceeded|FailedPrecondition|Internal|ResourceExhausted|Unavailable|Unknown'
+SIZE, QUOTA = 'etcd_mvcc_db_total_size_in_bytes', 'etcd_server_quota_backend_bytes'
+
+
+def p99(histogram, labels=''):
+    return f'histogram_quantile(0.99, rate({histogram}_bucket{{{labels}}}[5m]))'
+
+
+def error_ratio():
+    failed, total = (f'sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{codes}[5m]))'
+                     for codes in (f'{{grpc_code=~"{SERVER_ERRORS}"}}', ''))
+    return f'{failed} / {total}'
+
+
+# The alerts of etcd's mixin that docs/operate/monitoring.md lists as working. Their names, metrics, thresholds and
+# durations are those of contrib/mixin/alerts/alerts.libsonnet in etcd's repository.
+ETCD_RULES = [{'alert': name, 'labels': {'severity': severity}, 'for': duration, 'expr': condition}
+              for name, severity, duration, condition in (
+    ('etcdMembersDown', 'warning', '20m', 'up == 0'),
+    ('etcdInsufficientMembers', 'critical', '3m', '2 * sum by (job) (up) < count by (job) (up) + 1'),
+    ('etcdNoLeader', 'critical', '1m', 'etcd_server_has_leader == 0'),
+    ('etcdHighNumberOfLeaderChanges', 'warning', '5m',
+     'increase(max by (job) (etcd_server_leader_changes_seen_total)[15m:1m]) >= 4'),
+    ('etcdHighNumberOfFailedGRPCRequests', 'warning', '10m', f'{error_ratio()} > 0.01'),
+    ('etcdHighNumberOfFailedGRPCRequests', 'critical', '5m', f'{error_ratio()} > 0.05'),
+    ('etcdGRPCRequestsSlow', 'critical', '10m', p99('grpc_server_handling_seconds', 'grpc_type="unary"') + ' > 0.15'),
+    ('etcdMemberCommunicationSlow', 'warning', '10m', p99('etcd_network_peer_round_trip_time_seconds') + ' > 0.15'),
+    ('etcdHighNumberOfFailedProposals', 'warning', '15m', 'rate(etcd_server_proposals_failed_total[15m]) > 5'),
+    ('etcdHighFsyncDurations', 'warning', '10m', p99('etcd_disk_wal_fsync_duration_seconds') + ' > 0.5'),
+    ('etcdHighFsyncDurations', 'critical', '10m', p99('etcd_disk_wal_fsync_duration_seconds') + ' > 1'),
+    ('etcdDatabaseQuotaLowSpace', 'critical', '10m', f'{SIZE} / {QUOTA} > 0.95'),
+    ('etcdExcessiveDatabaseGrowth', 'warning', '10m', f'predict_linear({SIZE}[4h], 4 * 3600) > {QUOTA}'),
+)]
 
 
 @functools.cache
-def alert_rules():
-    """The packaged rules. LockstepQuorumLost has the key quorum-lost."""
+def packaged_rules():
+    """Returns the packaged rules by key. LockstepQuorumLost has the key quorum-lost."""
     return {'-'.join(re.findall('[A-Z][a-z]+', rule['alert'])[1:]).lower(): rule
             for rule in yaml.safe_load(ALERTS.read_text())['groups'][0]['rules']}
 
@@ -41,8 +76,9 @@ def scaled(rule):
 
 
 class Prometheus:
-    def __init__(self, rules):
-        self.rules = rules
+    def __init__(self):
+        rules = [*packaged_rules().values(), *ETCD_RULES]
+        self.all_alerts = {(rule['alert'], rule['labels']['severity']) for rule in rules}
         self.directory = tempfile.TemporaryDirectory(prefix='lockstep-test-')
         self.port, = free_ports(1)
         Path(self.directory.name, 'targets').mkdir()
@@ -72,7 +108,7 @@ class Prometheus:
         new.rename(new.parent / 'targets' / f'{job}.json')
 
     def query(self, expression):
-        """The samples of an instant query; none while the server starts."""
+        """Returns the samples of an instant query, or none while the server starts."""
         assert self.process.poll() is None, 'Prometheus has exited'
         connection = http.client.HTTPConnection('127.0.0.1', self.port, timeout=60)
         try:
@@ -89,6 +125,6 @@ class Prometheus:
         return json.loads(body)['data']['result']
 
     def alerts(self, job, state='pending|firing'):
-        """The name and severity of each."""
+        """Returns the name and severity of each of the job's alerts."""
         return {(sample['metric']['alertname'], sample['metric']['severity'])
                 for sample in self.query(f'ALERTS{{job="{job}",alertstate=~"{state}"}}')}
