@@ -1,359 +1,321 @@
-#!/usr/bin/env python3
 """etcd's restore procedures, with etcd's own tools, on `lockstepd etcd`.
 
-usage: etcd_restore_test.py BIN [TEST...]
-
-BIN holds lockstepd and lockstepctl. Needs etcd, etcdctl and strace. If LOCKSTEP_0_2 names the BIN of release 0.2,
-upgrade and rollback are tested too. Speaks TAP.
+These procedures replace or delete DATA_DIR/member. lockstepd keeps its own files beside that directory, and moves them
+to DATA_DIR/replaced-* when it detects such a change. The variable ETCDUTL names etcd's restore tool (default: etcdctl).
 """
 
 import itertools
+import json
 import os
 import shutil
 import signal
-import sys
-from pathlib import Path
-from typing import Callable
 
-from nodes import TIMING, Skip, run_tests
-from restore_hosts import Host, Unavailable, encode, on_machines, run
+import pytest
 
+from harness import ETCD_MODE, NATIVE, TIMING, b64, can_mount, run
+from harness.steps import recover_arguments
 
-def good_then_bad(host: Host) -> Path:
-    """Leaves a stopped member with k=bad, and returns a snapshot with k=good."""
-    host.start([host])
-    host.put('k', 'good')
-    snapshot = host.save()
-    host.put('k', 'bad')
-    host.kill()
-    return snapshot
+GOOD, BAD, NEWEST = ({'k': value} for value in ('good', 'bad', 'newest'))
 
 
-def restarts_with(host: Host, **keys: str) -> None:
-    host.start([host])
-    host.has(**keys)
+@pytest.fixture
+def cluster(new_cluster):
+    return new_cluster(3, ETCD_MODE, flags=['--heartbeat-interval=50', '--election-timeout=500'])
 
 
-def start_etcd(host: Host) -> None:
-    host.spawn('etcd', *host.etcd_flags(), *host.initial([host]))
+@pytest.fixture
+def member(cluster):
+    return cluster[1]
 
 
-def replaced_member_is_imported_once(a: Host) -> None:
-    snapshot = good_then_bad(a)
+@pytest.fixture
+def snapshot(member):
+    """A snapshot with the contents GOOD. It leaves `member` stopped, as a cluster of one with the contents BAD."""
+    restart(member).put('k', 'good')
+    path = member.save_snapshot()
+    member.put('k', 'bad')
+    member.kill()
+    return path
+
+
+def restart(member, *flags, peers=None, **options):
+    """Kills and starts the member. As in the functions below, it is by default its cluster's only initial member."""
+    member.kill()
+    return member.start(*flags, peers=[member] if peers is None else peers, **options)
+
+
+def restart_as_real_etcd(member):
+    member.kill()
+    return member.spawn('etcd', *member.command(peers=[member])[len(member.program()):])
+
+
+def start_error(member, **options):
+    member.kill()
+    return member.run(peers=[member], code=3, **options).stderr
+
+
+def restore(member, snapshot, *flags, peers=None):
+    """Kills the member, and replaces only DATA_DIR/member with the output of etcd's restore tool."""
+    member.kill()
+    output = member.directory / 'output'
+    member.restore(snapshot, '--data-dir', output, *flags, peers=peers or [member])
+    shutil.rmtree(member.data_dir / 'member', ignore_errors=True)
+    os.renames(output / 'member', member.data_dir / 'member')
+
+
+def put(member, key, value='v'):
+    """Retries every error, and returns the response header."""
+    return member.retry('kv/put', {'key': b64(key), 'value': b64(value)})['header']
+
+
+def replaced(member):
+    return list(member.data_dir.glob('replaced-*'))
+
+
+def test_restore_is_imported_once(member, snapshot):
     for _ in range(2):
-        a.restore(snapshot, [a])
-        restarts_with(a, k='good')
-        a.put('k', 'newest')
-        assert run('cp', a.data / 'member/snap/db', a.root / 'copy', code=None).returncode != 0
-        start_etcd(a)
-        a.wait('the failure of etcd', a.has_exited)
-        restarts_with(a, k='newest')
+        restore(member, snapshot)
+        assert restart(member).contents() == GOOD
+        member.put('k', 'newest')
+        run('cp', member.data_dir / 'member/snap/db', member.directory / 'copy', code=1)
+        restart_as_real_etcd(member).wait_exit()
+        assert restart(member).contents() == NEWEST
 
 
-def deleted_member_starts_empty(a: Host) -> None:
-    good_then_bad(a)
-    run('sh', '-c', 'rm -rf member/*', cwd=a.data)
-    restarts_with(a)
-    a.data, = a.data.glob('replaced-*')
-    restarts_with(a, k='bad')
+def test_emptied_member_directory_starts_empty(member, snapshot):
+    run('sh', '-c', 'rm -rf member/*', cwd=member.data_dir)
+    assert restart(member).contents() == {}
+    member.data_dir, = replaced(member)
+    assert restart(member).contents() == BAD
 
 
-def member_on_another_volume_is_refused(a: Host) -> None:
-    snapshot = good_then_bad(a)
-    member, volume = a.data / 'member', a.root / 'volume'
-    member.rename(volume)
-    member.symlink_to(volume)
-    restarts_with(a, k='bad')
-    assert 'member-directory-not-used' in a.log()
-    member.unlink()
+def test_member_on_another_volume_is_refused(member, snapshot):
+    link, volume = member.data_dir / 'member', member.directory / 'volume'
+    link.rename(volume)
+    link.symlink_to(volume)
+    assert restart(member).contents() == BAD and 'member-directory-not-used' in member.log()
+    link.unlink()
     shutil.rmtree(volume)
-    a.restore(snapshot, [a])
-    member.rename(volume)
-    # A restore in the volume; the same without the node's files, as in a new container; an empty volume.
-    for removed in (a.root / 'nothing', a.data, volume):
-        for directory in (volume, a.data):
-            if directory == removed:
-                shutil.rmtree(directory)
-            directory.mkdir(exist_ok=True)
-        if not member.is_symlink():
-            member.symlink_to(volume)
-        a.start([a])
-        a.refuses('symbolic link or a mount point')
+    restore(member, snapshot)
+    link.rename(volume)
+    # The volume has a restore. Then lockstepd's files are gone, as in a new container. Then the volume is empty too.
+    for emptied in (None, member.data_dir, volume):
+        if emptied:
+            shutil.rmtree(emptied)
+            emptied.mkdir()
+        if not link.is_symlink():
+            link.symlink_to(volume)
+        assert 'symbolic link or a mount point' in start_error(member)
 
 
-def mounted_member_is_refused(a: Host) -> None:
-    if run('unshare', '--mount', 'mount', '-t', 'tmpfs', 'none', a.root, code=None).returncode != 0:
-        raise Skip('cannot mount in a namespace')
-    (a.data / 'member').mkdir(parents=True)
-    a.spawn('unshare', '--mount', 'sh', '-c', 'mount --bind "$0" "$0" && exec "$@"', a.data / 'member',
-            a.programs / 'lockstepd', 'etcd', *a.etcd_flags(), *a.initial([a]))
-    a.refuses('symbolic link or a mount point')
+@pytest.mark.skipif(not can_mount(), reason='needs a mount namespace')
+def test_mounted_member_is_refused(member):
+    (member.data_dir / 'member').mkdir(parents=True)
+    mount = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" "$0" && exec "$@"', member.data_dir / 'member']
+    assert 'symbolic link or a mount point' in start_error(member, wrapper=mount)
 
 
-def long_keys_are_restored_with_a_warning(a: Host, b: Host) -> None:
-    start_etcd(a)
-    a.put('k' * 5000, 'v')
-    snapshot = a.save()
-    restored = b.ctl('snapshot', 'restore', snapshot, '--data-dir', b.root / 'other', '--node-id', 1,
-                     '--peer', f'1={b.peer},{b.client}')
-    assert 'the longest key has 5000 bytes' in restored.stderr, restored
-    b.restore(snapshot, [b])
-    restarts_with(b, **{'k' * 5000: 'v'})
-    assert 'the longest key has 5000 bytes' in b.log()
+def test_long_keys_are_restored_with_a_warning(cluster, new_cluster):
+    etcd, member, _ = cluster
+    key, warning = 'k' * 5000, 'the longest key has 5000 bytes'
+    put(restart_as_real_etcd(etcd), key)
+    snapshot = etcd.save_snapshot()
+    assert warning in new_cluster(1, NATIVE)[1].restore(snapshot).stderr
+    restore(member, snapshot)
+    assert restart(member).contents() == {key: 'v'} and warning in member.log()
 
 
-def removed_member_joins_again(a: Host, b: Host, c: Host) -> None:
-    for host in (a, b, c):
-        host.start([a, b, c])
-    member = c.put('k', 'v')['member_id']
-    c.kill()
-    a.put('k', 'v')
-    a.retry('cluster/member/remove', ID=member)
-    run('rm', '-rf', c.data / 'member')
-    a.retry('cluster/member/add', peerURLs=[f'http://{c.peer}'])
-    c.start([a, b, c], '--initial-cluster-state', 'existing')
-    c.has(k='v')
+def test_removed_member_joins_again(cluster):
+    first, _, third = cluster.start()
+    member_id = put(third, 'k')['member_id']
+    third.kill()
+    put(first, 'k')
+    first.retry('cluster/member/remove', {'ID': member_id})
+    shutil.rmtree(third.data_dir / 'member')
+    first.retry('cluster/member/add', {'peerURLs': [third.peer_url]})
+    assert third.start('--initial-cluster-state=existing').contents() == {'k': 'v'}
 
 
-def members_come_from_the_restore(a: Host, b: Host, c: Host) -> None:
-    hosts = [a, b, c]
-    snapshot = good_then_bad(a)
-    clusters = set()
-    # No flags, then those of a cluster that grew. The second round restores beside members that still run.
+def test_membership_comes_from_the_restore(cluster, snapshot):
+    first, second, third = cluster
+    cluster_ids = set()
+    # The first round has no --initial-* flags. The second has those of a cluster that grew member by member, and
+    # restores each member while the others still run.
     for token in ('first', 'second'):
-        for host in hosts:
-            host.restore(snapshot, hosts, '--initial-cluster-token', token)
-            host.start([] if token == 'first' else hosts[:host.number])
-            if host is b:
-                b.has(k='good')
-        for host in hosts:
-            host.has(k='good')
-        clusters.add(c.put('k', token)['cluster_id'])
-        a.has(k=token)
-    assert len(clusters) == 2, clusters
-    # Such a member repairs itself.
-    c.kill()
-    (c.data / 'state.db').unlink()
+        for member in cluster:
+            restore(member, snapshot, '--initial-cluster-token', token, peers=cluster)
+            member.start(peers=[] if token == 'first' else cluster.members[:member.id])
+            assert member is not second or member.contents() == GOOD
+        assert [member.contents() for member in cluster] == [GOOD] * 3
+        cluster_ids.add(put(third, 'k', token)['cluster_id'])
+        assert first.contents() == {'k': token}
+    assert len(cluster_ids) == 2
+    # A restored member repairs itself from its peers.
+    third.kill()
+    (third.data_dir / 'state.db').unlink()
     for _ in range(2):
-        c.start([])
-        c.has(k='second')
-    c.restore(snapshot, [c])
-    c.start(hosts, '--initial-cluster-state', 'existing')
-    c.has(k='good')
+        assert restart(third, peers=[]).contents() == {'k': 'second'}
+    restore(third, snapshot)
+    assert third.start('--initial-cluster-state=existing').contents() == GOOD
 
 
-def single_restored_member_grows(a: Host, b: Host) -> None:
-    a.restore(good_then_bad(a), [a], '--wal-dir', a.root / 'wal')
-    a.start([], '--wal-dir', a.root / 'wal')
-    a.has(k='good')
-    assert [each['peerURLs'] for each in a.retry('cluster/member/list')['members']] == [[f'http://{a.peer}']]
-    a.retry('cluster/member/add', peerURLs=[f'http://{b.peer}'])
-    b.start([a, b], '--initial-cluster-state', 'existing')
-    b.has(k='good')
+def test_single_restored_member_grows(cluster, snapshot):
+    first, second, _ = cluster
+    wal_dir = f'--wal-dir={cluster.directory}/wal'
+    restore(first, snapshot, wal_dir)
+    assert first.start(wal_dir, peers=[]).contents() == GOOD
+    assert [each['peerURLs'] for each in first.retry('cluster/member/list')['members']] == [[first.peer_url]]
+    first.retry('cluster/member/add', {'peerURLs': [second.peer_url]})
+    assert second.start('--initial-cluster-state=existing', peers=[first, second]).contents() == GOOD
 
 
-def only_a_complete_restore_is_imported(a: Host, b: Host) -> None:
-    snapshot = good_then_bad(a)
-    member = a.data / 'member'
-    shutil.copytree(member, b.data / 'member')
-    b.start([b])
-    b.refuses('no backup')
-
-    def refused(cause: str) -> None:
-        a.start([a])
-        a.refuses(cause)
-        assert not list(a.data.glob('replaced-*'))
-
-    run('cp', snapshot, member / 'snap/db')
-    refused('cannot be imported')
-    a.restore(snapshot, [a, b], '--initial-cluster', f'm1=http://{a.peer},m2=https://{b.peer}')
-    refused('needs TLS')
-    a.restore(snapshot, [a])
-    database = (member / 'snap/db').read_bytes()
-    shutil.copy(snapshot, member / 'snap/db')
-    refused('does not match')
-    (member / 'snap/db').write_bytes(database)
-    wal, = member.glob('wal/*.wal')
-    os.truncate(wal, 4096)
-    intact = wal.read_bytes()
+def test_only_a_complete_restore_is_imported(cluster, snapshot):
+    member, other, _ = cluster
+    directory, database = member.data_dir / 'member', member.data_dir / 'member/snap/db'
+    shutil.copytree(directory, other.data_dir / 'member')
+    assert 'no backup' in start_error(other)
+    run('cp', snapshot, database)
+    assert 'cannot be imported' in start_error(member) and not replaced(member)
+    restore(member, snapshot, f'--initial-cluster=m1=http://{member.peer},m2=https://{other.peer}')
+    assert 'needs TLS' in start_error(member) and not replaced(member)
+    restore(member, snapshot)
+    restored = database.read_bytes()
+    shutil.copy(snapshot, database)
+    assert 'does not match' in start_error(member) and not replaced(member)
+    database.write_bytes(restored)
+    wal, = directory.glob('wal/*.wal')
+    intact = wal.read_bytes()[:4096]
     for corrupt in (intact[:100], intact.replace(b'"m1"', b'"m9"')):
         wal.write_bytes(corrupt)
-        refused('corrupt')
+        assert 'corrupt' in start_error(member) and not replaced(member)
     # etcd is killed before a write has reached its database.
     wal.write_bytes(intact)
-    start_etcd(a)
-    a.put('k', 'only in the WAL')
-    a.kill()
-    (member / 'snap/db').write_bytes(database)
-    refused('etcd has run')
-    # As the error says.
-    shutil.rmtree(member)
-    (a.data / 'member-link').unlink()
-    restarts_with(a, k='bad')
+    put(restart_as_real_etcd(member), 'k', 'only in the WAL')
+    member.kill()
+    database.write_bytes(restored)
+    assert 'etcd has run' in start_error(member) and not replaced(member)
+    # Follow the advice of the error.
+    run('rm', '-r', directory, member.data_dir / 'member-link')
+    assert restart(member).contents() == BAD
 
 
-def running_node_keeps_its_files(a: Host, b: Host) -> None:
-    a.start([a])
-    a.put('k', 'v')
-    run('rm', '-rf', a.data / 'member')
-    b.data = a.data
-    b.start([b])
-    b.refuses('log.db')
-    assert not list(a.data.glob('replaced-*'))
+def test_running_member_keeps_its_files(cluster):
+    member, other, _ = cluster
+    restart(member).put('k')
+    shutil.rmtree(member.data_dir / 'member')
+    other.data_dir = member.data_dir
+    assert 'log.db' in start_error(other) and not replaced(member)
 
 
-def unlinked_data_is_never_replaced(a: Host) -> None:
-    """In directories as release 0.2 leaves them."""
-    snapshot = good_then_bad(a)
-    run('rm', '-r', a.data / 'member', a.data / 'member-link')
-    restarts_with(a, k='bad')
-    a.restore(snapshot, [a])
-    run('cp', '-a', a.data / 'member', a.root / 'imported')
-    restarts_with(a, k='good')
-    a.put('k', 'newest')
-    a.restore(snapshot, [a])
-    (a.data / 'member-link').unlink()
-    a.start([a])
-    a.refuses('either may be the newer one')
-    shutil.rmtree(a.data / 'member')
-    (a.root / 'imported').rename(a.data / 'member')
-    restarts_with(a, k='newest')
-    assert not (a.data / 'member/snap/db').is_file()
-    a.kill()
-    shutil.rmtree(a.data / 'member')
-    a.ctl('recover', '--data-dir', a.data, '--new-cluster-name', 'new', '--peer-address', a.peer,
-          '--client-address', a.client, '--yes-lose-what-only-others-had')
-    restarts_with(a, k='newest')
+def test_data_without_member_link_is_never_replaced(member, snapshot):
+    """The file member-link ties the data to DATA_DIR/member. Release 0.2 did not write it."""
+    directory, link = member.data_dir / 'member', member.data_dir / 'member-link'
+    run('rm', '-r', directory, link)
+    assert restart(member).contents() == BAD
+    restore(member, snapshot)
+    run('cp', '-a', directory, member.directory / 'imported')
+    assert restart(member).contents() == GOOD
+    member.put('k', 'newest')
+    restore(member, snapshot)
+    link.unlink()
+    assert 'either may be the newer one' in start_error(member)
+    shutil.rmtree(directory)
+    (member.directory / 'imported').rename(directory)
+    assert restart(member).contents() == NEWEST and not (directory / 'snap/db').is_file()
+    member.kill()
+    shutil.rmtree(directory)
+    member.ctl(*recover_arguments(member, 'new'))
+    assert restart(member).contents() == NEWEST
 
 
-def upgrade_and_rollback(a: Host, b: Host, c: Host) -> None:
-    hosts = [a, b, c]
-    new, old = a.programs, Path(os.environ['LOCKSTEP_0_2']).resolve()
-    snapshot = good_then_bad(a)
-    shutil.rmtree(a.data)
-    for host in hosts:
-        host.restore(snapshot, hosts)
-        host.programs = old
-        host.start(hosts)
-    for step, a.programs in enumerate((new, old, new, old, new)):
-        a.put('k', str(step))
-        a.kill()
-        if a.programs == old:
-            run(new / 'lockstepctl', 'downgrade', '--data-dir', a.data)
+def test_upgrade_and_rollback(cluster, member, snapshot, programs, old_programs):
+    """`old_programs` must be release 0.2."""
+    member.wipe()
+    for each in cluster:
+        restore(each, snapshot, peers=cluster)
+    cluster.start(programs=old_programs)
+    for step, release in enumerate((programs, old_programs, programs, old_programs, programs)):
+        put(member, 'k', str(step))
+        member.kill()
+        if release == old_programs:
+            member.ctl('downgrade', '--data-dir', member.data_dir)
         if step == 3:
-            shutil.rmtree(a.data / 'member')  # 0.2 ignores this, so the next upgrade must too
-        a.start(hosts)
-        a.has(k=str(step))
-        assert not list(a.data.glob('replaced-*')) + list(a.data.glob('damaged-*'))
+            shutil.rmtree(member.data_dir / 'member')  # 0.2 ignores this, so the next upgrade must too
+        assert member.start(programs=release).contents() == {'k': str(step)}
+        assert not replaced(member) and not list(member.data_dir.glob('damaged-*'))
 
 
-def kill_at_each_rename(host: Host, value: str) -> None:
-    """Kills a start at each of its steps. The next start must have k=value, and the other data must be whole."""
-    before = host.data.rename(host.root / f'before-{value}')
-    command = [host.programs / 'lockstepd', 'etcd', *host.etcd_flags(100), *host.initial([host])]
+def kill_at_each_rename(member, contents):
+    """Kills a start at each rename(2) in turn. The next start must have `contents`, and keep the replaced files."""
+    before = member.data_dir.rename(member.directory / f'before-{contents["k"]}')
+    timing = ['--heartbeat-interval=10', '--election-timeout=100']
     for step in itertools.count(1):
-        shutil.copytree(before, host.data)
-        host.spawn('strace', '-D', '-o', os.devnull, '-e', 'trace=/^rename', '-e',
-                   f'inject=/^rename:signal=KILL:when={step}', *command)
-        host.wait('the kill', lambda: host.has_exited() or 'serving client traffic' in host.log())
-        if not host.has_exited():
-            assert step > 10, step
-            host.kill()
+        shutil.copytree(before, member.data_dir)
+        restart(member, *timing, wait=False, wrapper=['strace', '-D', '-o', os.devnull, '-e', 'trace=/^rename',
+                                                      '-e', f'inject=/^rename:signal=KILL:when={step}'])
+        member.wait('the kill', lambda: not member.is_running() or 'serving client traffic' in member.log())
+        if member.is_running():
+            assert step > 10
+            member.kill()
             return
-        host.refuses('', -signal.SIGKILL)
-        host.spawn(*command)
-        host.has(k=value)
-        host.kill()
-        aside, = host.data.glob('replaced-*')
+        assert member.wait_exit() == -signal.SIGKILL
+        assert restart(member, *timing).contents() == contents
+        member.kill()
+        kept, = replaced(member)
         for file in (*before.glob('*.db*'), before / 'join'):
-            assert (aside / file.name).read_bytes() == file.read_bytes(), (step, file)
-        shutil.rmtree(host.data)
+            assert (kept / file.name).read_bytes() == file.read_bytes(), (step, file)
+        member.wipe()
 
 
-def restore_and_its_undo_survive_kills(a: Host) -> None:
-    snapshot = good_then_bad(a)
-    run('mv', a.data / 'member', a.root / 'member.bak')
-    a.restore(snapshot, [a])
-    os.truncate(next(a.data.glob('member/wal/*.wal')), 4096)  # spares copying 64 MB of zeros
-    kill_at_each_rename(a, 'good')
-    shutil.rmtree(a.data / 'member')
-    run('mv', a.root / 'member.bak', a.data / 'member')
-    kill_at_each_rename(a, 'bad')
+def test_restore_and_its_undo_survive_kills(member, snapshot):
+    directory = member.data_dir / 'member'
+    backup = directory.rename(member.directory / 'member.bak')
+    restore(member, snapshot)
+    os.truncate(next(directory.glob('wal/*.wal')), 4096)  # avoids copying 64 MB of zeros
+    kill_at_each_rename(member, GOOD)
+    shutil.rmtree(directory)
+    backup.rename(directory)
+    kill_at_each_rename(member, BAD)
 
 
-def different_restores_refuse_each_other(a: Host, b: Host, c: Host) -> None:
-    hosts = [a, b, c]
-    snapshot = good_then_bad(a)
-    c.start([c])
-    c.put('k', 'else')  # at the same revision
-    other = c.save()
+@pytest.mark.parametrize('mode', [ETCD_MODE, NATIVE])
+def test_different_restores_reject_each_other(cluster, snapshot, new_cluster, mode):
+    def start_from(member, file, *flags):
+        member.wipe()
+        printed = member.restore(file, *flags).stdout
+        if mode == ETCD_MODE:
+            return member.start(*cluster.flags)
+        advised = printed.split('start it with: lockstepd')[1].split()
+        return member.spawn(*member.program(), *advised, '--listen-metrics=off', *TIMING)
 
-    def with_etcd(host: Host, file: Path, *flags: str) -> None:
-        host.restore(file, hosts, *flags)
-        host.start(hosts)
-
-    def with_lockstep(host: Host, file: Path, *flags: str) -> None:
-        printed = host.ctl('snapshot', 'restore', file, '--data-dir', host.data, '--node-id', host.number, *flags,
-                           *(f'--peer={each.number}={each.peer},{each.client}' for each in hosts)).stdout
-        start = printed.split('start it with: lockstepd')[1].split()
-        host.spawn(host.programs / 'lockstepd', *start, '--listen-metrics', 'off', *TIMING)
-
-    def wipe(host: Host) -> Host:
-        host.kill()
-        shutil.rmtree(host.data, ignore_errors=True)
-        return host
-
-    mistakes: list[tuple[Path, list[str]]] = [
-        (other, []), (snapshot, ['--bump-revision=5', '--mark-compacted']), (snapshot, ['--mark-compacted'])]
-    for restore in (with_etcd, with_lockstep):
-        for host in hosts:
-            wipe(host)
-        restore(a, snapshot)
-        restore(b, snapshot)
-        a.has(k='good')
-        for file, flags in mistakes if restore is with_lockstep else mistakes[:1]:  # etcdctl 3.4 cannot bump
-            restore(wipe(c), file, *flags)
-            for host in (a, c):
-                host.wait('the cause', lambda: 'restored from different snapshots' in host.log())
-            try:
-                response = c.call('kv/range', key=encode('k'))
-            except Unavailable:
-                continue
-            raise AssertionError(f'the odd member serves: {response}')
-        restore(wipe(c), snapshot)
-        c.has(k='good')
+    restart(cluster[3]).put('k', 'else')  # at the same revision as in `snapshot`
+    mistakes = [[cluster[3].save_snapshot(name='other')]]
+    if mode == NATIVE:  # etcdctl 3.4 lacks these flags
+        mistakes += [[snapshot, '--bump-revision=5', '--mark-compacted'], [snapshot, '--mark-compacted']]
+    first, second, third = new_cluster(3, mode)
+    start_from(first, snapshot)
+    start_from(second, snapshot)
+    assert first.contents() == GOOD
+    for mistake in mistakes:
+        for member in (first, start_from(third, *mistake)):
+            member.wait_log('restored from different snapshots')
+        assert third.request('POST', '/v3/kv/range', json.dumps({'key': b64('k')}), timeout=15).status != 200
+    assert start_from(third, snapshot).contents() == GOOD
 
 
-def etcd_changes_and_compacts_a_snapshot(a: Host, b: Host) -> None:
-    a.start([a])
-    a.has()
-    keys = {}
+def test_etcd_modifies_and_compacts_a_snapshot(cluster):
+    member, etcd, _ = cluster
+    contents = restart(member).contents()
+    assert not contents
     for count in range(1, 248):
         last = f'k{count:03}'
-        keys[last] = 'v' * 3000
-        a.put(last, keys[last])
+        contents[last] = 'v' * 3000
+        member.put(last, contents[last])
         if count in (124, 246, 247):  # a branch page holds 123 children
-            b.restore(a.save(), [b])
-            start_etcd(b)
-            b.call('kv/compaction', revision=b.put(last, 'new')['revision'], physical=True)
-            b.has(**{**keys, last: 'new'})
-            b.call('kv/deleterange', key='AA==', range_end='AA==')
-            b.call('kv/compaction', revision=b.put('k', 'v')['revision'], physical=True)
-            start_etcd(b)
-            b.has(k='v')
-
-
-def main() -> int:
-    tests: list[Callable[..., None]] = [
-        replaced_member_is_imported_once, deleted_member_starts_empty, removed_member_joins_again,
-        members_come_from_the_restore, single_restored_member_grows, only_a_complete_restore_is_imported,
-        running_node_keeps_its_files, unlinked_data_is_never_replaced, restore_and_its_undo_survive_kills,
-        different_restores_refuse_each_other, etcd_changes_and_compacts_a_snapshot,
-        member_on_another_volume_is_refused, mounted_member_is_refused, long_keys_are_restored_with_a_warning]
-    if 'LOCKSTEP_0_2' in os.environ:
-        tests.append(upgrade_and_rollback)
-    return run_tests(on_machines(tests, Path(sys.argv[1]).resolve(), sys.argv[2:]))
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+            restore(etcd, member.save_snapshot())
+            restart_as_real_etcd(etcd)
+            etcd.call('kv/compaction', {'revision': put(etcd, last, 'new')['revision'], 'physical': True})
+            assert etcd.contents() == {**contents, last: 'new'}
+            etcd.call('kv/deleterange', {'key': b64('\0'), 'range_end': b64('\0')})
+            etcd.call('kv/compaction', {'revision': etcd.put('k'), 'physical': True})
+            assert restart_as_real_etcd(etcd).contents() == {'k': 'v'}

@@ -1,135 +1,86 @@
-#!/usr/bin/env python3
-"""Does what docs/develop/api.md says, with the library as `meson install` installs it, and a node to speak to.
-
-usage: api_page_test.py SOURCE_ROOT BUILD_ROOT
-
-Speaks TAP. The example in Python is skipped where python3-grpcio is not installed, and the one for curl where
-that is not.
-"""
+"""Runs the examples of docs/develop/api.md, with the installed library and a real member."""
 
 import glob
-import importlib.util
-import os
 import re
 import shlex
-import shutil
-import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
-from installed import install, run, write
-from nodes import Nodes, describe_failure
+import pytest
 
+from harness import ROOT, Background, wait
+from installed import Installation, code_blocks, configure_with_subproject, output_of
 
-class Page:
-    """The examples of docs/develop/api.md."""
-
-    def __init__(self, root: str) -> None:
-        with open(os.path.join(root, 'docs', 'develop', 'api.md'), encoding='utf-8') as page:
-            self.text = page.read()
-
-    def examples(self, language: str) -> list[str]:
-        return re.findall(rf'^```{language}\n(.*?)^```$', self.text, re.DOTALL | re.MULTILINE)
-
-    def example(self, language: str) -> str:
-        """The only one in this language."""
-        (code,) = self.examples(language)
-        return code
-
-    def command(self, program: str) -> str:
-        """The indented line that calls this program, with those that it goes on with."""
-        (line,) = re.findall(rf'^    ({re.escape(program)} (?:.*\\\n)*.*)$', self.text, re.MULTILINE)
-        return line.replace('\\\n', ' ')
+PAGE = (ROOT / 'docs/develop/api.md').read_text()
 
 
-def try_headers(folder: str, headers: str, pkg_config: str) -> None:
-    """Each installed header compiles alone."""
-    flags = shlex.split(run(['pkg-config', '--cflags', 'lockstep'], folder, PKG_CONFIG_PATH=pkg_config))
-    names = glob.glob('**/*.h', root_dir=headers, recursive=True)
-    assert 'net/client.h' in names, names
-    for name in sorted(names):
-        write(folder, 'alone.cc', f'#include "{name}"\n')
-        run(['g++', '-std=c++20', '-fsyntax-only', *flags, 'alone.cc'], folder)
+@pytest.fixture(scope='module')
+def directory():
+    with tempfile.TemporaryDirectory() as path:  # pytest would keep the large files of tmp_path
+        yield Path(path)
 
 
-def try_cpp(page: Page, folder: str, pkg_config: str, address: str) -> None:
-    """Compiles and runs the examples in C++."""
-    for code, output in zip(page.examples('cpp'), page.examples('output'), strict=True):
-        write(folder, 'greet.cc', code)
-        run(['bash', '-c', page.command('g++')], folder, PKG_CONFIG_PATH=pkg_config)
-        printed = run(['./greet', address], folder)
-        assert printed == output, printed
+@pytest.fixture(scope='module')
+def installation(build_dir, directory):
+    return Installation(build_dir, directory / 'installed')
 
 
-def try_meson(page: Page, folder: str, root: str) -> None:
-    """Configures the example project and compiles its own source; the library is built and tested elsewhere."""
-    project = os.path.join(folder, 'project')
-    os.makedirs(os.path.join(project, 'subprojects'))
-    os.symlink(root, os.path.join(project, 'subprojects', 'lockstep'))  # in place of the download
-    write(project, 'subprojects/lockstep.wrap', page.example('ini'))
-    write(project, 'meson.build', page.example('meson'))
-    write(project, 'greet.cc', page.examples('cpp')[0])
-    run(['meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build'], project)
-    run(['ninja', '-C', 'build', 'greet.p/greet.cc.o'], project)
+@pytest.fixture(scope='module')
+def member(new_module_cluster):
+    """The examples run in this member's working directory."""
+    cluster = new_module_cluster().start()
+    cluster.put('greeting', 'none')
+    return cluster[1]
 
 
-def try_python(page: Page, folder: str, headers: str, address: str) -> None:
-    """Runs the example in Python, with what protoc makes of the installed files."""
-    write(folder, 'greet.py', page.example('python'))
-    command = page.command('protoc').replace('/usr/include/lockstep', shlex.quote(headers))
-    run(['bash', '-c', command], folder)
-    answer = run([sys.executable, 'greet.py', address], folder)
-    assert re.fullmatch(r'hello version \d+\n', answer), answer
+def page_command(start):
+    """Returns the page's only indented command that begins with `start`, including its continuation lines."""
+    line, = re.findall(rf'^    ({re.escape(start)} (?:.*\\\n)*.*)$', PAGE, re.MULTILINE)
+    return line.replace('\\\n', ' ')
 
 
-def try_curl(page: Page, folder: str, address: str) -> None:
-    """Writes, reads and watches by JSON."""
-    answers = []
-    for method in ('put', 'range'):
-        command = page.command(f'curl http://127.0.0.1:7201/v3/kv/{method}')
-        answers.append(run(['bash', '-c', command.replace('127.0.0.1:7201', address)], folder, no_proxy='*'))
-    assert '"value":"aGVsbG8="' in answers[1], answers
-    watch = shlex.split(page.command('curl --no-buffer').replace('127.0.0.1:7201', address))
-    with subprocess.Popen([*watch, '--silent', '--max-time', '60', '--noproxy', '*'], stdout=subprocess.PIPE) as curl:
-        try:
-            assert curl.stdout and b'"created":true' in curl.stdout.readline()
-            put = page.command('curl http://127.0.0.1:7201/v3/kv/put').replace('127.0.0.1:7201', address)
-            run(['bash', '-c', put], folder, no_proxy='*')
-            assert b'"value":"aGVsbG8="' in curl.stdout.readline()
-        finally:
-            curl.kill()
+def test_each_installed_header_compiles_alone(installation, tmp_path):
+    flags = shlex.split(output_of('pkg-config', '--cflags', 'lockstep', env=installation.env))
+    headers = glob.glob('**/*.h', root_dir=installation.headers, recursive=True)
+    assert 'net/client.h' in headers
+    for header in sorted(headers):
+        (tmp_path / 'alone.cc').write_text(f'#include "{header}"\n')
+        output_of('g++', '-std=c++20', '-fsyntax-only', *flags, 'alone.cc', cwd=tmp_path)
 
 
-def main() -> int:
-    """Runs all."""
-    root, build = (os.path.abspath(argument) for argument in sys.argv[1:])
-    page = Page(root)
-    failed = 0
-    print('1..5', flush=True)
-    with tempfile.TemporaryDirectory() as folder, Nodes(1, os.path.join(build, 'server')) as nodes:
-        headers, pkg_config = install(build, folder)
-        nodes.start(1, [1])
-        nodes.put('greeting', 'none')
-        address = nodes.client[1]
-        tests = {'headers': lambda: try_headers(folder, headers, pkg_config),
-                 'C++': lambda: try_cpp(page, folder, pkg_config, address),
-                 'Meson': lambda: try_meson(page, folder, root),
-                 'Python': lambda: try_python(page, folder, headers, address),
-                 'curl': lambda: try_curl(page, folder, address)}
-        for number, (name, test) in enumerate(tests.items(), 1):
-            if name == 'Python' and importlib.util.find_spec('grpc') is None:
-                print(f'ok {number} - {name} # SKIP there is no python3-grpcio')
-                continue
-            if name == 'curl' and shutil.which('curl') is None:
-                print(f'ok {number} - {name} # SKIP there is no curl')
-                continue
-            try:
-                test()
-                print(f'ok {number} - {name}', flush=True)
-            except AssertionError as error:
-                failed += 1
-                print(f'not ok {number} - {name}\n# ' + describe_failure(error).replace('\n', '\n# '), flush=True)
-    return 1 if failed else 0
+def test_cpp_examples(installation, member):
+    for code, output in zip(code_blocks(PAGE, 'cpp'), code_blocks(PAGE, 'output'), strict=True):
+        (member.directory / 'greet.cc').write_text(code)
+        output_of('bash', '-c', page_command('g++'), cwd=member.directory, env=installation.env)
+        assert output_of('./greet', member.client, cwd=member.directory) == output
 
 
-sys.exit(main())
+def test_meson_example(directory):
+    """Compiles only the project's own source; the library is built and tested elsewhere."""
+    build_file, = code_blocks(PAGE, 'meson')
+    (directory / 'meson.build').write_text(build_file)
+    (directory / 'greet.cc').write_text(code_blocks(PAGE, 'cpp')[0])
+    configure_with_subproject(directory, PAGE)
+    output_of('ninja', '-C', 'build', 'greet.p/greet.cc.o', cwd=directory)
+
+
+def test_python_example(installation, member):
+    code, = code_blocks(PAGE, 'python')
+    (member.directory / 'greet.py').write_text(code)
+    protoc = page_command('protoc').replace('/usr/include/lockstep', shlex.quote(installation.headers))
+    output_of('bash', '-c', protoc, cwd=member.directory)
+    output = output_of(sys.executable, 'greet.py', member.client, cwd=member.directory)
+    assert re.fullmatch(r'hello version \d+\n', output)
+
+
+def test_curl_examples(member):
+    address, env = '127.0.0.1:7201', {'no_proxy': '*'}
+    put, get, watch = (page_command(f'curl {start}').replace(address, member.client)
+                       for start in (f'http://{address}/v3/kv/put', f'http://{address}/v3/kv/range', '--no-buffer'))
+    output_of('bash', '-c', put, env=env)
+    assert '"value":"aGVsbG8="' in output_of('bash', '-c', get, env=env)
+    with Background(*shlex.split(watch), env=env) as curl:
+        assert '"created":true' in wait('the watch', lambda: curl.out)[0]
+        output_of('bash', '-c', put, env=env)
+        assert '"value":"aGVsbG8="' in wait('the event', lambda: curl.out[1:])[0]

@@ -1,37 +1,36 @@
-"""The libraries as `meson install` installs them, for tests that build programs with them."""
+"""Builds the manual's examples: with the libraries as `meson install` installs them, or as a Meson subproject."""
 
-import os
 import re
-import shlex
-import subprocess
+
+from harness import ROOT, run
 
 
-def run(command: list[str], folder: str, **environment: str) -> str:
-    """What it prints. Fails with that if it fails."""
-    result = subprocess.run(command, cwd=folder, env={**os.environ, **environment}, text=True, timeout=300,
-                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                            check=False)
-    if result.returncode != 0:
-        raise AssertionError(f'{shlex.join(command)} exits with {result.returncode}: {result.stdout}')
-    return result.stdout
+def code_blocks(page, language):
+    return re.findall(rf'^```{language}\n(.*?)^```$', page, re.DOTALL | re.MULTILINE)
 
 
-def write(folder: str, name: str, text: str) -> None:
-    with open(os.path.join(folder, name), 'w', encoding='utf-8') as file:
-        file.write(text)
+def output_of(*command, **options):
+    """Runs a command that must succeed and may be slow. Returns its stdout followed by its stderr."""
+    result = run(*command, timeout=300, **options)
+    return result.stdout + result.stderr
 
 
-def install(build: str, folder: str) -> tuple[str, str]:
-    """Where the headers are, and the folder of the pkg-config file."""
-    destination = os.path.join(folder, 'installed')
-    run(['meson', 'install', '--no-rebuild', '--tags', 'devel', '--destdir', destination], build)
-    for at, _, names in os.walk(destination):
-        if 'lockstep.pc' in names:
-            for name in names:
-                with open(os.path.join(at, name), encoding='utf-8') as file:
-                    # As if it had been installed where it is.
-                    text = re.sub('^prefix=', f'prefix={destination}', file.read(), flags=re.MULTILINE)
-                write(at, name, text)
-            prefix = re.findall('^prefix=(.*)$', text, re.MULTILINE)[0]
-            return os.path.join(prefix, 'include', 'lockstep'), at
-    raise AssertionError('no lockstep.pc was installed')
+class Installation:
+    """Installs the libraries under `destination`. With the variables `env`, pkg-config finds them there."""
+
+    def __init__(self, build_dir, destination):
+        output_of('meson', 'install', '--no-rebuild', '--tags', 'devel', '--destdir', destination, cwd=build_dir)
+        pc_file, = destination.rglob('lockstep.pc')
+        for file in pc_file.parent.iterdir():
+            file.write_text(re.sub('(?m)^prefix=', f'prefix={destination}', file.read_text()))
+        self.headers = re.findall('(?m)^prefix=(.*)$', pc_file.read_text())[0] + '/include/lockstep'
+        self.env = {'PKG_CONFIG_PATH': str(pc_file.parent)}
+
+
+def configure_with_subproject(project, page):
+    """Runs `meson setup build` with the page's wrap file. A link to this checkout replaces the download."""
+    wrap, = code_blocks(page, 'ini')
+    (project / 'subprojects').mkdir()
+    (project / 'subprojects/lockstep').symlink_to(ROOT)
+    (project / 'subprojects/lockstep.wrap').write_text(wrap)
+    output_of('meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build', cwd=project)

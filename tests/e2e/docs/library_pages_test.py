@@ -1,181 +1,142 @@
-#!/usr/bin/env python3
-"""Runs the commands of docs/develop/tutorial.md outside the checkout, with the libraries as `meson install` installs them,
-and then operates the ledger as docs/develop/library.md says.
+"""Follows docs/develop/tutorial.md with the installed libraries, then runs the ledger as library.md describes.
 
-usage: library_pages_test.py SOURCE_ROOT BUILD_ROOT
+The later tests use the programs and artifacts that test_tutorial creates.
 """
 
-import glob
+import contextlib
 import os
 import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
-import threading
+from pathlib import Path
 
-from installed import install, run, write
-from nodes import Nodes, free_ports, run_tests
+import pytest
 
-STEPS_MAX = 10
+from harness import ROOT, free_ports, run, wait
+from harness.steps import Loop, recover_arguments
+from installed import Installation, configure_with_subproject, output_of
+
+PAGE = (ROOT / 'docs/develop/tutorial.md').read_text()
+SHRUNK_STEPS_MAX = 10
 
 
-def read(*path):
-    with open(os.path.join(*path), encoding='utf-8') as file:
-        return file.read()
+@pytest.fixture(scope='module')
+def directory():
+    with tempfile.TemporaryDirectory() as path:  # pytest would keep the large files of tmp_path
+        yield Path(path)
 
 
-def shell(commands, folder, environment):
+@pytest.fixture(scope='module')
+def project(directory):
+    return shutil.copytree(ROOT / 'docs/examples', directory / 'chaos')
+
+
+@pytest.fixture(scope='module')
+def ledger_programs(directory, programs):
+    """A directory with lockstepctl, to which test_tutorial adds the ledger under the name lockstepd."""
+    (directory / 'lockstepctl').symlink_to(programs / 'lockstepctl')
+    return directory
+
+
+def shell(commands, cwd, env):
     """Returns the exit code and the output. Kills the nodes that a failed block has left."""
-    with subprocess.Popen(['bash', '-e', '-c', commands], cwd=folder, env={**os.environ, **environment}, text=True,
+    with subprocess.Popen(['bash', '-e', '-c', commands], cwd=cwd, env={**os.environ, **env}, text=True,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           start_new_session=True) as process:
         try:
             output = process.communicate(timeout=600)[0]
         finally:
-            try:
+            with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
     return process.returncode, output
 
 
-def try_tutorial(page, project, pkg_config, programs):
+def test_tutorial(build_dir, directory, project, ledger_programs):
+    installation = Installation(build_dir, directory / 'installed')
     ports = dict(zip(('7101', '7102', '7103', '7201', '7202', '7203'), free_ports(6)))
     printed = ''
-    for fails, commands in re.findall(r'^```sh( fails)?\n(.*?)^```$', page, re.DOTALL | re.MULTILINE):
+    for fails, commands in re.findall(r'^```sh( fails)?\n(.*?)^```$', PAGE, re.DOTALL | re.MULTILINE):
         commands = re.sub(r'(?<=127\.0\.0\.1:)\d+', lambda port: str(ports[port[0]]), commands)
-        code, output = shell(commands, project, {'PKG_CONFIG_PATH': pkg_config})
+        code, output = shell(commands, project, installation.env)
         assert code == (1 if fails else 0), f'{commands}exits with {code}: {output}'
         printed += output
         if 'ledger query' in commands:
             assert re.findall(r'^(ok|\d+)$', output, re.MULTILINE) == ['ok', 'ok', '30'], output
-            shutil.copy(os.path.join(project, 'build', 'ledger'), os.path.join(programs, 'lockstepd'))
-    assert '# breaks: each job has one result' in printed, printed
+            shutil.copy(project / 'build/ledger', ledger_programs / 'lockstepd')
+    assert '# breaks: each job has one result' in printed
 
 
-def try_artifacts(project):
-    assert re.search(r'command "transfer .*\(entry \d+\)', read(glob.glob(f'{project}/ledger-hunt/01-*/output.txt')[0]))
+def test_hunt_artifacts(project):
+    output = next(project.glob('ledger-hunt/01-*/output.txt')).read_text()
+    assert re.search(r'command "transfer .*\(entry \d+\)', output)
     for hunt, name in (('hunt', 'worker 1.0'), ('ledger-hunt', 'ledger')):
-        folder = glob.glob(os.path.join(project, hunt, '01-*'))[0]
-        shrunk = read(folder, 'shrunk.txt')
-        assert 1 <= len(re.findall('^(at|op) ', shrunk, re.MULTILINE)) <= STEPS_MAX, shrunk
+        failure = next(project.glob(f'{hunt}/01-*'))
+        shrunk = (failure / 'shrunk.txt').read_text()
+        assert 1 <= len(re.findall('^(at|op) ', shrunk, re.MULTILINE)) <= SHRUNK_STEPS_MAX, shrunk
         seed = re.findall(r'^origin seed=(\d+)', shrunk, re.MULTILINE)[0]
         for file in ('plan.txt', 'shrunk.txt', 'output.txt', 'repeat.txt', 'story.html', '../summary.txt',
                      '../summary.json'):
-            text = read(folder, file)
+            text = (failure / file).read_text()
             assert re.search(rf'seed\W+{seed}\b', text), file
             assert f'{name} on Lockstep ' in text and '-sim run --' in text, file
 
 
-def try_subproject(page, root, folder):
-    """Configures the examples, and compiles one of them and a sample of the libraries."""
-    project = shutil.copytree(os.path.join(root, 'docs', 'examples'), os.path.join(folder, 'with-subproject'))
-    os.mkdir(os.path.join(project, 'subprojects'))
-    os.symlink(root, os.path.join(project, 'subprojects', 'lockstep'))  # in place of the download
-    write(project, 'subprojects/lockstep.wrap', re.findall(r'^```ini\n(.*?)^```$', page, re.DOTALL | re.MULTILINE)[0])
-    run(['meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build'], project)
-    run(['ninja', '-C', 'build', 'ledger.p/ledger_ledger.cc.o'], project)
-    # A group of generated sources, and one of written ones.
+def test_examples_build_with_a_subproject(directory):
+    """Compiles only one example and a sample of the libraries."""
+    project = shutil.copytree(ROOT / 'docs/examples', directory / 'with-subproject')
+    configure_with_subproject(project, PAGE)
+    output_of('ninja', '-C', 'build', 'ledger.p/ledger_ledger.cc.o', cwd=project)
+    # A group of generated sources, and one of handwritten ones.
     for library in ('net/libnet_proto.a.p/meson-generated_.._few_0', 'core/libcore.a.p/meson-generated_.._group_0'):
-        run(['ninja', '-C', 'build', f'subprojects/lockstep/{library}.cc.o'], project)
-    links = run(['ninja', '-C', 'build', '-t', 'commands', 'ledger', 'ledger-sim'], project)
+        output_of('ninja', '-C', 'build', f'subprojects/lockstep/{library}.cc.o', cwd=project)
+    links = output_of('ninja', '-C', 'build', '-t', 'commands', 'ledger', 'ledger-sim', cwd=project)
     assert 'libsim_cli.a' in links and 'libnode_main.a' in links
 
 
-class Ledgers(Nodes):
-    """`programs` has the ledger under the name lockstepd."""
-
-    def ask(self, verb, node, text):
-        done = subprocess.run([os.path.join(self.programs, 'lockstepd'), verb, self.client[node], text],
-                              capture_output=True, text=True, timeout=60, check=False)
-        return (done.stdout + done.stderr).strip()
+def ledger(member, verb, text):
+    """Runs the ledger's client against the member, and returns its result or error."""
+    return output_of(*member.program(), verb, member.client, text, code=None).strip()
 
 
-def try_kills_under_load(programs):
-    with Ledgers(3, programs) as nodes:
-        for node in (1, 2, 3):
-            nodes.start(node, [1, 2, 3])
-        outcomes: list[str] = []
-        is_over = threading.Event()
-
-        def deposit():
-            while not is_over.is_set():
-                outcomes.append(nodes.ask('apply', 1 + len(outcomes) % 3, 'deposit alice 1'))
-        client = threading.Thread(target=deposit)
-        client.start()
-        try:
-            for victims in ('leader', 'all', 'leader'):
-                goal = outcomes.count('ok') + 10
-                nodes.wait('ten more deposits', lambda: outcomes.count('ok') >= goal)
-                killed = [nodes.leader()] if victims == 'leader' else [1, 2, 3]
-                for node in killed:
-                    nodes.stop(node, signal.SIGKILL)
-                for node in killed:
-                    nodes.start(node, [1, 2, 3])
-        finally:
-            is_over.set()
-            client.join()
-        unknown = sum(outcome.startswith('unknown') for outcome in outcomes)
-        nodes.leader()
-        for node in (1, 2, 3):
-            assert 0 <= int(nodes.ask('query', node, 'total')) - outcomes.count('ok') <= unknown, outcomes
+def test_ledger_survives_kills_under_load(new_cluster, ledger_programs):
+    cluster = new_cluster(3, programs=ledger_programs).start()
+    outcomes: list[str] = []
+    with Loop(lambda number: outcomes.append(ledger(cluster[number % 3 + 1], 'apply', 'deposit alice 1'))):
+        for kills_all in (False, True, False):
+            goal = outcomes.count('ok') + 10
+            wait('ten more deposits', lambda: outcomes.count('ok') >= goal)
+            (cluster if kills_all else cluster.leader()).kill()
+            cluster.start()
+    unknown = sum(outcome.startswith('unknown') for outcome in outcomes)
+    cluster.leader()
+    for member in cluster:
+        assert 0 <= int(ledger(member, 'query', 'total')) - outcomes.count('ok') <= unknown
 
 
-def try_other_programs(programs, server):
-    """lockstepd and lockstepctl do no harm to the ledger's files, and its own program recovers them."""
-    with Ledgers(1, programs) as nodes:
-        nodes.start(1, [1])
-        assert nodes.ask('apply', 1, 'deposit alice 7') == 'ok'
-        assert nodes.get(1, 'lockstep/machine/ledger/alice') == '7'
-        assert 'only its commands can change them' in nodes.ctl(1, 'delete', 'lockstep/machine/ledger/alice')['message']
-        assert nodes.ask('query', 1, 'nonsense') == 'not done: the state machine rejected the request: unknown query'
-        snapshot = os.path.join(nodes.folder, 'snapshot')
-        assert nodes.ctl(1, 'snapshot', 'save', snapshot)['ok']
-        assert nodes.ask('apply', 1, 'deposit alice 1') == 'ok'
-        nodes.stop(1, signal.SIGKILL)
+def test_lockstepd_and_lockstepctl_do_not_harm_the_ledger(new_cluster, programs, ledger_programs):
+    member, = new_cluster(programs=ledger_programs).start()
+    assert ledger(member, 'apply', 'deposit alice 7') == 'ok'
+    assert member.get('lockstep/machine/ledger/alice') == '7'
+    assert 'only its commands can change them' in member.ctl_json('delete', 'lockstep/machine/ledger/alice')['message']
+    assert ledger(member, 'query', 'nonsense') == 'not done: the state machine rejected the request: unknown query'
+    snapshot = member.save_snapshot()
+    assert ledger(member, 'apply', 'deposit alice 1') == 'ok'
+    member.kill()
+    assert member.start(programs=programs, wait=False).wait_exit() == 5
+    assert re.search('cannot-apply.*ledger', member.log())
 
-        nodes.start(1, [1], programs=server)
-        assert nodes.running[1].wait(30) == 5
-        nodes.running.pop(1)
-        assert re.search('cannot-apply.*ledger', nodes.log(1)), nodes.log(1)
+    # Only the ledger's own program can recover its data.
+    recover = [*recover_arguments(member, 'new'), '--node-id', member.id]
+    assert 'state machine "ledger"' in member.ctl_json(*recover)['message']
+    run(*member.program(), *recover)
+    assert ledger(member.start('--cluster-name=new', '--initial-cluster-state=existing'), 'query', 'total') == '8'
+    member.stop()
 
-        data = os.path.join(nodes.folder, '1')
-        recover = ['recover', '--data-dir', data, '--node-id', '1', '--new-cluster-name', 'new', '--peer-address',
-                   nodes.peer[1], '--client-address', nodes.client[1], '--yes-lose-what-only-others-had']
-        assert 'state machine "ledger"' in nodes.ctl(1, *recover)['message']
-        run([os.path.join(programs, 'lockstepd'), *recover], nodes.folder)
-        nodes.start(1, [1], timing=['--cluster-name', 'new', '--initial-cluster-state', 'existing'])
-        assert nodes.ask('query', 1, 'total') == '8'
-        nodes.stop(1)
-
-        shutil.rmtree(data)
-        run([os.path.join(server, 'lockstepctl'), 'snapshot', 'restore', snapshot, '--data-dir', data, '--node-id', '1',
-             '--cluster-name', 'restored', '--peer', f'1={nodes.peer[1]},{nodes.client[1]}'], nodes.folder)
-        restored = ['--cluster-name', 'restored', '--initial-cluster-state', 'existing']
-        nodes.start(1, [1], programs=server, timing=restored)
-        assert nodes.running.pop(1).wait(30) == 5
-        assert 'the data is that of state machine' in nodes.log(1), nodes.log(1)
-        nodes.start(1, [1], timing=restored)
-        assert nodes.ask('query', 1, 'total') == '7'
-
-
-def main():
-    root, build = (os.path.abspath(argument) for argument in sys.argv[1:])
-    page = read(root, 'docs', 'develop', 'tutorial.md')
-    server = os.path.join(build, 'server')
-    with tempfile.TemporaryDirectory() as folder:
-        pkg_config = install(build, folder)[1]
-        project = shutil.copytree(os.path.join(root, 'docs', 'examples'), os.path.join(folder, 'chaos'))
-        programs = os.path.join(folder, 'programs')
-        os.mkdir(programs)
-        os.symlink(os.path.join(server, 'lockstepctl'), os.path.join(programs, 'lockstepctl'))
-        return run_tests({'the tutorial': lambda: try_tutorial(page, project, pkg_config, programs),
-                          'its artifacts': lambda: try_artifacts(project),
-                          'as a subproject': lambda: try_subproject(page, root, folder),
-                          'the ledger survives kill -9 under load': lambda: try_kills_under_load(programs),
-                          'the ledger and the other programs': lambda: try_other_programs(programs, server)})
-
-
-sys.exit(main())
+    member.wipe()
+    member.restore(snapshot, '--cluster-name=restored')
+    flags = ['--cluster-name=restored', '--initial-cluster-state=existing']
+    assert member.start(*flags, programs=programs, wait=False).wait_exit() == 5
+    assert 'the data is that of state machine' in member.log(all_starts=True)
+    assert ledger(member.start(*flags), 'query', 'total') == '7'

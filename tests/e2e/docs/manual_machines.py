@@ -7,38 +7,33 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Callable
 
-from manual_stand_ins import COMMANDS, HOME, SITE, SUDO, USER, login
-from restore_hosts import ETCDUTL, PATIENCE, run
+from harness import ETCDUTL, ROOT, run
+from manual_fakes import COMMANDS, HOME, SITE, SUDO, USER, login
 
-SOURCE = Path(__file__).resolve().parents[3]
+TIMEOUT_S = 60
+# Runs a command as process 1 of new namespaces, so that none of its children outlives it.
 ISOLATE = ['unshare', '--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
 FROM_ETC = ['adduser.conf', 'alternatives', 'deluser.conf', 'ld.so.cache', 'login.defs', 'ssl/openssl.cnf']
 MOUNTS = ['etc', 'var', 'home', 'tmp', 'usr/local']
-# What the user types at a password prompt.
-TYPED = 'secret\n' * 4
+PASSWORDS = 'secret\n' * 4  # the input for password prompts
 
 
-def isolate(programs: Path) -> bool:
-    """Restarts this program as process 1 of new namespaces, so that nothing outlives it. False if it may not."""
-    if os.getpid() != 1:
-        if os.geteuid() != 0 or run(*ISOLATE, 'true', code=None).returncode != 0:
-            return False
-        os.execvp(ISOLATE[0], [*ISOLATE, sys.executable, *sys.argv])
+def create_site(programs: Path) -> None:
+    """Creates the network and the files that all machines share."""
+    assert os.getpid() == 1, 'this mounts over /run, so it must run under ISOLATE'
     os.umask(0o022)
     signal.signal(signal.SIGINT, signal.default_int_handler)  # children must not inherit that it is ignored
     run('sh', '-ec', 'mount -t tmpfs -o mode=755 none /run; ip link add switch type bridge; ip link set switch up')
     Path('/run/systemd/system').mkdir(parents=True)
-    shutil.copytree(SOURCE / 'server/packaging', SITE / 'packaging')
-    for file in (programs / 'lockstepd', programs / 'lockstepctl', Path(__file__).with_name('manual_stand_ins.py')):
+    shutil.copytree(ROOT / 'server/packaging', SITE / 'packaging')
+    for file in (programs / 'lockstepd', programs / 'lockstepctl', Path(__file__).with_name('manual_fakes.py')):
         run('install', file, SITE)
     (SITE / 'etcdutl').symlink_to(shutil.which(ETCDUTL) or ETCDUTL)
-    return True
 
 
 class Machine:
@@ -52,7 +47,7 @@ class Machine:
         (self.root / 'tmp').chmod(0o1777)
         os.chown(self.root / HOME[1:], USER, USER)
         for command in COMMANDS:
-            (self.root / 'usr/local/bin' / command).symlink_to(SITE / 'manual_stand_ins.py')
+            (self.root / 'usr/local/bin' / command).symlink_to(SITE / 'manual_fakes.py')
         (self.root / 'usr/local/bin/sudo').write_text(SUDO)
         (self.root / 'usr/local/bin/sudo').chmod(0o755)
         (self.root / 'usr/local/bin/etcdutl').symlink_to(SITE / 'etcdutl')
@@ -68,7 +63,7 @@ class Machine:
         self.move(address)
 
     def move(self, address: str) -> None:
-        """Gives it this address. The MAC address follows from it, so that no neighbor has a stale one."""
+        """Sets the IP address. The MAC address is derived from it, so that no neighbor has a stale one."""
         self.root = self.root.rename(SITE / address)
         self.address, number = address, int(address.split('.')[-1])
         run('nsenter', '--net', '--target', self.holder.pid, 'sh', '-ec',
@@ -77,7 +72,7 @@ class Machine:
         self.run(f'ID={number} IP={address}')
 
     def destroy(self) -> None:
-        """Kills its processes. Its disk cannot be reached any more."""
+        """Kills the machine's processes, and makes its disk unreachable."""
         network = os.readlink(f'/proc/{self.holder.pid}/ns/net')
         run('ip', 'link', 'delete', f'to{self.holder.pid}')
         for link in Path('/proc').glob('[0-9]*/ns/net'):
@@ -87,8 +82,8 @@ class Machine:
         self.holder.communicate()
         self.root.rename(SITE / f'destroyed-{self.holder.pid}')
 
-    def attempt(self, code: str, interrupt_if: Callable[[str], bool] = lambda _: False) -> tuple[int, str]:
-        """The exit code and output of shell commands. Their variables and directory remain for the next ones."""
+    def try_run(self, code: str, interrupt_if: Callable[[str], bool] = lambda _: False) -> tuple[int, str]:
+        """Runs shell commands, and returns the exit code and output. Variables and the working directory persist."""
         script = ('[ ! -e ~/.state ] || . ~/.state\nset -euo pipefail\ntrap : INT\n' + code +
                   '\n(exit $?); { declare -p | grep -E "^declare -[-x] " | grep -Ev " (BASH|_=|SHLVL)"; '
                   'echo "cd $PWD"; } >~/.state')
@@ -97,10 +92,10 @@ class Machine:
                                        stderr=output, start_new_session=True, text=True)
         with suppress(BrokenPipeError):
             assert process.stdin
-            process.stdin.write(TYPED)
+            process.stdin.write(PASSWORDS)
             process.stdin.close()
-        end, interrupted = time.monotonic() + PATIENCE, False
-        while process.poll() is None and time.monotonic() < end:
+        deadline, interrupted = time.monotonic() + TIMEOUT_S, False
+        while process.poll() is None and time.monotonic() < deadline:
             if not interrupted and interrupt_if((SITE / 'output').read_text()):
                 os.killpg(process.pid, signal.SIGINT)
                 interrupted = True
@@ -111,7 +106,7 @@ class Machine:
         return 0 if interrupted and status == 130 else status, (SITE / 'output').read_text(errors='replace')
 
     def run(self, code: str) -> str:
-        status, output = self.attempt(code)
+        status, output = self.try_run(code)
         assert status == 0, f'on {self.address}, exit code {status}:\n{code}\n{output}'
         return output
 

@@ -20,10 +20,10 @@ PARTS = re.compile(r'^(?:<!-- not run: (?P<reason>.+) -->\n)?```(?P<language>.*)
 
 @dataclass(eq=False)
 class Block:
-    place: str  # PAGE:LINE
+    location: str  # PAGE:LINE
     section: str  # PAGE#ANCHOR
     code: str
-    reason: str | None  # why it is not run
+    skip_reason: str | None
     output: str | None = None
 
     def shows(self, printed: str) -> bool:
@@ -40,15 +40,15 @@ class Block:
 class Link:
     section: str
     target: str  # PAGE#ANCHOR
-    members: list[str]  # those that the item names after "on"
+    members: list[str]  # the addresses that the item names after "on"
 
 
 def parse(page: str, text: str) -> list[Block | Link]:
     steps: list[Block | Link] = []
     section = page
     for part in PARTS.finditer(text):
-        place = f'{page}:{len(text[:part.start()].splitlines()) + 1}'
-        assert not part['indented'], f'{place}: an indented code block'
+        location = f'{page}:{len(text[:part.start()].splitlines()) + 1}'
+        assert not part['indented'], f'{location}: an indented code block'
         if part['heading']:
             section = page + '#' + re.sub(r'[^\w -]', '', part['heading'].lower()).replace(' ', '-')
         elif part['item']:
@@ -56,10 +56,10 @@ def parse(page: str, text: str) -> list[Block | Link]:
             steps += [Link(section, f'{other or page}#{anchor}', members)
                       for other, anchor in re.findall(r'\]\(([\w-]+\.md)?#([\w-]+)\)', part['item'])]
         elif part['language'] == 'sh':
-            steps.append(Block(place, section, part['code'], part['reason']))
+            steps.append(Block(location, section, part['code'], part['reason']))
         elif part['language'] == 'output':
-            assert steps and isinstance(steps[-1], Block) and not steps[-1].output, f'{place}: output of no command'
+            assert steps and isinstance(steps[-1], Block) and not steps[-1].output, f'{location}: output of no command'
             steps[-1].output = part['code']
         else:
-            assert part['reason'] or part['language'] in NOT_COMMANDS, f'{place}: neither run nor given a reason'
+            assert part['reason'] or part['language'] in NOT_COMMANDS, f'{location}: neither run nor given a reason'
     return steps

@@ -1,22 +1,39 @@
-#!/usr/bin/env python3
-"""etcd's flags far from their defaults, and configurations like those that installers write: what a client sees.
+"""etcd's flags far from their defaults, and the layouts of installers, as a client sees them.
 
-usage: etcd_flags_test.py BIN
-
-BIN holds lockstepd. Speaks TAP.
+Requests are sent once, without retries: like etcd, a member must serve them as soon as its port is open.
 """
 
-import http.client
-import json
-import os
-import socket
-import sys
 import time
 
-from etcd_members import AUTHORITY, Certificates, Members, b64, wait
-from nodes import run_tests
+import pytest
+
+from harness import AUTHORITY, ETCD_MODE, b64, ok, wait
+from url_requests import call_url, request_url, wait_url
 
 TLS = ['--cert-file=server.pem', '--key-file=server.key', '--trusted-ca-file=ca.pem', '--client-cert-auth']
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    return new_cluster(3, ETCD_MODE)
+
+
+@pytest.fixture
+def member(new_cluster):
+    """A stopped member whose client port has mTLS. Its requests present a certificate."""
+    member, = cluster = new_cluster(1, ETCD_MODE, flags=TLS, client_scheme='https')
+    cluster.certificates.make('ca', extensions=AUTHORITY)
+    cluster.certificates.make('server', 'ca')
+    member.tls = cluster.certificates.context('server')
+    return member
+
+
+def read(member):
+    return member.try_call('kv/range', {'key': b64('k')})
+
+
+def member_names(member):
+    return sorted(each['name'] for each in member.try_call('cluster/member/list')['members'])
 
 
 def outcome(response):
@@ -24,31 +41,29 @@ def outcome(response):
 
 
 def puts(key_bytes, value_bytes):
-    return lambda member: outcome(member.put('k' * key_bytes, 'v' * value_bytes))
+    return lambda member: outcome(member.try_put('k' * key_bytes, 'v' * value_bytes))
 
 
 def transacts(count):
     operations = [{'request_put': {'key': b64(f'k{i}')}} for i in range(count)]
-    return lambda member: outcome(member.call('kv/txn', {'success': operations}))
+    return lambda member: outcome(member.try_call('kv/txn', {'success': operations}))
 
 
 def reads_history(member):
     for _ in range(3):
-        member.put('k')
-    return outcome(member.call('kv/range', {'key': b64('k'), 'revision': 2}))
+        member.try_put('k')
+    return outcome(member.try_call('kv/range', {'key': b64('k'), 'revision': 2}))
 
 
 def notifications_in_2_s(member):
-    connection = member.connect()
-    connection.request('POST', '/v3/watch', json.dumps({'create_request': {'key': 'aw==', 'progress_notify': True}}),
-                       {'Grpc-Timeout': '2S'})
-    count = connection.getresponse().read().count(b'"result"') - 1
+    request = {'create_request': {'key': b64('k'), 'progress_notify': True}}
+    count = member.send('watch', request, {'Grpc-Timeout': '2S'}).getresponse().read().count(b'"result"') - 1
     return 'many' if count > 5 else count
 
 
-def is_pinged(member):
+def drops_silent_client(member):
     """Whether a silent HTTP/2 client is disconnected within 6 s."""
-    with socket.create_connection(('127.0.0.1', member.client), 6) as connection:
+    with member.socket(timeout=6) as connection:
         connection.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0')
         try:
             while connection.recv(4096):
@@ -59,22 +74,22 @@ def is_pinged(member):
 
 
 def allowed_origin(origin):
-    return lambda member: member.request('GET', '/version', headers={'Origin': origin})[2].get(
+    return lambda member: member.request('GET', '/version', headers={'Origin': origin}).headers.get(
         'Access-Control-Allow-Origin')
 
 
 def status_for_host(host):
-    return lambda member: member.request('POST', '/v3/kv/range', '{"key": "aw=="}', {'Host': host})[0]
+    return lambda member: member.request('POST', '/v3/kv/range', '{"key": "aw=="}', {'Host': host}).status
 
 
-def client_urls(member):
-    wait('it is ready', lambda: 'ready to serve' in member.log())
-    return len(member.call('cluster/member/list')['members'][0]['clientURLs'])
+def client_url_count(member):
+    member.wait_log('ready to serve')
+    return len(member.try_call('cluster/member/list')['members'][0]['clientURLs'])
 
 
 LONG_URLS = ','.join(f'http://{letter * 50}.{"d" * 40}.test:2379' for letter in 'abc')
 
-RANGES = [
+FLAG_EFFECTS = [
     ('--max-request-bytes=100', puts(1, 50), 'ok'),
     ('--max-request-bytes=100', puts(1, 200), 'request is too large'),
     ('--max-request-bytes=104857600', puts(1, 12_000_000), 'ok'),
@@ -89,266 +104,182 @@ RANGES = [
     ('--auto-compaction-mode=revision --auto-compaction-retention=5m', reads_history, 'ok'),
     ('--watch-progress-notify-interval=1ms', notifications_in_2_s, 'many'),
     ('--watch-progress-notify-interval=0s', notifications_in_2_s, 0),
-    ('--grpc-keepalive-interval=1s --grpc-keepalive-timeout=1s', is_pinged, True),
-    ('--grpc-keepalive-interval=0 --grpc-keepalive-timeout=1s', is_pinged, False),
-    ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}')[0], 404),
+    ('--grpc-keepalive-interval=1s --grpc-keepalive-timeout=1s', drops_silent_client, True),
+    ('--grpc-keepalive-interval=0 --grpc-keepalive-timeout=1s', drops_silent_client, False),
+    ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}').status, 404),
     ('--cors=https://a.test,https://b.test', allowed_origin('https://b.test'), 'https://b.test'),
     ('--cors=https://a.test', allowed_origin('https://b.test'), None),
     ('--host-whitelist=a.test,::1', status_for_host('a.test'), 200),
     ('--host-whitelist=a.test,::1', status_for_host('[::1]:2379'), 200),
     ('--host-whitelist=a.test', status_for_host('a.test.evil.test:2379'), 421),
     ('--host-whitelist=a.test,*', status_for_host('b.test'), 200),
-    (f'--advertise-client-urls={LONG_URLS}', client_urls, 2),
-    ('--advertise-client-urls=unix://socket:0', client_urls, 1),
-    ('--log-level=info', lambda member: member.request('GET', '/version', port=member.peer)[0], 200),
-    ('--log-level=info', lambda member: member.request('GET', '/metrics', port=member.peer)[0], 404),
+    (f'--advertise-client-urls={LONG_URLS}', client_url_count, 2),
+    ('--advertise-client-urls=unix://socket:0', client_url_count, 1),
+    ('--log-level=info', lambda member: member.request('GET', '/version', port=member.peer_port).status, 200),
+    ('--log-level=info', lambda member: member.request('GET', '/metrics', port=member.peer_port).status, 404),
     ('--lockstep-settings=key-bytes-max=8,open-files-max=2000', lambda member: puts(9, 1)(member) == 'ok', False),
 ]
 
 
-def a_flag_counts(program, flags, observe, expected):
-    with Members(program) as members:
-        seen = observe(members.start(*flags.split()))
-        assert seen == expected, seen
+@pytest.mark.parametrize('flags, observe, expected', FLAG_EFFECTS, ids=[row[0][:70] for row in FLAG_EFFECTS])
+def test_flag_takes_effect(etcd_member, flags, observe, expected):
+    assert observe(etcd_member.start(*flags.split())) == expected
 
 
-def own_settings_cannot_change_who_a_member_is(program):
-    with Members(program) as members:
-        for setting in ('node-id=2', 'trusted-ca-file=', 'nothing=1', 'open-files-max', 'open-files-max=many',
-                        'audit-log=no/such/file', 'audit-log=.'):
-            code, text = members.check(f'--lockstep-settings={setting}')
-            assert code == 2 and setting.split('=')[0] in text, text
+def test_lockstep_settings_rejects_identity_and_invalid_values(etcd_member):
+    for setting in ('node-id=2', 'trusted-ca-file=', 'nothing=1', 'open-files-max', 'open-files-max=many',
+                    'audit-log=no/such/file', 'audit-log=.'):
+        error = etcd_member.run('--check-config', f'--lockstep-settings={setting}', code=2).stderr
+        assert setting.split('=')[0] in error
 
 
-def certify(members):
-    files = Certificates(members.directory)
-    files.make('ca', extensions=AUTHORITY)
-    files.make('server', 'ca')
-    members.all[0].tls = files.context('server')
-    return files
+def test_https_and_a_local_http_port_as_in_kubeasz(member):
+    member.start(f'--listen-client-urls={member.client_url},http://127.0.0.1:{member.spare_port}',
+                 '--host-whitelist=a.test')
+    assert member.request('GET', '/version', port=member.spare_port).status == 421
+    ok(member.try_put('k'))
+    ok(member.try_put('k', port=member.spare_port, headers={'Host': 'a.test'}))
+    assert member.request('GET', '/version', tls=member.cluster.certificates.context()).status == 0
+    assert request_url(member, f'http://{member.client}', '/version')[0] == 0
+    assert 'need no certificate' in member.log()
 
 
-def https_and_a_local_http_port(program):
-    """As kubeasz has it."""
-    with Members(program) as members:
-        files = certify(members)
-        member = members.start(*TLS, '--listen-client-urls=https://127.0.0.1:{client},http://127.0.0.1:{spare}',
-                               '--host-whitelist=a.test', client='https')
-        assert member.request('GET', '/version', port=member.spare)[0] == 421
-        assert 'header' in member.put('k')
-        assert 'header' in member.put('k', port=member.spare, headers={'Host': 'a.test'})
-        assert member.request('GET', '/version', tls=files.context())[0] == 0
-        assert member.request('GET', '/version', port=member.client)[0] == 0
-        assert 'need no certificate' in member.log()
+def test_unix_socket_and_https_metrics_as_in_openshift(member):
+    unix_url, metrics_url = 'unixs://127.0.0.1:0', f'https://127.0.0.1:{member.spare_port}'
+    anonymous = member.cluster.certificates.context()
+    for _ in range(2):  # the second start finds the socket of a killed process
+        member.start(f'--listen-client-urls={member.client_url},{unix_url}', f'--listen-metrics-urls={metrics_url}')
+        wait_url(member, metrics_url, '/metrics')
+        assert member.request('GET', '/metrics', port=member.spare_port, tls=anonymous).status == 0
+        assert request_url(member, metrics_url, '/v3/kv/range', {})[0] == 404
+        assert request_url(member, unix_url, '/version')[0] == 200
+        member.kill()
 
 
-def a_unix_socket_and_https_metrics(program):
-    """As OpenShift has it."""
-    with Members(program) as members:
-        files = certify(members)
-        path = os.path.join(members.directory, '127.0.0.1:0')
-        for _ in range(2):  # the second start finds the socket of a killed process
-            member = members.start(*TLS, '--listen-client-urls=https://127.0.0.1:{client},unixs://127.0.0.1:0',
-                                   '--listen-metrics-urls=https://127.0.0.1:{spare}', client='https')
-            wait('metrics', lambda: member.request('GET', '/metrics', port=member.spare, tls=member.tls)[0] == 200)
-            assert member.request('GET', '/metrics', port=member.spare, tls=files.context())[0] == 0
-            assert member.request('POST', '/v3/kv/range', '{}', port=member.spare, tls=member.tls)[0] == 404
-            with socket.socket(socket.AF_UNIX) as plain:
-                plain.settimeout(20)
-                plain.connect(path)
-                with member.tls.wrap_socket(plain) as tls:
-                    tls.sendall(b'GET /version HTTP/1.0\r\n\r\n')
-                    assert b' 200 ' in tls.recv(4096)
-            member.kill()
-
-
-def a_file_with_a_port_for_http(program):
-    """As k3s and RKE2 write it, with spellings from other installers."""
-    with Members(program) as members:
-        files = certify(members)
-        member = members.all[0]
-        files.write('config', f'''
-name: m0
-listen-client-urls: https://127.0.0.1:{member.client}
-listen-client-http-urls: https://127.0.0.1:{member.spare}
-listen-peer-urls: http://127.0.0.1:{member.peer}
-initial-advertise-peer-urls: http://127.0.0.1:{member.peer}
+def test_config_file_with_an_http_port_as_in_k3s(member):
+    http_url = f'https://127.0.0.1:{member.spare_port}'
+    # The notations of the values are from other installers.
+    (member.directory / 'config').write_text(f'''
+name: m1
+listen-client-urls: {member.client_url}
+listen-client-http-urls: {http_url}
+listen-peer-urls: {member.peer_url}
+initial-advertise-peer-urls: {member.peer_url}
 client-transport-security: {{cert-file: server.pem, key-file: server.key, trusted-ca-file: ca.pem}}
 heartbeat-interval: 500
 election-timeout: 5_000
 quota-backend-bytes: 8.589934592e+09
 log-format: ""
 enable-v2: true
-'''.encode())
-        members.spawn(member, [*program, '--config-file=config'])
-        wait('it listens', member.is_listening)
-        wait('its second port', lambda: member.request('GET', '/version', port=member.spare, tls=member.tls)[0])
-        assert 'header' in member.put('k', port=member.spare, tls=member.tls)
-        assert member.call('maintenance/status')['dbSizeQuota'] == '8589934592'
+''')
+    member.spawn(*member.program(), '--config-file=config').wait_listening()
+    wait_url(member, http_url, '/version')
+    call_url(member, http_url, 'kv/put', {'key': b64('k')})
+    assert member.try_call('maintenance/status')['dbSizeQuota'] == '8589934592'
 
 
-def a_name_may_have_spaces_and_accents(program):
-    with Members(program, 3) as members:
-        names = ['node one', 'nöde two', 'm2']
-        for member, name in zip(members.all, names):
-            member.name = name
-        for _ in range(2):
-            members.start()
-            assert sorted(each['name'] for each in members.leader().call('cluster/member/list')['members']
-                          ) == sorted(names)
-            assert 'header' in members.leader().put('k')
-            for member in members.all:
-                member.kill()
+def test_name_may_have_spaces_and_accents(cluster):
+    cluster[1].name, cluster[2].name = 'node one', 'nöde two'
+    for _ in range(2):
+        for member in cluster:
+            member.spawn(*(word for word in member.command() if not word.startswith('--data-dir=')))
+        assert member_names(cluster.leader()) == ['m3', 'node one', 'nöde two']
+        ok(cluster.leader().try_put('k'))
+        cluster.kill()
+    assert (cluster.directory / 'nöde two.etcd').is_dir()  # the default data directory
 
 
-def a_survivor_is_forced_into_a_new_cluster(program):
-    with Members(program, 3) as members:
-        survivor = members.start()
-        assert 'header' in members.leader().put('k')
-        old = survivor.call('kv/range', {'key': b64('k')})
-        for member in members.all:
-            member.kill()
-        stranger, lost = members.all[1:]
-        members.spawn(stranger, members.command(stranger, []))
-        clusters = set()
-        for flags in (['--force-new-cluster'], ['--force-new-cluster'], []):
-            survivor.kill()
-            members.spawn(survivor, members.command(survivor, flags))
-            wait('it listens', survivor.is_listening)
-            read = survivor.call('kv/range', {'key': b64('k')})
-            assert read['kvs'][0]['value'] == b64('v') and 'header' in survivor.put('other'), read
-            assert [each['name'] for each in survivor.call('cluster/member/list')['members']] == ['m0']
-            clusters.add(read['header']['cluster_id'])
-        assert len(clusters) == 1 and old['header']['cluster_id'] not in clusters, clusters
+def test_force_new_cluster(cluster):
+    survivor, former_peer, lost = cluster.start()
+    ok(cluster.leader().try_put('k'))
+    old_id = read(survivor)['header']['cluster_id']
+    cluster.kill()
+    former_peer.start()
+    new_ids = set()
+    for flags in (['--force-new-cluster'], ['--force-new-cluster'], []):
+        survivor.kill()
+        response = read(survivor.start(*flags))
+        ok(survivor.try_put('other'))
+        assert response['kvs'][0]['value'] == b64('v') and member_names(survivor) == ['m1']
+        new_ids.add(response['header']['cluster_id'])
+    assert len(new_ids) == 1 and old_id not in new_ids
 
-        members.all.remove(stranger)
-        stranger.kill()
-        assert 'member' in survivor.call('cluster/member/add', {'peerURLs': [f'http://127.0.0.1:{lost.peer}']})
-        members.spawn(lost, members.command(lost, ['--initial-cluster-state=existing', '--data-dir=empty']))
-        wait('it listens', lost.is_listening)
-        wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == read['kvs'])
+    former_peer.kill()
+    assert 'member' in survivor.try_call('cluster/member/add', {'peerURLs': [lost.peer_url]})
+    lost.start('--initial-cluster-state=existing', '--data-dir=empty', peers=[survivor, lost])
+    lost.wait('the data', lambda: read(lost).get('kvs') == response['kvs'])
 
 
-def advice_about_volumes_can_be_followed(program):
-    with Members(program, 3) as members:
-        member = members.start()
-        for value in 'abcd':  # meanwhile the members' incarnations are committed
-            assert 'header' in members.leader().put('k', value)
-            assert member.call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(value)
-
-        def refusal(*flags):
-            member.kill()
-            members.spawn(member, members.command(member, flags))
-            return member.process.wait(60), member.log().splitlines()[-1]
-        code, text = refusal('--data-dir=empty')
-        assert code == 7 and 'etcdctl member add' in member.log() and '--join' not in member.log(), text
-        assert not os.path.exists(os.path.join(members.directory, 'empty', 'log.db')), 'it must not have bootstrapped'
-        member.peer = member.spare
-        code, text = refusal('--lockstep-settings=auto-move=off')
-        assert code == 3 and 'auto-move on' in text, text
-        assert members.check('--lockstep-settings=allow-empty-cluster=on')[0] == 0
+def test_advice_about_volumes_applies_to_etcd_mode(cluster):
+    member = cluster.start()[1]
+    for value in 'abcd':  # meanwhile the members' incarnations are committed
+        ok(cluster.leader().try_put('k', value))
+        assert read(member)['kvs'][0]['value'] == b64(value)
+    member.kill()
+    assert member.start('--data-dir=empty', wait=False).wait_exit() == 7
+    assert 'etcdctl member add' in member.log() and '--join' not in member.log(all_starts=True)
+    assert not (cluster.directory / 'empty/log.db').exists(), 'it must not have bootstrapped'
+    member.peer_port = member.spare_port
+    assert 'auto-move on' in member.run('--lockstep-settings=auto-move=off', code=3).stderr.splitlines()[-1]
+    member.run('--check-config', '--lockstep-settings=allow-empty-cluster=on')
 
 
-def clients_have_only_unix_sockets(program):
-    with Members(program, 2) as members:
-        for member in members.all:
-            members.spawn(member, members.command(member, [f'--{flag}-client-urls=unix://{member.name}.sock:0'
-                                                           for flag in ('listen', 'advertise')]))
-        for member in members.all:
-            wait('it is ready', lambda member=member: 'ready to serve' in member.log())
-            connection = http.client.HTTPConnection('localhost')
-            connection.sock = socket.socket(socket.AF_UNIX)
-            connection.sock.settimeout(20)
-            connection.sock.connect(os.path.join(members.directory, f'{member.name}.sock:0'))
-            for path, request in (('kv/put', {'key': b64('k')}), ('cluster/member/list', {'linearizable': True})):
-                connection.request('POST', f'/v3/{path}', json.dumps(request))
-                response = connection.getresponse()
-                assert response.status == 200, response.read()
-                response.read()
-            connection.close()
+def test_only_unix_client_urls(new_cluster):
+    urls = {member: f'unix://{member.name}.sock:0' for member in new_cluster(2, ETCD_MODE)}
+    for member, url in urls.items():
+        member.start(f'--listen-client-urls={url}', f'--advertise-client-urls={url}', wait=False)
+    for member, url in urls.items():
+        member.wait_log('ready to serve')
+        call_url(member, url, 'kv/put', {'key': b64('k')})
+        call_url(member, url, 'cluster/member/list', {'linearizable': True})
 
 
-def members_have_two_peer_urls(program):
-    with Members(program, 3) as members:
-        def urls(member):
-            return [f'http://127.0.0.{n}:{member.peer}' for n in (2, 1)]
+def test_members_have_two_peer_urls(cluster):
+    def start(member, peers, *flags):
+        initial = ','.join(f'{peer.name}={url}' for peer in peers for url in reversed(urls[peer]))
+        own = ','.join(urls[member])
+        member.start('--listen-peer-urls', own, '--initial-advertise-peer-urls', own, '--initial-cluster', initial,
+                     *flags)
 
-        def start(member, known, *flags):
-            cluster = ','.join(f'{each.name}={url}' for each in known for url in reversed(urls(each)))
-            own = ','.join(urls(member))
-            members.spawn(member, members.command(member, [
-                f'--listen-peer-urls={own}', f'--initial-advertise-peer-urls={own}', f'--initial-cluster={cluster}',
-                *flags]))
-            wait('it listens', member.is_listening)
-
-        first, second, third = members.all
-        for member in (first, second):
-            start(member, [first, second])
-        assert 'header' in first.put('k')
-        wait('it is added', lambda: 'member' in first.call('cluster/member/add', {'peerURLs': urls(third)}))
-        start(third, members.all, '--initial-cluster-state=existing')
-        wait('it has the data', lambda: third.call('kv/range', {'key': b64('k')}).get('kvs'))
-        assert f'peers use only http://127.0.0.1:{third.peer}' in third.log()
+    urls = {member: [f'http://127.0.0.2:{member.peer_port}', member.peer_url] for member in cluster}
+    first, second, third = cluster
+    for member in (first, second):
+        start(member, [first, second])
+    ok(first.try_put('k'))
+    wait('the new member', lambda: 'member' in first.try_call('cluster/member/add', {'peerURLs': urls[third]}))
+    start(third, cluster, '--initial-cluster-state=existing')
+    third.wait('the data', lambda: read(third).get('kvs'))
+    assert f'peers use only {third.peer_url}' in third.log()
 
 
-def the_log_tells_a_script_whether_it_is_a_member(program):
+def test_log_shows_whether_a_member_was_removed(cluster):
     """Bitnami's image starts a member and waits for the first of these lines."""
     member_line, removed_line = 'established TCP streaming connection', 'has been permanently removed'
-    with Members(program, 3) as members:
-        members.start()
-        leader = members.leader()
-        removed = next(each for each in members.all if each is not leader)
-        wait('a member', lambda: member_line in removed.log())
-        number = removed.call('maintenance/status')['header']['member_id']
-        removed.kill()
-        wait('it is removed', lambda: 'members' in leader.call('cluster/member/remove', {'ID': number}))
-        before = len(removed.log())
-        members.spawn(removed, members.command(removed, []))
-        removed.process.wait(60)
-        log = removed.log()[before:]
-        assert removed_line in log and member_line not in log and 'ready to serve' not in log, log
-        members.spawn(removed, members.command(removed, ['--data-dir=/dev/null/data']))
-        removed.process.wait(60)
-        assert '"level":"fatal"' in removed.log()
+    leader = cluster.start().leader()
+    removed = cluster.others(leader)[0]
+    removed.wait_log(member_line)
+    member_id = removed.call('maintenance/status')['header']['member_id']
+    removed.kill()
+    wait('the removal', lambda: 'members' in leader.try_call('cluster/member/remove', {'ID': member_id}))
+    removed.start(wait=False).wait_exit()
+    assert removed_line in removed.log() and member_line not in removed.log() and 'ready to serve' not in removed.log()
+    assert '"level":"fatal"' in removed.run('--data-dir=/dev/null/data', code=None).stderr
 
 
-def a_restarted_follower_serves_writes_at_once(program):
-    with Members(program, 3) as members:
-        members.start()
-        leader = members.leader()
-        follower = next(each for each in members.all if each is not leader)
-        for pause in (0, 0.2, 0.5, 0.9, 1.2):  # the leader's backoff grows meanwhile
-            follower.kill()
-            time.sleep(pause)
-            members.spawn(follower, members.command(follower, []))
-            wait('it listens', follower.is_listening)
-            assert 'header' in follower.call('kv/range', {'key': b64('k')})
-            assert 'header' in follower.put('k'), follower.log()[-2000:]
+def test_restarted_follower_serves_writes_immediately(cluster):
+    follower = cluster.others(cluster.start().leader())[0]
+    for pause in (0, 0.2, 0.5, 0.9, 1.2):  # the leader's backoff grows meanwhile
+        follower.kill()
+        time.sleep(pause)
+        ok(read(follower.start()))
+        ok(follower.try_put('k'))
 
 
-def elections_need_no_timeout(program):
-    """The test would give up before the election timeout ends."""
-    with Members(program, 3) as members:
-        members.start()
-        assert 'header' in members.leader().put('k')
-        for member in members.all:
-            member.kill()
-        assert 'header' in members.start('--election-timeout=50000').put('k')
-        members.leader().kill()
-        assert 'header' in members.leader().put('k')
-
-
-def main():
-    program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
-    tests = {f'{row[0]}: {row[2]} ({n})': lambda row=row: a_flag_counts(program, *row) for n, row in enumerate(RANGES)}
-    for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
-                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster,
-                 advice_about_volumes_can_be_followed, clients_have_only_unix_sockets, members_have_two_peer_urls,
-                 the_log_tells_a_script_whether_it_is_a_member, a_restarted_follower_serves_writes_at_once,
-                 elections_need_no_timeout, a_name_may_have_spaces_and_accents):
-        tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
-    return run_tests(tests)
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_elections_do_not_wait_for_the_timeout(cluster):
+    ok(cluster.start().leader().try_put('k'))
+    cluster.kill()
+    ok(cluster.start('--election-timeout=50000')[1].try_put('k', timeout=20))
+    cluster.leader().kill()
+    killed_at = time.monotonic()
+    ok(cluster.leader().try_put('k'))
+    assert time.monotonic() - killed_at < 40

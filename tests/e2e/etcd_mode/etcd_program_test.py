@@ -1,362 +1,211 @@
-#!/usr/bin/env python3
-"""lockstepd in the place of etcd: started, added to, looked at and stopped as etcd is.
+"""lockstepd under the name etcd: it is started, reconfigured, monitored and stopped as etcd is.
 
-usage: etcd_program_test.py SOURCE_ROOT BIN
-
-SOURCE_ROOT has etcd's API as .proto files, BIN holds lockstepd. Speaks TAP.
+The tests share one cluster, and each continues from the previous one.
 """
 
 import json
 import os
-import shutil
 import signal
 import socket
-import subprocess
-import sys
-import tempfile
-import time
-import urllib.error
-import urllib.request
-from typing import Any, Callable
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'conformance'))
+import grpc  # type: ignore[import]
+import pytest
 
-from nodes import free_ports, run_tests  # noqa: E402
+from harness import ETCD_MODE, run, wait
+from harness.rpc import Client
 
-try:
-    import grpc  # type: ignore[import]
-except ImportError:
-    print('1..0 # SKIP there is no python3-grpcio')
-    sys.exit(0)
-
-from server_calls import Method, Server, methods  # noqa: E402
-
-PATIENCE = 40
-MACHINES = 10
+READY = '"msg":"ready to serve client requests'
 
 
-class Machine:
-    """Where a member lives: its folder, ports, and log."""
-
-    def __init__(self, name: str, folder: str, ports: list[int]) -> None:
-        self.name = name
-        self.folder = os.path.join(folder, name)
-        os.mkdir(self.folder)
-        self.data = os.path.join(self.folder, 'data')
-        self.client, self.peer, self.metrics = ports
-        self.process: subprocess.Popen[bytes] | None = None
-
-    @property
-    def peer_url(self) -> str:
-        return f'http://127.0.0.1:{self.peer}'
-
-    @property
-    def client_url(self) -> str:
-        return f'http://127.0.0.1:{self.client}'
-
-    def log(self) -> list[dict[str, Any]]:
-        """All lines. Each is an object."""
-        with open(os.path.join(self.folder, 'log'), encoding='utf-8') as log:
-            return [json.loads(line) for line in log if line.endswith('\n')]
-
-    def says(self, text: str) -> bool:
-        return any(text in line['msg'] for line in self.log())
+@pytest.fixture(scope='module')
+def cluster(new_module_cluster, programs):
+    cluster = new_module_cluster(3, ETCD_MODE)
+    (cluster.directory / 'etcd').symlink_to(programs / 'lockstepd')
+    return cluster
 
 
-class Cluster:
-    def __init__(self, known: dict[str, Method], programs: str, folder: str) -> None:
-        self.known = known
-        self.program = os.path.join(folder, 'etcd')
-        os.symlink(os.path.join(os.path.abspath(programs), 'lockstepd'), self.program)
-        self.folder = folder
-        self.ports = free_ports(3 * MACHINES)
-        self.machines: dict[str, Machine] = {}
-        self.servers: dict[str, Server] = {}
-
-    def machine(self, name: str) -> Machine:
-        self.machines[name] = Machine(name, self.folder, [self.ports.pop() for _ in range(3)])
-        self.servers[name] = Server(f'127.0.0.1:{self.machines[name].client}')
-        return self.machines[name]
-
-    def start(self, name: str, flags: list[str], variables: dict[str, str] | None = None) -> None:
-        machine = self.machines[name]
-        with open(os.path.join(machine.folder, 'log'), 'ab') as log:
-            machine.process = subprocess.Popen(
-                [self.program, *flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=machine.folder,
-                env={'PATH': os.environ['PATH'], **(variables or {})})
-
-    def stop(self, name: str, how: int = signal.SIGTERM) -> int:
-        process = self.machines[name].process
-        assert process is not None
-        process.send_signal(how)
-        self.machines[name].process = None
-        return process.wait(PATIENCE)
-
-    def end(self) -> None:
-        for name, machine in self.machines.items():
-            if machine.process is not None:
-                self.stop(name, signal.SIGKILL)
-
-    def call(self, name: str, method: str, /, **request: Any) -> Any:
-        """The answer, or code and text of the error."""
-        known = self.known[method]
-        try:
-            return known.call(self.servers[name].channel)(known.request(**request), timeout=10, wait_for_ready=True)
-        except grpc.RpcError as error:
-            return error.code().name, error.details()
-
-    def wait(self, what: str, holds: Callable[[], Any]) -> None:
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            if time.monotonic() > end:
-                logs = []
-                for name, machine in self.machines.items():
-                    path = os.path.join(machine.folder, 'log')
-                    if os.path.exists(path):
-                        with open(path, encoding='utf-8', errors='replace') as log:
-                            logs.append(f'--- {name}\n{log.read()[-4000:]}')
-                raise AssertionError(f'not in {PATIENCE} s: {what}\n' + '\n'.join(logs))
-            time.sleep(0.1)
-
-    def await_ready(self, name: str) -> None:
-        self.wait(f'{name} is ready', lambda: self.machines[name].says('ready to serve client requests'))
-
-    def members(self, name: str) -> dict[str, Any]:
-        """By their peer URLs."""
-        answer = self.call(name, 'MemberList', linearizable=True)
-        assert hasattr(answer, 'members'), answer
-        return {member.peerURLs[0]: member for member in answer.members}
+def start(member, *flags, peers=None, as_variables=False, env=()):
+    """Starts the link named etcd in a clean environment. `as_variables` turns all flags into ETCD_* variables."""
+    arguments = member.command(*flags, peers=peers)[len(member.program()):]
+    if as_variables:
+        settings = (flag.removeprefix('--').split('=', 1) for flag in arguments)
+        env, arguments = [*env, *(f'ETCD_{name.upper().replace("-", "_")}={value}' for name, value in settings)], []
+    return member.spawn('env', '-i', f'PATH={os.environ["PATH"]}', *env, member.directory / 'etcd', *arguments)
 
 
-def expect(found: Any, expected: Any) -> None:
-    assert found == expected, f'found {found!r}, and not {expected!r}'
+def start_added(member):
+    """Starts the member with the settings that `etcdctl member add` prints."""
+    listed = member_list(member.cluster[1])
+    peers = [each for each in member.cluster if each.peer_url in listed or each is member]
+    return start(member, '--initial-cluster-state', 'existing', peers=peers)
 
 
-def page(port: int, path: str) -> tuple[int, str]:
+def call(member, method, **request):
+    return Client(member, wait=False).method(method)(request, timeout=10, wait_for_ready=True)
+
+
+def call_error(member, method, **request):
+    """Returns the code and message of the error, or None if the call succeeds."""
     try:
-        with urllib.request.urlopen(f'http://127.0.0.1:{port}{path}', timeout=10) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
+        call(member, method, **request)
+    except grpc.RpcError as error:
+        return error.code().name, error.details()
+    return None
 
 
-def tests(cluster: Cluster) -> dict[str, Callable[[], None]]:
-    one, two, three = (cluster.machine(name) for name in ('one', 'two', 'three'))
-    initial = ','.join(f'{machine.name}={machine.peer_url}' for machine in (one, two, three))
-
-    def test_forming() -> None:
-        # As Debian's unit: variables alone, and a word to the supervisor.
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as supervisor:
-            path = os.path.join(one.folder, 'notify')
-            supervisor.bind(path)
-            supervisor.settimeout(PATIENCE)
-            cluster.start('one', [], {
-                'NOTIFY_SOCKET': path, 'ETCD_NAME': 'one', 'ETCD_DATA_DIR': one.data,
-                'ETCD_LISTEN_PEER_URLS': one.peer_url, 'ETCD_LISTEN_CLIENT_URLS': one.client_url,
-                'ETCD_INITIAL_ADVERTISE_PEER_URLS': one.peer_url, 'ETCD_ADVERTISE_CLIENT_URLS': one.client_url,
-                'ETCD_INITIAL_CLUSTER': initial})
-            # As kubeadm: all in flags, and a port for probes.
-            cluster.start('two', [
-                f'--advertise-client-urls={two.client_url}', f'--data-dir={two.data}',
-                '--experimental-initial-corrupt-check=true', '--experimental-watch-progress-notify-interval=5s',
-                f'--initial-advertise-peer-urls={two.peer_url}', f'--initial-cluster={initial}',
-                f'--listen-client-urls=http://127.0.0.2:{two.client},{two.client_url}',
-                f'--listen-metrics-urls=http://127.0.0.1:{two.metrics}', f'--listen-peer-urls={two.peer_url}',
-                '--name=two', '--snapshot-count=10000'])
-            # As bitnami's chart: several URLs, a token that is the default one, and a switch that is off.
-            cluster.start('three', [], {
-                'ETCD_NAME': 'three', 'ETCD_DATA_DIR': three.data, 'ETCD_LOG_LEVEL': 'info',
-                'ETCD_ADVERTISE_CLIENT_URLS': f'{three.client_url},http://localhost:{three.client}',
-                'ETCD_LISTEN_CLIENT_URLS': f'http://0.0.0.0:{three.client}',
-                'ETCD_INITIAL_ADVERTISE_PEER_URLS': three.peer_url,
-                'ETCD_LISTEN_PEER_URLS': f'http://0.0.0.0:{three.peer}', 'ETCD_INITIAL_CLUSTER': initial,
-                'ETCD_INITIAL_CLUSTER_TOKEN': 'etcd-cluster', 'ETCD_INITIAL_CLUSTER_STATE': 'new',
-                'ETCD_CLIENT_CERT_AUTH': 'false', 'ETCD_SERVICE_PORT': '2379'})
-            expect(supervisor.recv(100), b'READY=1')
-        for name in ('one', 'two', 'three'):
-            cluster.await_ready(name)
-        members = cluster.members('one')
-        expect({url: (member.name, list(member.clientURLs), member.isLearner) for url, member in members.items()},
-               {one.peer_url: ('one', [one.client_url], False), two.peer_url: ('two', [two.client_url], False),
-                three.peer_url: ('three', [three.client_url, f'http://localhost:{three.client}'], False)})
-        assert hasattr(cluster.call('two', 'Put', key=b'greeting', value=b'hello'), 'header')
-        expect(cluster.call('three', 'Range', key=b'greeting').kvs[0].value, b'hello')
-
-    def test_log() -> None:
-        for machine in (one, two, three):
-            lines = machine.log()
-            for line in lines:
-                assert all(name in line for name in ('level', 'ts', 'caller', 'msg')), line
-                assert line['level'] != 'error', line
-            assert any(line.get('snapshot-count') == 10000 for line in lines), 'the settings are in the log'
-            assert machine.says('serving client traffic'), lines
-        assert any('ETCD_SERVICE_PORT' in line.get('note', '') for line in three.log())
-
-    def test_pages() -> None:
-        for port in (two.metrics, two.client):
-            expect(page(port, '/health'), (200, '{"health":"true","reason":""}'))
-            expect(page(port, '/readyz')[0], 200)
-            assert '# TYPE' in page(port, '/metrics')[1]
-        with socket.create_connection(('127.0.0.2', two.client), timeout=5):
-            pass  # the first of its two URLs
-
-    def add(name: str, is_learner: bool) -> tuple[Machine, int]:
-        """A member that nobody has started."""
-        machine = cluster.machine(name)
-        follower = next(each for each in ('one', 'two')
-                        if cluster.call(each, 'Status').leader != cluster.call(each, 'Status').header.member_id)
-        added = cluster.call(follower, 'MemberAdd', peerURLs=[machine.peer_url], isLearner=is_learner)
-        assert hasattr(added, 'member'), added
-        expect((added.member.name, list(added.member.peerURLs), list(added.member.clientURLs), added.member.isLearner),
-               ('', [machine.peer_url], [], is_learner))
-        expect(cluster.members('three')[machine.peer_url], added.member)
-        return machine, added.member.ID
-
-    def start_added(machine: Machine) -> None:
-        """As `etcdctl member add` says it."""
-        names = {url: member.name for url, member in cluster.members('one').items()}
-        names[machine.peer_url] = machine.name
-        cluster.start(machine.name, [
-            '--name', machine.name, '--data-dir', machine.data, '--initial-cluster-state', 'existing',
-            '--initial-cluster', ','.join(f'{name}={url}' for url, name in names.items()),
-            '--initial-advertise-peer-urls', machine.peer_url, '--listen-peer-urls', machine.peer_url,
-            '--listen-client-urls', machine.client_url, '--advertise-client-urls', machine.client_url])
-
-    def test_adding() -> None:
-        four, number = add('four', is_learner=False)
-        expect(cluster.call('one', 'MemberAdd', peerURLs=[four.peer_url]),
-               ('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'))
-        # It takes no majority away: two of the three that run are enough.
-        cluster.stop('three')
-        assert hasattr(cluster.call('one', 'Put', key=b'greeting', value=b'still here'), 'header')
-        start_added(four)
-        cluster.await_ready('four')
-        added = cluster.members('four')[four.peer_url]
-        expect((added.ID, added.name, list(added.clientURLs), added.isLearner),
-               (number, 'four', [four.client_url], False))
-        expect(cluster.call('four', 'Range', key=b'greeting').kvs[0].value, b'still here')
-        expect(cluster.call('four', 'Status').header.member_id, number)
-        # It has become a voter by itself: without it, two of four are no majority.
-        cluster.wait('four has a vote', lambda: any('voters 1 2 3 4' in str(line.get('members')) for line in one.log()))
-
-    def test_restart() -> None:
-        # What the flags say of the beginning means nothing any more.
-        cluster.start('three', [], {
-            'ETCD_NAME': 'three', 'ETCD_DATA_DIR': three.data, 'ETCD_INITIAL_CLUSTER': 'x=http://x:1',
-            'ETCD_ADVERTISE_CLIENT_URLS': three.client_url, 'ETCD_LISTEN_CLIENT_URLS': three.client_url,
-            'ETCD_INITIAL_ADVERTISE_PEER_URLS': three.peer_url, 'ETCD_LISTEN_PEER_URLS': three.peer_url,
-            'ETCD_INITIAL_CLUSTER_STATE': 'existing'})
-        cluster.wait('three is back, with what it says now', lambda: list(
-            cluster.members('one')[three.peer_url].clientURLs) == [three.client_url])
-        cluster.wait('three has everything', lambda: cluster.call(
-            'three', 'Range', key=b'greeting', serializable=True).kvs[0].value == b'still here')
-
-    def test_learner() -> None:
-        five, number = add('five', is_learner=True)
-        expect(cluster.call('one', 'MemberAdd', peerURLs=['http://127.0.0.1:1'], isLearner=True),
-               ('FAILED_PRECONDITION', 'etcdserver: too many learner members in cluster'))
-        expect(cluster.call('one', 'MemberPromote', ID=number),
-               ('FAILED_PRECONDITION', 'etcdserver: can only promote a learner member which is in sync with leader'))
-        start_added(five)
-        cluster.await_ready('five')
-        assert cluster.members('one')[five.peer_url].isLearner
-        for name in ('one', 'two'):  # one of them does not lead
-            cluster.wait('five is promoted', lambda: not cluster.members('one')[five.peer_url].isLearner or hasattr(
-                cluster.call(name, 'MemberPromote', ID=number), 'members'))
-
-    def test_lost_data() -> None:
-        five = cluster.machines['five']
-        cluster.stop('five', signal.SIGKILL)
-        shutil.rmtree(five.data)
-        start_added(five)
-        assert five.process is not None
-        expect(five.process.wait(PATIENCE), 8)
-        five.process = None
-        number = cluster.members('one')[five.peer_url].ID
-        assert any('has already been started' in line.get('error', '') for line in five.log()), five.log()
-        for name in ('one', 'two'):
-            cluster.call(name, 'MemberRemove', ID=number)
-        assert five.peer_url not in cluster.members('two')
-        _, unstarted = add('six', is_learner=False)
-        assert hasattr(cluster.call('two', 'MemberRemove', ID=unstarted), 'header')
-        expect(len(cluster.members('two')), 4)
-
-    def test_stranger() -> None:
-        seven = cluster.machine('seven')
-        start_added(seven)
-        assert seven.process is not None
-        expect(seven.process.wait(PATIENCE), 8)
-        seven.process = None
-        assert any('member add' in line.get('error', '') for line in seven.log()), seven.log()
-
-    def save(path: str) -> None:
-        known = cluster.known['Snapshot']
-        with open(path, 'wb') as file:
-            for part in known.call(cluster.servers['one'].channel)(known.request(), timeout=PATIENCE):
-                file.write(part.blob)
-
-    def test_restored() -> None:
-        snapshot = os.path.join(cluster.folder, 'snapshot')
-        save(snapshot)
-        pair = [cluster.machine(name) for name in ('eight', 'nine')]
-        names = ','.join(f'{machine.name}={machine.peer_url}' for machine in pair)
-        for machine in pair:
-            common = ['--name', machine.name, '--data-dir', machine.data, '--initial-cluster', names,
-                      '--initial-advertise-peer-urls', machine.peer_url]
-            subprocess.run(['etcdctl', 'snapshot', 'restore', snapshot, *common], check=True, capture_output=True,
-                           env={**os.environ, 'ETCDCTL_API': '3'})
-            cluster.start(machine.name, [
-                *common, '--listen-peer-urls', machine.peer_url, '--listen-client-urls', machine.client_url,
-                '--advertise-client-urls', machine.client_url])
-        for machine in pair:
-            cluster.await_ready(machine.name)
-        expect(cluster.call('nine', 'Range', key=b'greeting').kvs, cluster.call('one', 'Range', key=b'greeting').kvs)
-        expect(cluster.stop('eight'), -signal.SIGTERM)
-        start_added(pair[0])  # what the flags say of the beginning means nothing any more
-        cluster.wait('eight is back', lambda: hasattr(cluster.call('eight', 'Put', key=b'a', value=b'b'), 'header'))
-
-    def test_of_etcd() -> None:
-        # What a member of etcd's has run with lacks what is in its log.
-        ten = cluster.machine('ten')
-        os.makedirs(os.path.join(ten.data, 'member', 'snap'))
-        save(os.path.join(ten.data, 'member', 'snap', 'db'))
-        cluster.start('ten', ['--name', 'ten', '--data-dir', ten.data, '--initial-cluster', f'ten={ten.peer_url}',
-                              '--initial-advertise-peer-urls', ten.peer_url, '--listen-peer-urls', ten.peer_url,
-                              '--listen-client-urls', ten.client_url, '--advertise-client-urls', ten.client_url])
-        assert ten.process is not None
-        expect(ten.process.wait(PATIENCE), 3)
-        ten.process = None
-        assert any('snapshot restore' in line.get('error', '') for line in ten.log()), ten.log()
-
-    def test_end() -> None:
-        expect(cluster.stop('one'), -signal.SIGTERM)
-        expect(cluster.stop('two', signal.SIGINT), -signal.SIGINT)
-        assert one.says('closed etcd server')
-        run = subprocess.run([cluster.program, '--proxy=on'], capture_output=True, check=False, text=True)
-        expect((run.returncode, run.stderr.count('\n')), (2, 1))
-        version = subprocess.run([cluster.program, '--version'], capture_output=True, check=True, text=True).stdout
-        expect(version.splitlines()[0], 'etcd Version: 3.6.14')
-
-    return {'three form a cluster, started in three ways': test_forming, 'the log is one for tools': test_log,
-            'pages for probes': test_pages, 'a member is added, started, and votes': test_adding,
-            'a member comes back': test_restart, 'a learner is promoted': test_learner,
-            'a member that lost its data is refused, and removed': test_lost_data,
-            'who was not added is refused': test_stranger,
-            **({'what etcdctl has restored is taken over': test_restored} if shutil.which('etcdctl') else {}),
-            'what etcd has run with is left alone': test_of_etcd, 'signals end it as they end etcd': test_end}
+def member_list(member):
+    return {each.peerURLs[0]: each for each in call(member, 'MemberList', linearizable=True).members}
 
 
-def main() -> int:
-    with tempfile.TemporaryDirectory(prefix='lockstep-test-') as folder:
-        modules = os.path.join(folder, 'modules')
-        os.mkdir(modules)
-        cluster = Cluster(methods(sys.argv[1], modules), sys.argv[2], folder)
-        try:
-            return run_tests(tests(cluster))
-        finally:
-            cluster.end()
+def attributes(entry):
+    return entry.name, list(entry.clientURLs), entry.isLearner
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def log_records(member):
+    return [json.loads(line) for line in member.log(all_starts=True).split('\n')[:-1]]
+
+
+def logged(member, field, text):
+    return any(text in str(record.get(field)) for record in log_records(member))
+
+
+def add(cluster, is_learner=False):
+    """Adds a member through a follower, without starting it. Returns the member and its ID."""
+    member = cluster.add()
+    status = call(cluster[1], 'Status')
+    follower = cluster[2 if status.leader == status.header.member_id else 1]
+    added = call(follower, 'MemberAdd', peerURLs=[member.peer_url], isLearner=is_learner).member
+    assert attributes(added) == ('', [], is_learner) and added.peerURLs == [member.peer_url]
+    assert member_list(cluster[3])[member.peer_url] == added
+    return member, added.ID
+
+
+def save_snapshot(member, file):
+    chunks = Client(member).method('Snapshot', kind='unary_stream')({}, timeout=40)
+    file.write_bytes(b''.join(chunk.blob for chunk in chunks))
+
+
+def test_members_started_in_three_ways_bootstrap(cluster):
+    one, two, three = cluster
+    urls = [three.client_url, f'http://localhost:{three.client_port}']
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(f'{cluster.directory}/notify')
+        systemd.settimeout(40)
+        # Debian's unit sets only variables, and waits for a notification.
+        start(one, as_variables=True, env=[f'NOTIFY_SOCKET={systemd.getsockname()}'])
+        # kubeadm sets only flags, and has a port for probes.
+        start(two, '--experimental-initial-corrupt-check=true', '--experimental-watch-progress-notify-interval=5s',
+              f'--listen-client-urls=http://127.0.0.2:{two.client_port},{two.client_url}',
+              f'--listen-metrics-urls=http://127.0.0.1:{two.spare_port}', '--snapshot-count=10000')
+        # Bitnami's chart advertises several URLs, and sets some variables to their defaults.
+        start(three, f'--advertise-client-urls={",".join(urls)}', '--log-level=info', '--client-cert-auth=false',
+              f'--listen-client-urls=http://0.0.0.0:{three.client_port}', '--initial-cluster-token=etcd-cluster',
+              f'--listen-peer-urls=http://0.0.0.0:{three.peer_port}', '--initial-cluster-state=new',
+              as_variables=True, env=['ETCD_SERVICE_PORT=2379'])
+        assert systemd.recv(100) == b'READY=1'
+    for member in cluster:
+        member.wait_log(READY)
+    assert {url: attributes(entry) for url, entry in member_list(one).items()} == {
+        member.peer_url: (member.name, urls if member is three else [member.client_url], False) for member in cluster}
+    call(two, 'Put', key=b'greeting', value=b'hello')
+    assert call(three, 'Range', key=b'greeting').kvs[0].value == b'hello'
+
+
+def test_log_has_the_format_of_etcd(cluster):
+    for member in cluster:
+        for record in log_records(member):
+            assert record.keys() >= {'level', 'ts', 'caller', 'msg'} and record['level'] != 'error', record
+        assert any(record.get('snapshot-count') == 10000 for record in log_records(member))
+        assert logged(member, 'msg', 'serving client traffic')
+    assert logged(cluster[3], 'note', 'ETCD_SERVICE_PORT')
+
+
+def test_probe_endpoints(cluster):
+    member = cluster[2]
+    for port in (member.spare_port, member.client_port):
+        assert member.request('GET', '/health', port=port)[:2] == (200, '{"health":"true","reason":""}')
+        assert member.request('GET', '/readyz', port=port).status == 200
+        assert '# TYPE' in member.request('GET', '/metrics', port=port).body
+    socket.create_connection(('127.0.0.2', member.client_port), timeout=5).close()  # the first of its two URLs
+
+
+def test_added_member_becomes_a_voter(cluster):
+    member, member_id = add(cluster)
+    assert call_error(cluster[1], 'MemberAdd', peerURLs=[member.peer_url]) == (
+        'FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists')
+    # An unstarted member does not count toward the quorum, so two members are still enough.
+    cluster[3].stop()
+    call(cluster[1], 'Put', key=b'greeting', value=b'still here')
+    start_added(member).wait_log(READY)
+    entry = member_list(member)[member.peer_url]
+    assert attributes(entry) == (member.name, [member.client_url], False)
+    assert call(member, 'Range', key=b'greeting').kvs[0].value == b'still here'
+    assert entry.ID == call(member, 'Status').header.member_id == member_id
+    wait('the automatic promotion', lambda: logged(cluster[1], 'members', 'voters 1 2 3 4'))
+
+
+def test_restart_ignores_the_initial_cluster(cluster):
+    member = start(cluster[3], '--initial-cluster=x=http://x:1', '--initial-cluster-state=existing', as_variables=True)
+    wait('the new client URL', lambda: member_list(cluster[1])[member.peer_url].clientURLs == [member.client_url])
+    wait('the write', lambda: call(member, 'Range', key=b'greeting', serializable=True).kvs[0].value == b'still here')
+
+
+def test_learner_is_promoted(cluster):
+    learner, member_id = add(cluster, is_learner=True)
+    assert call_error(cluster[1], 'MemberAdd', peerURLs=[cluster.add().peer_url], isLearner=True) == (
+        'FAILED_PRECONDITION', 'etcdserver: too many learner members in cluster')
+    assert call_error(cluster[1], 'MemberPromote', ID=member_id) == (
+        'FAILED_PRECONDITION', 'etcdserver: can only promote a learner member which is in sync with leader')
+    start_added(learner).wait_log(READY)
+    assert member_list(cluster[1])[learner.peer_url].isLearner
+    for member in (cluster[1], cluster[2]):  # at least one is a follower
+        wait('the promotion', lambda: not member_list(cluster[1])[learner.peer_url].isLearner
+             or not call_error(member, 'MemberPromote', ID=member_id))
+
+
+def test_member_that_lost_its_data_is_rejected_and_removed(cluster):
+    lost = cluster[5]
+    lost.wipe()
+    assert start_added(lost).wait_exit() == 8 and logged(lost, 'error', 'has already been started')
+    member_id = member_list(cluster[1])[lost.peer_url].ID
+    for member in (cluster[1], cluster[2]):
+        call_error(member, 'MemberRemove', ID=member_id)
+    assert lost.peer_url not in member_list(cluster[2])
+    _, unstarted_id = add(cluster)
+    call(cluster[2], 'MemberRemove', ID=unstarted_id)
+    assert len(member_list(cluster[2])) == 4
+
+
+def test_member_that_was_not_added_is_rejected(cluster):
+    member = start_added(cluster.add())
+    assert member.wait_exit() == 8 and logged(member, 'error', 'member add')
+
+
+def test_restore_by_etcdctl_is_imported(cluster):
+    save_snapshot(cluster[1], cluster.directory / 'snapshot')
+    first, second = pair = cluster.add(), cluster.add()
+    for member in pair:
+        member.restore('snapshot', peers=pair)
+        start(member, peers=pair)
+    for member in pair:
+        member.wait_log(READY)
+    assert call(second, 'Range', key=b'greeting').kvs == call(cluster[1], 'Range', key=b'greeting').kvs
+    assert first.stop() == -signal.SIGTERM
+    start_added(first)  # a restart ignores these flags, which name the other cluster
+    wait('a write', lambda: not call_error(first, 'Put', key=b'a', value=b'b'))
+
+
+def test_data_directory_of_etcd_is_rejected(cluster):
+    """A database that etcd has run on may lack the writes in its WAL."""
+    member = cluster.add()
+    (member.data_dir / 'member/snap').mkdir(parents=True)
+    save_snapshot(cluster[1], member.data_dir / 'member/snap/db')
+    assert start(member, peers=[member]).wait_exit() == 3 and logged(member, 'error', 'snapshot restore')
+
+
+def test_exit_codes_and_version_match_etcd(cluster):
+    assert cluster[1].stop() == -signal.SIGTERM and logged(cluster[1], 'msg', 'closed etcd server')
+    cluster[2].process.send_signal(signal.SIGINT)
+    assert cluster[2].wait_exit() == -signal.SIGINT
+    assert run(cluster.directory / 'etcd', '--proxy=on', code=2).stderr.count('\n') == 1
+    assert run(cluster.directory / 'etcd', '--version').stdout.splitlines()[0] == 'etcd Version: 3.6.14'

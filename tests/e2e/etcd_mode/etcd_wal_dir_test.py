@@ -1,147 +1,101 @@
-#!/usr/bin/env python3
-"""--wal-dir with real processes: the log follows the flag, and no data is lost on the way.
+"""--wal-dir with real processes: the log moves when the flag changes, and no data is lost."""
 
-usage: etcd_wal_dir_test.py BIN
-
-BIN holds lockstepd and lockstepctl. Speaks TAP.
-"""
-
-import os
-import pathlib
 import shutil
-import subprocess
-import sys
 
-from etcd_members import Members, b64, wait
-from nodes import run_tests
+import pytest
+
+from harness import ETCD_MODE, b64, ok
 
 VALUE = 'v' * 100_000
 
 
-def restart(members, *flags):
-    members.all[0].kill()
-    return members.start(*flags)
+@pytest.fixture
+def member(etcd_member):
+    return etcd_member
 
 
-def count(member):
-    return int(member.call('kv/range', {'key': 'AA==', 'range_end': 'AA==', 'count_only': True}).get('count', 0))
+def restart(member, *flags):
+    member.kill()
+    return member.start(*flags)
 
 
-def refusal(members, *flags):
-    member = members.all[0]
-    run = subprocess.run(members.command(member, flags), cwd=members.directory, stdin=subprocess.DEVNULL,
-                         capture_output=True, text=True, check=False, timeout=60)
-    assert run.returncode == 3, run
-    return run.stderr
+def key_count(member):
+    return int(member.try_call('kv/range', {'key': 'AA==', 'range_end': 'AA==', 'count_only': True}).get('count', 0))
 
 
-def control(program, members, *arguments):
-    return subprocess.run([os.path.join(os.path.dirname(program[0]), 'lockstepctl'), *arguments],
-                          cwd=members.directory, capture_output=True, text=True, check=False, timeout=60)
+def size(directory, pattern):
+    return sum(path.stat().st_size for path in directory.glob(pattern))
 
 
-def bytes_in(members, pattern):
-    return sum(path.stat().st_size for path in pathlib.Path(members.directory).glob(pattern))
+def test_log_follows_the_flag(member):
+    data = member.data_dir.name
+    for written, wal_dir in enumerate(('', 'a', 'a/', 'b', '', data, 'a', f'{data}/member/wal', '')):
+        assert key_count(restart(member, f'--data-dir={data}', f'--wal-dir={wal_dir}')) == written, wal_dir
+        ok(member.try_put(f'k{written}', VALUE))
+        is_outside = wal_dir != '' and 'member' not in wal_dir
+        assert (size(member.data_dir, 'log.db-entries') < len(VALUE)) == is_outside, wal_dir
+        assert not is_outside or size(member.directory / wal_dir, '*.entries') > len(VALUE)
 
 
-def the_log_follows_the_flag(program):
-    with Members(program) as members:
-        for written, directory in enumerate(('', 'a', 'a/', 'b', '', 'm0.etcd', 'a', 'm0.etcd/member/wal', '')):
-            member = restart(members, f'--wal-dir={directory}')
-            assert count(member) == written, directory
-            assert 'header' in member.put(f'k{written}', VALUE)
-            is_outside = directory != '' and 'member' not in directory
-            assert (bytes_in(members, 'm0.etcd/log.db-entries') < len(VALUE)) == is_outside, directory
-            assert not is_outside or bytes_in(members, os.path.join(directory, '*.entries')) > len(VALUE), directory
+def test_missing_log_stops_the_start(member):
+    member.start('--wal-dir=a').put('k')
+    member.kill()
+    (member.directory / 'a').rename(member.directory / 'b')
+    assert 'Mount that disk' in member.run('--wal-dir=a', code=3).stderr
+    assert key_count(member.start('--wal-dir=b')) == 1 and 'log-moved' in member.log(all_starts=True)
 
 
-def a_missing_log_stops_the_start(program):
-    with Members(program) as members:
-        members.start('--wal-dir=a').put('k')
-        members.all[0].kill()
-        os.rename(os.path.join(members.directory, 'a'), os.path.join(members.directory, 'b'))
-        assert 'Mount that disk' in refusal(members, '--wal-dir=a')
-        assert count(restart(members, '--wal-dir=b')) == 1 and 'log-moved' in members.all[0].log()
+def test_missing_log_is_repaired_only_on_request(new_cluster):
+    member, _, _ = (each.start(f'--wal-dir=wal-{each.id}') for each in new_cluster(3, ETCD_MODE))
+    ok(member.try_put('k'))
+    member.kill()
+    shutil.rmtree(member.directory / 'wal-1')
+    assert f'replace {member.data_dir}/log.db-entries' in member.run('--wal-dir=wal-1', code=3).stderr
+    (member.data_dir / 'log.db-entries').unlink()
+    member.restart().wait('the repair', lambda: member.is_listening() and key_count(member) == 1)
 
 
-def a_missing_log_is_repaired_only_on_request(program):
-    with Members(program, 3) as members:
-        for member in members.all:
-            members.spawn(member, members.command(member, [f'--wal-dir=wal-{member.name}']))
-        member = members.all[0]
-        wait('it listens', member.is_listening)
-        assert 'header' in member.put('k')
-        member.kill()
-        shutil.rmtree(os.path.join(members.directory, 'wal-m0'))
-        assert 'replace m0.etcd/log.db-entries' in refusal(members, '--wal-dir=wal-m0')
-        os.remove(os.path.join(members.directory, 'm0.etcd/log.db-entries'))
-        members.spawn(member, members.command(member, ['--wal-dir=wal-m0']))
-        wait('it is repaired', lambda: member.is_listening() and count(member) == 1)
+def test_outdated_copies_are_not_mixed_with_current_files(member):
+    member.start('--wal-dir=wal').put('k')
+    member.kill()
+    shutil.copytree(member.directory / 'wal', member.directory / 'old-wal')
+    shutil.copytree(member.data_dir, member.directory / 'old-data')
+    member.restart().put('later')
+    member.kill()
+    assert 'Mount that disk' in member.run('--data-dir=old-data', code=3).stderr
+    assert key_count(restart(member, '--data-dir=old-data', '--wal-dir=old-wal')) == 1
+    assert key_count(restart(member, '--wal-dir=old-wal')) == 2
 
 
-def outdated_copies_are_not_mixed_with_current_files(program):
-    with Members(program) as members:
-        members.start('--wal-dir=wal').put('k')
-        members.all[0].kill()
-        for name in ('wal', 'm0.etcd'):
-            shutil.copytree(os.path.join(members.directory, name), os.path.join(members.directory, f'old-{name}'))
-        restart(members, '--wal-dir=wal').put('later')
-        members.all[0].kill()
-        assert 'Mount that disk' in refusal(members, '--data-dir=old-m0.etcd')
-        assert count(restart(members, '--data-dir=old-m0.etcd', '--wal-dir=old-wal')) == 1
-        assert count(restart(members, '--wal-dir=old-wal')) == 2
+def test_copy_does_not_disturb_the_original(member):
+    member.start('--wal-dir=wal').put('k')
+    shutil.copytree(member.data_dir, member.directory / 'copy')
+    for wal_dir in ('wal', ''):
+        result = member.run('--data-dir=copy', f'--wal-dir={wal_dir}', '--listen-client-urls=unix://copy:0',
+                            f'--listen-peer-urls=http://127.0.0.1:{member.spare_port}', code=3)
+        assert 'in use by another process' in result.stderr
+    ok(member.try_put('other'))
+    assert key_count(member.restart()) == 2
 
 
-def a_copy_does_not_disturb_the_original(program):
-    with Members(program) as members:
-        member = members.start('--wal-dir=wal')
-        member.put('k')
-        shutil.copytree(os.path.join(members.directory, 'm0.etcd'), os.path.join(members.directory, 'copy'))
-        elsewhere = ['--data-dir=copy', '--listen-client-urls=unix://copy:0',
-                     '--listen-peer-urls=http://127.0.0.1:{spare}']
-        for directory in ('wal', ''):
-            assert 'in use by another process' in refusal(members, *elsewhere, f'--wal-dir={directory}')
-        assert 'header' in member.put('other') and count(restart(members, '--wal-dir=wal')) == 2
+def test_downgrade_moves_the_log_back(new_cluster):
+    member, _ = cluster = new_cluster(2, ETCD_MODE)  # without its peer, the member stays at the first cluster version
+    member.start('--wal-dir=wal').wait_log('serving client traffic')
+    member.wait('the members file', lambda: size(member.data_dir, 'members'))
+    member.kill()
+    member.ctl('downgrade', '--data-dir', member.data_dir)
+    shutil.rmtree(member.directory / 'wal')
+    cluster.start()
+    ok(member.try_put('k'))
+    assert 'data-damaged' not in member.log(all_starts=True)
 
 
-def downgrade_moves_the_log_back(program):
-    with Members(program, 2) as members:  # without its peer, the member stays at the first cluster version
-        member = members.all[0]
-        members.spawn(member, members.command(member, ['--wal-dir=wal']))
-        wait('it listens', lambda: 'serving client traffic' in member.log() and bytes_in(members, '*/members'))
-        member.kill()
-        done = control(program, members, 'downgrade', '--data-dir', 'm0.etcd')
-        assert done.returncode == 0, done
-        shutil.rmtree(os.path.join(members.directory, 'wal'))
-        assert 'header' in members.start().put('k') and 'data-damaged' not in member.log()
-
-
-def a_forced_cluster_keeps_the_data_and_a_whole_copy(program):
-    with Members(program, 2) as members:
-        for member in members.all:
-            members.spawn(member, members.command(member, [f'--wal-dir=wal-{member.name}']))
-        survivor, lost = members.all
-        wait('it listens', survivor.is_listening)
-        assert 'header' in survivor.put('k', VALUE)
-        for member in (survivor, lost):
-            member.kill()
-        os.rename(os.path.join(members.directory, 'wal-m0'), os.path.join(members.directory, 'moved'))
-        members.spawn(survivor, members.command(survivor, ['--wal-dir=moved', '--force-new-cluster']))
-        wait('it listens', survivor.is_listening)
-        assert survivor.call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(VALUE)
-        assert bytes_in(members, 'm0.etcd/before-recovery-*/log.db-entries') > len(VALUE)
-        assert bytes_in(members, 'm0.etcd/log.db-entries') < 512
-
-
-def main():
-    program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
-    return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(program)
-                      for test in (the_log_follows_the_flag, a_missing_log_stops_the_start,
-                                   a_missing_log_is_repaired_only_on_request,
-                                   outdated_copies_are_not_mixed_with_current_files,
-                                   a_copy_does_not_disturb_the_original, downgrade_moves_the_log_back,
-                                   a_forced_cluster_keeps_the_data_and_a_whole_copy)})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_force_new_cluster_keeps_the_data_and_a_complete_copy(new_cluster):
+    survivor, _ = (each.start(f'--wal-dir=wal-{each.id}') for each in new_cluster(2, ETCD_MODE))
+    ok(survivor.try_put('k', VALUE))
+    survivor.cluster.kill()
+    (survivor.directory / 'wal-1').rename(survivor.directory / 'moved')
+    survivor.start('--wal-dir=moved', '--force-new-cluster')
+    assert survivor.try_call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(VALUE)
+    assert size(survivor.data_dir, 'before-recovery-*/log.db-entries') > len(VALUE)
+    assert size(survivor.data_dir, 'log.db-entries') < 512

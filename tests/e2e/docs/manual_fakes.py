@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -IS
-"""sudo, ssh, scp, apt, systemctl and journalctl for the machines of manual_machines.py.
+"""Fakes of sudo, ssh, scp, apt, systemctl and journalctl for the machines of manual_machines.py.
 
 Each does only what the manual needs, and fails on anything else. apt runs the package's own maintainer scripts.
 systemctl honors a unit's command, environment, user, umask, Type=notify and read-only file system.
@@ -156,7 +156,7 @@ def systemctl(*words: str) -> None:
 
 
 def journalctl(flag: str, unit: str, *_: str) -> None:
-    """The whole journal, whatever part is asked for."""
+    """Prints the whole journal, ignoring any filter."""
     assert flag == '-u' and os.geteuid() == 0, 'needs a unit, and root'
     with Service(unit).journal.open() as journal:
         shutil.copyfileobj(journal, sys.stdout)
