@@ -36,7 +36,7 @@
 #include "storage/node_store.h"
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/state_store.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/e2e/cluster.h"
 #include "tests/storage/temporary_folder.h"
 
@@ -465,9 +465,9 @@ void AlterOneValue(const fs::path& folder) {
   auto state =
       storage::StateStore::Open(folder / "state.db", "", {known.cluster, known.node}).value();
   const kv::Image stored = state.Load().value();
-  kv::OpenImage image = kv::Opened(stored);
+  kv::ParsedImage image = kv::ParseImage(stored);
   image.keys.front().key_value.value = std::string(image.keys.front().key_value.value) + "x";
-  const kv::Image altered = kv::ClosedWithDigest(image);
+  const kv::Image altered = kv::BuildImageWithDigest(image);
   ASSERT_TRUE(state.StartWriting().ok());
   const kv::Delta delta = {.summary = altered.summary,
                            .membership = altered.membership,

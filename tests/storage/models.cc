@@ -7,7 +7,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/format/part.h"
 #include "core/kv/machine/machine.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::storage {
 namespace {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 
@@ -33,19 +33,19 @@ LastState OldState() {
                 .applied = {15},
                 .revision = {5},
                 .image = {}};
-  kv::OpenImage image;
+  kv::ParsedImage image;
   image.summary = {.applied_index = {20}, .applied_term = {3}, .revision = {8}};
   image.keys = {MakeKeyRow(4, "certain", 4), MakeKeyRow(7, "changed", 2), MakeKeyRow(8, "made", 8)};
   image.sessions = {{.id = {9}, .time_to_live = Seconds(60)}};
   image.membership.membership.next_id = {6};
-  old.image = kv::ClosedWithDigest(image);
+  old.image = kv::BuildImageWithDigest(image);
   old.members = old.image.membership.membership;
   return old;
 }
 
 TEST(RecoveryTest, ReusesNoIndexOrRevisionOfTheOldCluster) {
   const kv::Image recovered = BeginningOf(OldState(), kNode, {.incarnation = {77}});
-  const kv::OpenImage image = kv::Opened(recovered);
+  const kv::ParsedImage image = kv::ParseImage(recovered);
   EXPECT_TRUE(image.sessions.empty());
   EXPECT_EQ(image.summary.applied_index, Index{20 + kNumbersSkipped});
   EXPECT_EQ(image.summary.revision, Revision{8 + kNumbersSkipped});

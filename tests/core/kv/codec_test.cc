@@ -10,7 +10,7 @@
 #include "core/random.h"
 #include "tests/core/kv/generators.h"
 #include "tests/core/kv/log.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 namespace {
@@ -49,7 +49,7 @@ SessionRow FullSessionRow() {
 
 // As `rules` want it: below kRulesWithRows a snapshot tells keys from sessions.
 Image FullImage(std::uint32_t rules = raft::kRulesWithRows) {
-  OpenImage image;
+  ParsedImage image;
   image.summary = {Index{9}, Term{2}, ClusterTime{100}, Revision{6}, 0x0123456789abcdef};
   image.membership = {Index{7}, raft::MembershipOf({{1}, {2}})};
   image.membership.membership.members.at({1}) = {.voter = true,
@@ -62,7 +62,7 @@ Image FullImage(std::uint32_t rules = raft::kRulesWithRows) {
   image.keys = {KeyRow{RowId{{3}, 1}, KeyValue{"k", "v", {2}, {3}, 2}}};
   image.sessions = {FullSessionRow()};
   image.membership.membership.rules = rules;
-  return Closed(image);
+  return BuildImage(image);
 }
 
 // Whoever changes one of these has changed a format that is on people's disks.

@@ -15,7 +15,7 @@
 #include "core/kv/mvcc/store.h"
 #include "sim/check/model/model_store.h"
 #include "tests/core/kv/generators.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 

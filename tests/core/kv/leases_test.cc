@@ -6,7 +6,7 @@
 
 #include "core/kv/command/requests.h"
 #include "tests/core/kv/log.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 namespace {

@@ -191,8 +191,8 @@ RC_GTEST_PROP(MachineProperty, DoesWhatPlainMapsDo, ()) {
     }
     if (step.kind == Step::Kind::kMangled) expected = CommandError::kUndecodable;
     RC_ASSERT(result == expected);
-    const OpenImage image = plain.ToImage();
-    const Image closed = ClosedWithDigest(image);
+    const ParsedImage image = plain.ToImage();
+    const Image closed = BuildImageWithDigest(image);
     RC_ASSERT(machine.ToImage() == closed);
     RC_ASSERT(machine.summary() == closed.summary);
     RC_ASSERT(machine.key_count() == image.keys.size());
@@ -339,7 +339,7 @@ TEST(MachineTest, ARestartWhileHistoryIsForgottenChangesNothing) {
 }
 
 // An image that tells everything an image can tell.
-OpenImage RichImage() {
+ParsedImage RichImage() {
   LoggedMachine m;
   const SessionId session = m.Open();
   m.Open();
@@ -347,73 +347,76 @@ OpenImage RichImage() {
   m.Transact(session, 2, PutTransaction("b", "1"), 1);
   m.Transact(session, 3, PutTransaction("a", "2"));
   m.Transact(Transaction{{}, {Put{"c", "1"}, Put{"d", "1"}}, {}});
-  return Opened(m.machine.ToImage());
+  return ParseImage(m.machine.ToImage());
 }
 
 TEST(FromImageTest, NamesWhatIsWrong) {
   struct Case {
-    std::function<void(OpenImage&)> change;
+    std::function<void(ParsedImage&)> change;
     std::string error;
   };
   const Case kCases[] = {
-      {[](OpenImage& i) { i.summary = Summary(); },
+      {[](ParsedImage& i) { i.summary = Summary(); },
        "key row 3.0 is newer than the state's revision"},
-      {[](OpenImage& i) { i.keys.clear(), i.sessions.clear(), i.summary.applied_index = Index(); },
+      {[](ParsedImage& i) {
+         i.keys.clear(), i.sessions.clear(), i.summary.applied_index = Index();
+       },
        "the summary records changes before the first entry"},
-      {[](OpenImage& i) { i.summary.revision = Revision(); }, "the revision is 0"},
-      {[](OpenImage& i) { i.summary.revision = i.summary.revision.Previous(); },
+      {[](ParsedImage& i) { i.summary.revision = Revision(); }, "the revision is 0"},
+      {[](ParsedImage& i) { i.summary.revision = i.summary.revision.Previous(); },
        "key row 5.0 is newer than the state's revision"},
-      {[](OpenImage& i) { i.keys[0].key_value.create_revision = Revision{1}; },
+      {[](ParsedImage& i) { i.keys[0].key_value.create_revision = Revision{1}; },
        "key row 3.0 was created before the first revision"},
-      {[](OpenImage& i) { i.keys[0].key_value.create_revision = Revision{4}; },
+      {[](ParsedImage& i) { i.keys[0].key_value.create_revision = Revision{4}; },
        "key row 3.0 was modified before it was created"},
-      {[](OpenImage& i) { i.keys[0].key_value.version = 0; }, "row 196608 cannot be decoded"},
-      {[](OpenImage& i) { i.keys[1].key_value.version = 1; },
+      {[](ParsedImage& i) { i.keys[0].key_value.version = 0; }, "row 196608 cannot be decoded"},
+      {[](ParsedImage& i) { i.keys[1].key_value.version = 1; },
        "key row 4.0 has a version that is too small"},
-      {[](OpenImage& i) { i.keys.insert(i.keys.begin(), i.keys[0]); },
+      {[](ParsedImage& i) { i.keys.insert(i.keys.begin(), i.keys[0]); },
        "key row 3.0 is out of order or duplicated"},
-      {[](OpenImage& i) { std::swap(i.keys[0], i.keys[1]); },
+      {[](ParsedImage& i) { std::swap(i.keys[0], i.keys[1]); },
        "key row 3.0 is out of order or duplicated"},
-      {[](OpenImage& i) { i.keys[3].key_value.key = "a"; },
+      {[](ParsedImage& i) { i.keys[3].key_value.key = "a"; },
        "key row 5.1 has the key of another row"},
-      {[](OpenImage& i) { i.keys.pop_back(); }, "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.keys[0].key_value.value = "2"; },
+      {[](ParsedImage& i) { i.keys.pop_back(); },
        "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.summary.time.value += 1; },
+      {[](ParsedImage& i) { i.keys[0].key_value.value = "2"; },
        "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.summary.digest += 1; },
+      {[](ParsedImage& i) { i.summary.time.value += 1; },
        "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.sessions[0].id = SessionId(); }, "session row 0 has no ID"},
-      {[](OpenImage& i) { i.sessions[1].id = SessionId{100}; },
+      {[](ParsedImage& i) { i.summary.digest += 1; },
+       "the rows do not match the digest in the summary"},
+      {[](ParsedImage& i) { i.sessions[0].id = SessionId(); }, "session row 0 has no ID"},
+      {[](ParsedImage& i) { i.sessions[1].id = SessionId{100}; },
        "session row 100 was opened after the state"},
-      {[](OpenImage& i) { i.sessions[0].last_used.value += 1; },
+      {[](ParsedImage& i) { i.sessions[0].last_used.value += 1; },
        "session row 1 was used after the state"},
-      {[](OpenImage& i) { i.sessions[0].acknowledged = 2; },
+      {[](ParsedImage& i) { i.sessions[0].acknowledged = 2; },
        "session row 1 keeps a reply that was acknowledged"},
-      {[](OpenImage& i) { i.sessions[0].replies[3].revision = Revision{6}; },
+      {[](ParsedImage& i) { i.sessions[0].replies[3].revision = Revision{6}; },
        "session row 1 keeps a reply that is newer than the state"},
-      {[](OpenImage& i) { i.sessions.push_back(i.sessions[1]); },
+      {[](ParsedImage& i) { i.sessions.push_back(i.sessions[1]); },
        "session row 2 is out of order or duplicated"},
-      {[](OpenImage& i) { i.sessions.pop_back(); },
+      {[](ParsedImage& i) { i.sessions.pop_back(); },
        "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.sessions[0].replies.erase(2); },
+      {[](ParsedImage& i) { i.sessions[0].replies.erase(2); },
        "the rows do not match the digest in the summary"},
-      {[](OpenImage& i) { i.sessions[0].last_used.value -= 1; },
+      {[](ParsedImage& i) { i.sessions[0].last_used.value -= 1; },
        "the rows do not match the digest in the summary"},
   };
-  ASSERT_TRUE(Machine::FromImage(Closed(RichImage())).has_value());
+  ASSERT_TRUE(Machine::FromImage(BuildImage(RichImage())).has_value());
   for (const Case& c : kCases) {
-    OpenImage image = RichImage();
+    ParsedImage image = RichImage();
     c.change(image);
     std::string error;
-    EXPECT_FALSE(Machine::FromImage(Closed(image), &error).has_value()) << c.error;
+    EXPECT_FALSE(Machine::FromImage(BuildImage(image), &error).has_value()) << c.error;
     EXPECT_EQ(error, c.error);
-    EXPECT_FALSE(Machine::FromImage(Closed(image)).has_value()) << c.error;
+    EXPECT_FALSE(Machine::FromImage(BuildImage(image)).has_value()) << c.error;
   }
 }
 
 TEST(FromImageTest, NamesARowThatCannotBeRead) {
-  const Image good = Closed(RichImage());
+  const Image good = BuildImage(RichImage());
   const std::uint64_t no_table = std::uint64_t{0xff} << 56;
   for (const Row& wrong : {Row{good.rows[0].id, "x"}, Row{good.rows.back().id, "x"},
                            Row{good.rows.back().id + 1, good.rows.back().content},

@@ -6,7 +6,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 namespace {
@@ -32,8 +32,8 @@ TEST(RowIdTest, HasBounds) {
 // Members of the first release are sent version 2, others version 3.
 class PartTest : public ::testing::TestWithParam<std::uint32_t> {
  protected:
-  OpenImage SomeRows() const {
-    OpenImage image;
+  ParsedImage SomeRows() const {
+    ParsedImage image;
     image.summary = {.applied_index = {9}, .applied_term = {2}, .revision = {6}};
     image.membership = {{3}, raft::MembershipOf({{1}})};
     image.membership.membership.rules = GetParam();
@@ -45,7 +45,7 @@ class PartTest : public ::testing::TestWithParam<std::uint32_t> {
 INSTANTIATE_TEST_SUITE_P(Rules, PartTest, ::testing::Values(1, 2, raft::kRulesWithRows));
 
 TEST_P(PartTest, SaysWhatItIsOfAndWhereTheNextBegins) {
-  const Image image = Closed(SomeRows());
+  const Image image = BuildImage(SomeRows());
   std::string error;
   const raft::SnapshotPart part = EncodePart(image, 7, false);
   EXPECT_EQ(part.last_included, (raft::LogPosition{{9}, {2}}));
@@ -59,7 +59,7 @@ TEST_P(PartTest, SaysWhatItIsOfAndWhereTheNextBegins) {
 
 // Storage relies on it.
 TEST_P(PartTest, RowsOutOfTheirPlaceAreRefused) {
-  const raft::SnapshotPart good = EncodePart(Closed(SomeRows()), 0, false);
+  const raft::SnapshotPart good = EncodePart(BuildImage(SomeRows()), 0, false);
   const auto refused = [](const raft::SnapshotPart& part) {
     std::string error;
     return !DecodePart(part, &error).has_value() && !error.empty();
@@ -75,13 +75,14 @@ TEST_P(PartTest, RowsOutOfTheirPlaceAreRefused) {
   EXPECT_TRUE(refused(with([](auto& part) { part.last_included.index = {8}; })));
   EXPECT_TRUE(refused(with([](auto& part) { part.data = Bytes("x"); })));
   const auto refused_with = [&](const auto& change) {
-    OpenImage image = SomeRows();
+    ParsedImage image = SomeRows();
     change(image);
-    return refused({good.last_included, 0, 0, Bytes(EncodeImage(Closed(image)))});
+    return refused({good.last_included, 0, 0, Bytes(EncodeImage(BuildImage(image)))});
   };
-  EXPECT_FALSE(refused_with([](OpenImage&) {}));
-  EXPECT_TRUE(refused_with([](OpenImage& image) { std::swap(image.keys[0], image.keys[1]); }));
-  EXPECT_TRUE(refused_with([](OpenImage& image) { image.sessions.push_back(image.sessions[0]); }));
+  EXPECT_FALSE(refused_with([](ParsedImage&) {}));
+  EXPECT_TRUE(refused_with([](ParsedImage& image) { std::swap(image.keys[0], image.keys[1]); }));
+  EXPECT_TRUE(
+      refused_with([](ParsedImage& image) { image.sessions.push_back(image.sessions[0]); }));
 }
 
 }  // namespace

@@ -16,7 +16,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/sessions.h"
 #include "core/kv/types.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 
@@ -147,8 +147,8 @@ struct ModelMachine {
   }
 
   // Without the digest.
-  OpenImage ToImage() const {
-    OpenImage image;
+  ParsedImage ToImage() const {
+    ParsedImage image;
     image.summary = {applied_index, applied_term, time, Revision{store.revision}, 0};
     image.membership = membership;
     image.keys = store.Rows();

@@ -9,7 +9,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "tests/core/kv/log.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 namespace {
@@ -34,7 +34,7 @@ TEST(SessionTest, KeepsItsOwnerInAnImageAndInADelta) {
   LoggedMachine m;
   m.SetRules(2);
   m.Apply(OpenSession{Seconds(1), "somebody"});
-  const OpenImage image = Opened(m.machine.ToImage());
+  const ParsedImage image = ParseImage(m.machine.ToImage());
   ASSERT_EQ(image.sessions.size(), 1u);
   EXPECT_EQ(image.sessions[0].owner, "somebody");
   EXPECT_TRUE(Machine::FromImage(m.machine.ToImage()).has_value());
@@ -124,7 +124,7 @@ TEST(SessionTest, ForgetsWhatIsAcknowledgedAndRefusesIt) {
   const SessionId session = m.Open();
   for (std::uint64_t i = 1; i <= 3; ++i) m.Transact(session, i, PutTransaction("k", "1"));
   m.Transact(session, 4, PutTransaction("k", "1"), 2);
-  const OpenImage image = Opened(m.machine.ToImage());
+  const ParsedImage image = ParseImage(m.machine.ToImage());
   ASSERT_EQ(image.sessions.size(), 1u);
   EXPECT_EQ(image.sessions[0].acknowledged, 2u);
   ASSERT_EQ(image.sessions[0].replies.size(), 2u);
@@ -215,7 +215,7 @@ TEST(SessionExpiryTest, EndsEachSessionAtItsOwnTime) {
   m.log.Pass(Seconds(5));
   m.NoOp();
   std::vector<SessionId> left;
-  for (const SessionRow& row : Opened(m.machine.ToImage()).sessions) left.push_back(row.id);
+  for (const SessionRow& row : ParseImage(m.machine.ToImage()).sessions) left.push_back(row.id);
   EXPECT_EQ(left, (std::vector<SessionId>{slow, used})) << "without " << fast.value;
   m.log.Pass(Seconds(100));
   m.NoOp();
@@ -376,7 +376,7 @@ TEST(ReplyBoundsTest, AReplyThatCannotBeStoredWaitsForNewRules) {
   EXPECT_EQ(m.Transact(session, 1, read), Error(CommandError::kReplyForgotten));
   EXPECT_LT(m.machine.TakeDelta().added.back().content.size(), 100u);
   EXPECT_EQ(m.Transact(session, 1, read, 1), Error(CommandError::kAcknowledged));
-  EXPECT_EQ(Opened(m.machine.ToImage()).sessions[0].forgotten.size(), 0u);
+  EXPECT_EQ(ParseImage(m.machine.ToImage()).sessions[0].forgotten.size(), 0u);
 }
 
 TEST(ReplyBoundsTest, AReplyThatCannotBeStoredGoesWithItsSession) {
@@ -443,11 +443,11 @@ TEST(ReplyBoundsTest, ForgottenRepliesCountUntilTheyAreAcknowledged) {
   LoggedMachine m;
   m.SetRules(2);
   const SessionId session = m.Open();
-  OpenImage image = Opened(m.machine.ToImage());
+  ParsedImage image = ParseImage(m.machine.ToImage());
   for (std::uint64_t i = 1; i <= kUnacknowledgedRepliesMax; ++i) {
     image.sessions[0].forgotten.insert(i);
   }
-  m.machine = *Machine::FromImage(ClosedWithDigest(image));
+  m.machine = *Machine::FromImage(BuildImageWithDigest(image));
   const std::uint64_t next = kUnacknowledgedRepliesMax + 1;
   EXPECT_EQ(m.Transact(session, next, PutTransaction("k", "1")),
             Error(CommandError::kTooManyUnacknowledged));

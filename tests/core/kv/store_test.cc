@@ -10,7 +10,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "tests/core/kv/generators.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/core/kv/plain.h"
 
 namespace lockstep::kv {

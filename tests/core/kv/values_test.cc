@@ -14,7 +14,7 @@
 #include "core/kv/machine/machine.h"
 #include "tests/core/kv/generators.h"
 #include "tests/core/kv/log.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::kv {
 namespace {

@@ -11,7 +11,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {
@@ -56,13 +56,13 @@ TEST_F(ShortOfSpaceTest, DeletesAreCheckpointedImmediately) {
   Replicas replicas(1, WithReserve);
   replicas.Leader();
   replicas.Put(1, "k", "v");
-  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty()) << "no checkpoint was due";
+  EXPECT_TRUE(kv::ParseImage(replicas.files(1).image).keys.empty()) << "no checkpoint was due";
   EXPECT_FALSE(replicas.files(1).log.entries.empty());
   replicas.SetFreeBytes(1, 0);
-  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 1U);
+  EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 1U);
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
   replicas.Call(1, Delete("k"));
-  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
+  EXPECT_TRUE(kv::ParseImage(replicas.files(1).image).keys.empty());
   EXPECT_TRUE(replicas.files(1).log.entries.empty());
 }
 
@@ -203,11 +203,11 @@ TEST_F(ShortOfSpaceTest, ALeaderThatReachesTheQuotaStays) {
 
 // Changes one value and recomputes the digest, so that no local check detects it.
 void AlterOneValue(kv::Image& stored) {
-  kv::OpenImage image = kv::Opened(stored);
+  kv::ParsedImage image = kv::ParseImage(stored);
   CORE_ASSERT(!image.keys.empty());
   Bytes& value = image.keys.back().key_value.value;
   value = std::string(value) + "x";  // the newest, which no entry replaces soon
-  stored = kv::ClosedWithDigest(image);
+  stored = kv::BuildImageWithDigest(image);
 }
 
 class DivergenceTest : public ::testing::TestWithParam<bool> {

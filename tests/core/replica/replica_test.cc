@@ -11,7 +11,7 @@
 #include "core/kv/format/part.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {
@@ -256,9 +256,9 @@ TEST(ReplicaTest, ACheckpointIsDueAfterSoManyBytesToo) {
   Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_bytes = 1000; });
   replicas.Leader();
   replicas.Put(1, "a", std::string(500, 'x'));
-  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
+  EXPECT_TRUE(kv::ParseImage(replicas.files(1).image).keys.empty());
   replicas.Put(1, "b", std::string(500, 'x'));
-  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+  EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 2u);
 }
 
 TEST(ReplicaTest, ACheckpointComesEarlierWhereTheDiskHasLittleRoom) {
@@ -266,9 +266,9 @@ TEST(ReplicaTest, ACheckpointComesEarlierWhereTheDiskHasLittleRoom) {
   replicas.Leader();
   replicas.SetFreeBytes(1, 1 << 20);
   replicas.Put(1, "a", "x");
-  EXPECT_TRUE(kv::Opened(replicas.files(1).image).keys.empty());
+  EXPECT_TRUE(kv::ParseImage(replicas.files(1).image).keys.empty());
   replicas.Put(1, "b", std::string((1 << 20) / 4, 'x'));
-  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+  EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 2u);
 }
 
 TEST(ReplicaTest, MembersWriteTheirCheckpointsAtDifferentTimes) {
@@ -443,7 +443,7 @@ TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
   for (int i = 0; i < 200; ++i) {
     replicas.Run(Milliseconds(100));
     std::uint64_t bytes = 0;
-    for (const kv::SessionRow& row : kv::Opened(replicas.files(1).image).sessions) {
+    for (const kv::SessionRow& row : kv::ParseImage(replicas.files(1).image).sessions) {
       for (const auto& [sequence, reply] : row.replies) {
         bytes += reply.results.size() << 20;
       }
@@ -454,7 +454,7 @@ TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
     replicas.Put(1, "k", "v");
   }
   EXPECT_GT(replicas.files(1).image.summary.applied_index, Index{3});
-  EXPECT_EQ(kv::Opened(replicas.files(1).image).keys.size(), 2u);
+  EXPECT_EQ(kv::ParseImage(replicas.files(1).image).keys.size(), 2u);
 }
 
 TEST(LimitsTest, ThatNothingCouldReachAreNamedWithTheHighestThatWorks) {

@@ -25,7 +25,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/core/raft/raft_cluster.h"
 
 namespace lockstep {

@@ -19,7 +19,7 @@
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 #include "tests/core/kv/log.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {
@@ -111,10 +111,10 @@ class RestoreTest : public testing::Test {
     return Write(database);
   }
 
-  kv::OpenImage Restored(const fs::path& data_dir) const {
+  kv::ParsedImage Restored(const fs::path& data_dir) const {
     auto files = storage::LockNodeFiles(data_dir.string(), "", options_.identity);
     EXPECT_TRUE(files.ok()) << files.status();
-    return kv::Opened(files->stored.image);
+    return kv::ParseImage(files->stored.image);
   }
 
   auto Restore(const std::string& file) const {
@@ -150,7 +150,7 @@ kv::LoggedMachine MachineWithHistory() {
 
 TEST_F(RestoreTest, RestoresAllData) {
   kv::LoggedMachine log = MachineWithHistory();
-  const kv::OpenImage old = kv::Opened(log.machine.ToImage());
+  const kv::ParsedImage old = kv::ParseImage(log.machine.ToImage());
   ASSERT_GT(old.keys.size(), 20U);
 
   const auto restored = Restore(Export(&log.machine));
@@ -160,7 +160,7 @@ TEST_F(RestoreTest, RestoresAllData) {
   EXPECT_EQ(restored->keys, 7U);  // k0 to k6 without k1 and k3, a, leased
   EXPECT_EQ(restored->leases, 2U);
 
-  const kv::OpenImage fresh = Restored(options_.data_dir);
+  const kv::ParsedImage fresh = Restored(options_.data_dir);
   EXPECT_EQ(fresh.keys, old.keys);
   EXPECT_EQ(fresh.history, old.history);
   EXPECT_TRUE(fresh.sessions.empty());
@@ -202,11 +202,11 @@ TEST_F(RestoreTest, MembersBeginWithTheSameState) {
   const std::string file = Export(&log.machine);
   options_.members = MembershipWithAddresses({{1}, {2}});
   ASSERT_TRUE(Restore(file).ok());
-  const kv::OpenImage first = Restored(options_.data_dir);
+  const kv::ParsedImage first = Restored(options_.data_dir);
   options_.data_dir = directory_ / "second";
   options_.identity.node = {2};
   ASSERT_TRUE(Restore(file).ok());
-  const kv::OpenImage second = Restored(options_.data_dir);
+  const kv::ParsedImage second = Restored(options_.data_dir);
   EXPECT_EQ(first.summary, second.summary);
   EXPECT_EQ(first.membership, second.membership);
 
@@ -261,7 +261,7 @@ TEST_F(RestoreTest, KeepsAKeyWhoseLeaseIsMissing) {
                         etcd_files::ValueOf({.id = {{5}, 0}, .key = "b", .create_revision = {}})}}},
                      {"lease", {{BigEndian(5), etcd_files::LeaseRecord({5}, Seconds(9))}}}}));
   ASSERT_TRUE(restored.ok()) << restored.status();
-  const kv::OpenImage image = Restored(options_.data_dir);
+  const kv::ParsedImage image = Restored(options_.data_dir);
   ASSERT_EQ(image.keys.size(), 4U);
   EXPECT_EQ(image.keys[0].key_value.lease, LeaseId{5});
   EXPECT_EQ(image.keys[1].key_value.lease, LeaseId{6});  // old versions are unchanged

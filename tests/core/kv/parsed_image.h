@@ -1,7 +1,7 @@
 // Lets tests build, inspect and compare an Image (the complete key-value state, as encoded rows) in parsed form.
 
-#ifndef LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_
-#define LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_
+#ifndef LOCKSTEP_TESTS_CORE_KV_PARSED_IMAGE_H_
+#define LOCKSTEP_TESTS_CORE_KV_PARSED_IMAGE_H_
 
 #include <cstdint>
 #include <map>
@@ -15,7 +15,7 @@
 
 namespace lockstep::kv {
 
-struct OpenImage {
+struct ParsedImage {
   Summary summary;
   raft::MembershipAt membership;
   std::vector<KeyRow> keys;
@@ -23,7 +23,7 @@ struct OpenImage {
   std::optional<HistoryRow> history = {};
   std::vector<LeaseRow> leases = {};
 
-  friend bool operator==(const OpenImage&, const OpenImage&) = default;
+  friend bool operator==(const ParsedImage&, const ParsedImage&) = default;
 };
 
 inline Contents ContentsOf(const std::vector<Row>& rows) {
@@ -33,7 +33,7 @@ inline Contents ContentsOf(const std::vector<Row>& rows) {
   return *std::move(contents);
 }
 
-inline OpenImage Opened(const Image& image) {
+inline ParsedImage ParseImage(const Image& image) {
   Contents contents = ContentsOf(image.rows);
   return {image.summary,
           image.membership,
@@ -44,13 +44,13 @@ inline OpenImage Opened(const Image& image) {
 }
 
 // Encodes the rows and keeps the summary's digest, even if it is wrong.
-inline Image Closed(const OpenImage& image) {
+inline Image BuildImage(const ParsedImage& image) {
   return {image.summary, image.membership,
           ToRows({image.keys, image.sessions, image.history, image.leases})};
 }
 
 // Encodes the rows and computes their digest.
-inline Image ClosedWithDigest(const OpenImage& image) {
+inline Image BuildImageWithDigest(const ParsedImage& image) {
   return MakeImage(image.summary, image.membership,
                    {image.keys, image.sessions, image.history, image.leases});
 }
@@ -79,4 +79,4 @@ inline std::vector<Bytes> ValuesOf(const Image& image, const std::vector<std::ui
 
 }  // namespace lockstep::kv
 
-#endif  // LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_
+#endif  // LOCKSTEP_TESTS_CORE_KV_PARSED_IMAGE_H_
