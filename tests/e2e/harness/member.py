@@ -269,6 +269,11 @@ class Member(CtlTarget):
         return run(ETCDUTL, 'snapshot', 'restore', snapshot, f'--name={self.name}', *arguments, cwd=self.directory,
                    **options)
 
+    def recover(self, *flags, **options):
+        """Runs `lockstepctl recover` on the data directory. The new cluster has the name 'recovered'."""
+        return self.ctl('recover', f'--data-dir={self.data_dir}', '--new-cluster-name=recovered',
+                        f'--peer-address={self.peer}', f'--client-address={self.client}', *flags, **options)
+
     # Requests by HTTP. Each function passes its `options` to the one that it builds on.
 
     def socket(self, port=None, timeout=20):
@@ -334,6 +339,12 @@ class Member(CtlTarget):
 
     def delete(self, key, **options):
         return self.call('kv/deleterange', {'key': b64(key)}, **options)
+
+    def watch(self, key, **options):
+        """Creates a watch, and returns the HTTP response. Each further line of it is one watch response."""
+        stream = self.send('watch', {'create_request': {'key': b64(key)}}, **options).getresponse()
+        assert json.loads(stream.readline())['result']['created']
+        return stream
 
     def kvs(self, **options):
         """Returns every KeyValue message by its decoded key."""

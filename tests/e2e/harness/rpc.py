@@ -40,17 +40,25 @@ def open_channel(*addresses, credentials=None, options=None):
 
 
 class Client:
-    """A connection to one member, closed with its cluster. A failed call raises grpc.RpcError.
+    """A connection to one member, closed by `with` or with its cluster. A failed call raises grpc.RpcError.
 
     By default the constructor waits until the member has a leader and serves leases. `api` is one of MODULES.
+    `addresses` replace the member's address, for a proxy or for failover.
     """
 
-    def __init__(self, member, wait=True, **channel_options):
-        self.channel = member.cluster.cleanup.enter_context(open_channel(member.client, **channel_options))
+    def __init__(self, member, wait=True, addresses=None, **channel_options):
+        self.channel = open_channel(*(addresses or [member.client]), **channel_options)
+        member.cluster.cleanup.enter_context(self)
         if wait:
             # Unless a call waits for the connection, gRPC reconnects only every five seconds.
             self.channel.unary_unary('/grpc.health.v1.Health/Check')(b'', timeout=TIMEOUT_S, wait_for_ready=True)
             member.wait('the lease service', lambda: 'lease not found' in self.error('LeaseRevoke', ID=404))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.channel.close()
 
     def method(self, name, api=ETCD, kind='unary_unary'):
         """Returns gRPC's callable, for futures, metadata and streams. A request is a message or a dict of fields."""
