@@ -1,163 +1,113 @@
-#!/usr/bin/env python3
-"""What programs get that speak etcd's API as JSON over HTTP/1.1.
+"""Connection handling of the JSON gateway over HTTP/1.1. tests/conformance checks the contents of the responses."""
 
-usage: json_clients_test.py BIN [TEST...]
-
-BIN holds lockstepd and lockstepctl. Speaks TAP. tests/conformance has more about what is answered; this is
-about connections.
-"""
-
+import contextlib
 import http.client
 import json
 import os
 import socket
-import sys
 import time
-from base64 import b64encode
-from typing import Any
 
-from nodes import Nodes, despite_elections, run_tests
+import pytest
 
-Json = dict[str, Any]
+from harness import b64, wait
 
 
-def text(plain: str) -> str:
-    """As JSON has bytes."""
-    return b64encode(plain.encode()).decode()
+@pytest.fixture(scope='module')
+def member(new_module_cluster):
+    """The cases share this member, and the last one stops it."""
+    cluster = new_module_cluster().start()
+    cluster.put('key', 'value')
+    return cluster[1]
 
 
-class Tests:
-    """Those of one node."""
+def next_kvs(watch):
+    return [event['kv'] for event in json.loads(watch.readline())['result']['events']]
 
-    def __init__(self, nodes: Nodes) -> None:
-        self.nodes = nodes
-        host, port = nodes.client[1].split(':')
-        self.address = (host, int(port))
 
-    def connect(self) -> http.client.HTTPConnection:
-        return http.client.HTTPConnection(*self.address, timeout=20)
+def test_connection_is_kept_alive(member):
+    connection = member.connect()
+    connection.connect()
+    first_socket = connection.sock
+    value = b64('x' * 1_000_000)
+    for path, request, status in (('put', {'key': b64('a'), 'value': value}, 200), ('none', {}, 404),
+                                  ('range', {'key': b64('a')}, 200), ('range', {}, 400)):
+        connection.request('POST', f'/v3/kv/{path}', json.dumps(request))
+        response = connection.getresponse()
+        body = json.load(response)
+        assert response.status == status, path
+        if path == 'range' and status == 200:
+            assert body['kvs'][0]['value'] == value
+    connection.request('POST', '/v3/kv/range', iter([b'{"key":', b'"YQ=="}']))  # chunked
+    assert b'"count":"1"' in connection.getresponse().read()
+    assert connection.sock is first_socket
+    connection.close()
 
-    def begin(self, path: str, request: Json) -> http.client.HTTPResponse:
-        """An answer whose lines are still to be read."""
-        connection = self.connect()
-        connection.request('POST', path, json.dumps(request))
-        return connection.getresponse()
 
-    def ask(self, path: str, request: Json) -> Json:
-        with self.begin(path, request) as answer:
-            return {'status': answer.status, **json.loads(answer.read())}
+def test_half_closed_connection_gets_its_response(member):
+    with member.socket() as connection, connection.makefile('rb') as stream:
+        connection.sendall(b'POST /v3/kv/range HTTP/1.0\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
+        connection.shutdown(socket.SHUT_WR)
+        response = stream.read()
+    assert b' 200 ' in response and response.endswith(b'}')
 
-    def put(self, key: str, value: str) -> None:
-        request = {'key': text(key), 'value': text(value)}
-        assert despite_elections(lambda: self.ask('/v3/kv/put', request))['status'] == 200
 
-    def watch(self, key: str) -> http.client.HTTPResponse:
-        answer = self.begin('/v3/watch', {'create_request': {'key': text(key)}})
-        assert json.loads(answer.readline())['result']['created']
-        return answer
+@pytest.mark.parametrize('size, message', [(2_000_000, 'etcdserver: request is too large'),
+                                           (3_000_000, 'grpc: received message larger than max'),
+                                           (30_000_000, 'the request body exceeds the limit of ')])
+def test_oversized_request_is_refused(member, size, message):
+    response = member.try_put('a', 'x' * size)
+    assert response['message'].startswith(message) and response['error'] == response['message']
 
-    def descriptors(self) -> int:
-        return len(os.listdir(f'/proc/{self.nodes.running[1].pid}/fd'))
 
-    def a_connection_is_kept(self) -> None:
-        connection = self.connect()
-        connection.connect()
-        kept = connection.sock
-        value = text('x' * 1_000_000)
-        for path, request, status in (('put', {'key': text('a'), 'value': value}, 200), ('none', {}, 404),
-                                      ('range', {'key': text('a')}, 200), ('range', {}, 400)):
-            connection.request('POST', f'/v3/kv/{path}', json.dumps(request))
-            answer = connection.getresponse()
-            told = json.loads(answer.read())
-            assert answer.status == status, (path, answer.status)
-            if path == 'range' and status == 200:
-                assert told['kvs'][0]['value'] == value
-        connection.request('POST', '/v3/kv/range', body=iter([b'{"key":', b'"YQ=="}']), encode_chunked=True,
-                           headers={'Transfer-Encoding': 'chunked'})
-        assert b'"count":"1"' in connection.getresponse().read()
-        assert connection.sock is kept
-        connection.close()
-
-    def who_sends_no_more_is_answered(self) -> None:
-        with socket.create_connection(self.address, timeout=20) as connection:
-            connection.sendall(b'POST /v3/kv/range HTTP/1.0\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
-            connection.shutdown(socket.SHUT_WR)
-            answer = b''
-            while part := connection.recv(1 << 16):
-                answer += part
-        assert b' 200 ' in answer and answer.endswith(b'}'), answer[-1000:]
-
-    def what_is_too_large_is_refused(self) -> None:
-        for size, message in ((2_000_000, 'etcdserver: request is too large'),
-                              (3_000_000, 'grpc: received message larger than max'),
-                              (30_000_000, 'the request body exceeds the limit of ')):
-            answer = self.ask('/v3/kv/put', {'key': text('a'), 'value': text('x' * size)})
-            assert answer['message'].startswith(message) and answer['error'] == answer['message'], answer
-
-    def a_slow_client_keeps_nobody_waiting(self) -> None:
-        slow = [socket.create_connection(self.address) for _ in range(50)]
-        for connection in slow:
+def test_slow_clients_do_not_delay_others(member):
+    with contextlib.ExitStack() as stack:
+        for connection in [stack.enter_context(member.socket()) for _ in range(50)]:
             connection.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: node\r\nContent-Length: 14\r\n\r\n{"key":')
         began = time.monotonic()
-        assert self.ask('/v3/kv/range', {'key': text('b')})['status'] == 200
+        assert member.request('POST', '/v3/kv/range', json.dumps({'key': b64('b')})).status == 200
         assert time.monotonic() - began < 2
-        for connection in slow:
-            connection.close()
 
-    def a_silent_watch_goes_on(self) -> None:
-        watch = self.watch('silent')
-        time.sleep(13)  # any other silent connection would have ended
+
+def test_idle_watch_stays_open(member):
+    with member.watch('idle') as watch:
+        time.sleep(13)  # longer than the idle timeout of other connections
         began = time.monotonic()
         for value in ('1', '2'):
-            self.put('silent', value)
-            (event,) = json.loads(watch.readline())['result']['events']
-            assert event['kv']['value'] == text(value)
+            member.put('idle', value)
+            assert [kv['value'] for kv in next_kvs(watch)] == [b64(value)]
         assert time.monotonic() - began < 2
-        watch.close()
 
-    def a_reader_gets_all_in_the_end(self) -> None:
-        watch = self.watch('large')
+
+def test_slow_watcher_gets_every_event(member):
+    with member.watch('large') as watch:
         for number in range(30):
-            self.put('large', str(number) + 'x' * 500_000)
+            member.put('large', str(number) + 'x' * 500_000)
         versions: list[str] = []
         while len(versions) < 30:  # some events may share a line
-            versions += [event['kv']['version'] for event in json.loads(watch.readline())['result']['events']]
-        assert versions == [str(number + 1) for number in range(30)]
+            versions += [kv['version'] for kv in next_kvs(watch)]
+    assert versions == [str(number + 1) for number in range(30)]
+
+
+def test_disconnect_cancels_the_watch(member):
+    def descriptors():
+        return len(os.listdir(f'/proc/{member.process.pid}/fd'))
+    before = descriptors()
+    watches = [member.watch(str(number)) for number in range(50)]
+    assert descriptors() >= before + 50
+    for watch in watches:
         watch.close()
-
-    def who_leaves_ends_its_watch(self) -> None:
-        before = self.descriptors()
-        watches = [self.watch(str(number)) for number in range(50)]
-        assert self.descriptors() >= before + 50
-        for watch in watches:
-            watch.close()
-        self.nodes.wait('the end of all watches', lambda: self.descriptors() <= before + 3, seconds=5)
-
-    def a_lease_is_kept_alive(self) -> None:
-        lease = self.ask('/v3/lease/grant', {'TTL': 60})['ID']
-        with self.begin('/v3/lease/keepalive', {'ID': lease}) as answer:
-            assert [json.loads(line)['result']['TTL'] for line in answer] == ['60']
-
-    def a_node_that_stops_ends_watches(self) -> None:
-        watch = self.watch('a')
-        began = time.monotonic()
-        process = self.nodes.running[1]
-        self.nodes.stop(1)
-        assert process.returncode == 0 and time.monotonic() - began < 10, self.nodes.log(1)[-3000:]
-        try:
-            assert watch.readline() == b''
-        except (http.client.IncompleteRead, ConnectionError):
-            pass
+    wait('closed descriptors', lambda: descriptors() <= before + 3, 5)
 
 
-def main() -> int:
-    with Nodes(1, os.path.abspath(sys.argv[1])) as nodes:
-        nodes.start(1, [1])
-        nodes.put('key', 'value')
-        tests = Tests(nodes)
-        names = sys.argv[2:] or [name for name in vars(Tests) if '_' in name and name[0] != '_']
-        return run_tests({name: getattr(tests, name) for name in names})
+def test_lease_is_kept_alive(member):
+    lease = member.call('lease/grant', {'TTL': 60})['ID']
+    with member.send('lease/keepalive', {'ID': lease}).getresponse() as response:
+        assert [json.loads(line)['result']['TTL'] for line in response] == ['60']
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_shutdown_closes_watches(member):
+    watch = member.watch('a')
+    began = time.monotonic()
+    assert member.stop() == 0 and time.monotonic() - began < 10
+    with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
+        assert watch.readline() == b''

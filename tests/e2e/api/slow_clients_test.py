@@ -1,148 +1,124 @@
-#!/usr/bin/env python3
-"""Clients that list much, or do not read their responses, harm only themselves.
+"""Clients that read large ranges, or do not read their responses, neither block others nor exhaust the memory."""
 
-Usage: slow_clients_test.py ROOT_OF_THE_SOURCES DIRECTORY_OF_PROGRAMS
-"""
-
-import base64
-import http.client
+import contextlib
 import itertools
 import json
-import os
 import random
-import signal
-import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-import grpc  # type: ignore[import]
-from grpc_clients_test import Client, generate, no_failed_call
-from nodes import TIMING, Nodes, run_tests
+import pytest
 
-CEILING_MIB = 256
+from harness import MIB, b64, wait
+from harness.rpc import V1, Client, put_op
+
+MEMORY_LIMIT = 256 * MIB
 KEYS = 10_000
-PAGE = 3_000  # such a list is not streamed
+PAGE = 3_000  # a range of this many keys is not streamed
+PREFIX: dict = {'key': b'k/', 'range_end': b'k0'}
 VALUE = random.Random(1).randbytes(100_000)
-LISTS = 8
 REQUEST_TIMEOUT_S = 7
+BEFORE_IDLE_TIMEOUT_S = 40  # after 60 s, the member drops a stalled client even if it blocks no other
 
 
-class Member:
-    def __init__(self, nodes, messages):
-        self.nodes = nodes
-        self.messages = messages
-        self.etcd = messages['etcd.rpc']
-        nodes.start(1, [1], timing=[*TIMING, '--memory-bytes-max', f'{CEILING_MIB}MiB'])
-        nodes.put('ready', '')
-        with self.connect() as client:
-            client.put(b'large', VALUE)
-            transact = client.unary('/etcdserverpb.KV/Txn', self.etcd.TxnResponse)
-            for first in range(0, KEYS, 100):
-                puts = [{'request_put': {'key': b'k/%04d' % number, 'value': VALUE[number:number + 6000]}}
-                        for number in range(first, first + 100)]
-                transact(self.etcd.TxnRequest(success=puts), timeout=60)
-
-    def connect(self):
-        return Client(self.messages, self.nodes.client[1],
-                      **{'grpc.max_receive_message_length': -1, 'grpc.http2.bdp_probe': 0})
-
-    def start_list(self, client, limit=PAGE):
-        """The client receives the response only when the result is iterated."""
-        method = client.channel.unary_stream('/etcdserverpb.KV/Range', lambda request: request.SerializeToString(),
-                                             self.etcd.RangeResponse.FromString)
-        return method(self.etcd.RangeRequest(key=b'k/', range_end=b'k0', limit=limit), timeout=300)
-
-    def start_json_list(self, limit):
-        connection = http.client.HTTPConnection(self.nodes.client[1], timeout=120)
-        key, end = (base64.b64encode(text).decode() for text in (b'k/', b'k0'))
-        connection.request('POST', '/v3/kv/range', json.dumps({'key': key, 'range_end': end, 'limit': limit}))
-        return connection
-
-    def wait_for_pending(self, count):
-        self.nodes.wait(f'{count} pending requests',
-                        lambda: self.nodes.ctl(1, 'status')['nodes'][0].get('pending_requests', 0) == count)
+@pytest.fixture(scope='module')
+def member(new_module_cluster):
+    """The cases share this member, and the last one that uses it deletes its keys."""
+    member = new_module_cluster()[1].start(f'--memory-bytes-max={MEMORY_LIMIT}')
+    with Client(member) as call:
+        call('Put', V1, key=b'large', value=VALUE)
+        for first in range(0, KEYS, 100):
+            call('Txn', success=[put_op(b'k/%04d' % n, VALUE[n:n + 6000]) for n in range(first, first + 100)])
+    return member
 
 
-def peak_mib(nodes):
-    status = Path(f'/proc/{nodes.running[1].pid}/status').read_text('utf-8')
-    return int(status.split('VmHWM:')[1].split()[0]) >> 10
+@pytest.fixture
+def connect(member):
+    """Returns a function that opens a connection with a fixed receive window, for the duration of the case."""
+    with contextlib.ExitStack() as stack:
+        yield lambda: stack.enter_context(Client(member, wait=False, options={'grpc.http2.bdp_probe': 0}))
 
 
-def read_all(lists, keys=PAGE):
-    with ThreadPoolExecutor(len(lists)) as pool:
-        assert list(pool.map(lambda call: len(next(call).kvs), lists)) == [keys] * len(lists)
+def start_range(client, limit=PAGE):
+    """The client receives the response only when the result is iterated."""
+    return client.method('Range', kind='unary_stream')({**PREFIX, 'limit': limit}, 300)
 
 
-def a_get_passes_lists_and_they_wait_until_their_deadline(member):
-    with member.connect() as client:
-        lists = [member.start_list(client) for _ in range(3)]
-        member.wait_for_pending(2)
-        get = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
-        assert get(member.etcd.RangeRequest(key=b'large'), timeout=60).kvs[0].value == VALUE
-        time.sleep(REQUEST_TIMEOUT_S + 1)
-        read_all(lists)
+def start_json_range(member, limit=PAGE):
+    return member.send('kv/range', {'key': b64('k/'), 'range_end': b64('k0'), 'limit': limit}, timeout=120)
 
 
-def a_read_ends_when_its_client_has_left(member):
-    with member.connect() as client:
-        unread = member.start_list(client)
-        unread.initial_metadata()
-        lists = [member.start_list(client) for _ in range(4)]
-        member.wait_for_pending(len(lists))
-        for call in lists:
-            call.cancel()
-        member.wait_for_pending(0)
-        read_all([unread])
+def wait_pending(member, count):
+    wait(f'{count} pending', lambda: member.status().get('pending_requests', 0) == count, BEFORE_IDLE_TIMEOUT_S)
 
 
-def concurrent_lists_stay_within_the_memory_ceiling(member):
-    clients = [member.connect() for _ in range(LISTS)]
+def in_parallel(function, items):
+    with ThreadPoolExecutor(len(items)) as pool:
+        return list(pool.map(function, items))
+
+
+def read_all(ranges, keys=PAGE):
+    assert in_parallel(lambda call: len(next(call).kvs), ranges) == [keys] * len(ranges)
+
+
+def test_concurrent_ranges_stay_within_the_memory_limit(member, connect):
+    clients = [connect() for _ in range(8)]
     for keys in (PAGE, KEYS):
-        read_all([member.start_list(client, keys) for client in clients], keys)
-    print(f'# peak {peak_mib(member.nodes)} MiB')
-    assert peak_mib(member.nodes) < CEILING_MIB
+        read_all([start_range(client, keys) for client in clients], keys)
+    assert member.memory('VmHWM') < MEMORY_LIMIT
 
 
-def lists_that_are_not_streamed_stay_within_the_memory_ceiling(member):
-    everything = {'key': b'k/', 'range_end': b'k0'}
-
-    def transact(*ranges):
-        with member.connect() as client:
-            request = member.etcd.TxnRequest(success=[{'request_range': each} for each in ranges])
-            response = client.unary('/etcdserverpb.KV/Txn', member.etcd.TxnResponse)(request, timeout=120)
-            return sum(len(each.response_range.kvs) for each in response.responses)
-    ranges = (everything | {'sort_order': 'DESCEND'}, everything | {'sort_target': 'MOD'})
-    with ThreadPoolExecutor(4) as pool:
-        assert list(pool.map(lambda _: transact(*ranges), range(4))) == [2 * KEYS] * 4
-        in_json = pool.map(lambda _: len(json.load(member.start_json_list(KEYS).getresponse())['kvs']), range(4))
-        assert list(in_json) == [KEYS] * 4
-    try:
-        transact(*[everything] * 4)
-        raise AssertionError('a response of nearly the ceiling was not refused')
-    except grpc.RpcError as error:
-        assert 'memory-bytes-max' in error.details(), error.details()
-    print(f'# peak {peak_mib(member.nodes)} MiB')
-    assert peak_mib(member.nodes) < CEILING_MIB
+def test_get_overtakes_ranges_which_wait_until_their_deadline(member, connect):
+    client = connect()
+    ranges = [start_range(client) for _ in range(3)]
+    wait_pending(member, 2)
+    assert client.method('Range')({'key': b'large'}, 60).kvs[0].value == VALUE
+    time.sleep(REQUEST_TIMEOUT_S + 1)
+    read_all(ranges)
 
 
-def a_list_succeeds_although_json_clients_do_not_read(member):
-    others = [member.start_json_list(PAGE) for _ in range(2)]
+def test_canceled_ranges_leave_the_queue(member, connect):
+    client = connect()
+    unread = start_range(client)
+    unread.initial_metadata()
+    ranges = [start_range(client) for _ in range(4)]
+    wait_pending(member, len(ranges))
+    for call in ranges:
+        call.cancel()
+    wait_pending(member, 0)
+    read_all([unread])
+
+
+def test_reads_succeed_despite_many_stalled_clients(member, connect):
+    unread = [start_range(client, 500) for client in [connect() for _ in range(12)] for _ in range(3)]
+    read = connect().method('Range')
+    unread[0].initial_metadata()
     time.sleep(1)
-    with member.connect() as client:
-        read = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
-        request = member.etcd.RangeRequest(key=b'k/', range_end=b'k0', sort_order='DESCEND')
-        assert len(read(request, timeout=45).kvs) == KEYS  # the idle timeout is 60 s
-    for other in others:
-        other.close()
-    member.wait_for_pending(0)
+    assert read({'key': b'large'}, BEFORE_IDLE_TIMEOUT_S).kvs[0].value == VALUE
+    assert len(read({**PREFIX, 'limit': 500}, BEFORE_IDLE_TIMEOUT_S).kvs) == 500
+    for call in unread:
+        call.cancel()
+    wait_pending(member, 0)
 
 
-def a_slow_json_client_gets_its_response_although_another_waits(member):
-    slow = member.start_json_list(PAGE).getresponse()
-    waiting = member.start_json_list(PAGE)
-    member.wait_for_pending(1)
+def test_ranges_that_are_not_streamed_stay_within_the_memory_limit(member, connect):
+    def count_by_txn(_):
+        reads = [{'request_range': PREFIX | order} for order in ({'sort_order': 'DESCEND'}, {'sort_target': 'MOD'})]
+        with connect() as call:
+            return sum(len(each.response_range.kvs) for each in call('Txn', success=reads).responses)
+
+    def count_by_json(_):
+        return len(json.load(start_json_range(member, KEYS).getresponse())['kvs'])
+    assert in_parallel(count_by_txn, range(4)) == [2 * KEYS] * 4
+    assert in_parallel(count_by_json, range(4)) == [KEYS] * 4
+    assert 'memory-bytes-max' in connect().error('Txn', success=[{'request_range': PREFIX}] * 4)
+    assert member.memory('VmHWM') < MEMORY_LIMIT
+
+
+def test_slow_json_client_gets_its_response_although_another_waits(member):
+    slow = start_json_range(member).getresponse()
+    waiting = start_json_range(member)
+    wait_pending(member, 1)
     body = b''
     for _ in range(130):  # longer than the timeout, and less than the kernel would buffer
         body += slow.read(8000)
@@ -150,90 +126,38 @@ def a_slow_json_client_gets_its_response_although_another_waits(member):
     assert len(json.loads(body + slow.read())['kvs']) == len(json.load(waiting.getresponse())['kvs']) == PAGE
 
 
-def reads_succeed_although_many_others_do_not_read(member):
-    others = [member.connect() for _ in range(12)]
-    unread = [member.start_list(other, 500) for other in others for _ in range(3)]
-    with member.connect() as client:
-        read = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
-        unread[0].initial_metadata()
+def test_range_succeeds_despite_stalled_json_clients(member, connect):
+    with contextlib.closing(start_json_range(member)), contextlib.closing(start_json_range(member)):
         time.sleep(1)
-        assert read(member.etcd.RangeRequest(key=b'large'), timeout=40).kvs[0].value == VALUE
-        # Without the reset of blocking responses, it would wait for 60 s.
-        assert len(read(member.etcd.RangeRequest(key=b'k/', range_end=b'k0', limit=500), timeout=40).kvs) == 500
-    for call in unread:
-        call.cancel()
-    member.wait_for_pending(0)
+        assert len(connect().method('Range')({**PREFIX, 'sort_order': 'DESCEND'}, 45).kvs) == KEYS
+    wait_pending(member, 0)
 
 
-def a_watch_gets_its_events_although_others_do_not_read(member):
-    with member.connect() as client:
-        delete = client.unary('/etcdserverpb.KV/DeleteRange', member.etcd.DeleteRangeResponse)
-        revision = delete(member.etcd.DeleteRangeRequest(key=b'k/', range_end=b'k0'), timeout=60).header.revision
-    request = member.etcd.WatchRequest(
-        create_request={'key': b'k/', 'range_end': b'k0', 'start_revision': revision, 'prev_kv': True})
+def test_watch_gets_its_events_despite_stalled_watchers(connect):
+    revision = connect()('DeleteRange', **PREFIX).header.revision
+    request = {'create_request': {**PREFIX, 'start_revision': revision, 'prev_kv': True}}
 
-    def watch(client):
-        method = client.channel.stream_stream('/etcdserverpb.Watch/Watch', lambda message: message.SerializeToString(),
-                                              member.etcd.WatchResponse.FromString)
-        stream = method(iter([request]), timeout=120)
+    def watch():
+        stream = connect().method('Watch', kind='stream_stream')(iter([request]), 120)
         assert next(stream).created
         return stream
-    clients = [member.connect() for _ in range(3)]
-    *stalled, reading = (watch(client) for client in clients)
+    *stalled, reading = (watch() for _ in range(3))
     assert len(next(reading).events) == KEYS
-    member.nodes.wait('a stalled stream is reset', lambda: any(stream.done() for stream in stalled))
+    wait('the reset of a stalled stream', lambda: any(stream.done() for stream in stalled), BEFORE_IDLE_TIMEOUT_S)
 
 
-def all_that_was_accepted_is_read_and_deleted_within_the_ceiling(programs, messages):
-    etcd = messages['etcd.rpc']
-    flags = [*TIMING, '--memory-bytes-max', f'{CEILING_MIB}MiB']
-    with Nodes(1, programs) as nodes:
-        nodes.start(1, [1], timing=flags)
-        nodes.put('ready', '')
-        with Client(messages, nodes.client[1]) as client:
-            transact = client.unary('/etcdserverpb.KV/Txn', etcd.TxnResponse)
-            keys = 0
-            try:
-                for keys in itertools.count(0, 125):
-                    puts = [{'request_put': {'key': b'k/%018d' % number, 'value': VALUE[:20]}}
-                            for number in range(keys, keys + 125)]
-                    transact(etcd.TxnRequest(success=puts), timeout=60)
-            except grpc.RpcError as error:
-                assert 'space' in error.details(), error.details()
-            filled = peak_mib(nodes)
-
-            def list_all(_):
-                with Client(messages, nodes.client[1], **{'grpc.max_receive_message_length': -1}) as reader:
-                    read = reader.unary('/etcdserverpb.KV/Range', etcd.RangeResponse)
-                    return len(read(etcd.RangeRequest(key=b'k/', range_end=b'k0'), timeout=120).kvs)
-            with ThreadPoolExecutor(3) as pool:
-                assert list(pool.map(list_all, range(3))) == [keys] * 3
-            listed = peak_mib(nodes)
-            delete = client.unary('/etcdserverpb.KV/DeleteRange', etcd.DeleteRangeResponse)
-            assert delete(etcd.DeleteRangeRequest(key=b'k/', range_end=b'k0'), timeout=120).deleted == keys > 400_000
-        deleted = peak_mib(nodes)
-        nodes.stop(1, signal.SIGKILL)  # the next process applies the delete again, and writes its checkpoint
-        nodes.start(1, [1], timing=flags)
-        nodes.put('after', '')
-        time.sleep(3)
-        print(f'# {keys} keys; peak MiB: {filled} filled, {listed} listed, {deleted} deleted, '
-              f'{peak_mib(nodes)} restarted')
-        assert max(deleted, peak_mib(nodes)) < CEILING_MIB
-
-
-def main():
-    root, programs = (os.path.abspath(argument) for argument in sys.argv[1:3])
-    with tempfile.TemporaryDirectory() as directory, Nodes(1, programs) as nodes:
-        member = Member(nodes, generate(root, directory))
-        tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
-                 a_read_ends_when_its_client_has_left, reads_succeed_although_many_others_do_not_read,
-                 lists_that_are_not_streamed_stay_within_the_memory_ceiling,
-                 a_slow_json_client_gets_its_response_although_another_waits,
-                 a_list_succeeds_although_json_clients_do_not_read, a_watch_gets_its_events_although_others_do_not_read)
-        cases = {test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests}
-        large_delete = all_that_was_accepted_is_read_and_deleted_within_the_ceiling
-        return run_tests({**cases, large_delete.__name__: lambda: large_delete(programs, member.messages)})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_full_store_is_read_and_deleted_within_the_memory_limit(new_cluster):
+    member = new_cluster()[1].start(f'--memory-bytes-max={MEMORY_LIMIT}')
+    call = Client(member)
+    for keys in itertools.count(0, 125):
+        if error := call.error('Txn', success=[put_op(b'k/%018d' % n, VALUE[:20]) for n in range(keys, keys + 125)]):
+            break
+    assert 'space' in error
+    readers = [Client(member, wait=False) for _ in range(3)]
+    assert in_parallel(lambda reader: len(reader('Range', **PREFIX).kvs), readers) == [keys] * 3
+    assert call('DeleteRange', **PREFIX).deleted == keys > 400_000
+    assert member.memory('VmHWM') < MEMORY_LIMIT
+    member.restart()  # the new process applies the delete again, and writes its checkpoint
+    member.cluster.put('after', '')
+    time.sleep(3)
+    assert member.memory('VmHWM') < MEMORY_LIMIT
