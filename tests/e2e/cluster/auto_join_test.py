@@ -1,249 +1,180 @@
-#!/usr/bin/env python3
-"""Nodes that all run one command with --auto-join: lost, copied and restored volumes, and scaling up.
+"""Members that all run one command with --auto-join: lost, copied and restored volumes, and scaling up."""
 
-usage: auto_join_test.py BIN
-
-BIN holds lockstepd and lockstepctl. Speaks TAP.
-"""
-
-import glob
-import os
-import pathlib
 import shutil
-import signal
-import subprocess
-import sys
 
-from nodes import TIMING, Nodes, run_tests
+import pytest
 
-
-def data_dir(nodes, node):
-    return os.path.join(nodes.folder, str(node))
+EXIT_DATA_DIRECTORY, EXIT_REMOVED = 3, 7
 
 
-def start(nodes, node, *flags, size=3, first=1):
-    command = [os.path.join(nodes.programs, 'lockstepd'), '--bootstrap-expect', str(size), '--auto-join', 'on',
-               '--data-dir', data_dir(nodes, node), '--listen-peer', nodes.peer[node],
-               '--listen-client', nodes.client[node], '--listen-metrics', 'off', *TIMING, *flags]
-    for member in range(first, first + size):
-        command += ['--discover', nodes.peer[member]]
-    with open(data_dir(nodes, node) + '.log', 'ab') as log:
-        nodes.running[node] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+def start(member, *flags, size=3, first=1):
+    """Starts a member that discovers `size` members, beginning at the ID `first`. Does not wait."""
+    discover = [f'--discover={member.cluster[first + n].peer}' for n in range(size)]
+    return member.start(f'--bootstrap-expect={size}', '--auto-join=on', *discover, *flags, peers=[], wait=False)
 
 
-def bootstrap(nodes, *flags):
-    for node in (1, 2, 3):
-        start(nodes, node, *flags)
-    nodes.put('a', 'kept')
-    await_voters(nodes)
+def start_empty(members, *flags, **options):
+    """Deletes the volumes of all these members, and then starts them."""
+    for member in members:
+        member.wipe()
+    for member in members:
+        start(member, *flags, **options)
 
 
-def lose_volume(nodes, node):
-    nodes.stop(node, signal.SIGKILL)
-    shutil.rmtree(data_dir(nodes, node))
+def wait_settled(cluster):
+    """Waits until exactly the running members are voters, and all have the data. Returns their node IDs."""
+    ids = cluster.wait_voters()
+    for member in ids:
+        member.wait_value('a', 'kept')
+    return list(ids.values())
 
 
-def await_voters(nodes):
-    """Until the members are exactly the running nodes, all voters, and all have the data. Returns their IDs."""
-    ids = {}
-
-    def is_settled():
-        for node in nodes.running:
-            ids[node] = nodes.ctl(node, 'status')['nodes'][0].get('node_id')
-        lists = [nodes.ctl(node, 'member', 'list').get('members', []) for node in nodes.running]
-        return all({(each['node_id'], each['standing']) for each in members} ==
-                   {(each, 'voter') for each in ids.values()} for members in lists)
-    nodes.wait('one voter for each node', is_settled, seconds=90)
-    for node in nodes.running:
-        nodes.wait('the data', lambda node=node: nodes.get(node, 'a') == 'kept')
-    return ids
+def bootstrap(cluster, size=3):
+    """Bootstraps with the first `size` members, writes a key, and then starts the other members."""
+    start_empty(cluster.members[:size], size=size)
+    cluster.put('a', 'kept')
+    start_empty(cluster.members[size:], size=size)
+    wait_settled(cluster)
+    return cluster
 
 
-def each_lost_volume_is_replaced(programs):
-    with Nodes(3, programs) as nodes:
-        bootstrap(nodes)
-        for node in (1, 1, 2, 3):
-            lose_volume(nodes, node)
-            start(nodes, node)
-            ids = await_voters(nodes)
-        assert ids == {1: 5, 2: 6, 3: 7}, ids
+@pytest.fixture
+def cluster(new_cluster):
+    return bootstrap(new_cluster(3))
 
 
-def two_lost_volumes_bootstrap_no_second_cluster(programs):
-    with Nodes(3, programs) as nodes:
-        bootstrap(nodes)
-        lose_volume(nodes, 2)
-        lose_volume(nodes, 3)
-        start(nodes, 2)
-        start(nodes, 3)
-        nodes.wait('both to wait', lambda: all('event=join-waits' in nodes.log(node) for node in (2, 3)))
-        assert all(nodes.log(node).count('event=formed') == 1 for node in (2, 3))
-        assert not nodes.ctl(2, 'put', 'b', 'c', timeout='1s')['ok']
+def restore_alone(member):
+    """Restores the member from its own snapshot, as a single-member cluster with the old name."""
+    snapshot = member.save_snapshot()
+    member.wipe()
+    member.restore(snapshot, peers=[member])
 
 
-def a_running_member_is_not_replaced(programs):
-    with Nodes(4, programs) as nodes:
-        bootstrap(nodes)
-        start(nodes, 4, '--advertise-peer', nodes.peer[2])
-        nodes.wait('a refusal', lambda: 'is not replaced' in nodes.log(4) or 'event=joined' in nodes.log(4))
-        assert 'event=joined' not in nodes.log(4), nodes.log(4)
+def wait_yielded(member):
+    """Waits until the member refuses writes because another cluster lists its address."""
+    member.wait('the detection of the other cluster', lambda: member.status().get('other_cluster'))
+    refusal = member.ctl_json('put', 'a', 'lost', timeout='1s')
+    assert not refusal['ok'] and 'second cluster' in str(refusal)
+    member.wait_log('belongs to another cluster that has a member')
 
 
-def new_nodes_are_added(programs):
-    with Nodes(5, programs) as nodes:
-        bootstrap(nodes)
-        start(nodes, 4, size=5)
-        start(nodes, 5, size=5)
-        assert sorted(await_voters(nodes).values()) == [1, 2, 3, 4, 5]
+def copy_volume(member, target):
+    member.stop()
+    shutil.copytree(member.data_dir, target)
+    start(member)
 
 
-def restore_first(nodes):
-    """Node 1 gets a snapshot of itself, under the cluster's old name."""
-    snapshot = os.path.join(nodes.folder, 'snapshot')
-    assert nodes.ctl(1, 'snapshot', 'save', snapshot, timeout='30s')['ok']
-    lose_volume(nodes, 1)
-    assert nodes.ctl(1, 'snapshot', 'restore', snapshot, '--data-dir', data_dir(nodes, 1), '--node-id', '1',
-                     '--peer', f'1={nodes.peer[1]},{nodes.client[1]}')['ok']
+def test_each_lost_volume_is_replaced(cluster):
+    for number in (1, 1, 2, 3):
+        start_empty([cluster[number]])
+        ids = wait_settled(cluster)
+    assert ids == [5, 6, 7]
 
 
-def empty_nodes_join_a_restored_one(programs):
-    with Nodes(3, programs) as nodes:
-        bootstrap(nodes)
-        restore_first(nodes)
-        for node in (2, 3):
-            lose_volume(nodes, node)
-        for node in (3, 2, 1):
-            start(nodes, node)
-        assert sorted(await_voters(nodes).values()) == [1, 2, 3]
+def test_two_lost_volumes_bootstrap_no_second_cluster(cluster):
+    _, *lost = cluster
+    start_empty(lost)
+    for member in lost:
+        member.wait_log('event=join-waits')
+    assert [member.log(all_starts=True).count('event=formed') for member in lost] == [1, 1]
+    assert not cluster[2].ctl_json('put', 'b', 'c', timeout='1s')['ok']
 
 
-def await_yielded(nodes, node):
-    nodes.wait('the claim', lambda: nodes.ctl(node, 'status')['nodes'][0].get('other_cluster'))
-    refusal = nodes.ctl(node, 'put', 'a', 'lost', timeout='1s')
-    assert not refusal['ok'] and 'second cluster' in str(refusal), refusal
-    nodes.wait('the advice', lambda: 'belongs to another cluster that has a member' in nodes.log(node))
+def test_running_member_is_not_replaced(cluster):
+    duplicate = start(cluster.add(), '--advertise-peer', cluster[2].peer)
+    duplicate.wait_log('is not replaced')
+    assert 'event=joined' not in duplicate.log()
 
 
-def a_restore_beside_a_running_cluster_does_not_serve(programs):
-    with Nodes(3, programs) as nodes:
-        bootstrap(nodes)
-        restore_first(nodes)
-        nodes.put('a', 'newer')
-        start(nodes, 1)
-        await_yielded(nodes, 1)
-        assert nodes.get(2, 'a') == 'newer'
+def test_new_members_are_added(cluster):
+    start_empty([cluster.add(), cluster.add()], size=5)
+    assert sorted(wait_settled(cluster)) == [1, 2, 3, 4, 5]
 
 
-def grow_from_one(nodes):
-    start(nodes, 1, size=1)
-    nodes.put('a', 'kept')
-    for node in (2, 3):
-        start(nodes, node, size=1)
-    await_voters(nodes)
+def test_empty_members_join_a_restored_one(cluster):
+    restore_alone(cluster[1])
+    start_empty([cluster[3], cluster[2]])
+    start(cluster[1])
+    assert sorted(wait_settled(cluster)) == [1, 2, 3]
 
 
-def the_first_member_rejoins_a_cluster_that_has_grown(programs):
-    with Nodes(3, programs) as nodes:
-        grow_from_one(nodes)
-        for flags in ((), ('--join', nodes.peer[2])):
-            lose_volume(nodes, 1)
-            start(nodes, 1, *flags, size=1)
-            await_voters(nodes)
-        assert nodes.log(1).count('event=formed') == 1
+def test_member_restored_beside_a_running_cluster_does_not_serve(cluster):
+    restore_alone(cluster[1])
+    cluster.put('a', 'newer')
+    wait_yielded(start(cluster[1]))
+    assert cluster[2].get('a') == 'newer'
 
 
-def a_cluster_that_bootstrapped_alone_yields_to_the_earlier_one(programs):
-    with Nodes(3, programs) as nodes:
-        grow_from_one(nodes)
-        for node in (2, 3):
-            nodes.stop(node, signal.SIGKILL)
-        lose_volume(nodes, 1)
-        start(nodes, 1, size=1)
-        nodes.wait('an empty cluster', lambda: nodes.get(1, 'a') == 'denied')
-        for node in (2, 3):
-            start(nodes, node, size=1)
-        await_yielded(nodes, 1)
-        lose_volume(nodes, 1)
-        start(nodes, 1, size=1)
-        await_voters(nodes)
+def test_first_member_rejoins_a_cluster_that_has_grown(new_cluster):
+    cluster = bootstrap(new_cluster(3), size=1)
+    for flags in ((), ('--join', cluster[2].peer)):
+        start_empty([cluster[1]], *flags, size=1)
+        wait_settled(cluster)
+    assert cluster[1].log(all_starts=True).count('event=formed') == 1
 
 
-def copy_volume(nodes, node, to):
-    nodes.stop(node)
-    shutil.copytree(data_dir(nodes, node), data_dir(nodes, to))
-    start(nodes, node)
+def test_member_that_bootstrapped_alone_yields_to_the_earlier_cluster(new_cluster):
+    cluster = bootstrap(new_cluster(3), size=1)
+    first, *others = cluster.members
+    for member in others:
+        member.kill()
+    start_empty([first], size=1)
+    first.wait_value('a', None)
+    for member in others:
+        start(member, size=1)
+    wait_yielded(first)
+    start_empty([first], size=1)
+    wait_settled(cluster)
 
 
-def a_copy_does_not_take_the_place_of_its_member(programs):
-    with Nodes(6, programs) as nodes:
-        bootstrap(nodes)
-        copy_volume(nodes, 2, 5)
-        nodes.put('b', 'after the copy')
-        before = await_voters(nodes)
-        for flags, reason in ((('--auto-move', 'off'), 'start once with auto-move on'), ((), 'is a copy of')):
-            start(nodes, 5, *flags, first=4)
-            assert nodes.running.pop(5).wait(30) == 3 and reason in nodes.log(5), nodes.log(5)
-        nodes.stop(2)
-        start(nodes, 5, first=4)
-        assert nodes.running.pop(5).wait(30) == 3 and nodes.log(5).count('is a copy of') == 2, nodes.log(5)
-        # A corrupt copy that has never met its member.
-        pathlib.Path(data_dir(nodes, 5), 'diverged').write_text('corrupt data')
-        start(nodes, 5, '--advertise-peer', nodes.peer[5], first=4)
-        nodes.wait('a refusal', lambda: f'is listed at {nodes.peer[2]}' in nodes.log(5))
-        assert nodes.get(5, 'a') == 'refused'
-        nodes.stop(5)
-        start(nodes, 2)
-        assert await_voters(nodes) == before
+def test_copied_volume_does_not_replace_its_member(cluster):
+    original = cluster[2]
+    _, copy, _ = (cluster.add() for _ in range(3))
+    copy_volume(original, copy.data_dir)
+    cluster.put('b', 'after the copy')
+    before = wait_settled(cluster)
+    for flags, reason in ((['--auto-move=off'], 'start once with auto-move on'), ([], 'is a copy of')):
+        assert start(copy, *flags, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and reason in copy.log()
+    original.stop()
+    assert start(copy, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY
+    assert copy.log(all_starts=True).count('is a copy of') == 2
+    # A corrupt copy is refused too, without any contact with the original.
+    (copy.data_dir / 'diverged').write_text('corrupt data')
+    start(copy, '--advertise-peer', copy.peer, first=4).wait_log(f'is listed at {original.peer}')
+    assert copy.get('a') is False
+    copy.stop()
+    start(original)
+    assert wait_settled(cluster) == before
 
 
-def the_volume_of_a_replaced_member_is_rebuilt(programs):
-    with Nodes(4, programs) as nodes:
-        bootstrap(nodes)
-        copy_volume(nodes, 2, 4)
-        lose_volume(nodes, 2)
-        start(nodes, 2)
-        await_voters(nodes)
-        lose_volume(nodes, 2)
-        shutil.move(data_dir(nodes, 4), data_dir(nodes, 2))
-        start(nodes, 2)
-        assert nodes.running[2].wait(30) == 7
-        start(nodes, 2)
-        assert await_voters(nodes)[2] == 5
-        assert nodes.ctl(1, 'member', 'remove', '5', timeout='30s')['ok']
-        for _ in range(2):  # a member that an operator has removed stays out
-            assert nodes.running[2].wait(30) == 7
-            start(nodes, 2)
+def test_volume_of_a_replaced_member_is_rebuilt(cluster):
+    member, old_volume = cluster[2], cluster.directory / 'old'
+    copy_volume(member, old_volume)
+    start_empty([member])
+    wait_settled(cluster)
+    member.wipe()
+    old_volume.rename(member.data_dir)
+    assert start(member).wait_exit(30) == EXIT_REMOVED
+    start(member)
+    assert wait_settled(cluster)[1] == 5
+    assert cluster[1].ctl_json('member', 'remove', '5', timeout='30s')['ok']
+    assert member.wait_exit(30) == EXIT_REMOVED
+    assert start(member).wait_exit(30) == EXIT_REMOVED, 'a member that an operator has removed must not rejoin'
 
 
-def a_total_loss_beside_backups_bootstraps_only_on_request(programs):
-    with Nodes(3, programs) as nodes:
-        backups = os.path.join(nodes.folder, 'backups')
-        flags = ('--backup-dir', backups, '--backup-interval-ms', '1s')
-        bootstrap(nodes, *flags)
-        nodes.wait('a backup', lambda: glob.glob(f'{backups}/*.snapshot'))
-        lose_volume(nodes, 1)
-        start(nodes, 1, *flags)
-        await_voters(nodes)
-        for node in (1, 2, 3):
-            lose_volume(nodes, node)
-        for node in (1, 2, 3):
-            start(nodes, node, *flags)
-        nodes.wait('all to wait', lambda: all('set allow-empty-cluster' in nodes.log(node) for node in (1, 2, 3)))
-        assert not nodes.ctl(1, 'put', 'b', 'c', timeout='1s')['ok']
-        for node in (1, 2, 3):
-            nodes.stop(node)
-            start(nodes, node, *flags, '--allow-empty-cluster', 'on')
-        nodes.wait('an empty cluster', lambda: nodes.get(1, 'a') == 'denied')
-
-
-def main():
-    tests = (each_lost_volume_is_replaced, two_lost_volumes_bootstrap_no_second_cluster,
-             a_running_member_is_not_replaced, new_nodes_are_added, empty_nodes_join_a_restored_one,
-             a_restore_beside_a_running_cluster_does_not_serve, the_first_member_rejoins_a_cluster_that_has_grown,
-             a_cluster_that_bootstrapped_alone_yields_to_the_earlier_one, a_copy_does_not_take_the_place_of_its_member,
-             the_volume_of_a_replaced_member_is_rebuilt, a_total_loss_beside_backups_bootstraps_only_on_request)
-    return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(sys.argv[1]) for test in tests})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_total_loss_with_backups_bootstraps_only_on_request(new_cluster):
+    cluster = new_cluster(3)
+    backups = cluster.directory / 'backups'
+    cluster.flags += [f'--backup-dir={backups}', '--backup-interval-ms=1s']
+    first = bootstrap(cluster)[1]
+    first.wait('a backup', lambda: any(backups.glob('*.snapshot')))
+    start_empty([first])
+    wait_settled(cluster)
+    start_empty(cluster)
+    for member in cluster:
+        member.wait_log('set allow-empty-cluster')
+    assert not first.ctl_json('put', 'b', 'c', timeout='1s')['ok']
+    for member in cluster:
+        member.stop()
+        start(member, '--allow-empty-cluster=on')
+    first.wait_value('a', None)

@@ -1,174 +1,105 @@
-#!/usr/bin/env python3
-"""A member whose disk stalls (injected by strace) harms only itself.
+"""A member whose disk stalls (injected by strace) reports the stall, and does not block the other members."""
 
-Usage: stalled_member_test.py DIRECTORY_OF_PROGRAMS
-"""
-
+import contextlib
 import json
 import os
 import random
 import signal
-import subprocess
-import sys
-import urllib.error
-import urllib.request
-from base64 import b64encode
-from pathlib import Path
 
-from disk_faults_test import failing
-from nodes import Nodes, run_tests
+import pytest
 
-MEMBERS = [1, 2, 3]
-# Writes wait at 8 MiB behind a checkpoint.
-FLAGS = ['--checkpoint-bytes', '1MiB', '--disk-stall-timeout-ms', '2000']
-VALUE = b64encode(random.Random(1).randbytes(100_000)).decode()
+from harness import SyscallFault, b64, ok, wait
+
+VALUE = random.Random(1).randbytes(100_000)
 PUTS = 200
+STALLED = 'disk is stalled'
+# strace counts calls per thread; `when` skips the calls during startup.
+CHECKPOINT_STALL = ('delay_exit=300000000:when=3+', 'state.db-wal')
+LOG_STALL = ('delay_exit=300000000:when=20+', 'log.db-entries')
 
 
-def post(nodes, node, path, request):
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    return direct.open(f'http://{nodes.client[node]}/v3/{path}', json.dumps(request).encode(), timeout=60)
+@pytest.fixture
+def cluster(new_cluster):
+    # Writes block when they are 8 MiB ahead of the checkpoint.
+    return new_cluster(3, flags=['--checkpoint-bytes=1MiB', '--disk-stall-timeout-ms=2000'])
 
 
-def tracer_of(nodes, node):
-    return int(Path(f'/proc/{nodes.running[node].pid}/status').read_text().split('TracerPid:')[1].split()[0])
+def write(member, count=1):
+    """Puts `count` large values without retries, and returns their revisions."""
+    return [int(ok(member.try_put(f'k{number}', VALUE, timeout=60))['header']['revision']) for number in range(count)]
 
 
-def put(nodes, node, key):
-    """Returns the revision. Fails if the put is refused or times out."""
-    with post(nodes, node, 'kv/put', {'key': b64encode(key.encode()).decode(), 'value': VALUE}) as response:
-        return int(json.load(response)['header']['revision'])
+@contextlib.contextmanager
+def slow_follower(cluster, delay, file):
+    """Starts the cluster, and yields member 1 and the leader. Member 1 syncs `file` slowly until the block ends."""
+    member = cluster[1]
+    cluster.start().put('k', 'v')
+    member.stop()
+    leader = cluster.leader()
+    member.start(wrapper=SyscallFault(member, 'fdatasync', delay, file).wrapper)
+    strace = member.proc_status('TracerPid')
+    assert strace != 0  # kill(0) would hit our whole process group
+    try:
+        member.wait_value('k', 'v')
+        yield member, leader
+    finally:
+        os.kill(strace, signal.SIGKILL)
 
 
-def start_with_slow_follower(nodes, delay, file, flags):
-    """Node 1 follows, and its syncs of `file` are delayed. Returns the leader."""
-    for node in MEMBERS:
-        nodes.start(node, MEMBERS, timing=flags)
-    nodes.put('k', 'v')
-    nodes.stop(1)
-    leader = nodes.leader()
-    nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', delay, file), flags)
-    nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
-    return leader
+def test_forwarded_writes_survive_a_stalled_checkpoint_of_the_leader(cluster):
+    with slow_follower(cluster, *CHECKPOINT_STALL) as (member, _):
+        wait('a transfer', lambda: cluster.leader() is member or cluster.ctl_json('leader', 'transfer', 1)['ok'])
+        revisions = write(cluster[2], PUTS)
+        assert revisions == list(range(revisions[0], revisions[0] + PUTS)), 'each put must take effect once'
+        assert 'event=checkpoint-stalled' in member.log()
+        assert cluster.leader() is not member
+    assert write(member) == [revisions[-1] + 1]
 
 
-def writes_through_a_follower_survive_a_stalled_checkpoint(programs):
-    with Nodes(3, programs) as nodes:
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS, timing=FLAGS)
-        nodes.put('k', 'v')
-        nodes.stop(1)
-        # strace counts for each thread; `when` is past the calls of the start.
-        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=3+', '1/state.db-wal'), FLAGS)
-        nodes.wait('node 1 leads', lambda: nodes.leader() == 1
-                   or nodes.ctl(nodes.leader(), 'leader', 'transfer', '1')['ok'])
-        strace = tracer_of(nodes, 1)
-        try:
-            revisions = [put(nodes, 2, f'k{number}') for number in range(PUTS)]
-            assert revisions == list(range(revisions[0], revisions[0] + PUTS)), 'each put takes effect once'
-            assert 'event=checkpoint-stalled' in nodes.log(1), nodes.log(1)
-            assert nodes.leader() != 1
-        finally:
-            os.kill(strace, signal.SIGKILL)  # ends the delay
-        assert put(nodes, 1, 'afterwards') == revisions[-1] + 1
+def test_follower_with_a_stalled_log_serves_only_serializable_reads(cluster):
+    with slow_follower(cluster, *LOG_STALL) as (member, leader), member.watch('k', timeout=60) as watch:
+        write(leader, 40)
+        # The renewal is in flight when the stall is detected, and must not wait for its own timeout.
+        assert STALLED in member.request('POST', '/v3/lease/keepalive', '{"ID":7}').body
+        assert STALLED in watch.readline().decode()
+        for path in ('kv/range', 'kv/put'):
+            response = member.request('POST', f'/v3/{path}', json.dumps({'key': b64('k')}))
+            assert response.status >= 400 and STALLED in response.body
+        assert member.try_call('kv/range', {'key': b64('k'), 'serializable': True})['count'] == '1'
+    member.wait_value('k', 'v')
 
 
-def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
-    key = {'key': b64encode(b'k').decode()}
-    with Nodes(3, programs) as nodes:
-        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=20+', '1/log.db-entries', FLAGS)
-        try:
-            with post(nodes, 1, 'watch', {'create_request': key}) as watch:
-                assert json.loads(watch.readline())['result']['created']
-                for number in range(40):
-                    put(nodes, leader, f'other{number}')
-                # It is in flight when the stall is detected, and must not wait for its own timeout.
-                try:
-                    with post(nodes, 1, 'lease/keepalive', {'ID': 7}) as response:
-                        refusal = response.read()
-                except urllib.error.HTTPError as error:
-                    refusal = error.read()
-                assert b'disk is stalled' in refusal, refusal
-                assert 'disk is stalled' in watch.readline().decode()
-            for path in ('kv/range', 'kv/put'):
-                try:
-                    post(nodes, 1, path, key)
-                    raise AssertionError(f'{path} succeeded')
-                except urllib.error.HTTPError as error:
-                    assert 'disk is stalled' in error.read().decode()
-            with post(nodes, 1, 'kv/range', {**key, 'serializable': True}) as response:
-                assert json.load(response)['count'] == '1'
-        finally:
-            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
-        nodes.wait('node 1 serves again', lambda: nodes.get(1, 'k') == 'v')
+def test_follower_with_a_stalled_checkpoint_reports_it_and_cancels_watches(cluster):
+    with slow_follower(cluster, *CHECKPOINT_STALL) as (member, leader), member.watch('k', timeout=60) as watch:
+        write(leader, 2 * PUTS)
+        assert STALLED in watch.readline().decode()
+        assert not member.status()['healthy']
+        assert 'disk-stalled' in json.dumps(member.ctl_json('doctor', timeout='10s'))
+        member.wait_log('event=disk-stalled')
+    wait('a healthy member', lambda: member.status()['healthy'])
 
 
-def a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches(programs):
-    with Nodes(3, programs) as nodes:
-        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=3+', '1/state.db-wal', FLAGS)
-        try:
-            with post(nodes, 1, 'watch', {'create_request': {'key': b64encode(b'k').decode()}}) as watch:
-                assert json.loads(watch.readline())['result']['created']
-                for number in range(2 * PUTS):
-                    put(nodes, leader, f'other{number}')
-                assert 'disk is stalled' in watch.readline().decode()
-            assert not nodes.ctl(1, 'status')['nodes'][0]['healthy']
-            assert 'disk-stalled' in json.dumps(nodes.ctl(1, 'doctor', timeout='10s'))
-            nodes.wait('a warning', lambda: 'event=disk-stalled' in nodes.log(1))
-        finally:
-            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
-        nodes.wait('node 1 is healthy again', lambda: nodes.ctl(1, 'status')['nodes'][0]['healthy'])
+def test_follower_with_a_stalled_checkpoint_refuses_writes(cluster):
+    def health_statuses():
+        return {member.request('GET', path).status for path in ('/readyz', '/health')}
+
+    with slow_follower(cluster, *CHECKPOINT_STALL) as (member, leader):
+        wait('a refusal', lambda: STALLED in member.try_put('other', VALUE, timeout=60).get('message', ''), 90)
+        assert health_statuses() == {503}
+        wait('the loss of readiness', lambda: 'event=not-serving' in member.log().split('event=serving')[-1])
+        write(leader)
+        assert member.get('k') == 'v'
+    wait('readiness', lambda: health_statuses() == {200})
+    write(member)
 
 
-def a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients(programs):
-    def refuses():
-        try:
-            put(nodes, 1, 'other')
-            return False
-        except urllib.error.HTTPError as error:
-            return 'disk is stalled' in error.read().decode()
-
-    def statuses():
-        return {subprocess.check_output(['curl', '-s', '--noproxy', '*', '-o', os.devnull, '-w', '%{http_code}',
-                                         f'http://{nodes.client[1]}/{path}']) for path in ('readyz', 'health')}
-
-    with Nodes(3, programs) as nodes:
-        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=3+', '1/state.db-wal', FLAGS)
-        try:
-            nodes.wait('a refusal', refuses, seconds=90)
-            assert statuses() == {b'503'}
-            nodes.wait('node 1 is not ready', lambda: 'event=not-serving' in nodes.log(1).split('event=serving')[-1])
-            put(nodes, leader, 'elsewhere')
-            assert nodes.get(1, 'k') == 'v'
-        finally:
-            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
-        nodes.wait('node 1 is ready', lambda: statuses() == {b'200'})
-        put(nodes, 1, 'afterwards')
-
-
-def a_follower_with_slow_syncs_gets_no_snapshot(programs):
-    flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
-    # All syncs are slow; or a few outlast the retransmission timeout.
-    for delay in ('delay_exit=100000', 'delay_exit=2500000:when=5..8'):
-        with Nodes(3, programs) as nodes:
-            leader = start_with_slow_follower(nodes, delay, '1/log.db-entries', flags)
-            snapshots = nodes.log(1).count('event=snapshot-installed')
-            for number in range(PUTS):
-                put(nodes, leader, f'other{number}')
-            nodes.put('k', 'last')
-            nodes.wait('node 1 has caught up', lambda nodes=nodes: nodes.get(1, 'k') == 'last')
-            assert nodes.log(1).count('event=snapshot-installed') == snapshots, delay
-
-
-def main():
-    programs = os.path.abspath(sys.argv[1])
-    return run_tests({test.__name__: lambda test=test: test(programs)
-                      for test in (writes_through_a_follower_survive_a_stalled_checkpoint,
-                                   a_follower_with_a_stalled_log_sends_its_clients_away,
-                                   a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches,
-                                   a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients,
-                                   a_follower_with_slow_syncs_gets_no_snapshot)})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+@pytest.mark.parametrize('delay', ['delay_exit=100000', 'delay_exit=2500000:when=5..8'],
+                         ids=['all are slow', 'a few outlast the retransmission timeout'])
+def test_follower_with_slow_syncs_gets_no_snapshot(new_cluster, delay):
+    cluster = new_cluster(3, flags=['--entries-retained=2', '--checkpoint-entries=5', '--election-timeout-ms=3000'])
+    with slow_follower(cluster, delay, 'log.db-entries') as (member, leader):
+        snapshots = member.log().count('event=snapshot-installed')
+        write(leader, PUTS)
+        cluster.put('k', 'last')
+        member.wait_value('k', 'last')
+        assert member.log().count('event=snapshot-installed') == snapshots

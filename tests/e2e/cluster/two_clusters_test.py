@@ -1,184 +1,127 @@
-#!/usr/bin/env python3
-"""Real nodes that were tried before, and are started anew with lists that disagree with their past.
+"""Members whose data directory contradicts their list of peers.
 
-usage: two_clusters_test.py BIN [OLD_BIN]
-
-BIN holds lockstepd and lockstepctl. OLD_BIN holds those of another release, by which nodes are tried
-first. What was acknowledged must be there, or be refused; it must never be denied. Speaks TAP.
+A read of an acknowledged write must return the value or fail. It must never report that the key does not exist.
 """
 
-import os
 import re
-import shutil
-import subprocess
-import sys
 import time
 
-from nodes import TIMING, Nodes, run_tests
+import pytest
+
+from harness import TIMING, wait
+
+EXIT_REMOVED = 7
 
 
-def expect(nodes, node, key, allowed):
-    found = nodes.get(node, key)
-    assert found in allowed, f'node {node} says of {key}: {found}'
+@pytest.fixture
+def cluster(new_cluster):
+    return new_cluster(3)
 
 
-def met(nodes, node):
-    return 'event=other-cluster' in nodes.log(node)
+@pytest.fixture
+def standalone(cluster, pytestconfig):
+    """Member 1, stopped after a write in a single-member cluster. That cluster ran --old-programs, if given."""
+    member = cluster[1].start(peers=[cluster[1]], programs=pytestconfig.option.old_programs)
+    cluster.put('old', 'x')
+    member.stop()
+    return member
 
 
-def passes_for_serving(nodes, node):
-    """What the health service says of the store, as the log of the last start has it."""
-    log = nodes.log(node).rsplit('event=starting', 1)[1]  # `serving` may precede `ready`
+def is_serving(member):
+    """Returns the health service's latest status for the store, according to the log."""
+    log = member.log()
     return log.rfind('event=serving') > log.rfind('event=not-serving')
 
 
-def expect_other_cluster(nodes, node):
-    """The node says in words that its data is not that of the others, and does not pass for healthy."""
-    status = nodes.ctl(node, 'status')['nodes'][0]
-    assert status['other_cluster'] and not status['healthy'], status
-    assert any('lockstepd --join' in trouble for trouble in status['troubles']), status
-    assert 'event=data-of-other-cluster' in nodes.log(node), nodes.log(node)
+def diagnostics(member, text):
+    return [each for each in member.status().get('troubles', []) if text in each]
 
 
-def tried_alone(programs, old):
-    """Node 1 has data. It and two new ones are started with a list of three."""
-    with Nodes(3, programs) as nodes:
-        nodes.start(1, [1], old)
-        nodes.put('old', 'x')
-        nodes.stop(1)
-        for node in (1, 2, 3):
-            nodes.start(node, [1, 2, 3])
-        nodes.wait('they say what they have met', lambda: met(nodes, 1) and (met(nodes, 2) or met(nodes, 3)))
-        nodes.wait('node 1 serves its data', lambda: nodes.get(1, 'old') == 'x')
-        time.sleep(2)
-        for node in (1, 2, 3):
-            expect(nodes, node, 'old', ('x', 'refused'))
-            assert nodes.running[node].poll() is None, f'node {node} has ended'
-        expect(nodes, 1, 'old', ('x',))
-        expect_other_cluster(nodes, 1)
-        nodes.wait('it is healthy, since only it has data', lambda: passes_for_serving(nodes, 1))
-        for node in (2, 3):
-            troubles = nodes.ctl(node, 'status')['nodes'][0]['troubles']
-            assert any('is not a member' in trouble and f'--join {nodes.client[1]}' in trouble
-                       for trouble in troubles), troubles
+def expect_separate_cluster(member):
+    """Asserts that the member keeps serving its data, and reports that its peers are another cluster."""
+    member.wait_log('event=other-cluster')
+    member.wait_value('old', 'x')
+    time.sleep(2)
+    assert member.get('old') == 'x'
+    status = member.status()
+    assert status['other_cluster'] and not status['healthy']
+    assert diagnostics(member, 'lockstepd --join')
+    assert 'event=data-of-other-cluster' in member.log()
 
 
-def founded_meanwhile(programs, old):
-    """The two new ones have formed a cluster before node 1 comes."""
-    with Nodes(3, programs) as nodes:
-        nodes.start(1, [1], old)
-        nodes.put('old', 'x')
-        nodes.stop(1)
-        nodes.start(2, [1, 2, 3])
-        nodes.start(3, [1, 2, 3])
-        nodes.put('new', 'y')
-        nodes.start(1, [1, 2, 3])
-        nodes.wait('node 1 says what it has met', lambda: met(nodes, 1))
-        nodes.wait('node 1 serves its data', lambda: nodes.get(1, 'old') == 'x')
-        time.sleep(2)
-        expect(nodes, 1, 'old', ('x',))
-        for node in (2, 3):
-            expect(nodes, node, 'new', ('y',))
-            assert nodes.running[node].poll() is None, f'node {node} has ended'
-        others = [nodes.ctl(node, 'status')['nodes'][0] for node in (2, 3)]
-        assert all(status['healthy'] for status in others), others
-        # Their leader hears from node 1; who follows need not.
-        troubles = [trouble for status in others for trouble in status['troubles']]
-        assert any('node 1 belongs to another' in trouble for trouble in troubles), others
-        expect_other_cluster(nodes, 1)
-        assert not passes_for_serving(nodes, 1), 'a balancer would mix two clusters'
+def bootstrap(cluster):
+    """Starts the cluster. The identities of the data directories are committed one at a time, between the writes."""
+    cluster.start()
+    for value in 'abcd':
+        cluster.put('k', value)
+        for member in cluster:
+            member.wait_value('k', value)
+    return cluster
 
 
-def advice_of(nodes, node, text):
-    """Waits for the trouble that contains the text."""
-    found: list[str] = []
-
-    def is_reported():
-        found[:] = [each for each in nodes.ctl(node, 'status')['nodes'][0].get('troubles', []) if text in each]
-        return found
-    nodes.wait(f'node {node} reports "{text}"', is_reported)
-    return found[0]
-
-
-def misplaced_directory(programs, _):
-    """Node 3 starts on the directory of another cluster's node 3. The operator follows its advice."""
-    members = [1, 2, 3]
-    with Nodes(3, programs) as nodes, Nodes(3, programs) as others:
-        for cluster in (nodes, others):
-            for node in members:
-                cluster.start(node, members)
-            # The members' incarnations are committed one at a time, between these writes.
-            for value in 'abcd':
-                cluster.put('k', value)
-                cluster.wait('the write', lambda cluster=cluster, value=value: all(
-                    cluster.get(node, 'k') == value for node in members))
-            cluster.stop(3)
-        nodes.put('k', 'ours')
-        others.stop(1)
-        others.stop(2)
-        shutil.rmtree(os.path.join(nodes.folder, '3'))
-        shutil.move(os.path.join(others.folder, '3'), nodes.folder)
-        nodes.start(3, members)
-        command = re.findall(r'lockstepd (--join.*?)(?:\. |$)', advice_of(nodes, 3, "this node's data belongs"))[0]
-        nodes.stop(3)
-        for blank, value in (('HOST:PORT', nodes.peer[3]), ('HOST:PORT', nodes.client[3]), ('EMPTY_DIRECTORY', 'new')):
-            command = command.replace(blank, value, 1)
-        with open(os.path.join(nodes.folder, '3.log'), 'ab') as log:
-            nodes.running[3] = subprocess.Popen(
-                [os.path.abspath(os.path.join(programs, 'lockstepd')), *command.split(), '--listen-metrics', 'off',
-                 *TIMING], cwd=nodes.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        nodes.wait("it has this cluster's data", lambda: nodes.get(3, 'k') == 'ours')
-        nodes.wait('node 3 is replaced', lambda: [
-            each['node_id'] for each in nodes.ctl(1, 'member', 'list').get('members', [])] == [1, 2, 4])
+def test_empty_members_do_not_bootstrap_beside_a_standalone_member(cluster, standalone):
+    _, *empty = (member.start(wait=False) for member in cluster)
+    wait('the detection of the other cluster', lambda: any('event=other-cluster' in each.log() for each in empty))
+    expect_separate_cluster(standalone)
+    wait('the only member with data to serve', lambda: is_serving(standalone))
+    for member in empty:
+        assert member.get('old') in ('x', False)
+        assert any(f'--join {standalone.client}' in each for each in diagnostics(member, 'is not a member'))
+    assert cluster.running() == cluster.members
 
 
-def lose_two_volumes(nodes, members):
-    for node in members:
-        nodes.start(node, members)
-    for value in 'abcd':  # meanwhile the members' incarnations are committed
-        nodes.put('k', value)
-        nodes.wait('the write', lambda value=value: all(nodes.get(node, 'k') == value for node in members))
-    for node in (1, 2):
-        nodes.stop(node)
-        shutil.rmtree(os.path.join(nodes.folder, str(node)))
+def test_standalone_member_stays_out_of_a_cluster_that_bootstrapped_without_it(cluster, standalone):
+    others = [member.start(wait=False) for member in cluster.others(standalone)]
+    cluster.put('new', 'y')
+    expect_separate_cluster(standalone.start())
+    for member in others:
+        assert member.get('new') == 'y' and member.is_running() and member.status()['healthy']
+    # Their leader hears from member 1, but their follower may not.
+    assert any(diagnostics(member, 'node 1 belongs to another') for member in others)
+    assert not is_serving(standalone), 'a load balancer would mix two clusters'
 
 
-def rejected_node_stays_down(programs, _):
-    """The survivor returns during the bootstrap of an empty node, and is down again when that node restarts."""
-    members = [1, 2, 3]
-    with Nodes(3, programs) as nodes:
-        lose_two_volumes(nodes, members)
-        nodes.stop(3)
-        nodes.start(1, members)
-        nodes.wait('its files', lambda: os.path.exists(os.path.join(nodes.folder, '1', 'members')))
-        nodes.start(3, members)
-        assert nodes.running[1].wait(30) == 7, nodes.log(1)
-        nodes.stop(3)
-        nodes.start(1, members)
-        assert nodes.running[1].wait(30) == 7, nodes.log(1)
-        assert 'rejected this node at an earlier start' in nodes.log(1), nodes.log(1)
+def test_advice_repairs_a_member_with_the_directory_of_another_cluster(cluster, new_cluster):
+    member = bootstrap(cluster)[3]
+    member.stop()
+    foreign = bootstrap(new_cluster(3))
+    for number in (3, 1, 2):
+        foreign[number].stop()
+    cluster.put('k', 'ours')
+    member.wipe()
+    foreign[3].data_dir.rename(member.data_dir)
+    advice = member.start().wait('the advice', lambda: diagnostics(member, "this node's data belongs"))[0]
+    command = re.findall(r'lockstepd (--join.*?)(?:\. |$)', advice)[0]
+    member.stop()
+    for placeholder, value in (('HOST:PORT', member.peer), ('HOST:PORT', member.client), ('EMPTY_DIRECTORY', 'new')):
+        command = command.replace(placeholder, value, 1)
+    member.spawn(*member.program(), *command.split(), '--listen-metrics=off', *TIMING).wait_value('k', 'ours')
+    wait('the replacement of member 3',
+         lambda: [each['node_id'] for each in cluster[1].ctl_json('member', 'list').get('members', [])] == [1, 2, 4])
 
 
-def emptied_majority(programs, _):
-    """Two of three volumes are lost. The empty nodes find the survivor before they create anything."""
-    members = [1, 2, 3]
-    with Nodes(3, programs) as nodes:
-        lose_two_volumes(nodes, members)
-        for node in (1, 2):
-            nodes.start(node, members)
-        for node in (1, 2):
-            assert nodes.running[node].wait(30) == 7, nodes.log(node)
-            assert 'event=expelled' in nodes.log(node), nodes.log(node)
-            assert not os.path.exists(os.path.join(nodes.folder, str(node), 'log.db'))
+@pytest.fixture
+def survivor(cluster):
+    """Member 3, still running after the other two have lost their volumes."""
+    for member in bootstrap(cluster).members[:2]:
+        member.stop()
+        member.wipe()
+    return cluster[3]
 
 
-def main():
-    programs = sys.argv[1]
-    old = sys.argv[2] if len(sys.argv) > 2 else None
-    return run_tests({test.__name__: lambda test=test: test(programs, old)
-                      for test in (tried_alone, founded_meanwhile, misplaced_directory, emptied_majority,
-                                   rejected_node_stays_down)})
+def test_empty_majority_finds_the_survivor_before_creating_a_log(cluster, survivor):
+    for member in [each.start(wait=False) for each in cluster.others(survivor)]:
+        assert member.wait_exit(30) == EXIT_REMOVED
+        assert 'event=expelled' in member.log()
+        assert not (member.data_dir / 'log.db').exists()
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_member_rejected_during_bootstrap_stays_down(cluster, survivor):
+    survivor.stop()
+    empty = cluster[1].start(wait=False)
+    empty.wait('the first files', (empty.data_dir / 'members').exists)
+    survivor.start()
+    assert empty.wait_exit(30) == EXIT_REMOVED
+    survivor.stop()
+    assert empty.start(wait=False).wait_exit(30) == EXIT_REMOVED
+    assert 'rejected this node at an earlier start' in empty.log()
