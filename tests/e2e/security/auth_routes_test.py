@@ -1,26 +1,20 @@
-#!/usr/bin/env python3
-"""Calls every RPC and HTTP route as nobody, as an ordinary user and as root. A route without an entry fails.
+"""Calls every RPC and HTTP route anonymously, as an ordinary user and as root. A route without an entry fails."""
 
-usage: auth_routes_test.py SOURCE_ROOT BIN
-
-BIN holds lockstepd. Speaks TAP.
-"""
-
+import contextlib
 import glob
 import json
-import os
 import re
-import subprocess
-import sys
 import threading
 
 import grpc  # type: ignore[import]
-from auth_support import FAST, done, enable, log_in
-from etcd_members import Members, b64
+import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory  # type: ignore[import]
-from nodes import free_ports, run_tests
 
-# Who is served.
+from harness import ETCD_MODE, ROOT as SOURCES, b64, free_ports, run
+from harness.auth import FAST_BCRYPT, enable_auth, new_token, with_token
+from harness.rpc import ETCD, open_channel, put_op
+
+# The callers that a route serves.
 ANYONE = 'anyone'
 USER = 'any user'
 OWNER = 'a user with a permission for the key'
@@ -28,13 +22,13 @@ ROOT = 'root'
 NOBODY = 'not on this port'
 UNCHECKED = "Raft's messages, which only peer certificates protect (tls_layouts_test.py)"
 
-# In requests: a key, and a lease to which it is attached.
+# Placeholders in requests: a key, and a lease to which it is attached.
 KEY = '$key'
 LEASE = '$lease'
 LEASES = {'alice': 11, 'root': 12}
 LEADER = {'name': KEY, 'key': KEY, 'rev': 1, 'lease': LEASE}
-STRANGER = 12345  # no member has this ID
-NO_URL = ['nonsense']
+UNKNOWN_ID = 12345  # no member has this ID
+INVALID_URLS = ['nonsense']
 
 CLIENT_PORT = {
     'etcdserverpb.KV/Range': (OWNER, {'key': KEY}),
@@ -50,17 +44,17 @@ CLIENT_PORT = {
     'etcdserverpb.Lease/LeaseTimeToLive': (OWNER, {'ID': LEASE, 'keys': True}),
     'etcdserverpb.Lease/LeaseLeases': (ROOT, {}),  # since one lease has a key of root's
     'etcdserverpb.Cluster/MemberList': (USER, {}),
-    'etcdserverpb.Cluster/MemberAdd': (ROOT, {'peerURLs': NO_URL}),
-    'etcdserverpb.Cluster/MemberRemove': (ROOT, {'ID': STRANGER}),
-    'etcdserverpb.Cluster/MemberUpdate': (ROOT, {'ID': STRANGER, 'peerURLs': NO_URL}),
-    'etcdserverpb.Cluster/MemberPromote': (ROOT, {'ID': STRANGER}),
+    'etcdserverpb.Cluster/MemberAdd': (ROOT, {'peerURLs': INVALID_URLS}),
+    'etcdserverpb.Cluster/MemberRemove': (ROOT, {'ID': UNKNOWN_ID}),
+    'etcdserverpb.Cluster/MemberUpdate': (ROOT, {'ID': UNKNOWN_ID, 'peerURLs': INVALID_URLS}),
+    'etcdserverpb.Cluster/MemberPromote': (ROOT, {'ID': UNKNOWN_ID}),
     'etcdserverpb.Maintenance/Status': (USER, {}),
-    'etcdserverpb.Maintenance/Alarm': (ROOT, {'action': 'DEACTIVATE', 'alarm': 'NOSPACE', 'memberID': STRANGER}),
+    'etcdserverpb.Maintenance/Alarm': (ROOT, {'action': 'DEACTIVATE', 'alarm': 'NOSPACE', 'memberID': UNKNOWN_ID}),
     'etcdserverpb.Maintenance/Defragment': (ROOT, {}),
     'etcdserverpb.Maintenance/Hash': (ROOT, {}),
     'etcdserverpb.Maintenance/HashKV': (ROOT, {}),
     'etcdserverpb.Maintenance/Snapshot': (ROOT, {}),
-    'etcdserverpb.Maintenance/MoveLeader': (ROOT, {'targetID': STRANGER}),
+    'etcdserverpb.Maintenance/MoveLeader': (ROOT, {'targetID': UNKNOWN_ID}),
     'etcdserverpb.Maintenance/Downgrade': (ROOT, {}),
     'etcdserverpb.Auth/Authenticate': (ANYONE, {'name': 'alice', 'password': 'alice-secret'}),
     'etcdserverpb.Auth/AuthStatus': (ANYONE, {}),
@@ -103,12 +97,12 @@ CLIENT_PORT = {
     'lockstep.v1.Cluster/Status': (USER, {}),
     'lockstep.v1.Cluster/Members': (USER, {}),
     'lockstep.v1.Cluster/JoinCluster': (ROOT, {}),
-    'lockstep.v1.Cluster/LeaveCluster': (ROOT, {'node_id': STRANGER}),
-    'lockstep.v1.Cluster/Promote': (ROOT, {'node_id': STRANGER}),
-    'lockstep.v1.Cluster/Demote': (ROOT, {'node_id': STRANGER}),
-    'lockstep.v1.Cluster/Replace': (ROOT, {'node_id': STRANGER, 'leaving_id': STRANGER + 1}),
-    'lockstep.v1.Cluster/UpdateMember': (ROOT, {'node_id': STRANGER, 'priority': 1}),
-    'lockstep.v1.Cluster/TransferLeadership': (ROOT, {'node_id': STRANGER}),
+    'lockstep.v1.Cluster/LeaveCluster': (ROOT, {'node_id': UNKNOWN_ID}),
+    'lockstep.v1.Cluster/Promote': (ROOT, {'node_id': UNKNOWN_ID}),
+    'lockstep.v1.Cluster/Demote': (ROOT, {'node_id': UNKNOWN_ID}),
+    'lockstep.v1.Cluster/Replace': (ROOT, {'node_id': UNKNOWN_ID, 'leaving_id': UNKNOWN_ID + 1}),
+    'lockstep.v1.Cluster/UpdateMember': (ROOT, {'node_id': UNKNOWN_ID, 'priority': 1}),
+    'lockstep.v1.Cluster/TransferLeadership': (ROOT, {'node_id': UNKNOWN_ID}),
     'lockstep.v1.Forming/Look': (NOBODY, {}),
     'lockstep.v1.Peer/Exchange': (NOBODY, {}),
     'grpc.health.v1.Health/Check': (ANYONE, {}),
@@ -117,9 +111,10 @@ CLIENT_PORT = {
     'grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': (ANYONE, {'list_services': ''}),
 }
 
-# Without certificates. What is not listed is not served there. These requests are validated first.
+# The peer port without TLS. It validates a request before it checks permissions, so these requests must be valid.
 LEARNER = '$learner'
 PEER_PORT = {
+    **{name: (NOBODY, {}) for name in CLIENT_PORT},
     **{name: entry for name, entry in CLIENT_PORT.items() if name.startswith('lockstep.v1.Cluster/')},
     'lockstep.v1.Cluster/Status': (ANYONE, {}),
     'lockstep.v1.Cluster/Members': (ANYONE, {}),
@@ -134,24 +129,17 @@ PEER_PORT = {
     'lockstep.v1.Peer/Exchange': (UNCHECKED, {}),
 }
 
-PAGES = ('/metrics', '/health', '/version', '/livez', '/readyz')
+HTTP_ENDPOINTS = ('/metrics', '/health', '/version', '/livez', '/readyz')
 DENIAL = re.compile('user name is empty|permission denied|PERMISSION_DENIED|UNAUTHENTICATED')
-
-
-def read(*path):
-    with open(os.path.join(*path), encoding='utf-8') as file:
-        return file.read()
 
 
 class Api:
     """All methods of the .proto files, by SERVICE/METHOD."""
 
-    def __init__(self, root, directory):
-        path = os.path.join(directory, 'descriptors')
-        subprocess.run(['protoc', '--include_imports', f'--descriptor_set_out={path}',
-                        *glob.glob('net/proto/**/*.proto', root_dir=root, recursive=True)], cwd=root, check=True)
-        with open(path, 'rb') as file:
-            files = descriptor_pb2.FileDescriptorSet.FromString(file.read()).file
+    def __init__(self, directory):
+        run('protoc', '--include_imports', f'--descriptor_set_out={directory}/descriptors',
+            *glob.glob('net/proto/**/*.proto', root_dir=SOURCES, recursive=True), cwd=SOURCES)
+        files = descriptor_pb2.FileDescriptorSet.FromString((directory / 'descriptors').read_bytes()).file
         self.pool = descriptor_pool.DescriptorPool()
         self.factory = message_factory.MessageFactory(self.pool)
         for file in files:
@@ -162,16 +150,13 @@ class Api:
     def message(self, name):
         return self.factory.GetPrototype(self.pool.FindMessageTypeByName(name.lstrip('.')))
 
-    def serialize(self, name, fields):
-        return json_format.ParseDict(fields, self.message(name)()).SerializeToString()
-
     def call(self, channel, name, request, token):
-        """The first response or the error, as text."""
+        """Returns the first response or the error, as text."""
         method = self.methods[name]
         has_ended = threading.Event()
 
         def requests():
-            yield self.serialize(method.input_type, request)
+            yield json_format.ParseDict(request, self.message(method.input_type)()).SerializeToString()
             if method.client_streaming:
                 has_ended.wait()
         call = channel.stream_stream(f'/{name}')(requests(), timeout=20, metadata=[('token', token)] if token else [])
@@ -184,102 +169,82 @@ class Api:
             call.cancel()
 
 
-class Walk:
-    def __init__(self, member, api):
-        self.member = member
-        self.api = api
-        enable(member)
-        self.logins = {}
+class RouteChecker:
+    def __init__(self, member):
+        self.member = enable_auth(member.start(FAST_BCRYPT, '--max-learners=2'))
+        self.tokens = {}
         self.ports = free_ports(3)
 
-    def token(self, user):
-        return self.logins[user]['headers']['Authorization'] if user else ''
-
     def reset(self, owner):
-        """Undoes the last request, and returns what stands for what in the next one."""
-        if not self.logins or not self.member.call('auth/status').get('enabled'):
-            self.member.call('auth/enable')
-            self.logins = {user: log_in(self.member, user) for user in LEASES}
-
-        def call(path, request=None):
-            return self.member.call(path, request, **self.logins['root'])
+        """Undoes the last request. Returns the values of the placeholders, for a key that belongs to `owner`."""
+        member = self.member
+        if not self.tokens or not member.call('auth/status').get('enabled'):
+            member.try_call('auth/enable')
+            self.tokens = {user: new_token(member, user) for user in LEASES}
+        root = with_token(self.tokens['root'])
         for user, lease in LEASES.items():
-            call('lease/grant', {'ID': lease, 'TTL': 600})
-            for key in (f'{user}/k', f'{user}/k/{lease:x}'):  # the second one holds a lock and leads an election
-                done(call('kv/put', {'key': b64(key), 'lease': lease}))
+            member.try_call('lease/grant', {'ID': lease, 'TTL': 600}, **root)
+            for key in (f'{user}/k', f'{user}/k/{lease:x}'):  # the second key holds a lock and leads an election
+                member.put(key, '', lease, **root)
         url = f'http://127.0.0.1:{self.ports[0]}'
-        members = call('cluster/member/list')
+        members = member.call('cluster/member/list', **root)
         learners = {each['peerURLs'][0]: each for each in members['members'] if each.get('isLearner')}
         learner = learners.pop(url, None)
         for other in learners.values():
-            done(call('cluster/member/remove', {'ID': other['ID']}))
-        learner = learner or done(call('cluster/member/add', {'peerURLs': [url], 'isLearner': True}))['member']
-        key = b64(f'{owner}/k')
-        txn = self.api.serialize('etcdserverpb.TxnRequest', {'success': [{'request_put': {'key': key}}]})
-        return {KEY: key, LEASE: LEASES[owner], LEARNER: learner['ID'], '$txn': b64(txn), '$port1': self.ports[1],
-                '$port2': self.ports[2], '$cluster': members['header']['cluster_id']}
-
-    def fill(self, request, owner):
-        values = self.reset(owner)
-        return json.loads(re.sub(r'\$\w+', lambda found: str(values[found[0]]), json.dumps(request)))
+            member.call('cluster/member/remove', {'ID': other['ID']}, **root)
+        learner = learner or member.call('cluster/member/add', {'peerURLs': [url], 'isLearner': True}, **root)['member']
+        txn = ETCD.TxnRequest(success=[put_op(f'{owner}/k'.encode())]).SerializeToString()
+        return {KEY: b64(f'{owner}/k'), LEASE: LEASES[owner], LEARNER: learner['ID'], '$txn': b64(txn),
+                '$port1': self.ports[1], '$port2': self.ports[2], '$cluster': members['header']['cluster_id']}
 
     def check(self, routes, send):
         wrong = []
         for name, (served, request) in routes.items():
             if served == UNCHECKED:
                 continue
-            for user, owner, lets_in in (('', 'alice', [ANYONE]), ('alice', 'root', [ANYONE, USER]),
+            for user, owner, allowed in (('', 'alice', [ANYONE]), ('alice', 'root', [ANYONE, USER]),
                                          ('alice', 'alice', [ANYONE, USER, OWNER]),
                                          ('root', 'alice', [ANYONE, USER, OWNER, ROOT])):
-                response = send(name, self.fill(request, owner), self.token(user))
+                values = self.reset(owner)
+                filled = re.sub(r'\$\w+', lambda found: str(values[found[0]]), json.dumps(request))
+                response = send(name, json.loads(filled), self.tokens.get(user))
                 got = ('denied' if DENIAL.search(response) else
                        'absent' if re.search('^UNIMPLEMENTED: (unknown|$)|Not Found', response) else
                        'stuck' if re.search('DEADLINE_EXCEEDED|invalid auth token', response) else 'served')
-                if got != ('absent' if served == NOBODY else 'served' if served in lets_in else 'denied'):
+                if got != ('absent' if served == NOBODY else 'served' if served in allowed else 'denied'):
                     wrong.append(f'{name} as {user or "nobody"}, with a key of {owner}: {got}: {response[:200]!r}')
         assert not wrong, '\n'.join(wrong)
 
-    def grpc_port(self, port, routes):
-        assert set(routes) == set(self.api.methods), f'without an entry, or gone: {set(routes) ^ set(self.api.methods)}'
-        with grpc.insecure_channel(f'127.0.0.1:{port}', [('grpc.enable_http_proxy', 0)]) as channel:
-            self.check(routes, lambda *arguments: self.api.call(channel, *arguments))
 
-    def gateway(self, root):
-        routes = dict(re.findall(r'\{"(/[^"]+)", "/([^"]+/[^"]+)"\}', read(root, 'server/shell/http/gateway.cc')))
-        assert '/kv/range' in routes, 'the table of routes has moved'
-
-        def send(path, request, token):
-            connection = self.member.connect()
-            try:
-                connection.request('POST', f'/v3{path}', json.dumps(request), {'Authorization': token} if token else {})
-                return connection.getresponse().readline().decode()
-            finally:
-                connection.close()
-        self.check({path: CLIENT_PORT[method] for path, method in routes.items()}, send)
-
-    def pages(self, root):
-        sources = read(root, 'server/shell/observe/health_pages.cc') + read(root, 'server/shell/daemon/node.cc')
-        assert set(re.findall(r'"(/[a-z/]+)"', sources)) == set(PAGES)
-        self.reset('root')
-        for page in PAGES:
-            status, body, _ = self.member.request('GET', page)
-            assert status == 200 and 'alice' not in body and 'root/k' not in body, (page, status, body)
+@pytest.fixture(scope='module')
+def checker(new_module_cluster):
+    return RouteChecker(new_module_cluster(1, ETCD_MODE)[1])
 
 
-def main():
-    root = sys.argv[1]
-    with Members([os.path.abspath(os.path.join(sys.argv[2], 'lockstepd')), 'etcd']) as members:
-        member = members.start(FAST, '--max-learners=2')
-        api = Api(root, members.directory)
-        walk = Walk(member, api)
-        return run_tests({
-            'the client port': lambda: walk.grpc_port(member.client, CLIENT_PORT),
-            'the gateway': lambda: walk.gateway(root),
-            'the pages, which are open and name no user or key': lambda: walk.pages(root),
-            'the peer port': lambda: walk.grpc_port(member.peer, {
-                **{name: (NOBODY, {}) for name in CLIENT_PORT}, **PEER_PORT}),
-        })
+@pytest.mark.parametrize('port, routes', [('client', CLIENT_PORT), ('peer', PEER_PORT)], ids=['client', 'peer'])
+def test_grpc_methods_check_permissions(checker, port, routes):
+    api = Api(checker.member.directory)
+    assert set(routes) == set(api.methods)
+    with open_channel(getattr(checker.member, port)) as channel:
+        checker.check(routes, lambda *arguments: api.call(channel, *arguments))
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_gateway_routes_check_permissions(checker):
+    def send(path, request, token):
+        with contextlib.closing(checker.member.send(path, request, token and {'Authorization': token})) as connection:
+            return connection.getresponse().readline().decode()
+
+    source = (SOURCES / 'server/shell/http/gateway.cc').read_text()
+    routes = dict(re.findall(r'\{"/([^"]+)", "/([^"]+/[^"]+)"\}', source))
+    assert 'kv/range' in routes, 'the table of routes has moved'
+    checker.check({path: CLIENT_PORT[method] for path, method in routes.items()}, send)
+
+
+def test_http_endpoints_are_public_and_reveal_no_user_or_key(checker):
+    paths = ('server/shell/observe/health_pages.cc', 'server/shell/daemon/node.cc')
+    sources = ''.join((SOURCES / path).read_text() for path in paths)
+    assert set(re.findall(r'"(/[a-z/]+)"', sources)) == set(HTTP_ENDPOINTS)
+    checker.reset('root')
+    for path in HTTP_ENDPOINTS:
+        status, body, _ = checker.member.request('GET', path)
+        assert status == 200 and 'alice' not in body and 'root/k' not in body, path

@@ -1,239 +1,163 @@
-#!/usr/bin/env python3
-"""Clients that mean harm: each loses its own connection, or is bounded, and others are served meanwhile.
+"""A member disconnects or throttles an abusive client, bounds its memory, and keeps serving other clients.
 
-usage: floods_test.py BIN
-
-BIN holds lockstepd and lockstepctl. Speaks TAP. What each kind of frame does is tested in memory
-(tests/server/shell/rpc/http2_floods_test.cc); this is about a whole node and its memory.
+tests/server/shell/rpc/http2_floods_test.cc tests the handling of each kind of frame, without a process.
 """
 
-import os
-import socket
+import contextlib
 import struct
-import sys
 import threading
 import time
 
-from nodes import Nodes, run_tests
+import pytest
 
-DATA, HEADERS, PRIORITY, RESET, SETTINGS, PING, WINDOW_UPDATE, CONTINUATION = 0, 1, 2, 3, 4, 6, 8, 9
-END_STREAM, END_HEADERS = 1, 4
-
-MIB = 1 << 20
-
-
-def frame(kind, flags=0, stream=0, payload=b''):
-    return struct.pack('>I', len(payload))[1:] + bytes([kind, flags]) + struct.pack('>I', stream) + payload
+from flooding import (AUTHORITY_HEADER, CONTINUATION, DATA, END_HEADERS, END_STREAM, GET, GRPC_CONTENT_TYPE, HEADERS,
+                      HEALTH_WATCH, LAST_HEADER, PING, POST, PREFACE, PRIORITY, REFLECTION, RST_STREAM, SETTINGS,
+                      WINDOW_UPDATE, Bystander, field, frame, header, message, on_streams, path_header)
+from harness import MIB
 
 
-GREETING = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + frame(SETTINGS)
+@pytest.fixture(scope='module')
+def member(new_module_cluster):
+    cluster = new_module_cluster().start()
+    cluster.put('key', 'value')
+    return cluster[1]
 
 
-def text(value):
-    """As HPACK writes a string of less than 127 bytes."""
-    return bytes([len(value)]) + value
+@pytest.fixture(scope='module', autouse=True)
+def silent_clients(member):
+    """Connections that time out while the other cases run, and their deadline. The last one ignores pings."""
+    return [connect(member, data) for data in (PREFACE[:9], b'', PREFACE)], time.monotonic() + 18
 
 
-def call(stream, path, message=None):
-    """A call with its message, or one that is begun and left."""
-    # :method POST, :scheme http, :authority, :path, and content-type, none of them to be remembered.
-    block = b'\x83\x86\x01' + text(b'node') + b'\x04' + text(path) + b'\x0f\x10' + text(b'application/grpc')
-    begun = frame(HEADERS, END_HEADERS, stream, block)
-    if message is None:
-        return begun
-    return begun + frame(DATA, END_STREAM, stream, b'\0' + struct.pack('>I', len(message)) + message)
+def call(stream, path, request=None):
+    """Encodes a gRPC call. Without a request, the stream stays open."""
+    headers = frame(HEADERS, END_HEADERS, stream, POST + AUTHORITY_HEADER + path_header(path) + GRPC_CONTENT_TYPE)
+    return headers if request is None else headers + frame(DATA, END_STREAM, stream, message(request))
 
 
-def page(stream, path):
-    return frame(HEADERS, END_HEADERS | END_STREAM, stream, b'\x82\x86\x01' + text(b'node') + b'\x04' + text(path))
+def get_key(stream, key):
+    return call(stream, '/lockstep.v1.Kv/Get', field(1, key))
 
 
-def get(key):
-    """A GetRequest."""
-    return b'\n' + text(key)
+def http_get(stream, path, headers=b''):
+    return frame(HEADERS, END_HEADERS | END_STREAM, stream, GET + AUTHORITY_HEADER + path_header(path) + headers)
 
 
-class Bystander:
-    """Somebody else, who goes on asking and looks at the node's memory."""
-
-    def __init__(self, nodes):
-        self.nodes = nodes
-        self.ended = threading.Event()
-        self.answers = 0
-        self.slowest = 0.0
-        self.before = self.peak = self.memory()
-        self.thread = threading.Thread(target=self.ask)
-
-    def memory(self):
-        with open(f'/proc/{self.nodes.running[1].pid}/status', encoding='ascii') as status:
-            return next(int(line.split()[1]) * 1024 for line in status if line.startswith('VmRSS'))
-
-    def ask(self):
-        asked = 0
-        # Three times at least, however short the flood is and however busy the machine.
-        while not self.ended.wait(0.02) or asked < 3:
-            asked += 1
-            began = time.monotonic()
-            self.answers += self.nodes.ctl(1, 'get', 'key', timeout='20s')['ok']
-            self.slowest = max(self.slowest, time.monotonic() - began)
-            self.peak = max(self.peak, self.memory())
-
-    def __enter__(self):
-        self.thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.ended.set()
-        self.thread.join()
-
-    def check(self, grows):
-        """Nobody waited long, whatever else the machine does, and there are not `grows` bytes more."""
-        grown = self.peak - self.before
-        told = f'{grown / MIB:.0f} MiB more, {self.answers} answers to others in {self.slowest:.2f} s at most'
-        assert grown < grows and self.answers > 2 and self.slowest < 10, told
+def batches(count, streams_per_batch, encode):
+    return (on_streams(streams_per_batch, encode, 1 + 2 * streams_per_batch * batch) for batch in range(count))
 
 
-class Tests:
-    def __init__(self, nodes):
-        self.nodes = nodes
-        self.host, port = nodes.client[1].split(':')
-        self.port = int(port)
-        # Half a preface, nothing, and one that does not answer when it is asked whether it is there.
-        self.silent = [self.connect(b'PRI * HTT'), self.connect(b''), self.connect()]
-        self.silent_since = time.monotonic()
+def connect(member, data=PREFACE):
+    connection = member.socket()
+    connection.settimeout(3)
+    connection.sendall(data)
+    return connection
 
-    def connect(self, greeting=GREETING):
-        connection = socket.create_connection((self.host, self.port))
-        connection.settimeout(3)
-        connection.sendall(greeting)
-        return connection
 
-    def flood(self, parts, reads=True, grows=100 * MIB):
-        """Sends all of `parts`; whether the node ended the connection before it had them."""
-        with self.connect() as connection, Bystander(self.nodes) as bystander:
-            if reads:
-                threading.Thread(target=self.read, args=(connection,), daemon=True).start()
-            ended = False
-            try:
-                for part in parts:
-                    connection.sendall(part)
-            except TimeoutError:
-                pass  # it takes no more
-            except OSError:
-                ended = True
-            time.sleep(0.5)
-        bystander.check(grows)
-        return ended
-
-    @staticmethod
-    def read(connection):
-        try:
-            while connection.recv(1 << 16):
-                pass
-        except OSError:
+def drain(connection, *ignored_errors):
+    with contextlib.suppress(*ignored_errors):
+        while connection.recv(1 << 16):
             pass
 
-    def frames_without_use(self):
-        for useless in (frame(PING, payload=bytes(8)), frame(SETTINGS), frame(WINDOW_UPDATE, payload=b'\0\0\0\1'),
-                        frame(PRIORITY, stream=1, payload=bytes(3) + b'\2\0')):
-            assert self.flood(useless * 1000 for _ in range(3000)), useless
 
-    def resets(self):
-        cancel = struct.pack('>I', 8)
-        assert self.flood(b''.join(call(stream, b'/lockstep.v1.Kv/Get', get(b'key')) + frame(RESET, 0, stream, cancel)
-                                   for stream in range(first, first + 200, 2))
-                          for first in range(1, 200_000, 200))
-
-    def resets_that_the_node_is_made_to_send(self):
-        too_much = struct.pack('>I', (1 << 31) - 1)  # for a window that is open
-        assert self.flood(b''.join(call(stream, b'/lockstep.v1.Kv/Get', get(b'key')) +
-                                   frame(WINDOW_UPDATE, 0, stream, too_much) for stream in range(first, first + 200, 2))
-                          for first in range(1, 200_000, 200))
-
-    def headers_without_end(self):
-        header = b'\0' + text(b'a') + text(b'x' * 100)
-        assert self.flood([frame(HEADERS, 0, 1, header)] + [frame(CONTINUATION, 0, 1, header * 100)] * 1000)
-
-    def headers_that_grow(self):
-        page_of = b'\x82\x86\x01' + text(b'node') + b'\x04' + text(b'/')
-        remembered = page_of + b'\x40' + text(b'a') + b'\x7f\x81\x1e' + b'x' * 3968
-        assert self.flood([frame(HEADERS, 5, 1, remembered)] +
-                          [frame(HEADERS, 5, stream, b'\xbe' * 16_000) for stream in range(3, 20_000, 2)])
-
-    def calls_that_are_begun_and_left(self):
-        for path in (b'/lockstep.v1.Kv/Put', b'/grpc.health.v1.Health/Watch'):
-            self.flood((b''.join(call(stream, path) for stream in range(first, first + 2000, 2))
-                        for first in range(1, 400_000, 2000)), grows=300 * MIB)
-
-    def answers_that_nobody_reads(self):
-        self.nodes.put('large', 'x' * 100_000)
-        asks = (lambda stream: page(stream, b'/metrics'),
-                lambda stream: call(stream, b'/lockstep.v1.Kv/Get', get(b'large')),
-                lambda stream: call(stream, b'/lockstep.v1.Cluster/Status', b''),
-                lambda stream: call(stream, b'/none', b''))
-        for ask in asks:
-            # Not read at all; and read, but within a window that never grows.
-            for reads in (False, True):
-                self.flood((b''.join(ask(stream) for stream in range(first, first + 200, 2))
-                            for first in range(1, 60_000, 200)), reads, grows=400 * MIB)
-
-    def exchanges_that_nobody_reads(self):
-        request = b'\x22\x0elockstep.v1.Kv'  # file_containing_symbol
-        message = b'\0' + struct.pack('>I', len(request)) + request
-        path = b'/grpc.reflection.v1.ServerReflection/ServerReflectionInfo'
-        for reads in (False, True):
-            self.flood((call(stream, path) + frame(DATA, 0, stream, message * 700) for stream in range(1, 10_000, 2)),
-                       reads, grows=400 * MIB)
-
-    def pages_that_nobody_reads(self):
-        with self.connect(b'') as connection, Bystander(self.nodes) as bystander:
-            try:
-                for _ in range(1000):
-                    connection.sendall(b'GET /metrics HTTP/1.1\r\nHost: node\r\n\r\n' * 100)
-            except OSError:
-                pass
-            time.sleep(1)
-            ticks = self.processor_time()
-            time.sleep(2)
-            assert self.processor_time() - ticks < 1, 'the node is busy with a client that does nothing'
-        bystander.check(50 * MIB)
-
-    def processor_time(self):
-        with open(f'/proc/{self.nodes.running[1].pid}/stat', encoding='ascii') as stat:
-            fields = stat.read().rsplit(')', 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf('SC_CLK_TCK')
-
-    def requests_that_cannot_be_read(self):
-        before = len(self.nodes.log(1))
-        no_text = b'\x12\x02\xff\xfe'  # where a name should be
-        self.flood(call(stream, b'/lockstep.v1.Kv/OpenSession', no_text) for stream in range(1, 10_000, 2))
-        assert len(self.nodes.log(1)) - before < 10_000, self.nodes.log(1)[before:][:1000]
-
-    def very_many_connections(self):
-        with Bystander(self.nodes) as bystander:
-            connections = [self.connect() for _ in range(2000)]
-            time.sleep(1)
-        for connection in connections:
-            connection.close()
-        bystander.check(150 * MIB)
-
-    def who_says_nothing_is_not_waited_for(self):
-        time.sleep(max(0.0, self.silent_since + 18 - time.monotonic()))
-        for connection in self.silent:
-            while connection.recv(1 << 16):
-                pass
-            connection.close()
+@contextlib.contextmanager
+def serving_others(member, growth_mib):
+    """Asserts that another client's reads succeed during the block, and that RSS grows by less than `growth_mib`."""
+    before = member.memory()
+    with Bystander(lambda: (member.ctl_json('get', 'key', timeout='20s')['ok'], member.memory())) as bystander:
+        yield
+    successes, memory = zip(*bystander.results)
+    assert max(memory) - before < growth_mib * MIB and sum(successes) > 2 and bystander.slowest < 10
 
 
-def main():
-    with Nodes(1, os.path.abspath(sys.argv[1])) as nodes:
-        nodes.start(1, [1])
-        nodes.put('key', 'value')
-        tests = Tests(nodes)
-        helpers = ('connect', 'flood', 'read', 'processor_time')
-        return run_tests({name: getattr(tests, name) for name in sys.argv[2:] or vars(Tests)
-                          if name not in helpers and name[0] != '_'})
+def flood(member, chunks, reads=True, growth_mib=100):
+    """Sends the chunks on one connection. Returns whether the member closed it before the last chunk."""
+    was_closed = False
+    with connect(member) as connection, serving_others(member, growth_mib):
+        if reads:
+            threading.Thread(target=drain, args=(connection, OSError), daemon=True).start()
+        try:
+            for chunk in chunks:
+                connection.sendall(chunk)
+        except OSError as error:
+            was_closed = not isinstance(error, TimeoutError)  # a timeout means that the member has stopped reading
+        time.sleep(0.5)
+    return was_closed
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_useless_frames_close_the_connection(member):
+    for useless in (frame(PING, payload=bytes(8)), frame(SETTINGS), frame(WINDOW_UPDATE, payload=b'\0\0\0\1'),
+                    frame(PRIORITY, stream=1, payload=bytes(3) + b'\2\0')):
+        assert flood(member, [useless * 1000] * 3000), useless
+
+
+@pytest.mark.parametrize('kind, value', [(RST_STREAM, 8), (WINDOW_UPDATE, 2**31 - 1)],
+                         ids=['by the client', 'by the member after a window overflow'])
+def test_rapid_resets_close_the_connection(member, kind, value):
+    payload = struct.pack('>I', value)
+    assert flood(member, batches(1000, 100, lambda stream: get_key(stream, b'key') + frame(kind, 0, stream, payload)))
+
+
+def test_endless_headers_close_the_connection(member):
+    block = header('a', 'x' * 100)
+    assert flood(member, [frame(HEADERS, 0, 1, block)] + [frame(CONTINUATION, 0, 1, block * 100)] * 1000)
+
+
+def test_expanding_headers_close_the_connection(member):
+    repeats = [frame(HEADERS, END_HEADERS | END_STREAM, stream, LAST_HEADER * 16_000) for stream in range(3, 20_000, 2)]
+    assert flood(member, [http_get(1, '/', header('a', 'x' * 3968, is_indexed=True)), *repeats])
+
+
+def test_abandoned_calls_are_bounded(member):
+    for path in ('/lockstep.v1.Kv/Put', HEALTH_WATCH):
+        flood(member, batches(200, 1000, lambda stream: call(stream, path)), growth_mib=300)
+
+
+def test_unread_responses_are_bounded(member):
+    member.cluster.put('large', 'x' * 100_000)
+    for request in (lambda stream: http_get(stream, '/metrics'),
+                    lambda stream: get_key(stream, b'large'),
+                    lambda stream: call(stream, '/lockstep.v1.Cluster/Status', b''),
+                    lambda stream: call(stream, '/none', b'')):
+        for reads in (False, True):  # even the client that reads never extends its flow-control window
+            flood(member, batches(300, 100, request), reads, growth_mib=400)
+
+
+def test_unread_bidirectional_streams_are_bounded(member):
+    requests = message(field(4, b'lockstep.v1.Kv')) * 700  # file_containing_symbol
+    for reads in (False, True):
+        chunks = batches(5000, 1, lambda stream: call(stream, REFLECTION) + frame(DATA, 0, stream, requests))
+        flood(member, chunks, reads, growth_mib=400)
+
+
+def test_unread_http1_responses_use_little_memory_and_cpu(member):
+    with connect(member, b'') as connection, serving_others(member, growth_mib=50):
+        with contextlib.suppress(OSError):
+            for _ in range(1000):
+                connection.sendall(b'GET /metrics HTTP/1.1\r\nHost: node\r\n\r\n' * 100)
+        time.sleep(1)
+        before = member.cpu_seconds()
+        time.sleep(2)
+        assert member.cpu_seconds() - before < 1
+
+
+def test_malformed_requests_do_not_flood_the_log(member):
+    before = len(member.log())
+    invalid_utf8 = field(2, b'\xff\xfe')
+    flood(member, batches(5000, 1, lambda stream: call(stream, '/lockstep.v1.Kv/OpenSession', invalid_utf8)))
+    assert len(member.log()) - before < 10_000
+
+
+def test_many_connections_are_bounded(member):
+    with contextlib.ExitStack() as connections, serving_others(member, growth_mib=150):
+        for _ in range(2000):
+            connections.enter_context(connect(member))
+        time.sleep(1)
+
+
+def test_silent_clients_are_disconnected(silent_clients):
+    connections, deadline = silent_clients
+    time.sleep(max(0.0, deadline - time.monotonic()))
+    for connection in connections:
+        with connection:
+            drain(connection)  # times out if the connection is still open

@@ -1,36 +1,32 @@
-#!/usr/bin/env python3
-"""Certificates that Go accepts are accepted, those that it refuses are refused, and a wrong file is named.
-
-usage: tls_layouts_test.py BIN
-
-BIN holds lockstepd. Speaks TAP.
-"""
+"""A member accepts the same certificates as Go does, reloads its TLS files, and explains why a file is unusable."""
 
 import base64
-import functools
 import os
 import resource
-import shutil
-import socket
 import ssl
-import sys
 
-from etcd_members import AUTHORITY, LEAF, NO_KEY_IDS, Certificates, Members, wait
-from nodes import Skip, run_tests
+import pytest
+
+from harness import AUTHORITY, ETCD_MODE, LEAF, NO_KEY_IDS, REAL_ETCD, wait
 
 SERVER = ['--cert-file=server.pem', '--key-file=server.key']
-FAST = ['--heartbeat-interval=50', '--election-timeout=300']
 
 
-def with_server(members):
-    files = Certificates(members.directory)
+@pytest.fixture
+def member(new_cluster):
+    return new_cluster(1, ETCD_MODE, client_scheme='https')[1]
+
+
+@pytest.fixture
+def files(member):
+    files = member.cluster.certificates
     files.make('ca', extensions=AUTHORITY)
     files.make('server', 'ca')
     return files
 
 
 def make_layouts(files):
-    """Writes trusted.pem, and returns whether each client is accepted."""
+    """Writes trusted.pem and the clients' certificates. Returns, by name, whether each must be accepted."""
     files.make('root', extensions=AUTHORITY)  # not trusted
     files.make('issuing', 'root', AUTHORITY)
     files.make('sibling', 'root', AUTHORITY)
@@ -44,229 +40,190 @@ def make_layouts(files):
     outside = ['subjectAltName=DNS:a.example', *NO_KEY_IDS]
     clients = {
         'plain': (True, 'ca', {}),
-        'of-an-intermediate': (True, 'issuing', {}),
-        'of-the-old-twin': (True, 'old', {'extensions': LEAF + NO_KEY_IDS}),
-        'of-the-new-twin': (True, 'new', {'extensions': LEAF + NO_KEY_IDS}),
+        'issued-by-an-intermediate': (True, 'issuing', {}),
+        'issued-by-the-old-twin': (True, 'old', {'extensions': LEAF + NO_KEY_IDS}),
+        'issued-by-the-new-twin': (True, 'new', {'extensions': LEAF + NO_KEY_IDS}),
         'named-as-its-ca': (True, 'new', {'extensions': LEAF + NO_KEY_IDS, 'subject': 'twin'}),
         'key-encipherment-only': (True, 'ca', {'extensions': ['keyUsage=keyEncipherment']}),
         'any-usage': (True, 'ca', {'extensions': ['extendedKeyUsage=anyExtendedKeyUsage']}),
         'netscape-server': (True, 'ca', {'extensions': ['nsCertType=server']}),
-        'of-another-intermediate': (False, 'sibling', {}),
+        'issued-by-another-intermediate': (False, 'sibling', {}),
         'self-signed': (False, None, {'extensions': LEAF + NO_KEY_IDS, 'subject': 'twin'}),
         'forged': (False, 'forger', {'extensions': LEAF + NO_KEY_IDS, 'subject': 'twin'}),
         'expired': (False, 'ca', {'expired': True}),
-        'expired-named-as-its-ca': (False, 'new', {'extensions': NO_KEY_IDS, 'subject': 'twin',
-                                                   'expired': True}),
+        'expired-named-as-its-ca': (False, 'new', {'extensions': NO_KEY_IDS, 'subject': 'twin', 'expired': True}),
         'sha1': (False, 'ca', {'options': ['-sha1']}),
         'sha1-named-as-its-ca': (False, 'new', {'extensions': NO_KEY_IDS, 'subject': 'twin', 'options': ['-sha1']}),
         'for-servers-only': (False, 'ca', {'extensions': ['extendedKeyUsage=serverAuth']}),
         'for-servers-named-as-its-ca': (False, 'new', {'extensions': ['extendedKeyUsage=serverAuth', *NO_KEY_IDS],
                                                        'subject': 'twin'}),
-        'of-a-ca-for-servers': (False, 'for-servers', {}),
+        'issued-by-a-ca-for-servers': (False, 'for-servers', {}),
         'outside-its-constraint': (False, 'limited', {'extensions': outside}),
         'outside-named-as-its-ca': (False, 'limited', {'extensions': outside, 'subject': 'limited'}),
         'unknown-critical-extension': (False, 'ca', {'extensions': ['1.2.3.4=critical,ASN1:NULL']}),
-        'of-no-ca': (False, 'no-ca', {}),
-        'of-a-leaf': (False, 'plain', {}),
+        'issued-by-no-ca': (False, 'no-ca', {}),
+        'issued-by-a-leaf': (False, 'plain', {}),
     }
     for name, (_, issuer, options) in clients.items():
         files.make(name, issuer, **options)
-    files.join('of-a-leaf', 'of-a-leaf', 'plain')
-    files.join('of-another-intermediate', 'of-another-intermediate', 'sibling', 'root')
+    files.join('issued-by-a-leaf', 'issued-by-a-leaf', 'plain')
+    files.join('issued-by-another-intermediate', 'issued-by-another-intermediate', 'sibling', 'root')
     return {name: is_accepted for name, (is_accepted, _, _) in clients.items()}
 
 
-def accepts(member, context):
-    return member.request('GET', '/version', tls=context)[0] == 200
+def accepts(member, certificate):
+    return member.request('GET', '/version', tls=member.cluster.certificates.context(certificate)).status == 200
 
 
-def client_certificates(program):
-    with Members(program) as members:
-        files = with_server(members)
-        expected = make_layouts(files)
-        member = members.start(*SERVER, '--trusted-ca-file=trusted.pem', '--client-cert-auth', client='https')
-        wait('it serves', lambda: accepts(member, files.context('plain')))
-        wrong = [name for name in expected if accepts(member, files.context(name)) != expected[name]]
-        assert not wrong, wrong
-        assert not accepts(member, files.context())
+@pytest.mark.parametrize('mode', [ETCD_MODE, REAL_ETCD])
+def test_client_certificates_are_verified_as_in_go(member, files, mode):
+    expected = make_layouts(files)
+    member.mode = mode
+    member.start(*SERVER, '--trusted-ca-file=trusted.pem', '--client-cert-auth')
+    wait('a response', lambda: accepts(member, 'plain'))
+    assert {name: accepts(member, name) for name in expected} == expected
+    assert not accepts(member, None)
 
 
-def etcd_agrees(_):
-    if not shutil.which('etcd'):
-        raise Skip('there is no etcd')
-    client_certificates(['etcd'])
+def peer_refusal(member, *flags):
+    """Starts two members with peer.pem. Returns '' if they elect a leader, or their logs if they refuse each other."""
+    def refusal():
+        log = ''.join(each.log() for each in cluster)
+        return 'peer-unreachable' in log and 'tls-refused' in log and log
+
+    cluster = member.cluster
+    cluster.client_scheme, cluster.peer_scheme = 'http', 'https'
+    cluster.add()
+    cluster.start('--heartbeat-interval=50', '--election-timeout=300', '--peer-cert-file=peer.pem',
+                  '--peer-key-file=peer.key', *flags)
+    outcome = wait('a leader or a refusal', lambda: member.request('GET', '/health').status == 200 or refusal())
+    return '' if outcome is True else outcome
 
 
-def peers_meet(members, *flags):
-    """Whether two members with peer.pem elect a leader; else the log."""
-    member = members.start(*FAST, '--peer-cert-file=peer.pem', '--peer-key-file=peer.key', *flags, peer='https')
-
-    def outcome():
-        log = ''.join(each.log() for each in members.all)
-        return member.request('GET', '/health')[0] == 200 or ('peer-unreachable' in log and 'tls-refused' in log
-                                                              and log)
-    return wait('a leader or a refusal', outcome)
+@pytest.mark.parametrize('issuer, extensions, subject', [('issuing', LEAF, 'peer'), ('new', LEAF + NO_KEY_IDS, 'twin')])
+def test_peer_certificates_are_verified_as_in_go(member, files, issuer, extensions, subject):
+    make_layouts(files)
+    files.make('peer', issuer, extensions, subject)
+    assert not peer_refusal(member, '--peer-trusted-ca-file=trusted.pem')
 
 
-def peer_certificates(program):
-    for issuer, options in (('issuing', {}), ('new', {'extensions': LEAF + NO_KEY_IDS, 'subject': 'twin'})):
-        with Members(program, 2) as members:
-            files = with_server(members)
-            make_layouts(files)
-            files.make('peer', issuer, **options)
-            assert peers_meet(members, '--peer-trusted-ca-file=trusted.pem') is True, issuer
+@pytest.mark.parametrize('flag, alt_names, reason', [
+    ('--peer-cert-allowed-cn=other,peer', 'IP:127.0.0.1,DNS:*.store', None),
+    ('--peer-cert-allowed-hostname=m_1.store', 'IP:127.0.0.1,DNS:*.store', None),
+    ('--peer-cert-allowed-cn=other', 'IP:127.0.0.1,DNS:*.store', 'alert'),
+    ('--peer-cert-allowed-hostname=a.b.store', 'IP:127.0.0.1,DNS:*.store', 'alert'),
+    ('--peer-crl-file=crl', 'IP:127.0.0.1,DNS:*.store', 'revoked'),
+    ('--peer-skip-client-san-verification', 'IP:127.0.0.9', 'alert')])
+def test_peer_restrictions_are_enforced(member, files, flag, alt_names, reason):
+    files.make('peer', 'ca', [f'subjectAltName={alt_names}'])
+    files.revoke('crl', 'ca', 'peer')
+    refusal = peer_refusal(member, '--peer-trusted-ca-file=ca.pem', flag)
+    assert (reason in refusal) if reason else not refusal
 
 
-def peers_are_limited(program):
-    names = ['subjectAltName=IP:127.0.0.1,DNS:*.store']
-    for flag, extensions, reason in (('--peer-cert-allowed-cn=other,peer', names, None),
-                                     ('--peer-cert-allowed-hostname=m_1.store', names, None),
-                                     ('--peer-cert-allowed-cn=other', names, 'alert'),
-                                     ('--peer-cert-allowed-hostname=a.b.store', names, 'alert'),
-                                     ('--peer-crl-file=crl', names, 'revoked'),
-                                     ('--peer-skip-client-san-verification', ['subjectAltName=IP:127.0.0.9'], 'alert')):
-        with Members(program, 2) as members:
-            files = with_server(members)
-            files.make('peer', 'ca', extensions)
-            files.revoke('crl', 'ca', 'peer')
-            outcome = peers_meet(members, '--peer-trusted-ca-file=ca.pem', flag)
-            assert outcome is True if reason is None else outcome is not True and reason in outcome, (flag, outcome)
+def test_peer_may_have_a_separate_client_certificate(member, files):
+    files.make('peer', 'ca', [*LEAF, 'extendedKeyUsage=serverAuth'])
+    files.make('dialer', 'ca', [*LEAF, 'extendedKeyUsage=clientAuth'])
+    assert not peer_refusal(member, '--peer-trusted-ca-file=ca.pem', '--peer-client-cert-file=dialer.pem',
+                            '--peer-client-key-file=dialer.key')
 
 
-def a_peer_may_have_a_client_certificate(program):
-    with Members(program, 2) as members:
-        files = with_server(members)
-        files.make('peer', 'ca', [*LEAF, 'extendedKeyUsage=serverAuth'])
-        files.make('dials', 'ca', [*LEAF, 'extendedKeyUsage=clientAuth'])
-        assert peers_meet(members, '--peer-trusted-ca-file=ca.pem', '--peer-client-cert-file=dials.pem',
-                          '--peer-client-key-file=dials.key') is True
+def test_client_restrictions_are_enforced(member, files):
+    for name, host in (('first', 'app.test'), ('second', 'app.test'), ('other', 'other.test')):
+        files.make(name, 'ca', [f'subjectAltName=DNS:{host}'])
+    files.revoke('crl', 'ca', 'first')
+    member.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl',
+                 '--client-cert-allowed-hostname=app.test')
+    assert [accepts(member, name) for name in ('other', 'first', 'second')] == [False, False, True]
+    member.wait_log('not among the allowed')
+    files.revoke('crl', 'ca', 'second')
+    wait('the reload of the CRL', lambda: accepts(member, 'first'))
+    assert not accepts(member, 'second')
 
 
-def clients_are_limited_and_revoked(program):
-    with Members(program) as members:
-        files = with_server(members)
-        for name, host in (('first', 'app.test'), ('second', 'app.test'), ('other', 'other.test')):
-            files.make(name, 'ca', [f'subjectAltName=DNS:{host}'])
-        files.revoke('crl', 'ca', 'first')
-        member = members.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl',
-                               '--client-cert-allowed-hostname=app.test', client='https')
-        assert [accepts(member, files.context(name)) for name in ('other', 'first', 'second')] == [False, False, True]
-        wait('the reason is logged', lambda: 'not among the allowed' in member.log())
-        files.revoke('crl', 'ca', 'second')
-        wait('the new list counts', lambda: accepts(member, files.context('first')))
-        assert not accepts(member, files.context('second'))
+def test_each_file_is_reloaded_although_another_is_unusable(member, files):
+    files.make('next-ca', extensions=AUTHORITY)
+    for name, issuer in (('first', 'ca'), ('second', 'ca'), ('third', 'next-ca')):
+        files.make(name, issuer)
+    files.join('trusted', 'ca')
+    files.revoke('crl', 'ca')
+    member.start(*SERVER, '--trusted-ca-file=trusted.pem', '--client-crl-file=crl')
+    assert accepts(member, 'first')
+    files.write('server.key', files.read('second.key'))
+    member.wait_log('does not match')
+    files.revoke('crl', 'ca', 'first')
+    wait('the reload of the CRL', lambda: not accepts(member, 'first'))
+    files.write('crl', b'no list')
+    files.join('trusted', 'ca', 'next-ca')
+    wait('the reload of the CAs', lambda: accepts(member, 'third'))
+    assert not accepts(member, 'first') and accepts(member, 'second')
+    assert member.log().count('does not match') == 1
 
 
-def each_file_is_reloaded_although_another_is_unusable(program):
-    with Members(program) as members:
-        files = with_server(members)
-        files.make('next-ca', extensions=AUTHORITY)
-        for name, issuer in (('first', 'ca'), ('second', 'ca'), ('third', 'next-ca')):
-            files.make(name, issuer)
-        files.join('trusted', 'ca')
-        files.revoke('crl', 'ca')
-        member = members.start(*SERVER, '--trusted-ca-file=trusted.pem', '--client-crl-file=crl', client='https')
-        assert accepts(member, files.context('first'))
-        files.write('server.key', files.read('second.key'))
-        wait('the key is refused', lambda: 'does not match' in member.log())
-        files.revoke('crl', 'ca', 'first')
-        wait('the new list counts', lambda: not accepts(member, files.context('first')))
-        files.write('crl', b'no list')
-        files.join('trusted', 'ca', 'next-ca')
-        wait('the new CA counts', lambda: accepts(member, files.context('third')))
-        assert [accepts(member, files.context(name)) for name in ('first', 'second')] == [False, True]
-        assert member.log().count('does not match') == 1, member.log()
+def test_failed_reload_is_retried(member, files):
+    files.make('client', 'ca')
+    files.revoke('crl', 'ca')
+    # UBSan's check of dynamic types needs a pipe. Without a descriptor to spare, it rejects every object.
+    files.write('suppressions', b'vptr:*\n')
+    options = f'{os.environ.get("UBSAN_OPTIONS", "")}:suppressions={files.path("suppressions")}'
+    member.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl', env={'UBSAN_OPTIONS': options})
+    assert accepts(member, 'client')
+    limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    files.revoke('crl', 'ca', 'client')
+    member.wait_log('certificate-refused')
+    resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
+    member.wait_log('certificate-renewed')
+    assert not accepts(member, 'client')
 
 
-def a_failed_reload_is_retried(program):
-    with Members(program) as members:
-        files = with_server(members)
-        files.make('client', 'ca')
-        files.revoke('crl', 'ca')
-        # UBSan's check of dynamic types needs a pipe. Without a descriptor to spare, it rejects every object.
-        files.write('suppressions', b'vptr:*\n')
-        options = f'{os.environ.get("UBSAN_OPTIONS", "")}:suppressions={files.path("suppressions")}'
-        members.program = ['env', f'UBSAN_OPTIONS={options}', *program]
-        member = members.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl', client='https')
-        assert accepts(member, files.context('client'))
-        limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
-        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-        files.revoke('crl', 'ca', 'client')
-        wait('the list cannot be opened', lambda: 'certificate-refused' in member.log())
-        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
-        wait('the list is read again', lambda: 'certificate-renewed' in member.log())
-        assert not accepts(member, files.context('client'))
+@pytest.mark.parametrize('client_scheme, peer_scheme, flags', [
+    ('http', 'http', ['--client-crl-file=crl']), ('https', 'http', [*SERVER, '--client-cert-allowed-hostname=a']),
+    ('http', 'http', ['--peer-cert-allowed-cn=a']), ('http', 'https', ['--peer-auto-tls', '--peer-crl-file=crl'])])
+def test_unenforceable_restriction_is_a_configuration_error(member, files, client_scheme, peer_scheme, flags):
+    member.cluster.client_scheme, member.cluster.peer_scheme = client_scheme, peer_scheme
+    assert 'cannot be enforced' in member.run(*flags, '--check-config', code=2).stderr
 
 
-def limits_that_cannot_be_enforced_stop_the_start(program):
-    with Members(program) as members:
-        with_server(members)
-        for flags, schemes in ((['--client-crl-file=crl'], {}), (['--peer-cert-allowed-cn=a'], {}),
-                               ([*SERVER, '--client-cert-allowed-hostname=a'], {'client': 'https'}),
-                               (['--peer-auto-tls', '--peer-crl-file=crl'], {'peer': 'https'})):
-            code, text = members.check(*flags, **schemes)
-            assert code == 2 and 'cannot be enforced' in text, (flags, text)
+def test_tls_1_2_client_may_offer_to_resume_a_session(member, files):
+    files.make('client', 'ca')
+    member.start(*SERVER, '--trusted-ca-file=ca.pem')
+    context = files.context('client')
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    session = None
+    for _ in range(3):
+        with context.wrap_socket(member.socket(), session=session, suppress_ragged_eofs=False) as tls:
+            tls.sendall(b'GET /version HTTP/1.0\r\n\r\n')
+            assert b' 200 ' in b''.join(iter(tls.recv, b''))  # raises unless the member sends close_notify
+            session = tls.session
 
 
-def a_tls_12_client_may_offer_to_resume(program):
-    with Members(program) as members:
-        files = with_server(members)
-        files.make('client', 'ca')
-        member = members.start(*SERVER, '--trusted-ca-file=ca.pem', client='https')
-        context = files.context('client')
-        context.maximum_version = ssl.TLSVersion.TLSv1_2
-        session = None
-        for _ in range(3):
-            with context.wrap_socket(socket.create_connection(('127.0.0.1', member.client), 20), session=session,
-                                     suppress_ragged_eofs=False) as tls:
-                tls.sendall(b'GET /version HTTP/1.0\r\n\r\n')
-                assert b' 200 ' in b''.join(iter(functools.partial(tls.recv, 4096), b''))  # it ends with close_notify
-                session = tls.session
-
-
-def ciphers_have_the_names_of_go(program):
+def test_cipher_suites_have_the_same_names_as_in_go(member, files):
     suites = 'TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_3DES_EDE_CBC_SHA,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305'
-    with Members(program) as members:
-        files = with_server(members)
-        member = members.start(*SERVER, f'--cipher-suites={suites}', client='https')
-        context = files.context()
-        context.maximum_version = ssl.TLSVersion.TLSv1_2
-        with context.wrap_socket(socket.create_connection(('127.0.0.1', member.client), 20)) as tls:
-            assert tls.cipher()[0] == 'ECDHE-ECDSA-CHACHA20-POLY1305', tls.cipher()
+    member.start(*SERVER, f'--cipher-suites={suites}')
+    context = files.context()
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    with context.wrap_socket(member.socket()) as tls:
+        assert tls.cipher()[0] == 'ECDHE-ECDSA-CHACHA20-POLY1305'
 
 
-def a_wrong_file_is_named_with_the_cause(program):
-    with Members(program) as members:
-        files = with_server(members)
-        pem = files.read('server.pem')
-        files.openssl('x509', '-in', 'server.pem', '-outform', 'DER', '-out', 'der')
-        files.openssl('pkey', '-in', 'server.key', '-aes128', '-passout', 'pass:secret', '-out', 'locked')
-        files.join('reversed', 'ca', 'server')
-        for name, content in (('base64', base64.b64encode(pem)), ('utf16', pem.decode().encode('utf-16')),
-                              ('empty', b''), ('cut', pem[:200]), ('spaced', b'  ' + pem.replace(b'\n', b'\r\n\n  '))):
-            files.write(name, content)
-        for flag, name, cause in (('key', 'missing', 'No such file'), ('cert', 'der', 'DER'),
-                                  ('cert', 'base64', 'base64 -d'), ('cert', 'utf16', 'UTF-16'),
-                                  ('cert', 'empty', 'empty'), ('cert', 'cut', 'truncated'),
-                                  ('cert', 'server.key', 'swapped'), ('key', 'server.pem', 'swapped'),
-                                  ('key', 'locked', 'passphrase'), ('key', 'ca.key', 'does not match'),
-                                  ('cert', 'reversed.pem', 'must come first'), ('trusted-ca', 'der', 'DER'),
-                                  ('client-crl', 'ca.pem', 'revocation list')):
-            code, text = members.check(*SERVER, '--trusted-ca-file=ca.pem', f'--{flag}-file={name}', client='https')
-            assert code == 2 and f'{name}: ' in text and cause in text, (name, text)
-        assert members.check(*SERVER, '--cert-file=spaced', client='https') == (0, 'The configuration is valid.\n')
-        assert not os.path.exists(os.path.join(members.directory, 'm0.etcd'))
-
-
-def main():
-    program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
-    tests = (client_certificates, etcd_agrees, peer_certificates, peers_are_limited,
-             a_peer_may_have_a_client_certificate, clients_are_limited_and_revoked,
-             each_file_is_reloaded_although_another_is_unusable, a_failed_reload_is_retried,
-             limits_that_cannot_be_enforced_stop_the_start, a_tls_12_client_may_offer_to_resume,
-             ciphers_have_the_names_of_go, a_wrong_file_is_named_with_the_cause)
-    return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(program) for test in tests})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_error_names_the_unusable_file_and_the_cause(member, files):
+    pem = files.read('server.pem')
+    files.openssl('x509', '-in', 'server.pem', '-outform', 'DER', '-out', 'der')
+    files.openssl('pkey', '-in', 'server.key', '-aes128', '-passout', 'pass:secret', '-out', 'locked')
+    files.join('reversed', 'ca', 'server')
+    for name, content in (('base64', base64.b64encode(pem)), ('utf16', pem.decode().encode('utf-16')),
+                          ('empty', b''), ('cut', pem[:200]), ('spaced', b'  ' + pem.replace(b'\n', b'\r\n\n  '))):
+        files.write(name, content)
+    for flag, name, cause in (('key', 'missing', 'No such file'), ('cert', 'der', 'DER'),
+                              ('cert', 'base64', 'base64 -d'), ('cert', 'utf16', 'UTF-16'),
+                              ('cert', 'empty', 'empty'), ('cert', 'cut', 'truncated'),
+                              ('cert', 'server.key', 'swapped'), ('key', 'server.pem', 'swapped'),
+                              ('key', 'locked', 'passphrase'), ('key', 'ca.key', 'does not match'),
+                              ('cert', 'reversed.pem', 'must come first'), ('trusted-ca', 'der', 'DER'),
+                              ('client-crl', 'ca.pem', 'revocation list')):
+        error = member.run(*SERVER, '--trusted-ca-file=ca.pem', f'--{flag}-file={name}', '--check-config', code=2)
+        assert f'{name}: ' in error.stderr and cause in error.stderr
+    valid = member.run(*SERVER, '--cert-file=spaced', '--check-config')
+    assert valid.stdout + valid.stderr == 'The configuration is valid.\n'
+    assert not member.data_dir.exists()

@@ -1,105 +1,72 @@
-#!/usr/bin/env python3
-"""Lock, Campaign and Observe outlive their token, and end with their user's permission.
+"""Waiting Lock, Campaign and Observe calls outlive their token, and fail when their user loses the permission."""
 
-usage: waiting_calls_test.py BIN
-
-BIN holds lockstepd. Speaks TAP.
-"""
-
-import contextlib
-import functools
 import json
-import os
-import sys
 import time
-from typing import Any
 
-from auth_support import FAST, add_user, done, enable, log_in, password
-from etcd_members import Member, Members, b64, wait
-from nodes import run_tests
+import pytest
 
-NAME = b64('alice/queue')
-TOKEN_SECONDS = 3
+from harness import b64, ok, wait
+from harness.auth import FAST_BCRYPT, INVALID_TOKEN, PERMISSION_DENIED, add_user, enable_auth, log_in, password
+
+pytestmark = pytest.mark.parametrize(
+    'token_flag', ['--auth-token-ttl={}', '--auth-token=jwt,sign-method=HS256,priv-key=secret,ttl={}s'],
+    ids=['simple token', 'JWT'])
 
 
 class Waiters:
-    """A call of each kind by alice, which wait behind a key of root."""
+    """Starts the member, and one call of each kind as alice. The calls wait behind a key that root has put."""
 
-    def __init__(self, member: Member, stack: contextlib.ExitStack) -> None:
-        self.member = member
+    def __init__(self, member, token_flag, token_ttl=300):
+        (member.directory / 'secret').write_text('s' * 32)
+        self.member = enable_auth(member.start(FAST_BCRYPT, token_flag.format(token_ttl)))
         self.as_root('kv/put', key=b64('alice/queue/first'))
         self.connections = {}
         for count, path in enumerate(('election/observe', 'lock/lock', 'election/campaign'), 1):
             self.alice = log_in(member, 'alice')
-            self.connections[path] = stack.enter_context(contextlib.closing(member.connect()))
-            self.connections[path].request('POST', f'/v3/{path}', json.dumps({'name': NAME}), **self.alice)
-            wait(f'{path} waits', lambda: self.queue_length() == count)
+            self.connections[path] = member.send(path, {'name': b64('alice/queue')}, timeout=20, **self.alice)
+            wait(f'{path} in the queue', lambda: self.queue_length() == count)
         self.observed = self.connections['election/observe'].getresponse()
         assert 'result' in json.loads(self.observed.readline())
-        self.as_root('kv/put', key=b64('other'))  # the calls' next reads precede what a test does
+        self.as_root('kv/put', key=b64('other'))  # orders the calls' next reads before the test's first request
 
-    def as_root(self, path: str, **request: object) -> Any:
-        return done(self.member.call(path, request, **log_in(self.member, 'root')))
+    def as_root(self, path, **request):
+        return self.member.call(path, request, **log_in(self.member, 'root'))
 
-    def queue_length(self) -> int:
+    def queue_length(self):
         return int(self.as_root('kv/range', key=b64('alice/queue/'), range_end=b64('alice/queue0'))['count'])
 
-    def response(self, path: str) -> Any:
+    def response(self, path):
         return json.load(self.connections[path].getresponse())
 
-    def assert_served(self) -> None:
+    def assert_served(self):
         self.as_root('kv/deleterange', key=b64('alice/queue/first'))
-        key = done(self.response('lock/lock'))['key']
+        key = ok(self.response('lock/lock'))['key']
         assert json.loads(self.observed.readline())['result']['kv']['key'] == key
         self.as_root('lock/unlock', key=key)
-        key = done(self.response('election/campaign'))['leader']['key']
+        key = ok(self.response('election/campaign'))['leader']['key']
         assert json.loads(self.observed.readline())['result']['kv']['key'] == key
 
-    def assert_denied(self) -> None:
-        for error in (self.response('lock/lock'), self.response('election/campaign'),
-                      json.loads(self.observed.readline())['error']):
-            assert error['message'] == 'etcdserver: permission denied', error
-        wait('the waiters have left the queue', lambda: self.queue_length() == 1)
 
-
-def the_token_expires(waiters: Waiters) -> None:
-    time.sleep(1.25 * TOKEN_SECONDS + 1.5)
-    assert waiters.member.put('alice/k', **waiters.alice).get('message') == 'etcdserver: invalid auth token'
+def test_calls_outlive_their_token(etcd_member, token_flag):
+    token_ttl = 3
+    waiters = Waiters(etcd_member, token_flag, token_ttl)
+    time.sleep(1.25 * token_ttl + 1.5)
+    assert etcd_member.try_put('alice/k', **waiters.alice).get('message') == INVALID_TOKEN
     waiters.assert_served()
 
 
-def users_change(waiters: Waiters) -> None:
-    add_user(waiters.member, 'bob', **log_in(waiters.member, 'root'))
+def test_calls_survive_a_new_user_and_a_new_password(etcd_member, token_flag):
+    waiters = Waiters(etcd_member, token_flag)
+    add_user(etcd_member, 'bob', **log_in(etcd_member, 'root'))
     waiters.as_root('auth/user/changepw', name='alice', password=password('another'))
     waiters.assert_served()
 
 
-def the_role_is_revoked(waiters: Waiters) -> None:
-    waiters.as_root('auth/user/revoke', name='alice', role='alice')
-    waiters.assert_denied()
-
-
-def the_user_is_deleted(waiters: Waiters) -> None:
-    waiters.as_root('auth/user/delete', name='alice')
-    waiters.assert_denied()
-
-
-def main() -> int:
-    def run(test: Any, flag: str) -> None:
-        with Members([os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']) as members, \
-                contextlib.ExitStack() as stack:
-            with open(os.path.join(members.directory, 'secret'), 'w', encoding='ascii') as secret:
-                secret.write('s' * 32)
-            member = members.start(FAST, flag.format(TOKEN_SECONDS if test is the_token_expires else 300))
-            wait('a leader', lambda: 'header' in member.put('k'))
-            enable(member)
-            test(Waiters(member, stack))
-
-    flags = {'simple token': '--auth-token-ttl={}', 'JWT': '--auth-token=jwt,sign-method=HS256,priv-key=secret,ttl={}s'}
-    return run_tests({f'{kind}: {test.__name__.replace("_", " ")}': functools.partial(run, test, flag)
-                      for kind, flag in flags.items()
-                      for test in (the_token_expires, users_change, the_role_is_revoked, the_user_is_deleted)})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+@pytest.mark.parametrize('action, fields', [('revoke', {'role': 'alice'}), ('delete', {})], ids=['role', 'user'])
+def test_calls_fail_when_the_role_or_user_is_removed(etcd_member, token_flag, action, fields):
+    waiters = Waiters(etcd_member, token_flag)
+    waiters.as_root(f'auth/user/{action}', name='alice', **fields)
+    for error in (waiters.response('lock/lock'), waiters.response('election/campaign'),
+                  json.loads(waiters.observed.readline())['error']):
+        assert error['message'] == PERMISSION_DENIED
+    wait("the deletion of the waiters' keys", lambda: waiters.queue_length() == 1, 40)  # before their leases expire
