@@ -133,7 +133,7 @@ def test_copied_volume_does_not_replace_its_member(cluster):
     copy_volume(original, copy.data_dir)
     cluster.put('b', 'after the copy')
     before = wait_settled(cluster)
-    for flags, reason in ((['--auto-move=off'], 'start once with auto-move on'), ([], 'is a copy of')):
+    for flags, reason in ((('--auto-move=off',), 'start once with auto-move on'), ((), 'is a copy of')):
         assert start(copy, *flags, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY and reason in copy.log()
     original.stop()
     assert start(copy, first=4).wait_exit(30) == EXIT_DATA_DIRECTORY
