@@ -75,7 +75,7 @@ void RecordCasResult(const ResponseContext& context) {
 
 }  // namespace
 
-std::vector<ActionRow> Actions() {
+std::vector<ActionRow> KeyActions() {
   return {
       {.action = ClientAction::kGet,
        .name = "get",
