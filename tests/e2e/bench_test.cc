@@ -15,8 +15,8 @@
 
 #include "absl/strings/str_join.h"
 #include "tests/e2e/cluster.h"
-#include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 namespace {

@@ -22,9 +22,9 @@
 
 #include "core/random.h"
 #include "net/client.h"
-#include "tests/e2e/process.h"
 #include "tests/net/name_server.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 namespace {

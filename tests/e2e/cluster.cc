@@ -5,7 +5,7 @@
 #include <thread>
 #include <utility>
 
-#include "tests/e2e/http.h"
+#include "tests/support/http.h"
 
 namespace lockstep::e2e {
 namespace {

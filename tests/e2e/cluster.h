@@ -13,7 +13,7 @@
 
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
-#include "tests/e2e/process.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "net/client.h"
-#include "tests/e2e/process.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 

@@ -1,5 +1,5 @@
 # Real processes, for the tests of programs.
-processes_test_src = files('cluster.cc', 'http.cc', 'machines.cc', 'process.cc')
+processes_test_src = files('cluster.cc', '../support/http.cc', 'machines.cc', '../support/process.cc')
 if grouped_tests
   processes_test_src = custom_target('processes_test_groups', input : processes_test_src, kwargs : named_groups['processes'])
 endif

@@ -15,9 +15,9 @@
 #include <vector>
 
 #include "net/client.h"
-#include "tests/e2e/process.h"
 #include "tests/net/name_server.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 namespace {

@@ -31,12 +31,12 @@
 
 #include "sim/history/linearizability.h"
 #include "tests/e2e/cluster.h"
-#include "tests/e2e/http.h"
 #include "tests/e2e/machines.h"
 #include "tests/e2e/measuring.h"
 #include "tests/e2e/memory.h"
 #include "tests/e2e/workload.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/http.h"
 
 namespace lockstep::e2e {
 namespace {

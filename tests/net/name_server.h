@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-#include "tests/e2e/process.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 

@@ -20,9 +20,9 @@
 #include <vector>
 
 #include "tests/e2e/cluster.h"
-#include "tests/e2e/http.h"
-#include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/http.h"
+#include "tests/support/process.h"
 
 namespace lockstep::e2e {
 namespace {

@@ -23,9 +23,9 @@
 #include "server/shell/daemon/launcher.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
-#include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server {
 namespace {

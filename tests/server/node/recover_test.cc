@@ -23,8 +23,8 @@
 #include "server/node/datadir/member_file.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
-#include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server {
 namespace {

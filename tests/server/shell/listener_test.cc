@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "tests/e2e/http.h"
+#include "tests/support/http.h"
 
 namespace lockstep::server {
 namespace {

@@ -28,10 +28,10 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/port.h"
-#include "tests/e2e/http.h"
-#include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/http.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server {
 namespace {

@@ -17,8 +17,8 @@
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/program.h"
-#include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server::ctl {
 namespace {

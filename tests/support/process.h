@@ -3,8 +3,8 @@
 // A child never outlives the test: the kernel kills it when the thread that started it ends, and
 // the destructor before that. Only children are ever signalled.
 
-#ifndef LOCKSTEP_TESTS_E2E_PROCESS_H_
-#define LOCKSTEP_TESTS_E2E_PROCESS_H_
+#ifndef LOCKSTEP_TESTS_SUPPORT_PROCESS_H_
+#define LOCKSTEP_TESTS_SUPPORT_PROCESS_H_
 
 #include <sys/types.h>
 
@@ -72,4 +72,4 @@ std::vector<int> FreePorts(int count);
 
 }  // namespace lockstep::e2e
 
-#endif  // LOCKSTEP_TESTS_E2E_PROCESS_H_
+#endif  // LOCKSTEP_TESTS_SUPPORT_PROCESS_H_

@@ -1,7 +1,7 @@
 // The little of HTTP that a test of metrics needs.
 
-#ifndef LOCKSTEP_TESTS_E2E_HTTP_H_
-#define LOCKSTEP_TESTS_E2E_HTTP_H_
+#ifndef LOCKSTEP_TESTS_SUPPORT_HTTP_H_
+#define LOCKSTEP_TESTS_SUPPORT_HTTP_H_
 
 #include <string>
 
@@ -31,4 +31,4 @@ std::string HttpGet(int port, const std::string& path);
 
 }  // namespace lockstep::e2e
 
-#endif  // LOCKSTEP_TESTS_E2E_HTTP_H_
+#endif  // LOCKSTEP_TESTS_SUPPORT_HTTP_H_

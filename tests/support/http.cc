@@ -1,4 +1,4 @@
-#include "tests/e2e/http.h"
+#include "tests/support/http.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
