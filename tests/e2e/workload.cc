@@ -1,23 +1,63 @@
-#include "tests/e2e/workload.h"
+// Gives the end-to-end tests the C++ client, the linearizability checker and the reader of state.db.
+//
+// usage: workload ENDPOINTS [CA_FILE CERT_FILE KEY_FILE]
+//
+// Reads commands from stdin, and prints one line for each. harness/workload.py describes and sends them. Values are in
+// hex, and times are nanoseconds of CLOCK_MONOTONIC. An unexpected error aborts the program.
 
 #include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <cstdlib>
+#include <fstream>
+#include <functional>
+#include <iostream>
+#include <iterator>
+#include <memory>
+#include <mutex>
 #include <optional>
+#include <stdexcept>
 #include <string>
+#include <thread>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "core/kv/types.h"
+#include "core/random.h"
+#include "net/client.h"
+#include "server/node/datadir/member_file.h"
+#include "sim/history/file.h"
+#include "sim/history/history.h"
+#include "sim/history/linearizability.h"
+#include "storage/state/state_store.h"
+#include "tests/core/kv/open_image.h"
 
 namespace lockstep::e2e {
 namespace {
 
 namespace history = sim::history;
 
+constexpr int kMixedClients = 6;
+constexpr std::size_t kMixedKeys = 5;
+
+std::int64_t Now() {
+  return std::chrono::steady_clock::now().time_since_epoch() / std::chrono::nanoseconds(1);
+}
+
+void Require(const absl::Status& status) {
+  if (!status.ok()) throw std::runtime_error(status.ToString());
+}
+
 history::Value ValueOf(const std::optional<kv::KeyValue>& key_value) {
   return key_value ? history::Value(key_value->value) : std::nullopt;
 }
 
-// Fills in how `operation` ended; `take` reads the result of one that is done.
+// Records the outcome in `operation`, and passes a successful result to `take`.
 template <class T, class Take>
 void Finish(const net::Outcome<T>& outcome, history::Operation& operation, Take take) {
   if (outcome.done()) {
@@ -46,67 +86,118 @@ kv::Transaction Move(const std::string& from, const std::string& to, const std::
           .otherwise = {kv::Get{from}, kv::Get{to}}};
 }
 
-}  // namespace
-
-Workload::Workload(Options options, std::function<std::unique_ptr<net::Client>()> new_client)
-    : options_(options), new_client_(std::move(new_client)) {
-  history_.model = history::Model::kStore;
-  history_.name = "real processes";
-  history_.source = "lockstepd on loopback, times in nanoseconds";
-  next_client_ = options_.clients;
-  for (int client = 0; client < options_.clients; ++client) {
-    threads_.emplace_back([this, client] { Run(client); });
-  }
-}
-
-Workload::~Workload() { Stop(); }
-
-void Workload::Stop() {
-  stopping_ = true;
-  for (std::thread& thread : threads_) {
-    thread.join();
-  }
-  threads_.clear();
-}
-
-std::int64_t Workload::Now() {
-  return std::chrono::steady_clock::now().time_since_epoch() / std::chrono::nanoseconds(1);
-}
-
-std::optional<std::chrono::nanoseconds> Workload::FirstWriteAfter(std::int64_t since) const {
-  const std::lock_guard lock(mutex_);
-  std::optional<std::chrono::nanoseconds> first;
-  for (auto write = written_.rbegin(); write != written_.rend() && write->second > since; ++write) {
-    if (write->first >= since) {
-      first = std::chrono::nanoseconds(write->second - since);
+// Alters one read so that it saw a value that had been overwritten before it was called. False if
+// there is none to alter.
+bool MakeStale(history::History& history) {
+  const auto is = [](const history::Operation& operation, history::Action action) {
+    return operation.outcome == history::Outcome::kOk && operation.action == action;
+  };
+  auto& operations = history.operations;
+  for (auto get = operations.rbegin(); get != operations.rend(); ++get) {
+    if (!is(*get, history::Action::kGet)) {
+      continue;
+    }
+    std::optional<history::Operation> old;  // a put, and another one after it
+    for (const history::Operation& put : operations) {
+      if (!is(put, history::Action::kPut) || put.key != get->key) {
+        continue;
+      }
+      if (!old) {
+        old = put;
+      } else if (old->returned_at < put.called_at && put.returned_at < get->called_at) {
+        get->seen = old->value;
+        return true;
+      }
     }
   }
-  return first;
+  return false;
 }
 
-std::chrono::nanoseconds Workload::LongestWithoutWrite(std::int64_t from, std::int64_t to) const {
-  const std::lock_guard lock(mutex_);
-  std::int64_t last = from;
-  std::int64_t longest = 0;
-  for (const auto& [called, returned] : written_) {  // in the order of returning
-    if (returned >= from && returned <= to) {
-      longest = std::max(longest, returned - last);
-      last = returned;
+// Runs clients on background threads, and records what they observe.
+class Workload {
+ public:
+  explicit Workload(net::Client* client) : client_(client) {
+    history_.model = history::Model::kStore;
+    history_.name = "real processes";
+    history_.source = "lockstepd on loopback, times in nanoseconds";
+  }
+  ~Workload() { Stop(); }
+
+  void StartMixed(std::chrono::milliseconds pause) {
+    for (int i = 0; i < kMixedClients; ++i) {
+      threads_.emplace_back([this, i, pause] { RunMixed(i, pause); });
     }
   }
-  return std::chrono::nanoseconds(std::max(longest, to - last));
-}
 
-history::History Workload::TakeHistory() {
+  void StartPuts(int threads) {
+    for (int i = 0; i < threads; ++i) {
+      threads_.emplace_back([this, i] { RunPuts(i); });
+    }
+  }
+
+  // Waits for the operations in flight.
+  void Stop() {
+    stopping_ = true;
+    threads_.clear();
+  }
+
+  // Returns the fields of WriteStats in harness/workload.py.
+  std::string WriteStats(std::int64_t since) const;
+
+  // REQUIRES: Stop() has returned.
+  history::History& recorded() { return history_; }
+
+ private:
+  struct Write {
+    std::int64_t called_at;
+    std::int64_t returned_at;
+    bool done;
+  };
+
+  void RunPuts(int thread);
+  void RunMixed(int thread, std::chrono::milliseconds pause);
+
+  net::Client* const client_;
+  std::atomic<bool> stopping_ = false;
+  mutable std::mutex mutex_;
+  history::History history_;
+  std::int64_t next_client_ = kMixedClients;
+  std::vector<Write> writes_;  // ordered by returned_at
+  std::vector<std::jthread> threads_;
+};
+
+std::string Workload::WriteStats(std::int64_t since) const {
   const std::lock_guard lock(mutex_);
-  return std::exchange(history_, {});
+  std::int64_t done = 0, failed = 0, first = 0, slowest = 0, longest_gap = 0, last = since;
+  for (const Write& write : writes_) {
+    if (write.returned_at < since) continue;
+    slowest = std::max(slowest, write.returned_at - write.called_at);
+    if (!write.done) {
+      ++failed;
+      continue;
+    }
+    longest_gap = std::max(longest_gap, write.returned_at - last);
+    last = write.returned_at;
+    if (write.called_at >= since && ++done == 1) first = last - since;
+  }
+  return absl::StrCat(done, " ", failed, " ", first, " ", slowest, " ",
+                      std::max(longest_gap, Now() - last));
 }
 
-void Workload::Run(int thread) {
-  const std::unique_ptr<net::Client> client = new_client_();
-  Random random = Random(options_.seed).Child(static_cast<std::uint64_t>(thread));
+void Workload::RunPuts(int thread) {
+  while (!stopping_) {
+    const std::int64_t called_at = Now();
+    const bool done = client_->Put(absl::StrCat("load", thread), std::string(100, 'l')).done();
+    const std::lock_guard lock(mutex_);
+    writes_.push_back({called_at, Now(), done});
+  }
+}
+
+void Workload::RunMixed(int thread, std::chrono::milliseconds pause) {
+  const std::unique_ptr<net::Client> client = net::Client::Connect(client_->options()).value();
+  Random random = Random(1).Child(static_cast<std::uint64_t>(thread));
   std::int64_t number = thread;
-  std::vector<history::Value> last_seen(static_cast<std::size_t>(options_.keys));
+  std::vector<history::Value> last_seen(kMixedKeys);
   for (std::uint64_t count = 0; !stopping_; ++count) {
     const std::size_t at = random.Below(last_seen.size());
     const std::size_t other = at ^ 1;
@@ -183,14 +274,154 @@ void Workload::Run(int thread) {
     if (operation.outcome != history::Outcome::kUnknown) {
       operation.returned_at = Now();
       if (operation.outcome == history::Outcome::kOk && operation.action != history::Action::kGet) {
-        written_.emplace_back(operation.called_at, operation.returned_at);
+        writes_.push_back({operation.called_at, operation.returned_at, true});
       }
     } else {
       number = next_client_++;
     }
     history_.operations[position] = std::move(operation);
-    std::this_thread::sleep_for(options_.pause);
+    std::this_thread::sleep_for(pause);
   }
 }
 
+// Returns the verdict, then the numbers of successful, failed and unknown operations.
+std::string CheckHistory(const history::History& recorded) {
+  const auto report = history::CheckLinearizability(recorded, {.steps_max = 200'000'000}).value();
+  if (!report.violations.empty()) std::cerr << report.violations.front().text << "\n";
+  std::string response = history::Name(report.verdict);
+  for (const auto outcome :
+       {history::Outcome::kOk, history::Outcome::kFail, history::Outcome::kUnknown}) {
+    absl::StrAppend(&response, " ",
+                    std::ranges::count(recorded.operations, outcome, &history::Operation::outcome));
+  }
+  return response;
+}
+
+// Calls write(0) to write(count - 1) concurrently. Returns whether all calls succeeded.
+bool WriteConcurrently(int threads, std::uint64_t count,
+                       const std::function<bool(std::uint64_t)>& write) {
+  std::atomic<std::uint64_t> next = 0;
+  std::atomic<bool> all_done = true;
+  std::vector<std::jthread> writers;
+  for (int i = 0; i < threads; ++i) {
+    writers.emplace_back([&] {
+      for (std::uint64_t n = 0; (n = next++) < count;) {
+        if (!write(n)) all_done = false;
+      }
+    });
+  }
+  writers.clear();
+  return all_done;
+}
+
+bool Fill(net::Client& client, std::uint64_t keys, std::uint64_t value_bytes) {
+  const std::string value(value_bytes, 'v');
+  return WriteConcurrently(
+      64, keys, [&](std::uint64_t n) { return client.Put(absl::StrCat("key", n), value).done(); });
+}
+
+bool FillRandom(net::Client& client, std::uint64_t keys, std::uint64_t value_bytes) {
+  const std::uint64_t batch = std::clamp<std::uint64_t>(100'000 / value_bytes, 1, 100);
+  return WriteConcurrently(16, (keys + batch - 1) / batch, [&](std::uint64_t i) {
+    kv::Transaction transaction;
+    for (std::uint64_t n = i * batch; n < std::min((i + 1) * batch, keys); ++n) {
+      std::string value(value_bytes, 'v');
+      Random random(n);
+      std::generate(value.begin(), value.end(), [&] { return static_cast<char>(random.Next()); });
+      transaction.then.emplace_back(kv::Put{absl::StrCat("key", n), std::move(value)});
+    }
+    return client.Transact(transaction, {Seconds(60)}).done();
+  });
+}
+
+storage::StateStore OpenState(const std::string& directory) {
+  std::ifstream file(directory + "/members", std::ios::binary);
+  const auto owner =
+      server::ParseMemberFile(std::string(std::istreambuf_iterator<char>(file), {})).value();
+  return storage::StateStore::Open(directory + "/state.db", "", {owner.cluster, owner.node})
+      .value();
+}
+
+void AlterValue(const std::string& directory) {
+  storage::StateStore state = OpenState(directory);
+  const kv::Image stored = state.Load().value();
+  kv::OpenImage image = kv::Opened(stored);
+  image.keys.front().key_value.value = std::string(image.keys.front().key_value.value) + "x";
+  const kv::Image altered = kv::ClosedWithDigest(image);
+  Require(state.StartWriting());
+  const kv::Delta delta = {.summary = altered.summary,
+                           .membership = altered.membership,
+                           .changed = {altered.rows.front()}};
+  Require(state.Apply(delta));
+}
+
+template <class T>
+std::string OutcomeName(const net::Outcome<T>& outcome) {
+  return outcome.done() ? "ok" : std::string(net::Name(outcome.error()->kind));
+}
+
+std::string Execute(const std::vector<std::string>& words, net::Client& client,
+                    Workload& workload) {
+  const std::string& command = words.at(0);
+  if (command == "put") {
+    return OutcomeName(client.Put(words.at(1), absl::HexStringToBytes(words.at(2))));
+  } else if (command == "delete") {
+    return OutcomeName(client.Delete(words.at(1)));
+  } else if (command == "get") {
+    const auto outcome = client.Get(words.at(1));
+    if (!outcome.done()) return "failed";
+    const history::Value value = ValueOf(outcome.value().keys.at(0));
+    return value ? absl::BytesToHexString(*value) : "absent";
+  } else if (command == "applied-index") {
+    const auto status = client.Status(words.at(1), {Seconds(1)});
+    return std::to_string(status.done() ? status.value().applied_index() : 0);
+  } else if (command == "fill" || command == "fill-random") {
+    const auto fill = command == "fill" ? Fill : FillRandom;
+    return fill(client, std::stoull(words.at(1)), std::stoull(words.at(2))) ? "ok" : "failed";
+  } else if (command == "start-mixed") {
+    workload.StartMixed(std::chrono::milliseconds(std::stoi(words.at(1))));
+  } else if (command == "start-puts") {
+    workload.StartPuts(std::stoi(words.at(1)));
+  } else if (command == "stop") {
+    workload.Stop();
+  } else if (command == "write-stats") {
+    return workload.WriteStats(std::stoll(words.at(1)));
+  } else if (command == "check") {
+    if (const char* file = std::getenv("LOCKSTEP_HISTORY")) {
+      Require(history::WriteHistoryFile(workload.recorded(), file));
+    }
+    return CheckHistory(workload.recorded());
+  } else if (command == "check-stale") {
+    return MakeStale(workload.recorded()) ? CheckHistory(workload.recorded()) : "failed";
+  } else if (command == "compare-rows") {
+    const kv::Image first = OpenState(words.at(1)).Load().value();
+    if (first.rows.empty()) return "empty";
+    return first.rows == OpenState(words.at(2)).Load().value().rows ? "equal" : "different";
+  } else if (command == "alter-value") {
+    AlterValue(words.at(1));
+  } else {
+    throw std::invalid_argument("unknown command: " + command);
+  }
+  return "ok";
+}
+
+}  // namespace
 }  // namespace lockstep::e2e
+
+int main(int argc, char** argv) {
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  lockstep::net::ClientOptions options;
+  options.endpoints = absl::StrSplit(arguments.at(0), ',');
+  if (arguments.size() > 1) {
+    options.tls = {.enabled = true,
+                   .ca_file = arguments.at(1),
+                   .cert_file = arguments.at(2),
+                   .key_file = arguments.at(3)};
+  }
+  const auto client = lockstep::net::Client::Connect(options).value();
+  lockstep::e2e::Workload workload(client.get());
+  std::ios::sync_with_stdio(false);
+  for (std::string line; std::getline(std::cin, line);) {
+    std::cout << lockstep::e2e::Execute(absl::StrSplit(line, '\t'), *client, workload) << std::endl;
+  }
+}

@@ -13,7 +13,7 @@ if with_grpc
 
   net_test_src = files('client_fallback_test.cc', 'client_session_test.cc', 'client_test.cc', 'keepalive_test.cc',
       'cluster_codec_test.cc', 'fake_kv.cc', 'kv_codec_test.cc', 'name_server.cc',
-      'retry_test.cc', 'srv_test.cc', 'status_test.cc', '../support/process.cc')
+      'retry_test.cc', 'srv_test.cc', 'status_test.cc', 'tls_test.cc', '../support/process.cc')
   if grouped_tests
     net_test_src = custom_target('net_test_groups', input : net_test_src, kwargs : named_groups['net'])
   endif

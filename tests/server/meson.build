@@ -34,9 +34,8 @@ if with_grpc
       'node/peer_directory_test.cc', 'tools/transaction_text_test.cc', 'node/diagnostics_test.cc'],
     'recover' : ['node/recover_test.cc'],
     'etcd files' : ['node/bolt_test.cc', 'node/restore_test.cc'],
-    'programs' : ['programs_test.cc'],
   }
-  server_test_src = []
+  server_test_src = files('../support/http.cc', '../support/process.cc')
   foreach name, sources : server_tests
     server_test_src += files(sources)
   endforeach
@@ -45,7 +44,7 @@ if with_grpc
   endif
   server_test = executable('server_test', server_test_src,
     include_directories : root_inc,
-    dependencies : [ctl_dep, server_dep, stubs_dep, e2e_dep, gtest_main_dep, rapidcheck_dep])
+    dependencies : [ctl_dep, server_dep, stubs_dep, net_dep, gtest_main_dep, rapidcheck_dep])
   foreach name, sources : server_tests
     test(name, server_test, args : sources, protocol : 'gtest', timeout : 300, depends : [lockstepd, lockstepctl])
   endforeach

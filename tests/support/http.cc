@@ -10,17 +10,9 @@
 
 namespace lockstep::e2e {
 
-Connection::Connection(int port, unsigned host)
-    : socket_(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
+Connection::Connection(int port) : socket_(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
   sockaddr_in address{};
   address.sin_family = AF_INET;
-  if (host != 1) {
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + host);
-    if (bind(socket_, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
-      connected_ = false;
-      return;
-    }
-  }
   address.sin_port = htons(static_cast<std::uint16_t>(port));
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   sockaddr generic{};

@@ -10,8 +10,7 @@ namespace lockstep::e2e {
 // A TCP connection to 127.0.0.1:`port`, or an attempt at one. Says nothing by itself.
 class Connection {
  public:
-  // It comes from 127.0.0.`host`.
-  explicit Connection(int port, unsigned host = 1);
+  explicit Connection(int port);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;

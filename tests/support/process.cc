@@ -139,20 +139,6 @@ Process::~Process() {
 
 bool Process::running() { return !Wait(std::chrono::milliseconds(0)); }
 
-void Process::Signal(int number) {
-  if (ended_) {
-    throw std::logic_error("the process has ended");
-  }
-  kill(pid_, number);
-  if (number == SIGSTOP) {
-    // The other threads run on until one of them is scheduled to take the signal.
-    siginfo_t info{};
-    while (waitid(P_PID, static_cast<id_t>(pid_), &info, WSTOPPED | WEXITED | WNOWAIT) != 0 &&
-           errno == EINTR) {
-    }
-  }
-}
-
 std::optional<Ended> Process::Wait(std::chrono::milliseconds limit) {
   const Clock::time_point until = Clock::now() + limit;
   while (!ended_) {

@@ -1,7 +1,7 @@
 // A child process of a test: its input, its output, its end.
 //
 // A child never outlives the test: the kernel kills it when the thread that started it ends, and
-// the destructor before that. Only children are ever signalled.
+// the destructor before that.
 
 #ifndef LOCKSTEP_TESTS_SUPPORT_PROCESS_H_
 #define LOCKSTEP_TESTS_SUPPORT_PROCESS_H_
@@ -31,11 +31,7 @@ class Process {
   Process(const Process&) = delete;
   Process& operator=(const Process&) = delete;
 
-  pid_t pid() const { return pid_; }
   bool running();
-
-  // REQUIRES: it was not seen to end.
-  void Signal(int number);
 
   // Nullopt if it still runs when `limit` is over.
   std::optional<Ended> Wait(std::chrono::milliseconds limit);

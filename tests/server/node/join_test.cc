@@ -1,5 +1,5 @@
 // What a node that joins keeps, so that a crash at any moment changes nothing. That it then becomes
-// a member is for tests/e2e/members_test.cc to show.
+// a member is for tests/e2e/cluster/membership_test.py to show.
 
 #include "server/node/membership/join.h"
 
