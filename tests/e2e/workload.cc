@@ -35,7 +35,7 @@
 #include "sim/history/history.h"
 #include "sim/history/linearizability.h"
 #include "storage/state/state_store.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::e2e {
 namespace {
@@ -345,9 +345,9 @@ storage::StateStore OpenState(const std::string& directory) {
 void AlterValue(const std::string& directory) {
   storage::StateStore state = OpenState(directory);
   const kv::Image stored = state.Load().value();
-  kv::OpenImage image = kv::Opened(stored);
+  kv::ParsedImage image = kv::ParseImage(stored);
   image.keys.front().key_value.value = std::string(image.keys.front().key_value.value) + "x";
-  const kv::Image altered = kv::ClosedWithDigest(image);
+  const kv::Image altered = kv::BuildImageWithDigest(image);
   Require(state.StartWriting());
   const kv::Delta delta = {.summary = altered.summary,
                            .membership = altered.membership,

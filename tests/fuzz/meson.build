@@ -1,5 +1,4 @@
-# What of ours reads bytes from outside. scripts/fuzz looks for bytes that it cannot bear; the test
-# repeats what was found.
+# Fuzz targets for the code that parses untrusted input. scripts/fuzz finds failing inputs; the test replays them.
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'gateway_target.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc',
   'peer_client_target.cc', 'peer_messages_target.cc', 'requests_target.cc', 'token_target.cc',
   '../server/shell/rpc/http2_client.cc')
@@ -10,12 +9,9 @@ if get_option('fuzzers')
     link_args : '-fsanitize=fuzzer', dependencies : fuzz_dep)
 else
   fuzz_test_src = fuzz_src + files('replay_test.cc')
-  if grouped_tests
-    fuzz_test_src = custom_target('fuzz_test_groups', input : fuzz_test_src, kwargs : named_groups['fuzz'])
-  endif
   fuzz_replay_test = executable('fuzz_replay_test', fuzz_test_src,
     cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc, implicit_include_directories : false,
-    dependencies : [fuzz_dep, net_dep, gtest_main_dep])
+    dependencies : [fuzz_dep, net_dep, gtest_main_dep], override_options : test_unity)
   test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 120, suite : 'asan')
 endif

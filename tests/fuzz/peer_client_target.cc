@@ -14,11 +14,12 @@
 #include "core/assert.h"
 #include "server/shell/rpc/client_connection.h"
 #include "tests/fuzz/target.h"
+#include "tests/server/shell/rpc/http2_client.h"
 
 namespace lockstep::fuzz {
 namespace {
 
-// The descriptor and the port, on loopback.
+// Listens on loopback. Returns the descriptor and the port.
 std::pair<int, std::uint16_t> ListenForClient() {
   const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
@@ -31,7 +32,7 @@ std::pair<int, std::uint16_t> ListenForClient() {
   return {listener, ntohs(address.sin_port)};
 }
 
-// What a server sends to a connection with a unary call and an open one. Neither may end twice.
+// Sends `bytes` as the server's output to a connection with a unary and a streaming call. Neither may complete twice.
 void ReadAsPeerClient(std::string_view bytes) {
   using server::rpc::ClientCall;
   static const std::pair<int, std::uint16_t> listener = ListenForClient();
@@ -61,12 +62,7 @@ void ReadAsPeerClient(std::string_view bytes) {
   while (connection.Receive().ok() && connection.Flush().ok()) {
     CORE_ASSERT(poll(&readable, 1, 60'000) == 1);
   }
-  close(server);  // with unread requests: a reset, which leaves no port in TIME_WAIT
-}
-
-std::string ServerFrame(char type, char flags, char stream, const std::string& payload) {
-  return std::string{0, 0, static_cast<char>(payload.size()), type, flags, 0, 0, 0, stream} +
-         payload;
+  close(server);  // unread requests cause a reset, which leaves no port in TIME_WAIT
 }
 
 // HPACK's literal without indexing.
@@ -76,19 +72,19 @@ std::string LiteralHeader(const std::string& name, const std::string& value) {
 }
 
 std::vector<std::string> ServerResponses() {
-  const std::string settings = ServerFrame(4, 0, 0, "");
+  using server::rpc::Frame;
+  const std::string settings = Frame(4, 0, 0, "");
   const std::string head = LiteralHeader(":status", "200") + LiteralHeader("wanted", "1") +
                            LiteralHeader("content-type", "application/grpc");
-  const std::string message("\0\0\0\0\2ok", 7);
-  return {settings + ServerFrame(1, 4, 1, head) + ServerFrame(1, 4, 3, head) +
-              ServerFrame(0, 0, 1, message) + ServerFrame(0, 0, 3, message) +
-              ServerFrame(1, 5, 1, LiteralHeader("grpc-status", "0")),
+  const std::string message = server::rpc::Framed("ok");
+  return {settings + Frame(1, 4, 1, head) + Frame(1, 4, 3, head) + Frame(0, 0, 1, message) +
+              Frame(0, 0, 3, message) + Frame(1, 5, 1, LiteralHeader("grpc-status", "0")),
           settings +
-              ServerFrame(1, 5, 1,
-                          head + LiteralHeader("grpc-status", "14") +
-                              LiteralHeader("grpc-message", "no%20leader")) +
-              ServerFrame(3, 0, 3, std::string("\0\0\0\7", 4)) +
-              ServerFrame(7, 0, 0, std::string(8, '\0') + "bye")};
+              Frame(1, 5, 1,
+                    head + LiteralHeader("grpc-status", "14") +
+                        LiteralHeader("grpc-message", "no%20leader")) +
+              Frame(3, 0, 3, std::string("\0\0\0\7", 4)) +
+              Frame(7, 0, 0, std::string(8, '\0') + "bye")};
 }
 
 }  // namespace

@@ -7,13 +7,10 @@
 #include "core/kv/codec.h"
 #include "core/kv/format/part.h"
 #include "core/kv/machine/machine.h"
-#include "tests/core/kv/open_image.h"
+#include "tests/core/kv/parsed_image.h"
 
 namespace lockstep::storage {
 namespace {
-
-// To SQLite ids from here on are negative.
-constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
 
 // Mostly small, sometimes beyond a page of SQLite's, seldom beyond several.
 std::string DrawPayload(Random& random) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <fstream>
 #include <string>
 #include <thread>
@@ -15,12 +16,12 @@
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
 #include "server/tools/bench/clock.h"
-#include "server/tools/bench/find_leader.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kPatience = Seconds(120);  // for a start with many keys on a slow disk
+constexpr Duration kStartupTimeout = Seconds(120);  // for a start with many keys on a slow disk
 
 bool IsFree(std::uint16_t port) {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -33,8 +34,8 @@ bool IsFree(std::uint16_t port) {
   return free;
 }
 
-// Below those that systems draw for outgoing connections, so that a node that is down finds its own
-// still free. Two of these programs begin at different ones.
+// Picks a port below the ephemeral range, so that it stays free while its node is down. Concurrent benchmarks start
+// their search at different ports.
 Address FreeAddress() {
   constexpr int kFirst = 10'000;
   constexpr int kCount = 22'000;
@@ -45,7 +46,7 @@ Address FreeAddress() {
       return {"127.0.0.1", port};
     }
   }
-  return {"127.0.0.1", 0};  // the node says what is wrong with it
+  return {"127.0.0.1", 0};  // the node will report the error
 }
 
 std::string LastLines(const std::filesystem::path& file) {
@@ -60,49 +61,48 @@ std::string LastLines(const std::filesystem::path& file) {
 
 }  // namespace
 
-Cluster::Cluster(Contender contender, std::filesystem::path folder,
+Cluster::Cluster(ClusterConfig config, std::filesystem::path directory,
                  std::shared_ptr<const rpc::TlsClient> tls)
-    : contender_(std::move(contender)),
-      folder_(std::move(folder)),
+    : config_(std::move(config)),
+      directory_(std::move(directory)),
       tls_(std::move(tls)),
-      api_(contender_.speaks_etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_)) {
-  nodes_.resize(contender_.nodes);
+      api_(config_.uses_etcd_api ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_)) {
+  nodes_.resize(config_.nodes);
   for (std::size_t node = 0; node < size(); ++node) {
     endpoints_.push_back(FreeAddress());
     peers_.push_back(FreeAddress());
   }
 }
 
-absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const Contender& contender,
-                                                        const std::filesystem::path& folder) {
-  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(contender.tls);
-  if (!tls.ok()) {
-    return tls.status();
-  }
-  std::unique_ptr<Cluster> cluster(new Cluster(contender, folder, *std::move(tls)));
-  std::filesystem::create_directory(folder);
-  for (std::size_t node = 0; node < cluster->size(); ++node) {
-    if (const absl::Status status = cluster->StartNode(node); !status.ok()) {
-      return status;
-    }
-  }
-  if (const absl::StatusOr<std::size_t> leader = cluster->Leader(); !leader.ok()) {
-    return leader.status();
-  }
+absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const ClusterConfig& config,
+                                                        const std::filesystem::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(auto tls, rpc::TlsClient::Load(config.tls));
+  std::unique_ptr<Cluster> cluster(new Cluster(config, directory, std::move(tls)));
+  std::filesystem::create_directory(directory);
+  LOCKSTEP_RETURN_IF_ERROR(cluster->StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(cluster->Leader().status());
   return cluster;
 }
 
+absl::Status Cluster::StartAll() {
+  for (std::size_t node = 0; node < size(); ++node) {
+    LOCKSTEP_RETURN_IF_ERROR(StartNode(node));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::string> Cluster::Version() {
-  const std::unique_ptr<Api> own =
-      contender_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_);
-  const absl::StatusOr<NodeStatus> status = own->Status(endpoints_.front(), Seconds(10));
-  return status.ok() ? absl::StatusOr<std::string>(status->version) : status.status();
+  const std::unique_ptr<Api> native =
+      config_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(config_.max_age, tls_);
+  LOCKSTEP_ASSIGN_OR_RETURN(const NodeStatus status,
+                            native->Status(endpoints_.front(), Seconds(10)));
+  return status.version;
 }
 
 std::uint64_t Cluster::DiskBytes() const {
   std::uint64_t bytes = 0;
   std::error_code error;
-  for (std::filesystem::recursive_directory_iterator entry(folder_, error), end;
+  for (std::filesystem::recursive_directory_iterator entry(directory_, error), end;
        !error && entry != end; entry.increment(error)) {
     if (struct stat file{}; lstat(entry->path().c_str(), &file) == 0) {
       bytes += static_cast<std::uint64_t>(file.st_blocks) * 512;
@@ -113,10 +113,10 @@ std::uint64_t Cluster::DiskBytes() const {
 
 std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
   const std::string number = std::to_string(node + 1);
-  const std::string data = folder_ / number;
-  std::vector<std::string> command = {contender_.program};
-  if (contender_.etcd) {
-    const std::string scheme = contender_.tls.enabled ? "https://" : "http://";
+  const std::string data = directory_ / number;
+  std::vector<std::string> command = {config_.program};
+  if (config_.etcd) {
+    const std::string scheme = config_.tls.enabled ? "https://" : "http://";
     const std::string client = scheme + endpoints_[node].ToString();
     const std::string peer = scheme + peers_[node].ToString();
     std::string all;
@@ -136,22 +136,18 @@ std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
                                                             endpoints_[i].ToString())});
     }
   }
-  if (const net::TlsFiles& tls = contender_.tls; tls.enabled) {  // both have the same flags for it
+  if (const net::TlsFiles& tls = config_.tls; tls.enabled) {  // both programs have these flags
     command.insert(command.end(), {"--cert-file", tls.cert_file, "--key-file", tls.key_file,
                                    "--peer-cert-file", tls.cert_file, "--peer-key-file",
                                    tls.key_file, "--peer-trusted-ca-file", tls.ca_file});
   }
-  command.insert(command.end(), contender_.flags.begin(), contender_.flags.end());
+  command.insert(command.end(), config_.flags.begin(), config_.flags.end());
   return command;
 }
 
 absl::Status Cluster::StartNode(std::size_t node) {
-  absl::StatusOr<std::unique_ptr<Child>> child =
-      Child::Start(CommandOf(node), folder_ / absl::StrCat(node + 1, ".log"));
-  if (!child.ok()) {
-    return child.status();
-  }
-  nodes_[node] = *std::move(child);
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      nodes_[node], Child::Start(CommandOf(node), directory_ / absl::StrCat(node + 1, ".log")));
   return absl::OkStatus();
 }
 
@@ -167,24 +163,23 @@ absl::Status Cluster::CheckRunning() {
   for (std::size_t node = 0; node < size(); ++node) {
     if (!nodes_[node]->running()) {
       return absl::UnavailableError(
-          absl::StrCat(contender_.program,
-                       " has exited: ", LastLines(folder_ / absl::StrCat(node + 1, ".log"))));
+          absl::StrCat(config_.program,
+                       " has exited: ", LastLines(directory_ / absl::StrCat(node + 1, ".log"))));
     }
   }
   return CheckInterrupted();
 }
 
 absl::StatusOr<std::size_t> Cluster::Leader() {
-  for (const Instant deadline = Now() + kPatience;;) {
+  for (const Instant deadline = Now() + kStartupTimeout;;) {
     const absl::StatusOr<Address> leader = FindLeader(*api_, endpoints_, Milliseconds(500));
     if (leader.ok()) {
       return static_cast<std::size_t>(std::find(endpoints_.begin(), endpoints_.end(), *leader) -
                                       endpoints_.begin());
     }
-    absl::Status status = CheckRunning();
-    status.Update(Now() < deadline ? absl::OkStatus() : leader.status());
-    if (!status.ok()) {
-      return status;
+    LOCKSTEP_RETURN_IF_ERROR(CheckRunning());
+    if (Now() >= deadline) {
+      return leader.status();
     }
   }
 }
@@ -196,26 +191,40 @@ void Cluster::TerminateAll() {
 }
 
 absl::Status Cluster::WaitForCatchUp(std::size_t node) {
-  const absl::StatusOr<std::size_t> leader = Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
-  const absl::StatusOr<NodeStatus> wanted = api_->Status(endpoints_[*leader], Seconds(10));
-  if (!wanted.ok()) {
-    return wanted.status();
-  }
-  for (const Instant deadline = Now() + kPatience; Now() < deadline;) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, Leader());
+  LOCKSTEP_ASSIGN_OR_RETURN(const NodeStatus wanted, api_->Status(endpoints_[leader], Seconds(10)));
+  for (const Instant deadline = Now() + kStartupTimeout; Now() < deadline;) {
     const absl::StatusOr<NodeStatus> reached = api_->Status(endpoints_[node], Seconds(1));
-    if (reached.ok() && reached->applied_index >= wanted->applied_index) {
+    if (reached.ok() && reached->applied_index >= wanted.applied_index) {
       return absl::OkStatus();
     }
-    if (const absl::Status status = CheckRunning(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckRunning());
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
-  return absl::UnavailableError(
-      absl::StrCat(contender_.name, ": a node did not catch up in ", ToSeconds(kPatience), " s"));
+  return absl::UnavailableError(absl::StrCat(config_.name, ": a node did not catch up in ",
+                                             ToSeconds(kStartupTimeout), " s"));
+}
+
+absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoints,
+                                   Duration timeout) {
+  const Instant deadline = Now() + timeout;
+  for (;;) {
+    std::string responses;
+    for (const Address& endpoint : endpoints) {
+      const absl::StatusOr<NodeStatus> status = api.Status(endpoint, std::min(timeout, Seconds(1)));
+      if (status.ok() && status->is_leader) {
+        return endpoint;
+      }
+      absl::StrAppend(&responses, responses.empty() ? "" : "; ",
+                      status.ok() ? endpoint.ToString() + " is not the leader"
+                                  : std::string(status.status().message()));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    if (Now() >= deadline) {
+      return absl::UnavailableError("no endpoint is the leader: " + responses);
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
 }
 
 }  // namespace lockstep::server::bench

@@ -11,55 +11,96 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "net/client/session.h"
+#include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
-#include "server/tools/bench/client.h"
 #include "server/tools/bench/clock.h"
-#include "server/tools/bench/key_revisions.h"
 #include "server/tools/bench/watches.h"
+#include "server/tools/bench/workload.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kHousekeeping = Milliseconds(100);
-// Reasons may quote what differs each time.
+constexpr Duration kTickInterval = Milliseconds(100);
+// Limits the distinct error texts, which may contain a different detail each time.
 constexpr std::size_t kReasonsMax = 20;
 
 constexpr std::size_t kApiServers = 3;  // each watches all keys
 
 struct Channel;
 
-// One of the requests that are outstanding at a time, and after its answer the next one.
+// Carries one request at a time. There is one slot per unit of concurrency.
 struct Slot : rpc::ClientCall {
-  Slot(std::uint64_t place, Channel* to, Client who) : number(place), channel(to), client(who) {}
+  Slot(std::uint64_t index, Channel* to, Client owner)
+      : number(index), channel(to), client(owner) {}
 
   const std::uint64_t number;
   Channel* const channel;
   Client client;
   Request request;
-  Instant intended;  // when the request was due
+  Instant due;  // when the request was due
   Instant sent;
-  bool outstanding = false;
-  std::uint64_t unheard = 0;  // kWatch: events of this put that are still to come
+  bool in_flight = false;
+  std::uint64_t pending_events = 0;  // kWatch: events of this put not yet received
 };
 
-// At the beginning of a value that kWatch puts: which request did it.
+// The prefix of a value that kWatch puts. It matches an event to its request.
 struct PutStamp {
   std::uint64_t slot = 0;
-  std::int64_t intended = 0;  // Instant::ns
+  std::int64_t due = 0;  // Instant::ns
 };
 
 struct Channel {
   Address address;
   std::unique_ptr<rpc::ClientConnection> connection;
   std::unique_ptr<net::ClientSession> session;
-  std::deque<Slot*> held_back;  // until the session takes more
-  bool watches_for_room = false;
+  std::deque<Slot*> held_back;  // writes that wait for the session's capacity
+  bool polls_writable = false;
 };
+
+// Returns the mod revision of each key, listed through etcd's API as by a starting Kubernetes API server. `timeout`
+// applies to each page. Returns NotFound if a key is missing.
+absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
+                                                         const KeySpace& space, Duration timeout,
+                                                         const rpc::TlsClient* tls) {
+  constexpr std::int64_t kPage = 10'000;
+  std::vector<std::uint64_t> revisions;
+  revisions.reserve(space.keys);
+  etcdserverpb::RangeRequest request;
+  request.set_range_end(KeyOf(space.keys, space.key_size));
+  request.set_limit(kPage);
+  request.set_keys_only(true);
+  while (revisions.size() < space.keys) {
+    request.set_key(KeyOf(revisions.size(), space.key_size));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::string response,
+        rpc::CallUnary(address, "/etcdserverpb.KV/Range", request, timeout, tls));
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    etcdserverpb::RangeResponse page;
+    if (!page.ParseFromString(response)) {
+      return absl::UnavailableError(address.ToString() + ": its keys cannot be read");
+    }
+    const std::size_t end = std::min<std::size_t>(revisions.size() + kPage, space.keys);
+    for (const mvccpb::KeyValue& found : page.kvs()) {
+      if (found.key() != KeyOf(revisions.size(), space.key_size)) {
+        break;
+      }
+      revisions.push_back(static_cast<std::uint64_t>(found.mod_revision()));
+    }
+    if (revisions.size() != end) {
+      return absl::NotFoundError(absl::StrCat(address.ToString(), ": there is no key ",
+                                              KeyOf(revisions.size(), space.key_size),
+                                              ": use --fill"));
+    }
+  }
+  return revisions;
+}
 
 class Load {
  public:
@@ -89,29 +130,28 @@ class Load {
  private:
   absl::Status Watch(const std::vector<Address>& addresses);
   bool open_loop() const { return options_.rate > 0; }
-  bool no_more() const {
+  bool done_sending() const {
     return stopped_ || (options_.requests != 0 && begun_ == options_.requests);
   }
-  // When the time is up, but not before the first answer to what was asked.
-  bool measured() const {
-    return now_ >= until_ &&
-           (result_.operations > 0 || !result_.errors.empty() || outstanding_ == 0);
+  // Whether the duration has passed. It is extended until the first response.
+  bool time_is_up() const {
+    return now_ >= until_ && (result_.operations > 0 || !result_.errors.empty() || in_flight_ == 0);
   }
 
-  void BeginNext(Slot* slot, Instant intended);
+  void BeginNext(Slot* slot, Instant due);
   void Send(Slot* slot);
   void SendDue();
   void CompactIfDue();
-  void CancelIfLate(Slot* slot);
-  void OnEnded(Slot* slot);
+  void CancelIfTimedOut(Slot* slot);
+  void OnCallDone(Slot* slot);
   void OnEvent(std::string_view value);
-  // After the slot's request is over.
-  void GoOn(Slot* slot);
-  void Count(const std::string& reason);
+  // Reuses `slot` after its request has completed.
+  void Recycle(Slot* slot);
+  void CountError(const std::string& reason);
 
   absl::Status StartMeasuring();
   absl::Status Stop();
-  absl::Status KeepHouse();
+  absl::Status Tick();
   absl::Status FlushAll();
   absl::Status Flush(Channel* channel);
   absl::Status WaitAndReceive();
@@ -125,48 +165,40 @@ class Load {
   std::vector<std::unique_ptr<Channel>> channels_;
   std::deque<Slot> slots_;
   std::optional<Slot> compaction_;
-  std::vector<Slot*> idle_;  // open loop: those without a request
+  std::vector<Slot*> idle_;  // open loop: slots without a request
   std::unique_ptr<Watches> watches_;
-  std::vector<std::uint64_t> revisions_;  // kTxn: of the keys, as they were last seen
+  std::vector<std::uint64_t> revisions_;  // kTxn: the last seen mod revision of each key
 
   LoadResult result_;
-  Instant now_;  // when what is worked on had arrived
+  Instant now_;  // when the current input arrived
   Instant from_;
   Instant until_;
   Instant next_due_;
-  Instant next_housekeeping_;
+  Instant next_tick_;
   Instant next_compaction_;
   std::uint64_t begun_ = 0;
-  std::uint64_t outstanding_ = 0;  // slots whose request was sent and is not over
+  std::uint64_t in_flight_ = 0;  // requests that await a response or events
   bool measuring_ = false;
   bool stopped_ = false;
 };
 
 absl::Status Load::Connect(const std::vector<Address>& addresses) {
   if (options_.mix.Has(Operation::kTxn)) {
-    absl::StatusOr<std::vector<std::uint64_t>> revisions =
-        ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls());
-    if (!revisions.ok()) {
-      return revisions.status();
-    }
-    revisions_ = *std::move(revisions);
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        revisions_, ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls()));
   }
   for (int i = 0; i < options_.connections; ++i) {
     auto channel = std::make_unique<Channel>();
     channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
-    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
-        channel->address, options_.timeout, api_.tls(),
-        [this](rpc::ClientCall& call) { OnEnded(static_cast<Slot*>(&call)); });
-    if (!connection.ok()) {
-      return connection.status();
-    }
-    channel->connection = *std::move(connection);
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        channel->connection, rpc::ClientConnection::Open(channel->address, options_.timeout,
+                                                         api_.tls(), [this](rpc::ClientCall& call) {
+                                                           OnCallDone(static_cast<Slot*>(&call));
+                                                         }));
     if (options_.sessions && options_.mix.Writes()) {
-      const absl::StatusOr<SessionId> id = api_.OpenSession(channel->address, options_.timeout);
-      if (!id.ok()) {
-        return id.status();
-      }
-      channel->session = std::make_unique<net::ClientSession>(*id);
+      LOCKSTEP_ASSIGN_OR_RETURN(const SessionId id,
+                                api_.OpenSession(channel->address, options_.timeout));
+      channel->session = std::make_unique<net::ClientSession>(id);
     }
     epoll_event event{.events = EPOLLIN, .data = {.ptr = channel.get()}};
     epoll_ctl(epoll_, EPOLL_CTL_ADD, channel->connection->fd(), &event);
@@ -178,35 +210,32 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
                                                                            : absl::OkStatus();
 }
 
-// All keys, with as many streams as there are connections for requests.
+// Watches all keys, over as many streams as there are connections for requests.
 absl::Status Load::Watch(const std::vector<Address>& addresses) {
   const std::size_t size = options_.space.key_size;
   const bool is_kubernetes = options_.mix.is_kubernetes;
   const std::vector<WatchedKeys> all(
       is_kubernetes ? kApiServers : options_.mix.watchers,
       {KeyOf(0, size), KeyOf(options_.space.keys, size), is_kubernetes});
-  absl::StatusOr<std::unique_ptr<Watches>> watches =
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      watches_,
       Watches::Open(addresses, api_.tls(), all, static_cast<std::size_t>(options_.connections),
-                    options_.timeout, [this](std::string_view value) { OnEvent(value); });
-  if (!watches.ok()) {
-    return watches.status();
-  }
-  watches_ = *std::move(watches);
+                    options_.timeout, [this](std::string_view value) { OnEvent(value); }));
   epoll_event event{.events = EPOLLIN, .data = {.ptr = watches_.get()}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, watches_->fd(), &event);
   return absl::OkStatus();
 }
 
-void Load::BeginNext(Slot* slot, Instant intended) {
-  slot->intended = intended;
+void Load::BeginNext(Slot* slot, Instant due) {
+  slot->due = due;
   const std::uint64_t keys =
-      options_.requests == 0 ? 1 : std::min(options_.keys_at_once, options_.requests - begun_);
+      options_.requests == 0 ? 1 : std::min(options_.keys_per_put, options_.requests - begun_);
   begun_ += keys;
   slot->client.Next(keys, &slot->request);
   if (slot->request.operation == Operation::kWatch) {
-    const PutStamp stamp{slot->number, intended.ns};
+    const PutStamp stamp{slot->number, due.ns};
     std::memcpy(slot->request.value.data(), &stamp, sizeof(stamp));
-    slot->unheard = options_.mix.watchers;
+    slot->pending_events = options_.mix.watchers;
   }
   Send(slot);
 }
@@ -224,15 +253,15 @@ void Load::Send(Slot* slot) {
   }
   const std::string_view path = api_.Encode(slot->request, slot);
   slot->sent = now_;
-  slot->outstanding = true;
-  ++outstanding_;
+  slot->in_flight = true;
+  ++in_flight_;
   channel.connection->Begin(path, slot);
 }
 
-// Open loop: sends what is due, as long as there are slots, and sets the timer for what is next.
+// Open loop: sends the due requests while slots are idle, and sets the timer for the next one.
 void Load::SendDue() {
   const Duration interval{std::max<std::int64_t>(1, std::llround(1e9 / options_.rate))};
-  while (!no_more() && next_due_ <= now_ && !idle_.empty()) {
+  while (!done_sending() && next_due_ <= now_ && !idle_.empty()) {
     Slot* const slot = idle_.back();
     idle_.pop_back();
     BeginNext(slot, next_due_);
@@ -246,10 +275,10 @@ void Load::SendDue() {
   timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
 }
 
-// One at a time, beside the requests that are measured.
+// At most one compaction is in flight. It does not count as an operation.
 void Load::CompactIfDue() {
-  if (options_.compact_every == Duration() || no_more() || now_ < next_compaction_ ||
-      compaction_->outstanding) {
+  if (options_.compact_every == Duration() || done_sending() || now_ < next_compaction_ ||
+      compaction_->in_flight) {
     return;
   }
   next_compaction_ = now_ + options_.compact_every;
@@ -258,7 +287,7 @@ void Load::CompactIfDue() {
   }
 }
 
-void Load::Count(const std::string& reason) {
+void Load::CountError(const std::string& reason) {
   const bool known = result_.errors.count(reason) > 0 || result_.errors.size() < kReasonsMax;
   ++result_.errors[known ? reason : "other reasons"];
 }
@@ -270,32 +299,33 @@ void Load::OnEvent(std::string_view value) {
   }
   PutStamp stamp;
   if (value.size() < sizeof(stamp)) {
-    return;  // of another client
+    return;  // another client wrote it
   }
   std::memcpy(&stamp, value.data(), sizeof(stamp));
   if (stamp.slot >= slots_.size()) {
     return;
   }
   Slot& slot = slots_[stamp.slot];
-  if (slot.unheard == 0 || slot.intended.ns != stamp.intended) {
-    return;  // it was given up
+  if (slot.pending_events == 0 || slot.due.ns != stamp.due) {
+    return;  // the request has failed or timed out
   }
   if (measuring_) {
     result_.latencies[static_cast<std::size_t>(Operation::kWatch)].Add(
-        static_cast<std::uint64_t>((now_ - slot.intended).ns));
+        static_cast<std::uint64_t>((now_ - slot.due).ns));
     result_.operations += stopped_ ? 0 : 1;
   }
-  if (--slot.unheard == 0 && !slot.outstanding) {
-    GoOn(&slot);
+  if (--slot.pending_events == 0 && !slot.in_flight) {
+    Recycle(&slot);
   }
 }
 
-void Load::OnEnded(Slot* slot) {
-  slot->outstanding = false;
+void Load::OnCallDone(Slot* slot) {
+  slot->in_flight = false;
   if (slot == &*compaction_) {
-    --outstanding_;
-    if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
-      return Count("compaction: " + wrong);
+    --in_flight_;
+    if (const std::string error = slot->client.CheckCall(slot->request, *slot, api_);
+        !error.empty()) {
+      return CountError("compaction: " + error);
     }
     ++result_.compactions;
     return;
@@ -310,24 +340,25 @@ void Load::OnEnded(Slot* slot) {
     }
   }
   const bool is_watched = slot->request.operation == Operation::kWatch;
-  if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
-    Count(wrong);
-    slot->unheard = 0;
+  if (const std::string error = slot->client.CheckCall(slot->request, *slot, api_);
+      !error.empty()) {
+    CountError(error);
+    slot->pending_events = 0;
   } else if (measuring_ && !is_watched) {
     result_.latencies[static_cast<std::size_t>(slot->request.operation)].Add(
-        static_cast<std::uint64_t>((now_ - slot->intended).ns));
-    result_.operations += stopped_ ? 0 : 1 + slot->request.more.size();
+        static_cast<std::uint64_t>((now_ - slot->due).ns));
+    result_.operations += stopped_ ? 0 : 1 + slot->request.extra_puts.size();
   }
-  if (slot->unheard == 0) {
-    GoOn(slot);
+  if (slot->pending_events == 0) {
+    Recycle(slot);
   }
 }
 
-void Load::GoOn(Slot* slot) {
-  --outstanding_;
+void Load::Recycle(Slot* slot) {
+  --in_flight_;
   if (open_loop()) {
     idle_.push_back(slot);
-  } else if (!no_more()) {
+  } else if (!done_sending()) {
     BeginNext(slot, now_);
   }
 }
@@ -345,51 +376,45 @@ absl::Status Load::Stop() {
   if (open_loop() && idle_.empty() && next_due_ < until_) {
     result_.unsent = static_cast<std::uint64_t>(ToSeconds(until_ - next_due_) * options_.rate);
   }
-  absl::StatusOr<Usage> usage = meter_.End();
-  if (!usage.ok()) {
-    return usage.status();
-  }
-  result_.usage = *std::move(usage);
+  LOCKSTEP_ASSIGN_OR_RETURN(result_.usage, meter_.End());
   return absl::OkStatus();
 }
 
-void Load::CancelIfLate(Slot* slot) {
-  if (slot->outstanding && now_ - slot->sent > options_.timeout) {
+void Load::CancelIfTimedOut(Slot* slot) {
+  if (slot->in_flight && now_ - slot->sent > options_.timeout) {
     slot->channel->connection->Cancel(
         slot, absl::StrCat("no response in ", ToSeconds(options_.timeout), " s"));
     slot->sent = now_;
   }
 }
 
-// What is not urgent: calls without an answer, signals, and people who watch.
-absl::Status Load::KeepHouse() {
-  next_housekeeping_ = now_ + kHousekeeping;
+// Handles compactions, timeouts, the progress display and interrupts.
+absl::Status Load::Tick() {
+  next_tick_ = now_ + kTickInterval;
   CompactIfDue();
-  CancelIfLate(&*compaction_);
+  CancelIfTimedOut(&*compaction_);
   for (Slot& slot : slots_) {
-    CancelIfLate(&slot);
-    if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
-      slot.unheard = 0;
-      Count(absl::StrCat("not all watches received a put's event in ", ToSeconds(options_.timeout),
-                         " s"));
-      GoOn(&slot);
+    CancelIfTimedOut(&slot);
+    if (!slot.in_flight && slot.pending_events > 0 && now_ - slot.sent > options_.timeout) {
+      slot.pending_events = 0;
+      CountError(absl::StrCat("not all watches received a put's event in ",
+                              ToSeconds(options_.timeout), " s"));
+      Recycle(&slot);
     }
   }
   if (options_.progress) {
-    const double part =
+    const double fraction =
         options_.requests != 0
             ? static_cast<double>(begun_) / static_cast<double>(options_.requests)
             : 1 - ToSeconds(until_ - now_) / ToSeconds(options_.warmup + options_.duration);
-    options_.progress(std::clamp(static_cast<int>(part * 100), 0, 100));
+    options_.progress(std::clamp(static_cast<int>(fraction * 100), 0, 100));
   }
   return CheckInterrupted();
 }
 
 absl::Status Load::FlushAll() {
   for (const std::unique_ptr<Channel>& channel : channels_) {
-    if (absl::Status status = Flush(channel.get()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Flush(channel.get()));
   }
   return absl::OkStatus();
 }
@@ -397,9 +422,9 @@ absl::Status Load::FlushAll() {
 absl::Status Load::Flush(Channel* channel) {
   rpc::ClientConnection& connection = *channel->connection;
   const absl::Status status = connection.Flush();
-  if (connection.blocked() != channel->watches_for_room) {
-    channel->watches_for_room = connection.blocked();
-    const std::uint32_t events = channel->watches_for_room ? EPOLLIN | EPOLLOUT : EPOLLIN;
+  if (connection.blocked() != channel->polls_writable) {
+    channel->polls_writable = connection.blocked();
+    const std::uint32_t events = channel->polls_writable ? EPOLLIN | EPOLLOUT : EPOLLIN;
     epoll_event event{.events = events, .data = {.ptr = channel}};
     epoll_ctl(epoll_, EPOLL_CTL_MOD, connection.fd(), &event);
   }
@@ -408,8 +433,7 @@ absl::Status Load::Flush(Channel* channel) {
 
 absl::Status Load::WaitAndReceive() {
   std::array<epoll_event, 64> events;
-  const std::int64_t wait =
-      std::min(next_housekeeping_, stopped_ ? next_housekeeping_ : until_).ns - now_.ns;
+  const std::int64_t wait = std::min(next_tick_, stopped_ ? next_tick_ : until_).ns - now_.ns;
   const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(std::max<std::int64_t>(0, wait) / 1'000'000) + 1);
   for (int i = 0; i < count; ++i) {
@@ -421,21 +445,14 @@ absl::Status Load::WaitAndReceive() {
       continue;
     }
     if (ready == watches_.get()) {
-      // Those who have heard all go on, on connections of their own.
-      absl::Status status = watches_->Receive();
-      status.Update(FlushAll());
-      if (!status.ok()) {
-        return status;
-      }
+      // A slot that receives its last event begins a request on another connection.
+      LOCKSTEP_RETURN_IF_ERROR(watches_->Receive());
+      LOCKSTEP_RETURN_IF_ERROR(FlushAll());
       continue;
     }
     auto* const channel = static_cast<Channel*>(ready);
-    if (absl::Status status = channel->connection->Receive(); !status.ok()) {
-      return status;
-    }
-    if (absl::Status status = Flush(channel); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(channel->connection->Receive());
+    LOCKSTEP_RETURN_IF_ERROR(Flush(channel));
   }
   now_ = Now();
   return absl::OkStatus();
@@ -446,9 +463,7 @@ absl::StatusOr<LoadResult> Load::Run() {
   from_ = now_ + options_.warmup;
   until_ = from_ + options_.duration;
   if (options_.requests != 0) {
-    if (const absl::Status status = StartMeasuring(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(StartMeasuring());
     until_ = Instant::Never();
     now_ = Now();
   }
@@ -461,38 +476,30 @@ absl::StatusOr<LoadResult> Load::Run() {
                                      Client(number, &workload_, &revisions_));
     if (open_loop()) {
       idle_.push_back(&slot);
-    } else if (!no_more()) {
+    } else if (!done_sending()) {
       BeginNext(&slot, now_);
     }
   }
-  while (!no_more() || outstanding_ > 0) {
-    absl::Status status;
+  while (!done_sending() || in_flight_ > 0) {
     if (!measuring_ && now_ >= from_) {
-      status = StartMeasuring();
-    } else if (!stopped_ && measured()) {
-      status = Stop();
+      LOCKSTEP_RETURN_IF_ERROR(StartMeasuring());
+    } else if (!stopped_ && time_is_up()) {
+      LOCKSTEP_RETURN_IF_ERROR(Stop());
     }
-    const bool house = now_ >= next_housekeeping_;
-    if (status.ok() && house) {
-      status = KeepHouse();
+    const bool ticks = now_ >= next_tick_;
+    if (ticks) {
+      LOCKSTEP_RETURN_IF_ERROR(Tick());
     }
-    if (status.ok() && open_loop() && !stopped_) {
+    if (open_loop() && !stopped_) {
       SendDue();
     }
-    if (status.ok() && (house || open_loop())) {
-      status = FlushAll();
+    if (ticks || open_loop()) {
+      LOCKSTEP_RETURN_IF_ERROR(FlushAll());
     }
-    if (status.ok()) {
-      status = WaitAndReceive();
-    }
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(WaitAndReceive());
   }
   if (!stopped_) {
-    if (const absl::Status status = Stop(); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Stop());
   }
   return std::move(result_);
 }
@@ -513,14 +520,10 @@ absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& address
   if (options.mix.Has(Operation::kKeepAlive)) {
     LoadOptions leases = options;
     leases.requests = options.leases;
-    if (absl::Status status = GrantLeases(api, addresses, std::move(leases)); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(GrantLeases(api, addresses, std::move(leases)));
   }
   Load load(api, options, servers);
-  if (const absl::Status status = load.Connect(addresses); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(load.Connect(addresses));
   return load.Run();
 }
 
@@ -530,11 +533,10 @@ absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOp
   options.rate = 0;
   options.compact_every = {};
   options.progress = nullptr;
-  const absl::StatusOr<LoadResult> granted = RunLoad(api, addresses, options, {});
-  return !granted.ok() ? granted.status()
-         : granted->errors.empty()
+  LOCKSTEP_ASSIGN_OR_RETURN(const LoadResult granted, RunLoad(api, addresses, options, {}));
+  return granted.errors.empty()
              ? absl::OkStatus()
-             : absl::UnavailableError("a lease was not granted: " + granted->errors.begin()->first);
+             : absl::UnavailableError("a lease was not granted: " + granted.errors.begin()->first);
 }
 
 }  // namespace lockstep::server::bench

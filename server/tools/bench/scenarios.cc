@@ -2,67 +2,73 @@
 
 #include <poll.h>
 
+#include <cstddef>
+#include <cstdint>
+#include <deque>
 #include <memory>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
 #include "server/tools/bench/clock.h"
-#include "server/tools/bench/memory.h"
+#include "server/tools/bench/usage.h"
+#include "server/tools/bench/watches.h"
+#include "storage/status.h"
 
 namespace lockstep::server::bench {
 namespace {
 
-constexpr Duration kPatience = Seconds(120);
-// A node without a leader may keep a request for seconds, and another one knows better by then.
-constexpr Duration kPatienceWithOne = Milliseconds(75);
-constexpr Duration kPause = Milliseconds(2);
+constexpr Duration kRecoveryTimeout = Seconds(120);
+// A node without a leader may hold a request for seconds, while a new request would already succeed.
+constexpr Duration kAttemptTimeout = Milliseconds(75);
+constexpr Duration kRetryDelay = Milliseconds(2);
 
-// Puts at one endpoint, over a new connection whenever the last one did not serve.
-class Attempt {
+// Retries a put at one endpoint, over a new connection after each failure.
+class PutProbe {
  public:
-  Attempt(Api& api, const Address& address) : api_(api), address_(address) {
+  PutProbe(Api& api, const Address& address) : api_(api), address_(address) {
     request_.key = "c-first-put";
     request_.value = "x";
   }
 
-  // Does what can be done without waiting, and tells whether a put was accepted.
-  bool GoOn(Instant now) {
+  // Advances without waiting for a response. Returns true once a put has succeeded.
+  bool Poll(Instant now) {
     if (connection_ == nullptr && now >= next_) {
       Begin(now);
     }
     if (connection_ != nullptr && (!connection_->Receive().ok() || !connection_->Flush().ok() ||
-                                   now - begun_ > kPatienceWithOne)) {
-      GiveUp(now);
+                                   now - begun_ > kAttemptTimeout)) {
+      ScheduleRetry(now);
     }
-    if (ended_ && !call_.error().empty()) {
-      GiveUp(now);
+    if (done_ && !call_.error().empty()) {
+      ScheduleRetry(now);
     }
-    return ended_;
+    return done_;
   }
 
  private:
   void Begin(Instant now) {
     begun_ = now;
     absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
-        address_, kPatienceWithOne, api_.tls(), [this](rpc::ClientCall&) { ended_ = true; });
+        address_, kAttemptTimeout, api_.tls(), [this](rpc::ClientCall&) { done_ = true; });
     if (!connection.ok()) {
-      next_ = now + kPause;
+      next_ = now + kRetryDelay;
       return;
     }
     connection_ = *std::move(connection);
     connection_->Begin(api_.Encode(request_, &call_), &call_);
   }
 
-  void GiveUp(Instant now) {
-    if (ended_ && call_.error().empty()) {
+  void ScheduleRetry(Instant now) {
+    if (done_ && call_.error().empty()) {
       return;  // the put was accepted, whatever the connection does then
     }
     connection_.reset();
-    ended_ = false;
-    next_ = now + kPause;
+    done_ = false;
+    next_ = now + kRetryDelay;
   }
 
   Api& api_;
@@ -72,65 +78,110 @@ class Attempt {
   std::unique_ptr<rpc::ClientConnection> connection_;
   Instant begun_;
   Instant next_;
-  bool ended_ = false;
+  bool done_ = false;
 };
+
+// Retries a put at all endpoints until one accepts it.
+absl::Status WaitForFirstPut(Api& api, const std::vector<Address>& endpoints) {
+  const Instant begin = Now();
+  std::deque<PutProbe> probes;
+  for (const Address& endpoint : endpoints) {
+    probes.emplace_back(api, endpoint);
+  }
+  for (Instant now = begin; now - begin < kRecoveryTimeout; now = Now()) {
+    for (PutProbe& probe : probes) {
+      if (probe.Poll(now)) {
+        return absl::OkStatus();
+      }
+    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckInterrupted());
+    poll(nullptr, 0, 1);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no endpoint accepted a put in ", ToSeconds(kRecoveryTimeout), " s"));
+}
 
 absl::Status WaitForAll(Cluster& cluster) {
   for (std::size_t node = 0; node < cluster.size(); ++node) {
-    if (absl::Status status = cluster.WaitForCatchUp(node); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(cluster.WaitForCatchUp(node));
   }
   return absl::OkStatus();
 }
 
 absl::StatusOr<double> Failover(Cluster& cluster, const LoadOptions&) {
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, cluster.Leader());
   std::vector<Address> others = cluster.endpoints();
-  others.erase(others.begin() + static_cast<std::ptrdiff_t>(*leader));
+  others.erase(others.begin() + static_cast<std::ptrdiff_t>(leader));
   const Instant begin = Now();
-  cluster.Kill(*leader);
-  const absl::StatusOr<Duration> served = TimeToFirstPut(cluster.api(), others, kPatience);
-  const Duration taken = Now() - begin;
-  absl::Status status = served.status();
-  status.Update(cluster.StartNode(*leader));
-  status.Update(status.ok() ? WaitForAll(cluster) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(taken)) : status;
+  cluster.Kill(leader);
+  LOCKSTEP_RETURN_IF_ERROR(WaitForFirstPut(cluster.api(), others));
+  const Duration elapsed = Now() - begin;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartNode(leader));
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return ToSeconds(elapsed);
 }
 
 absl::StatusOr<double> Restart(Cluster& cluster, const LoadOptions&) {
   cluster.TerminateAll();
   const Instant begin = Now();
-  for (std::size_t node = 0; node < cluster.size(); ++node) {
-    if (const absl::Status status = cluster.StartNode(node); !status.ok()) {
-      return status;
-    }
-  }
-  const absl::StatusOr<Duration> served =
-      TimeToFirstPut(cluster.api(), cluster.endpoints(), kPatience);
-  const Duration taken = Now() - begin;
-  absl::Status status = served.status();
-  status.Update(status.ok() ? WaitForAll(cluster) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(taken)) : status;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(WaitForFirstPut(cluster.api(), cluster.endpoints()));
+  const Duration elapsed = Now() - begin;
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return ToSeconds(elapsed);
 }
 
 absl::StatusOr<double> CatchUp(Cluster& cluster, const LoadOptions& fill) {
-  const absl::StatusOr<std::size_t> leader = cluster.Leader();
-  if (!leader.ok()) {
-    return leader.status();
-  }
-  const std::size_t away = (*leader + 1) % cluster.size();
-  cluster.Kill(away);
-  const absl::StatusOr<LoadResult> filled =
-      RunLoad(cluster.api(), {cluster.endpoints()[*leader]}, fill, {});
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, cluster.Leader());
+  const std::size_t follower = (leader + 1) % cluster.size();
+  cluster.Kill(follower);
+  LOCKSTEP_RETURN_IF_ERROR(
+      RunLoad(cluster.api(), {cluster.endpoints()[leader]}, fill, {}).status());
   const Instant begin = Now();
-  absl::Status status = cluster.StartNode(away);
-  status.Update(filled.status());
-  status.Update(status.ok() ? cluster.WaitForCatchUp(away) : status);
-  return status.ok() ? absl::StatusOr<double>(ToSeconds(Now() - begin)) : status;
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartNode(follower));
+  LOCKSTEP_RETURN_IF_ERROR(cluster.WaitForCatchUp(follower));
+  return ToSeconds(Now() - begin);
+}
+
+// The number of watches or leases whose memory is measured.
+constexpr std::uint64_t kObjects = 100'000;
+
+// Memory is measured after a restart, because a process does not always release memory that it has used.
+absl::StatusOr<std::size_t> RestartAndFindLeader(Cluster& cluster) {
+  cluster.TerminateAll();
+  LOCKSTEP_RETURN_IF_ERROR(cluster.StartAll());
+  LOCKSTEP_RETURN_IF_ERROR(WaitForAll(cluster));
+  return cluster.Leader();
+}
+
+absl::StatusOr<double> MemoryOfWatch(Cluster& cluster, const LoadOptions& load) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
+  std::vector<WatchedKeys> keys;
+  for (std::uint64_t i = 0; i < kObjects; ++i) {
+    keys.push_back({KeyOf(i, load.space.key_size), ""});
+  }
+  const UsageMeter meter({cluster.servers()[leader]});
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<Watches> watches,
+                            Watches::Open({cluster.endpoints()[leader]}, cluster.tls().get(), keys,
+                                          static_cast<std::size_t>(load.connections), load.timeout,
+                                          [](std::string_view) {}));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
+  return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects;
+}
+
+absl::StatusOr<double> MemoryOfLease(Cluster& cluster, const LoadOptions& load) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t leader, RestartAndFindLeader(cluster));
+  LoadOptions grants = load;
+  grants.requests = kObjects;
+  grants.leases = 0;
+  const UsageMeter meter(cluster.servers());
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage before, meter.Read());
+  LOCKSTEP_RETURN_IF_ERROR(
+      GrantLeases(*MakeEtcdApi(cluster.tls()), {cluster.endpoints()[leader]}, std::move(grants)));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Usage after, meter.Read());
+  return (after.servers_resident_bytes() - before.servers_resident_bytes()) / kObjects /
+         static_cast<double>(cluster.size());
 }
 
 }  // namespace
@@ -145,27 +196,5 @@ const std::array<Scenario, 5> kScenarios = {{
     {"lease-memory", "bytes", "of additional memory on each node for each of 100,000 leases", 1,
      &MemoryOfLease},
 }};
-
-absl::StatusOr<Duration> TimeToFirstPut(Api& api, const std::vector<Address>& endpoints,
-                                        Duration timeout) {
-  const Instant begin = Now();
-  std::vector<std::unique_ptr<Attempt>> attempts;
-  for (const Address& endpoint : endpoints) {
-    attempts.push_back(std::make_unique<Attempt>(api, endpoint));
-  }
-  for (Instant now = begin; now - begin < timeout; now = Now()) {
-    for (const std::unique_ptr<Attempt>& attempt : attempts) {
-      if (attempt->GoOn(now)) {
-        return Now() - begin;
-      }
-    }
-    if (absl::Status status = CheckInterrupted(); !status.ok()) {
-      return status;
-    }
-    poll(nullptr, 0, 1);
-  }
-  return absl::UnavailableError(
-      absl::StrCat("no endpoint accepted a put in ", ToSeconds(timeout), " s"));
-}
 
 }  // namespace lockstep::server::bench

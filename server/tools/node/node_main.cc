@@ -3,20 +3,18 @@
 #include <iostream>
 #include <string>
 #include <string_view>
-#include <variant>
 #include <vector>
 
 #include "server/node/base/exit_codes.h"
 #include "server/shell/daemon/daemon.h"
 #include "server/tools/ctl/options.h"
-#include "server/tools/ctl/output.h"
-#include "server/tools/ctl/recover_command.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/file/standard_files.h"
 
 namespace lockstep::server {
 namespace {
 
-// Before all else: gRPC's library opens files before main() begins.
+// Runs before static initializers, because gRPC's library opens files before main() begins.
 [[gnu::used,
   gnu::section(".preinit_array")]] void (*const first)() = &storage::ReserveStandardDescriptors;
 
@@ -29,9 +27,8 @@ ctl::Printed RecoverWith(const StateMachineType& state_machine,
   if (invocation->print) {
     return {ctl::ExitCode::kOk, *invocation->print, ""};
   }
-  auto& command = std::get<ctl::RecoverCommand>(invocation->command);
-  command.options.state_machine = &state_machine;
-  return ctl::RunRecover(command, invocation->json);
+  invocation->context.state_machine = &state_machine;
+  return invocation->command->Run(invocation->context);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Replicas that cache no value: what waits for loads, and what does not.
+// Replicas that cache no values: only the requests that need a value wait for its load.
 
 #include "core/replica/value_loads.h"
 
@@ -17,7 +17,7 @@ namespace lockstep {
 namespace {
 
 void CacheNothing(ReplicaConfig& config) {
-  config.raft.incarnation = {1};
+  WithIncarnations(config);
   config.cache_bytes = 0;
   config.checkpoint_entries = 1;
   config.large_read_bytes = 100;
@@ -38,7 +38,6 @@ class ValueLoadsTest : public testing::Test {
     cluster_.Run(Milliseconds(20));
     return id;
   }
-  bool IsAnswered(RequestId id) { return cluster_.replies().contains(id); }
   std::string ValueOf(RequestId id) {
     return std::get<ReadResult>(cluster_.replies().at(id)).keys.at(0).value().value;
   }
@@ -55,12 +54,12 @@ class ValueLoadsTest : public testing::Test {
   const std::uint64_t leader_ = cluster_.Leader();
 };
 
-TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
+TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionContinue) {
   cluster_.StallLoads();
   const RequestId read = Get("small");
-  EXPECT_FALSE(IsAnswered(read));
-  EXPECT_TRUE(IsAnswered(Overwrite("new", false)));
-  cluster_.Ask(leader_, kv::Compact{leader().machine().revision()});
+  EXPECT_FALSE(cluster_.HasReply(read));
+  EXPECT_TRUE(cluster_.HasReply(Overwrite("new", false)));
+  cluster_.Call(leader_, kv::Compact{leader().machine().revision()});
   cluster_.Run(Seconds(1));
   cluster_.FinishLoads(leader_);
   EXPECT_EQ(ValueOf(read), "new");
@@ -71,23 +70,23 @@ TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
 TEST_F(ValueLoadsTest, AWriteIsStuckOnlyIfItsLoadStalls) {
   cluster_.StallLoads();
   const RequestId write = Overwrite("new", true);
-  ASSERT_FALSE(IsAnswered(write));
+  ASSERT_FALSE(cluster_.HasReply(write));
   EXPECT_FALSE(leader().MayBeStuck(write));
   cluster_.Run(leader().node().config().election_timeout * 2);
   EXPECT_TRUE(leader().MayBeStuck(write));
 }
 
 TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.exclusive_read_bytes = 100'000;
     config.read_and_index_bytes_max = 2'000'000;
   });
-  const std::uint64_t leader = alone.Leader();
-  alone.Put(leader, "a", std::string(1'000'000, 'v'));
-  alone.Run(Seconds(1));
+  const std::uint64_t leader = single.Leader();
+  single.Put(leader, "a", std::string(1'000'000, 'v'));
+  single.Run(Seconds(1));
   const auto is_refused = [&](kv::KeyRange keys, bool is_buffered) {
-    const auto reply = alone.Ask(
+    const auto reply = single.Call(
         leader,
         Read{.keys = {}, .range = kv::Range{.keys = std::move(keys)}, .is_buffered = is_buffered});
     return !std::holds_alternative<ReadResult>(reply) &&
@@ -96,7 +95,7 @@ TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
   EXPECT_FALSE(is_refused({"a", "b"}, false));
   EXPECT_TRUE(is_refused({"a", "b"}, true));
   EXPECT_FALSE(is_refused({"a", ""}, true));
-  EXPECT_EQ(alone.replica(leader).GetSizes().large_reads, 0U);
+  EXPECT_EQ(single.replica(leader).GetSizes().large_reads, 0U);
 }
 
 TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
@@ -105,7 +104,7 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
   const RequestId put = Overwrite("new", true);
   cluster_.Run(Seconds(10));
   EXPECT_TRUE(leader().is_applying());
-  EXPECT_FALSE(IsAnswered(put));
+  EXPECT_FALSE(cluster_.HasReply(put));
   cluster_.FinishLoads(leader_);
   const auto& result =
       std::get<kv::TransactionResult>(std::get<kv::CommandResult>(cluster_.replies().at(put)));
@@ -114,7 +113,7 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
 }
 
 TEST_F(ValueLoadsTest, ARetryAfterItsSessionsCloseDoesNotJoinTheUnappliedEntry) {
-  const auto opened = cluster_.Ask(leader_, kv::OpenSession{Seconds(60)});
+  const auto opened = cluster_.Call(leader_, kv::OpenSession{Seconds(60)});
   const SessionId session =
       std::get<kv::SessionOpened>(std::get<kv::CommandResult>(opened)).session;
   const kv::Transact put{
@@ -150,14 +149,14 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
   Overwrite("newer", false);
   const RequestId compact = cluster_.Submit(leader_, kv::Compact{leader().machine().revision()});
   cluster_.Run(Milliseconds(100));
-  EXPECT_FALSE(IsAnswered(compact));
+  EXPECT_FALSE(cluster_.HasReply(compact));
   cluster_.FinishLoads(leader_);
   cluster_.Run(Milliseconds(100));
-  EXPECT_TRUE(IsAnswered(compact));
+  EXPECT_TRUE(cluster_.HasReply(compact));
   std::vector<std::string> previous;
-  for (const WatchResponse& answer : cluster_.watch_answers()) {
-    ASSERT_FALSE(std::holds_alternative<WatchCanceled>(answer.said));
-    if (const auto* events = std::get_if<WatchEvents>(&answer.said)) {
+  for (const WatchResponse& response : cluster_.watch_responses()) {
+    ASSERT_FALSE(std::holds_alternative<WatchCanceled>(response.said));
+    if (const auto* events = std::get_if<WatchEvents>(&response.said)) {
       for (const auto& event : events->events) previous.push_back(event->previous.value().value);
     }
   }
@@ -165,29 +164,29 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
 }
 
 TEST_F(ValueLoadsTest, WritesDoNotOutrunAWatchThatLoads) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.watch_limits.versions_at_once = 16;
   });
-  alone.Leader();
-  alone.Put(1, "k", "old");
-  alone.replica(1).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}, .with_previous = true},
-                         alone.now());
-  alone.StallLoads();
-  const Revision before = alone.replica(1).machine().revision();
+  single.Leader();
+  single.Put(1, "k", "old");
+  single.replica(1).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}, .with_previous = true},
+                          single.now());
+  single.StallLoads();
+  const Revision before = single.replica(1).machine().revision();
   for (int i = 0; i < 20; ++i) {
-    alone.Submit(1, kv::Transact{.transaction = {{}, {kv::Put{"k", "new", true}}, {}}});
+    single.Submit(1, kv::Transact{.transaction = {{}, {kv::Put{"k", "new", true}}, {}}});
   }
-  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 6);
-  alone.FinishLoads(1);
-  alone.Run(Milliseconds(200));
-  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 20);
+  EXPECT_EQ(single.replica(1).machine().revision().value, before.value + 6);
+  single.FinishLoads(1);
+  single.Run(Milliseconds(200));
+  EXPECT_EQ(single.replica(1).machine().revision().value, before.value + 20);
 }
 
 TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
   std::erase_if(cluster_.files(leader_).image.rows,
                 [](const kv::Row& row) { return row.id < kv::kKeyRowsEnd; });
-  EXPECT_FALSE(IsAnswered(Get("small")));
+  EXPECT_FALSE(cluster_.HasReply(Get("small")));
   EXPECT_TRUE(cluster_.has_lost_value());
 }
 
@@ -211,51 +210,51 @@ TEST_F(ValueLoadsTest, AValueThatASnapshotHasReplacedIsNotLost) {
 }
 
 TEST_F(ValueLoadsTest, TheValuesOfLaterEntriesAreLoadedTogether) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.cache_bytes = 1000;
   });
-  alone.Leader();
-  for (const char* key : {"a", "b", "c", "d"}) alone.Put(1, key, "old");
-  alone.Put(1, "evicts", std::string(2000, 'v'));
-  alone.StallLoads();
+  single.Leader();
+  for (const char* key : {"a", "b", "c", "d"}) single.Put(1, key, "old");
+  single.Put(1, "evicts", std::string(2000, 'v'));
+  single.StallLoads();
   RequestId last;
-  for (const char* key : {"a", "b", "c", "d"}) last = alone.Submit(1, PutCommand(key, "new"));
-  const std::uint64_t loads = alone.loads();
-  alone.FinishLoads(1);
-  alone.Run(Milliseconds(50));
-  EXPECT_TRUE(alone.replies().contains(last));
-  EXPECT_EQ(alone.loads() - loads, 2U) << "of the first entry, and of the three others";
+  for (const char* key : {"a", "b", "c", "d"}) last = single.Submit(1, PutCommand(key, "new"));
+  const std::uint64_t loads = single.loads();
+  single.FinishLoads(1);
+  single.Run(Milliseconds(50));
+  EXPECT_TRUE(single.HasReply(last));
+  EXPECT_EQ(single.loads() - loads, 2U) << "one for the first entry, one for the other three";
 }
 
 TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
   const RequestId first = Get("large", 7);
   const RequestId second = Get("large", 7);
-  EXPECT_TRUE(IsAnswered(first));
-  EXPECT_FALSE(IsAnswered(second));
-  EXPECT_TRUE(IsAnswered(Get("small", 7)));
+  EXPECT_TRUE(cluster_.HasReply(first));
+  EXPECT_FALSE(cluster_.HasReply(second));
+  EXPECT_TRUE(cluster_.HasReply(Get("small", 7)));
   // Gets may use three times the budget, and each client counts with half of it.
   for (std::uint64_t client = 8; client <= 12; ++client) {
-    EXPECT_TRUE(IsAnswered(Get("large", client)));
+    EXPECT_TRUE(cluster_.HasReply(Get("large", client)));
   }
   const RequestId third = Get("large", 13);
-  EXPECT_FALSE(IsAnswered(third)) << "the budget is used up";
+  EXPECT_FALSE(cluster_.HasReply(third)) << "the budget is used up";
   EXPECT_TRUE(leader().awaits_taken_responses());
 
   leader().ResponseTaken(first);
   cluster_.Run(Milliseconds(20));
-  ASSERT_NE(IsAnswered(second), IsAnswered(third));
-  leader().ResponseTaken(IsAnswered(second) ? second : third);
+  ASSERT_NE(cluster_.HasReply(second), cluster_.HasReply(third));
+  leader().ResponseTaken(cluster_.HasReply(second) ? second : third);
   cluster_.Run(Milliseconds(20));
   EXPECT_EQ(ValueOf(second), ValueOf(third));
 }
 
 TEST_F(ValueLoadsTest, StalledClientsDoNotHoldUpAModestRead) {
   cluster_.Put(leader_, "modest", std::string(200, 'v'));
-  ASSERT_TRUE(IsAnswered(Get("large", 7)));
-  ASSERT_TRUE(IsAnswered(Get("large", 8)));
-  EXPECT_TRUE(IsAnswered(Get("modest", 9)));
-  EXPECT_FALSE(IsAnswered(Get("modest", 9))) << "one at a time";
+  ASSERT_TRUE(cluster_.HasReply(Get("large", 7)));
+  ASSERT_TRUE(cluster_.HasReply(Get("large", 8)));
+  EXPECT_TRUE(cluster_.HasReply(Get("modest", 9)));
+  EXPECT_FALSE(cluster_.HasReply(Get("modest", 9))) << "one at a time";
 }
 
 TEST_F(ValueLoadsTest, ASortByValueIsMeasuredInBothBranchesWithoutLoading) {
@@ -268,61 +267,61 @@ TEST_F(ValueLoadsTest, ASortByValueIsMeasuredInBothBranchesWithoutLoading) {
 }
 
 TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+  Replicas single(1, [](ReplicaConfig& config) {
     CacheNothing(config);
     config.backlog_bytes_max = 500;
   });
-  alone.Leader();
-  alone.StallCheckpoints(1);
-  alone.Put(1, "a", "starts a checkpoint");
-  alone.Put(1, "b", std::string(600, 'v'));
-  EXPECT_EQ(alone.AskForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
-  EXPECT_TRUE(std::holds_alternative<ReadResult>(alone.Ask(1, Read{.keys = {"b"}})));
+  single.Leader();
+  single.StallCheckpoints(1);
+  single.Put(1, "a", "starts a checkpoint");
+  single.Put(1, "b", std::string(600, 'v'));
+  EXPECT_EQ(single.CallForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(single.Call(1, Read{.keys = {"b"}})));
 }
 
-TEST(IndexBoundTest, HistoryGoesBeforeKeysAreRefused) {
-  Replicas alone(1, [](ReplicaConfig& config) {
-    config.raft.incarnation = {1};
+TEST(IndexLimitTest, HistoryIsCompactedBeforePutsAreRefused) {
+  Replicas single(1, [](ReplicaConfig& config) {
+    WithIncarnations(config);
     config.index_bytes_max = 8000;
     config.segment_bytes = 1000;
   });
-  alone.Leader();
+  single.Leader();
   const auto put = [&](const std::string& key) {
-    alone.SetRoom(1, std::uint64_t{1} << 40);
-    return !std::holds_alternative<Refusal>(alone.Ask(1, PutCommand(key, "v")));
+    single.SetFreeBytes(1, std::uint64_t{1} << 40);
+    return !std::holds_alternative<Refusal>(single.Call(1, PutCommand(key, "v")));
   };
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(put("same")) << i;
-  EXPECT_GT(alone.replica(1).machine().store().history().compacted(), Revision{100});
+  EXPECT_GT(single.replica(1).machine().store().history().compacted(), Revision{100});
   int keys = 0;
   while (keys < 300 && put(std::to_string(keys))) ++keys;
   EXPECT_GT(keys, 15);
   EXPECT_LT(keys, 60);
 
-  // Its tombstones can be compacted only after another revision.
-  alone.Ask(1, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"0", "z"}, true}}, {}}});
+  // The tombstones of this delete can be compacted only after another revision.
+  single.Call(1, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"0", "z"}, true}}, {}}});
   for (int i = 0; i < 3; ++i) {
-    alone.SetRoom(1, std::uint64_t{1} << 40);
-    alone.Run(Seconds(1));
+    single.SetFreeBytes(1, std::uint64_t{1} << 40);
+    single.Run(Seconds(1));
   }
   EXPECT_TRUE(put("again"));
 }
 
-TEST(ReadMemoryTest, ANearlyFullIndexKeepsHistoryForReadsInPages) {
-  Replicas alone(1, [](ReplicaConfig& config) {
+TEST(ReadMemoryTest, ANearlyFullIndexKeepsHistoryForPaginatedReads) {
+  Replicas single(1, [](ReplicaConfig& config) {
     config.index_bytes_max = 80'000;
     config.segment_bytes = 1000;
   });
-  alone.Leader();
-  const kv::History& history = alone.replica(1).machine().store().history();
+  single.Leader();
+  const kv::History& history = single.replica(1).machine().store().history();
   for (int key = 0; history.reserved_bytes() < 71'000; ++key) {
-    alone.Put(1, std::to_string(key), "v");
+    single.Put(1, std::to_string(key), "v");
   }
   for (int i = 0; i < 200; ++i) {
-    alone.Put(1, "0", "v");
+    single.Put(1, "0", "v");
     ASSERT_LT(history.reserved_bytes(), 80'000U);
   }
-  alone.Run(Seconds(5));
-  EXPECT_GT(alone.replica(1).machine().revision().value, history.compacted().value + 10);
+  single.Run(Seconds(5));
+  EXPECT_GT(single.replica(1).machine().revision().value, history.compacted().value + 10);
 }
 
 }  // namespace

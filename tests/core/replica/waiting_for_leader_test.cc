@@ -1,4 +1,4 @@
-// Requests that wait out an election or a leadership transfer, and what a leader tells without being asked.
+// Requests that wait out an election or a leadership transfer, and the leader's commit notifications.
 
 #include <gtest/gtest.h>
 
@@ -13,25 +13,13 @@
 namespace lockstep {
 namespace {
 
-class WaitingForLeaderTest : public testing::Test {
+class WaitingForLeaderTest : public ThreeReplicasTest {
  protected:
-  WaitingForLeaderTest() : leader_(replicas_.Leader()), follower_(leader_ == 1 ? 2 : 1) {
-    replicas_.Run(Seconds(2));  // until the cluster version is raised
-  }
-
   RequestId Send(std::uint64_t node, decltype(Request::body) body) {
-    return replicas_.Submit(node, std::move(body), Seconds(7), /*forwards=*/true,
-                            /*waits_for_leader=*/true);
+    return replicas_.Forward(node, std::move(body), Seconds(7));
   }
 
-  bool IsServed(RequestId id) {
-    return replicas_.replies().contains(id) &&
-           !std::holds_alternative<Refusal>(replicas_.replies().at(id));
-  }
-
-  Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
-  const std::uint64_t leader_;
-  const std::uint64_t follower_;
+  bool IsServed(RequestId id) { return replicas_.HasReply(id) && !replicas_.RefusalOf(id); }
 };
 
 // Each member gets a put and a read after each message of the transfer.
@@ -56,28 +44,28 @@ TEST_F(WaitingForLeaderTest, ATransferLosesAndRepeatsNothing) {
 }
 
 TEST_F(WaitingForLeaderTest, OnlyReadsAndRenewalsSurviveTheLossOfTheLeader) {
-  replicas_.Ask(leader_, kv::GrantLease{LeaseId{7}, Seconds(60)});
-  replicas_.Cut(leader_);
+  replicas_.Call(leader_, kv::GrantLease{LeaseId{7}, Seconds(60)});
+  replicas_.Isolate(leader_);
   const RequestId renewal = Send(follower_, kv::RenewLease{LeaseId{7}});
   const RequestId read = Send(follower_, Read{{"k"}});
   const RequestId put = Send(follower_, PutCommand("k", "v"));
   replicas_.Run(Seconds(5));
   EXPECT_TRUE(IsServed(renewal));
   EXPECT_TRUE(IsServed(read));
-  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(put)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(put), RefusalKind::kUnknown);
 }
 
 TEST_F(WaitingForLeaderTest, AReadWaitsNoLongerThanItsDeadline) {
-  replicas_.Cut(follower_);
+  replicas_.Isolate(follower_);
   const RequestId read = Send(follower_, Read{{"k"}});
   replicas_.Run(Seconds(6));
-  EXPECT_FALSE(replicas_.replies().contains(read));
+  EXPECT_FALSE(replicas_.HasReply(read));
   replicas_.Run(Seconds(2));
-  EXPECT_EQ(std::get<Refusal>(replicas_.replies().at(read)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.RefusalOf(read), RefusalKind::kUnknown);
   EXPECT_EQ(replicas_.replica(follower_).GetSizes().confirmed_reads, 0U);
 }
 
-TEST_F(WaitingForLeaderTest, AnIdleLeaderTellsOfACommitBeforeItsNextHeartbeat) {
+TEST_F(WaitingForLeaderTest, AnIdleLeaderAnnouncesACommitBeforeItsNextHeartbeat) {
   for (std::uint64_t version = 1; version <= 5; ++version) {
     replicas_.Put(leader_, "k", "v");
     replicas_.Run(Milliseconds(10));
@@ -86,7 +74,7 @@ TEST_F(WaitingForLeaderTest, AnIdleLeaderTellsOfACommitBeforeItsNextHeartbeat) {
   }
 }
 
-TEST(OnlyVoterTest, LeadsAtOnce) {
+TEST(OnlyVoterTest, LeadsImmediately) {
   Replicas replicas(1);
   replicas.Run(Milliseconds(10));
   EXPECT_EQ(replicas.replica(1).node().role(), Role::kLeader);

@@ -14,8 +14,10 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -37,7 +39,7 @@ using std::chrono::milliseconds;
 constexpr ClusterId kCluster{7};
 constexpr NodeId kSender{1};
 constexpr NodeId kReceiver{2};
-constexpr auto kPatience = std::chrono::seconds(10);
+constexpr auto kTimeout = std::chrono::seconds(10);
 
 raft::Message ToReceiver(decltype(raft::Message::body) body) {
   return {.cluster = kCluster,
@@ -48,7 +50,7 @@ raft::Message ToReceiver(decltype(raft::Message::body) body) {
           .body = std::move(body)};
 }
 
-// A heartbeat, or an append with one entry.
+// Returns a heartbeat, or an append with one entry if there is a payload.
 raft::Message Numbered(std::uint64_t number, std::string payload = {}) {
   raft::AppendEntries append;
   if (!payload.empty()) {
@@ -69,7 +71,7 @@ raft::Message SnapshotOf(std::size_t bytes) {
   return ToReceiver(snapshot);
 }
 
-// What a node received, for a test to wait on.
+// Collects received messages. Thread-safe.
 class Inbox {
  public:
   void Put(raft::Message message) {
@@ -78,10 +80,10 @@ class Inbox {
     changed_.notify_all();
   }
 
-  // True once `holds` holds of what was received so far.
+  // Waits until the received messages satisfy `holds`. Returns false on timeout.
   bool WaitFor(const std::function<bool(const std::vector<raft::Message>&)>& holds) {
     std::unique_lock<std::mutex> lock(mutex_);
-    return changed_.wait_for(lock, kPatience, [&] { return holds(messages_); });
+    return changed_.wait_for(lock, kTimeout, [&] { return holds(messages_); });
   }
   bool WaitForCount(std::size_t count) {
     return WaitFor([count](const auto& messages) { return messages.size() >= count; });
@@ -102,7 +104,7 @@ class Inbox {
   std::vector<raft::Message> messages_;
 };
 
-// A node's receiving half, on a free port of the loopback device or on `address`.
+// A node's peer port. By default it listens on a free loopback port.
 class Receiver {
  public:
   explicit Receiver(Inbox* inbox, const std::string& address = "127.0.0.1:0",
@@ -115,7 +117,8 @@ class Receiver {
                 inbox->Put(std::move(message));
               }
             },
-            [this](const net::PeerAddress& peer, bool here) { Note(peer, here); }, incarnation) {
+            [this](const net::PeerAddress& peer, bool is_open) { SetInbound(peer, is_open); },
+            incarnation) {
     absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(*ParseAddress(address));
     if (!bound.ok()) {
       return;
@@ -140,16 +143,16 @@ class Receiver {
     }
   }
 
-  // The port reads nothing until the result is gone.
+  // Blocks the port's thread until the result is destroyed.
   std::unique_ptr<std::promise<void>> Hang() {
-    auto over = std::make_unique<std::promise<void>>();
+    auto release = std::make_unique<std::promise<void>>();
     std::promise<void> hangs;
-    port_->Run([&hangs, until = over->get_future().share()] {
+    port_->Run([&hangs, until = release->get_future().share()] {
       hangs.set_value();
       until.wait();
     });
     hangs.get_future().wait();
-    return over;
+    return release;
   }
 
   bool started() const { return port_ != nullptr; }
@@ -157,24 +160,24 @@ class Receiver {
   PeerService& service() { return service_; }
   PeerServiceStats service_stats() const { return service_.stats(); }
 
-  // Those whose streams are open and who have said who they are, once for each stream.
-  std::vector<net::PeerAddress> present() const {
+  // Returns the peer of each open stream that has identified itself.
+  std::vector<net::PeerAddress> inbound_peers() const {
     const std::lock_guard<std::mutex> lock(mutex_);
-    return present_;
+    return inbound_peers_;
   }
 
  private:
-  void Note(const net::PeerAddress& peer, bool here) {
+  void SetInbound(const net::PeerAddress& peer, bool is_open) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (here) {
-      present_.push_back(peer);
+    if (is_open) {
+      inbound_peers_.push_back(peer);
     } else {
-      present_.erase(std::find(present_.begin(), present_.end(), peer));
+      inbound_peers_.erase(std::find(inbound_peers_.begin(), inbound_peers_.end(), peer));
     }
   }
 
   mutable std::mutex mutex_;
-  std::vector<net::PeerAddress> present_;
+  std::vector<net::PeerAddress> inbound_peers_;
   PeerService service_;
   std::unique_ptr<Listener> listener_;
   std::unique_ptr<rpc::Port> port_;
@@ -182,7 +185,7 @@ class Receiver {
 };
 
 bool Eventually(const std::function<bool()>& holds) {
-  const auto end = std::chrono::steady_clock::now() + kPatience;
+  const auto end = std::chrono::steady_clock::now() + kTimeout;
   while (!holds()) {
     if (std::chrono::steady_clock::now() >= end) {
       return false;
@@ -192,117 +195,123 @@ bool Eventually(const std::function<bool()>& holds) {
   return true;
 }
 
+PeerLinkStats LinkOf(const PeerTransport& transport) { return transport.Stats().front(); }
+
+// These wait for a state of the first link, and return false on timeout.
 bool Connected(const PeerTransport& transport) {
-  return Eventually([&] { return transport.Stats().front().connected; });
+  return Eventually([&] { return LinkOf(transport).connected; });
+}
+bool OpensStreams(const PeerTransport& transport, std::uint64_t count) {
+  return Eventually([&] { return LinkOf(transport).streams_opened == count; });
+}
+bool FailsWith(const PeerTransport& transport, const std::string& text) {
+  return Eventually([&] { return LinkOf(transport).error.find(text) != std::string::npos; });
 }
 
-TEST(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+// Starts a receiver on a free port.
+class PeerTransportTest : public ::testing::Test {
+ protected:
+  // Starts the receiver again at `address_`. Returns false if the port is in use.
+  bool RestartReceiver() { return receiver_.emplace(&inbox_, address_).started(); }
+
+  Inbox inbox_;
+  std::optional<Receiver> receiver_{std::in_place, &inbox_};
+  const std::string address_ = receiver_->address();
+  const std::vector<PeerTarget> peers_ = {{kReceiver, {address_}}};
+};
+
+class PeerServiceTest : public PeerTransportTest {};
+
+TEST_F(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
+  PeerTransport transport({}, peers_);
   ASSERT_TRUE(Connected(transport));
   constexpr std::uint64_t kCount = 3000;
   for (std::uint64_t i = 0; i < kCount; i += 2) {
     transport.Send({Numbered(i), Numbered(i + 1)});
   }
-  ASSERT_TRUE(inbox.WaitForCount(kCount));
-  const std::vector<raft::Message> messages = inbox.messages();
+  ASSERT_TRUE(inbox_.WaitForCount(kCount));
+  const std::vector<raft::Message> messages = inbox_.messages();
   ASSERT_EQ(messages.size(), kCount);
   for (std::uint64_t i = 0; i < kCount; ++i) {
     ASSERT_EQ(messages[i], Numbered(i));
   }
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == kCount; }));
-  const PeerLinkStats stats = transport.Stats().front();
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == kCount; }));
+  const PeerLinkStats stats = LinkOf(transport);
   EXPECT_EQ(stats.dropped_messages, 0u);
   EXPECT_EQ(stats.queued_messages, 0u);
-  EXPECT_LT(stats.sent_batches, kCount) << "what is sent together leaves in one batch";
+  EXPECT_LT(stats.sent_batches, kCount) << "messages sent together share a batch";
 }
 
-TEST(PeerTransportTest, MessagesOfTheFirstMomentsWaitForTheConnection) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, QueuesMessagesUntilConnected) {
+  PeerTransport transport({}, peers_);
   transport.Send({Numbered(1)});
   transport.Send({Numbered(2)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
 }
 
-TEST(PeerTransportTest, SurvivesTheRestartOfAPeerAndReconnectsWithinItsBackoff) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
+TEST_F(PeerTransportTest, ReconnectsToARestartedPeerWithinTheBackoff) {
   PeerTransportOptions options;
-  PeerTransport transport(options, {{kReceiver, {address}}});
-  // Both, or the first restart comes between them.
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
+  PeerTransport transport(options, peers_);
+  // Wait for both streams, or the first restart could happen between them.
+  ASSERT_TRUE(OpensStreams(transport, 2));
   for (std::uint64_t restart = 1; restart <= 3; ++restart) {
-    receiver.reset();
-    ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().connected; }))
-        << "an idle sender learns of it, too";
-    // Long enough for the back-off to have grown to its maximum.
+    receiver_.reset();
+    ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).connected; }))
+        << "an idle sender also notices the disconnect";
+    // Let the backoff reach its maximum.
     std::this_thread::sleep_for(milliseconds(600));
-    inbox.Clear();
-    receiver = std::make_unique<Receiver>(&inbox, address);
-    ASSERT_TRUE(receiver->started());
+    inbox_.Clear();
+    ASSERT_TRUE(RestartReceiver());
     const auto start = std::chrono::steady_clock::now();
     ASSERT_TRUE(Connected(transport));
     const auto took = std::chrono::steady_clock::now() - start;
-    // The back-off and an attempt to connect, each with a fifth to spare, and a busy machine.
+    // Allow for the backoff and one connection attempt, each plus 20%, and for a busy machine.
     EXPECT_LT(took, std::chrono::nanoseconds(options.backoff_max.ns * 12 / 5) + milliseconds(500));
-    EXPECT_TRUE(
-        Eventually([&] { return transport.Stats().front().streams_opened == 2 * restart + 2; }));
+    EXPECT_TRUE(OpensStreams(transport, 2 * restart + 2));
     transport.Send({Numbered(restart)});
-    EXPECT_TRUE(inbox.WaitFor([restart](const std::vector<raft::Message>& messages) {
+    EXPECT_TRUE(inbox_.WaitFor([restart](const std::vector<raft::Message>& messages) {
       return !messages.empty() && NumberOf(messages.back()) == restart;
     }));
   }
 }
 
-// Its port may still be open for a moment, and refuses.
-TEST(PeerTransportTest, APeerThatIsStoppingHasNotAccepted) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  receiver.service().Refuse();
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().error.empty(); }));
-  const PeerLinkStats stats = transport.Stats().front();
+// The port of a stopping peer may stay open for a moment, but rejects streams.
+TEST_F(PeerTransportTest, OpensNoStreamToAStoppingPeer) {
+  receiver_->service().Refuse();
+  PeerTransport transport({}, peers_);
+  ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).error.empty(); }));
+  const PeerLinkStats stats = LinkOf(transport);
   EXPECT_EQ(stats.error, "the node is stopping");
   EXPECT_EQ(stats.streams_opened, 0u);
 }
 
-TEST(PeerTransportTest, APeerThatIsAwayCostsABoundedQueueAndGetsOnlyTheNewestOnItsReturn) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, KeepsOnlyTheNewestMessagesWhileAPeerIsDown) {
+  receiver_.reset();
   PeerTransportOptions options;
   options.outbox.messages_max = 100;
   options.kept_while_down = 10;
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   for (std::uint64_t i = 1; i <= 1000; ++i) {
     transport.Send({Numbered(i)});
   }
-  const PeerLinkStats away = transport.Stats().front();
-  EXPECT_FALSE(away.connected);
-  EXPECT_EQ(away.queued_messages, 100u);
-  EXPECT_EQ(away.dropped_messages, 900u);
-  EXPECT_EQ(away.sent_messages, 0u);
+  const PeerLinkStats while_down = LinkOf(transport);
+  EXPECT_FALSE(while_down.connected);
+  EXPECT_EQ(while_down.queued_messages, 100u);
+  EXPECT_EQ(while_down.dropped_messages, 900u);
+  EXPECT_EQ(while_down.sent_messages, 0u);
 
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(10));
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(10));
   std::uint64_t expected = 991;
-  for (const raft::Message& message : inbox.messages()) {
+  for (const raft::Message& message : inbox_.messages()) {
     EXPECT_EQ(NumberOf(message), expected++);
   }
-  EXPECT_EQ(transport.Stats().front().dropped_messages, 990u);
+  EXPECT_EQ(LinkOf(transport).dropped_messages, 990u);
 }
 
-TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, CarriesAWholeSnapshotWithoutBlockingHeartbeats) {
+  PeerTransport transport({}, peers_);
   ASSERT_TRUE(Connected(transport));
   constexpr std::size_t kSnapshotBytes = 64 << 20;
   transport.Send({SnapshotOf(kSnapshotBytes)});
@@ -315,12 +324,12 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
     return false;
   };
   std::uint64_t sent = 0;
-  while (sent < 500 && !has_snapshot(inbox.messages())) {
+  while (sent < 500 && !has_snapshot(inbox_.messages())) {
     transport.Send({Numbered(sent++)});
     std::this_thread::sleep_for(milliseconds(10));
   }
-  ASSERT_TRUE(inbox.WaitFor(has_snapshot));
-  const std::vector<raft::Message> messages = inbox.messages();
+  ASSERT_TRUE(inbox_.WaitFor(has_snapshot));
+  const std::vector<raft::Message> messages = inbox_.messages();
   EXPECT_TRUE(std::holds_alternative<raft::AppendEntries>(messages.front().body))
       << "a heartbeat overtook the snapshot";
   for (const raft::Message& message : messages) {
@@ -330,7 +339,7 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
   }
 }
 
-// The entry at `index`, after the one before it.
+// Returns an append of the one entry at `index`.
 raft::Message AppendOf(std::uint64_t index) {
   raft::AppendEntries append;
   append.previous = {{index - 1}, {1}};
@@ -338,111 +347,93 @@ raft::Message AppendOf(std::uint64_t index) {
   return ToReceiver(append);
 }
 
-TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
+TEST_F(PeerTransportTest, ReportsAppendsLostWithTheirStream) {
   std::atomic<int> lost = 0;
   PeerTransportOptions options;
   options.on_lost = [&](NodeId peer) { lost += peer == kReceiver ? 1 : 100; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   transport.Send({AppendOf(2)});
-  ASSERT_TRUE(inbox.WaitForCount(1)) << "one waits for the first connection";
+  ASSERT_TRUE(inbox_.WaitForCount(1)) << "the append waits for the first connection";
   EXPECT_EQ(lost, 0);
-  receiver.reset();
+  receiver_.reset();
   ASSERT_TRUE(Eventually([&] { return lost == 1; }));
-  // What is sent now begins anew, and so does what is sent for want of an answer to that.
+  // The next append starts a new sequence, and so does its retransmission.
   transport.Send({AppendOf(7)});
   transport.Send({AppendOf(7)});
-  inbox.Clear();
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(1));
+  inbox_.Clear();
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
   transport.Send({AppendOf(8)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
   transport.Shutdown();
-  EXPECT_EQ(lost, 1) << "who ends it knows";
+  EXPECT_EQ(lost, 1) << "a shutdown reports no loss";
 }
 
-TEST(PeerTransportTest, TellsThatAppendsWereDroppedWhileThePeerWasAway) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, ReportsAppendsDroppedWhileAPeerIsDown) {
+  receiver_.reset();
   std::atomic<int> lost = 0;
   PeerTransportOptions options;
   options.on_lost = [&](NodeId) { ++lost; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   transport.Send({AppendOf(2), AppendOf(3)});
   ASSERT_TRUE(Eventually([&] { return lost == 1; })) << "when an attempt to connect fails";
   transport.Send({AppendOf(2)});
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  EXPECT_EQ(inbox.messages(), std::vector<raft::Message>{AppendOf(2)});
+  ASSERT_TRUE(RestartReceiver());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  EXPECT_EQ(inbox_.messages(), std::vector<raft::Message>{AppendOf(2)});
   EXPECT_EQ(lost, 2);
 }
 
-TEST(PeerTransportTest, FindsAPeerThatListensOnlyAfterItHasAppeared) {
-  Inbox inbox;
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string address = receiver->address();
-  receiver.reset();
+TEST_F(PeerTransportTest, RetriesWithoutBackoffAfterAPeerAppears) {
+  receiver_.reset();
   PeerTransportOptions options;
   options.backoff_min = options.backoff_max = Seconds(3600);
   std::atomic<int> refused = 0;
   options.on_refused = [&](NodeId) { ++refused; };
-  PeerTransport transport(options, {{kReceiver, {address}}});
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Eventually([&] { return refused == 1; }));
   transport.PeerAppeared(kReceiver);
   ASSERT_TRUE(Eventually([&] { return refused >= 2; }));
-  receiver = std::make_unique<Receiver>(&inbox, address);
-  ASSERT_TRUE(receiver->started());
+  ASSERT_TRUE(RestartReceiver());
   EXPECT_TRUE(Connected(transport));
 }
 
-TEST(PeerTransportTest, GoesThroughNoProxy) {
+TEST_F(PeerTransportTest, IgnoresHttpProxy) {
   setenv("http_proxy", "http://127.0.0.1:1", 1);
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+  PeerTransport transport({}, peers_);
   EXPECT_TRUE(Connected(transport));
   unsetenv("http_proxy");
 }
 
-TEST(PeerTransportTest, IgnoresUnknownPeersAndCountsWhatComesAfterShutdown) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
+TEST_F(PeerTransportTest, DropsMessagesToUnknownPeersAndAfterShutdown) {
+  PeerTransport transport({}, peers_);
   raft::Message stray = Numbered(1);
   stray.to = {99};
   transport.Send({stray});
   ASSERT_TRUE(Connected(transport));
   transport.Shutdown();
   transport.Shutdown();
-  EXPECT_FALSE(transport.Stats().front().connected);
+  EXPECT_FALSE(LinkOf(transport).connected);
   transport.Send({Numbered(2)});
-  EXPECT_EQ(transport.Stats().front().dropped_messages, 1u);
-  EXPECT_TRUE(inbox.messages().empty());
+  EXPECT_EQ(LinkOf(transport).dropped_messages, 1u);
+  EXPECT_TRUE(inbox_.messages().empty());
 }
 
-TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
-  Inbox inbox;
+TEST_F(PeerTransportTest, AddsMovesAndRemovesPeers) {
   Inbox moved_inbox;
-  const Receiver receiver(&inbox);
   const Receiver moved(&moved_inbox);
   PeerTransport transport({}, {});
-  transport.Send({Numbered(1)});  // to nobody
+  transport.Send({Numbered(1)});  // there is no peer yet
   EXPECT_TRUE(transport.Stats().empty());
 
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
+  transport.SetPeers(peers_);
   transport.Send({Numbered(2)});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  EXPECT_EQ(NumberOf(inbox.messages().front()), 2u);
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  EXPECT_EQ(NumberOf(inbox_.messages().front()), 2u);
 
-  // One that stays keeps its streams.
-  transport.SetPeers({{{3}, {moved.address()}}, {kReceiver, {receiver.address()}}});
+  // An unchanged peer keeps its streams.
+  transport.SetPeers({{{3}, {moved.address()}}, {kReceiver, {address_}}});
   ASSERT_EQ(transport.Stats().size(), 2u);
   EXPECT_EQ(transport.Stats()[0].peer, NodeId{3});
   EXPECT_TRUE(transport.Stats()[1].connected);
@@ -452,26 +443,25 @@ TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
   transport.Send({Numbered(3)});
   ASSERT_TRUE(moved_inbox.WaitForCount(1));
   EXPECT_EQ(NumberOf(moved_inbox.messages().front()), 3u);
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == 1; }));
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == 1; }));
 
   transport.SetPeers({});
   EXPECT_TRUE(transport.Stats().empty());
   transport.Send({Numbered(4)});
   transport.Shutdown();
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
-  EXPECT_TRUE(transport.Stats().empty()) << "nothing begins after the end";
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  transport.SetPeers(peers_);
+  EXPECT_TRUE(transport.Stats().empty()) << "no link starts after shutdown";
+  EXPECT_EQ(inbox_.messages().size(), 1u);
   EXPECT_EQ(moved_inbox.messages().size(), 1u);
 }
 
-// A member that is removed ends at about the time at which the others let go of it.
-TEST(PeerTransportTest, APeerMayEndWhileItIsRemoved) {
-  Inbox inbox;
+// A removed member exits at about the time when the others disconnect from it.
+TEST_F(PeerTransportTest, PeerMayExitWhileItIsRemoved) {
   PeerTransport transport({}, {});
   for (int i = 0; i < 300; ++i) {
-    auto receiver = std::make_unique<Receiver>(&inbox);
+    auto receiver = std::make_unique<Receiver>(&inbox_);
     transport.SetPeers({{kReceiver, {receiver->address()}}});
-    ASSERT_TRUE(Eventually([&] { return transport.Stats().front().connected; }));
+    ASSERT_TRUE(Connected(transport));
     std::thread end([&] { receiver.reset(); });
     std::this_thread::sleep_for(std::chrono::microseconds(20 * (i % 100)));
     transport.SetPeers({});
@@ -479,10 +469,8 @@ TEST(PeerTransportTest, APeerMayEndWhileItIsRemoved) {
   }
 }
 
-TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string dead = Receiver(&inbox).address();
+TEST_F(PeerTransportTest, PeersMayChangeDuringConcurrentSends) {
+  const std::string dead = Receiver(&inbox_).address();
   PeerTransport transport({}, {});
   std::atomic<bool> stop = false;
   std::thread sender([&] {
@@ -492,103 +480,93 @@ TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
     }
   });
   for (int i = 0; i < 100; ++i) {
-    transport.SetPeers({{kReceiver, {i % 2 == 0 ? receiver.address() : dead}}, {{3}, {dead}}});
+    transport.SetPeers({{kReceiver, {i % 2 == 0 ? address_ : dead}}, {{3}, {dead}}});
     std::this_thread::sleep_for(milliseconds(i % 3));
     transport.SetPeers({});
   }
-  transport.SetPeers({{kReceiver, {receiver.address()}}});
-  inbox.Clear();
-  EXPECT_TRUE(inbox.WaitForCount(1));
+  transport.SetPeers(peers_);
+  inbox_.Clear();
+  EXPECT_TRUE(inbox_.WaitForCount(1));
   stop = true;
   sender.join();
 }
 
-TEST(PeerTransportTest, TellsItsPeersWhoItIsForAsLongAsItsStreamsLast) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, IdentifiesItselfWhileItsStreamsAreOpen) {
   PeerTransportOptions options;
   options.cluster = kCluster;
   options.self = {kSender, "there:7101"};
   {
-    PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
-    ASSERT_TRUE(Eventually([&] { return receiver.present().size() == 2; }));
-    EXPECT_EQ(receiver.present().front(), options.self);
+    PeerTransport transport(options, peers_);
+    ASSERT_TRUE(Eventually([&] { return receiver_->inbound_peers().size() == 2; }));
+    EXPECT_EQ(receiver_->inbound_peers().front(), options.self);
   }
-  EXPECT_TRUE(Eventually([&] { return receiver.present().empty(); }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->inbound_peers().empty(); }));
 
-  // Of another cluster, or with nothing to say: nobody.
+  // A sender of another cluster, or without an identity, is not reported.
   options.cluster = {8};
-  PeerTransport foreign(options, {{kReceiver, {receiver.address()}}});
-  PeerTransport silent({}, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Connected(silent));
-  ASSERT_TRUE(Eventually([&] { return foreign.Stats().front().streams_opened == 2; }));
-  EXPECT_FALSE(foreign.Stats().front().connected);
-  EXPECT_EQ(foreign.Stats().front().error, "a node of cluster 7 responds at this address");
-  EXPECT_TRUE(receiver.present().empty());
+  PeerTransport foreign(options, peers_);
+  PeerTransport anonymous({}, peers_);
+  ASSERT_TRUE(Connected(anonymous));
+  ASSERT_TRUE(OpensStreams(foreign, 2));
+  EXPECT_FALSE(LinkOf(foreign).connected);
+  EXPECT_EQ(LinkOf(foreign).error, "a node of cluster 7 responds at this address");
+  EXPECT_TRUE(receiver_->inbound_peers().empty());
 }
 
-TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
-  Inbox inbox;
-  const std::string dead = Receiver(&inbox).address();
-  auto receiver = std::make_unique<Receiver>(&inbox);
-  const std::string first = receiver->address();
+TEST_F(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
+  const std::string dead = Receiver(&inbox_).address();
   PeerTransport transport({}, {{kReceiver, {dead}}});
-  ASSERT_TRUE(Eventually([&] { return !transport.Stats().front().error.empty(); }));
-  EXPECT_NE(transport.Stats().front().error.find("refused"), std::string::npos)
-      << transport.Stats().front().error;
-  EXPECT_EQ(transport.Stats().front().address, dead);
-  // What waits for it is not lost because there is a second address, nor is its connection once
-  // there is a third.
+  ASSERT_TRUE(Eventually([&] { return !LinkOf(transport).error.empty(); }));
+  EXPECT_NE(LinkOf(transport).error.find("refused"), std::string::npos) << LinkOf(transport).error;
+  EXPECT_EQ(LinkOf(transport).address, dead);
+  // Adding a second address keeps the queued messages, and adding a third keeps the connection.
   transport.Send({Numbered(1)});
-  transport.SetPeers({{kReceiver, {dead, first}}});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
-  const Receiver moved(&inbox);
-  transport.SetPeers({{kReceiver, {dead, moved.address(), first}}});
-  EXPECT_EQ(transport.Stats().front().address, first);
-  EXPECT_TRUE(transport.Stats().front().connected);
-  receiver.reset();
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().address == moved.address(); }));
+  transport.SetPeers({{kReceiver, {dead, address_}}});
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  ASSERT_TRUE(OpensStreams(transport, 2));
+  const Receiver moved(&inbox_);
+  transport.SetPeers({{kReceiver, {dead, moved.address(), address_}}});
+  EXPECT_EQ(LinkOf(transport).address, address_);
+  EXPECT_TRUE(LinkOf(transport).connected);
+  receiver_.reset();
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).address == moved.address(); }));
   ASSERT_TRUE(Connected(transport));
 }
 
-// Addresses go from node to node, also to those of another cluster with the same name and numbers.
-TEST(PeerTransportTest, WhoAnswersForAPeerIsNotTakenForIt) {
+// An address may be reassigned, even to a node of another cluster with the same name and node IDs.
+TEST_F(PeerTransportTest, DetectsAnotherNodeAtAPeersAddress) {
   Inbox others;
-  Inbox inbox;
   PeerTransportOptions options;
   options.cluster = kCluster;
   options.election_timeout = Milliseconds(100);
   const Receiver other_node(&others, "127.0.0.1:0", {3}, {33});
-  const Receiver other_files(&others, "127.0.0.1:0", kReceiver, {44});
-  const Receiver receiver(&inbox, "127.0.0.1:0", kReceiver, {22});
+  const Receiver other_incarnation(&others, "127.0.0.1:0", kReceiver, {44});
+  const Receiver receiver(&inbox_, "127.0.0.1:0", kReceiver, {22});
   PeerTransport transport(
       options,
-      {{kReceiver, {other_node.address(), other_files.address(), receiver.address()}, {22}}});
+      {{kReceiver, {other_node.address(), other_incarnation.address(), receiver.address()}, {22}}});
   std::uint64_t number = 0;
   ASSERT_TRUE(Eventually([&] {
     transport.Send({Numbered(++number)});
-    return !inbox.messages().empty();
+    return !inbox_.messages().empty();
   }));
   EXPECT_TRUE(Connected(transport));
-  EXPECT_EQ(transport.Stats().front().address, receiver.address());
-  EXPECT_EQ(other_node.service_stats().foreign, 0u) << "it is not even asked";
-  EXPECT_FALSE(others.messages().empty()) << "who has the number must be told what it is";
+  EXPECT_EQ(LinkOf(transport).address, receiver.address());
+  EXPECT_EQ(other_node.service_stats().foreign, 0u) << "another node ID gets no messages";
+  EXPECT_FALSE(others.messages().empty()) << "another incarnation must learn of the conflict";
 
-  // Where there is nobody else, it is talked to, and is not counted as the peer.
+  // Without another address, the link stays open but does not count as connected.
   PeerTransport only(options, {{kReceiver, {other_node.address()}}});
-  ASSERT_TRUE(Eventually([&] { return only.Stats().front().streams_opened == 2; }));
-  EXPECT_FALSE(only.Stats().front().connected);
-  EXPECT_EQ(only.Stats().front().error, "node 3 responds at this address");
+  ASSERT_TRUE(OpensStreams(only, 2));
+  EXPECT_FALSE(LinkOf(only).connected);
+  EXPECT_EQ(LinkOf(only).error, "node 3 responds at this address");
 }
 
-TEST(PeerTransportTest, ShutsDownAtAnyMomentWithinABound) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string dead = Receiver(&inbox).address();
+TEST_F(PeerTransportTest, ShutsDownPromptlyAtAnyMoment) {
+  const std::string dead = Receiver(&inbox_).address();
   const auto start = std::chrono::steady_clock::now();
   for (int i = 0; i < 40; ++i) {
-    PeerTransport transport({}, {{kReceiver, {receiver.address()}}, {{3}, {dead}}});
+    PeerTransport transport({}, {{kReceiver, {address_}}, {{3}, {dead}}});
     std::thread sender([&transport] {
       for (std::uint64_t n = 0; n < 50; ++n) {
         transport.Send({Numbered(n, std::string(10'000, 'x'))});
@@ -604,45 +582,36 @@ TEST(PeerTransportTest, ShutsDownAtAnyMomentWithinABound) {
   EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5));
 }
 
-TEST(PeerTransportTest, KeepsAnIdleStreamAlive) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, KeepsAnIdleStreamAlive) {
   PeerTransportOptions options;
-  options.election_timeout = Milliseconds(400);  // a busy machine answers by then
-  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  options.election_timeout = Milliseconds(400);  // long enough for a busy machine
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Connected(transport));
-  // A server of gRPC's own settings takes such pings for an attack and hangs up after four seconds.
+  // A gRPC server with default settings treats such pings as abuse, and disconnects after four seconds.
   std::this_thread::sleep_for(milliseconds(5500));
-  EXPECT_TRUE(transport.Stats().front().connected);
-  EXPECT_EQ(transport.Stats().front().streams_opened, 2u) << "for messages and for what is large";
+  EXPECT_TRUE(LinkOf(transport).connected);
+  EXPECT_EQ(LinkOf(transport).streams_opened, 2u) << "one for small and one for large messages";
 }
 
-bool FailsWith(const PeerTransport& transport, const std::string& text) {
-  return Eventually(
-      [&] { return transport.Stats().front().error.find(text) != std::string::npos; });
-}
-
-TEST(PeerTransportTest, CutsOffAPeerThatHangsAndFindsItAgain) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
+TEST_F(PeerTransportTest, DisconnectsFromAHungPeerAndReconnects) {
   PeerTransportOptions options;
   options.election_timeout = Milliseconds(200);
-  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  PeerTransport transport(options, peers_);
   ASSERT_TRUE(Connected(transport));
-  auto hang = receiver.Hang();
+  auto hang = receiver_->Hang();
   EXPECT_TRUE(FailsWith(transport, "timed out"));
-  EXPECT_FALSE(transport.Stats().front().connected);
-  PeerTransport later(options, {{kReceiver, {receiver.address()}}});
-  EXPECT_TRUE(FailsWith(later, "timed out")) << "the system connects, and nobody accepts";
+  EXPECT_FALSE(LinkOf(transport).connected);
+  PeerTransport later(options, peers_);
+  EXPECT_TRUE(FailsWith(later, "timed out")) << "TCP connects, but no stream is accepted";
   hang.reset();
   EXPECT_TRUE(Connected(transport));
 }
 
-// Sends more than sockets and windows hold while the receiver reads nothing. No ping helps it on.
-void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
+// Overfills the socket buffers and flow-control windows of a stalled receiver. Sending must resume without a ping.
+void ExpectDeliveryAfterAStall(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
   options.election_timeout = Seconds(600);
   PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
+  ASSERT_TRUE(OpensStreams(transport, 2));
   auto hang = receiver.Hang();
   std::vector<raft::Message> sent;
   for (std::uint64_t index = 2; index < 400; ++index) {
@@ -651,33 +620,28 @@ void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver
         Bytes(std::string(100'000, static_cast<char>(index)));
     transport.Send({sent.back()});
   }
-  EXPECT_GT(transport.Stats().front().queued_messages, 0u);
+  EXPECT_GT(LinkOf(transport).queued_messages, 0u);
   hang.reset();
   ASSERT_TRUE(inbox.WaitForCount(sent.size()));
   EXPECT_TRUE(inbox.messages() == sent);
-  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == sent.size(); }));
-  EXPECT_LT(transport.Stats().front().sent_batches, sent.size())
-      << "what waits behind a write leaves in one batch";
+  ASSERT_TRUE(Eventually([&] { return LinkOf(transport).sent_messages == sent.size(); }));
+  EXPECT_LT(LinkOf(transport).sent_batches, sent.size())
+      << "messages queued behind a write share a batch";
 }
 
-TEST(PeerTransportTest, AFullConnectionBlocksNobodyAndLosesNothing) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  ExpectAllToArriveAfterAJam({}, receiver, inbox);
+TEST_F(PeerTransportTest, BackpressureNeitherBlocksNorLosesMessages) {
+  ExpectDeliveryAfterAStall({}, *receiver_, inbox_);
 }
 
-TEST(PeerTransportTest, TakesNamesAndTheSchemesOfGrpcAndSaysWhatIsNoAddress) {
-  Inbox inbox;
-  const Receiver receiver(&inbox);
-  const std::string port = receiver.address().substr(receiver.address().rfind(':'));
+TEST_F(PeerTransportTest, AcceptsHostNamesAndGrpcSchemes) {
+  const std::string port = address_.substr(address_.rfind(':'));
   for (const char* const host : {"localhost", "dns:///localhost", "ipv4:127.0.0.1"}) {
     EXPECT_TRUE(Connected(PeerTransport({}, {{kReceiver, {host + port}}}))) << host;
   }
   EXPECT_TRUE(FailsWith(PeerTransport({}, {{kReceiver, {"nowhere"}}}), "expected HOST:PORT"));
 }
 
-// The receiving half as the first release has it, on gRPC's library. It ends a stream after the
-// message whose number is 0.
+// The peer service of release 0.1, built on gRPC's library. Message number 0 aborts the stream.
 class LibraryReceiver final : public v1::Peer::Service {
  public:
   explicit LibraryReceiver(Inbox* inbox) : inbox_(*inbox) {}
@@ -702,9 +666,8 @@ class LibraryReceiver final : public v1::Peer::Service {
   Inbox& inbox_;
 };
 
-TEST(PeerTransportTest, IsUnderstoodByTheLibraryOfGrpc) {
-  Inbox inbox;
-  LibraryReceiver receiver(&inbox);
+TEST_F(PeerTransportTest, InteroperatesWithTheLibraryOfGrpc) {
+  LibraryReceiver receiver(&inbox_);
   int port = 0;
   const std::unique_ptr<grpc::Server> server =
       grpc::ServerBuilder()
@@ -713,10 +676,10 @@ TEST(PeerTransportTest, IsUnderstoodByTheLibraryOfGrpc) {
           .BuildAndStart();
   PeerTransport transport({}, {{kReceiver, {"127.0.0.1:" + std::to_string(port)}}});
   transport.Send({Numbered(1), Numbered(2, std::string(3 << 20, 'x'))});
-  ASSERT_TRUE(inbox.WaitForCount(2));
+  ASSERT_TRUE(inbox_.WaitForCount(2));
   transport.Send({Numbered(0)});
   ASSERT_TRUE(FailsWith(transport, "no?more"));
-  EXPECT_LE(transport.Stats().front().error.size(), 200u);
+  EXPECT_LE(LinkOf(transport).error.size(), 200u);
 }
 
 class PeerTlsTest : public ::testing::Test {
@@ -726,8 +689,8 @@ class PeerTlsTest : public ::testing::Test {
     authority_.Issue("receiver");
     authority_.Issue("sender");
     rpc::TlsServerSettings settings;
-    settings.cert_file = folder_ / "receiver.pem";
-    settings.key_file = folder_ / "receiver.key";
+    settings.cert_file = directory_ / "receiver.pem";
+    settings.key_file = directory_ / "receiver.key";
     settings.requires_client_cert = true;
     settings.client_ca_file = authority_.file();
     tls_ = rpc::TlsServer::Load(settings).value();
@@ -738,26 +701,26 @@ class PeerTlsTest : public ::testing::Test {
     PeerTransportOptions options;
     options.tls = rpc::TlsClient::Load({.enabled = true,
                                         .ca_file = authority.file(),
-                                        .cert_file = folder_ / "sender.pem",
-                                        .key_file = folder_ / "sender.key"})
+                                        .cert_file = directory_ / "sender.pem",
+                                        .key_file = directory_ / "sender.key"})
                       .value();
     return options;
   }
 
-  const storage::TemporaryFolder folder_;
-  const bench::Authority authority_{folder_.path(), "authority"};
+  const storage::TemporaryFolder directory_;
+  const bench::Authority authority_{directory_.path(), "authority"};
   std::unique_ptr<rpc::TlsServer> tls_;
   Inbox inbox_;
   std::optional<Receiver> receiver_;
 };
 
-TEST_F(PeerTlsTest, AFullConnectionBlocksNobodyAndLosesNothing) {
-  ExpectAllToArriveAfterAJam(Trusting(authority_), *receiver_, inbox_);
+TEST_F(PeerTlsTest, BackpressureNeitherBlocksNorLosesMessages) {
+  ExpectDeliveryAfterAStall(Trusting(authority_), *receiver_, inbox_);
 }
 
-TEST_F(PeerTlsTest, RefusesAPeerOfAnotherAuthorityOrAtAnotherAddress) {
+TEST_F(PeerTlsTest, RejectsACertificateOfAnotherCaOrAddress) {
   const std::string& address = receiver_->address();
-  const bench::Authority other(folder_.path(), "other");
+  const bench::Authority other(directory_.path(), "other");
   EXPECT_TRUE(FailsWith(PeerTransport(Trusting(other), {{kReceiver, {address}}}),
                         "certificate verify failed"));
   const Receiver elsewhere(&inbox_, "127.0.0.2:0", kReceiver, {}, tls_.get());
@@ -765,18 +728,18 @@ TEST_F(PeerTlsTest, RefusesAPeerOfAnotherAuthorityOrAtAnotherAddress) {
                         "certificate verify failed"));
 }
 
-TEST_F(PeerTlsTest, TakesUpRenewedFilesAndKeepsTheLastGoodOnes) {
+TEST_F(PeerTlsTest, ReloadsCertificatesAndKeepsTheLastValidOnes) {
   authority_.Issue("sender", -1);
   const PeerTransportOptions options = Trusting(authority_);
   PeerTransport transport(options, {{kReceiver, {receiver_->address()}}});
   EXPECT_TRUE(FailsWith(transport, "certificate"));
   authority_.Issue("sender");
   EXPECT_TRUE(Connected(transport));
-  std::ofstream(folder_ / "sender.key") << "half written";
+  std::ofstream(directory_ / "sender.key") << "half written";
   EXPECT_TRUE(Connected(PeerTransport(options, {{kReceiver, {receiver_->address()}}})));
 }
 
-// A peer that sends what it likes.
+// A peer that sends arbitrary bytes as messages.
 class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNotice> {
  public:
   explicit RawPeer(const std::string& address)
@@ -799,7 +762,7 @@ class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNoti
 
   grpc::Status Wait() {
     std::unique_lock<std::mutex> lock(mutex_);
-    changed_.wait_for(lock, kPatience, [this] { return status_.has_value(); });
+    changed_.wait_for(lock, kTimeout, [this] { return status_.has_value(); });
     return status_.value_or(grpc::Status(grpc::StatusCode::INTERNAL, "did not end"));
   }
 
@@ -819,31 +782,29 @@ class RawPeer final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNoti
   std::optional<grpc::Status> status_;
 };
 
-TEST(PeerServiceTest, OneMangledMessageCostsOnlyItself) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
+TEST_F(PeerServiceTest, DropsOnlyTheInvalidMessagesOfABatch) {
   raft::Message foreign = Numbered(3);
   foreign.cluster = {8};
-  raft::Message astray = Numbered(4);
-  astray.to = {9};
+  raft::Message misaddressed = Numbered(4);
+  misaddressed.to = {9};
   raft::Message termless = Numbered(5);
   termless.term = {0};
-  RawPeer peer(receiver.address());
+  RawPeer peer(address_);
   peer.Send({net::EncodeMessage(Numbered(1)), "\xff\xff garbage", net::EncodeMessage(foreign), "",
-             net::EncodeMessage(astray), net::EncodeMessage(Numbered(2)),
+             net::EncodeMessage(misaddressed), net::EncodeMessage(Numbered(2)),
              net::EncodeMessage(termless)});
-  ASSERT_TRUE(inbox.WaitForCount(2));
-  ASSERT_TRUE(Eventually([&] { return receiver.service().stats().malformed == 3; }));
-  EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
-  const PeerServiceStats stats = receiver.service().stats();
-  EXPECT_EQ(stats.streams, 1u) << "the stream lives on";
+  ASSERT_TRUE(inbox_.WaitForCount(2));
+  ASSERT_TRUE(Eventually([&] { return receiver_->service_stats().malformed == 3; }));
+  EXPECT_EQ(inbox_.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
+  const PeerServiceStats stats = receiver_->service_stats();
+  EXPECT_EQ(stats.streams, 1u) << "the stream stays open";
   EXPECT_EQ(stats.delivered, 2u);
   EXPECT_EQ(stats.foreign, 2u);
-  EXPECT_NE(receiver.service().last_rejection().find("peer message: term"), std::string::npos)
-      << receiver.service().last_rejection();
+  EXPECT_NE(receiver_->service().last_rejection().find("peer message: term"), std::string::npos)
+      << receiver_->service().last_rejection();
   peer.Cancel();
   peer.Wait();
-  EXPECT_TRUE(Eventually([&] { return receiver.service().stats().streams == 0; }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->service_stats().streams == 0; }));
 }
 
 // A peer whose frames are not even batches.
@@ -869,40 +830,34 @@ class RawFrames final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::B
   std::promise<grpc::Status> ended_;
 };
 
-TEST(PeerServiceTest, AFrameThatIsNoBatchEndsItsStreamOnly) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  RawPeer other(receiver.address());
+TEST_F(PeerServiceTest, MalformedBatchClosesOnlyItsStream) {
+  RawPeer other(address_);
   other.Send({net::EncodeMessage(Numbered(1))});
-  ASSERT_TRUE(inbox.WaitForCount(1));
+  ASSERT_TRUE(inbox_.WaitForCount(1));
   RawFrames frames;
-  EXPECT_EQ(frames.Send(receiver.address(), "\x0a\xff\xff\xff\xff\x0f cut off").error_code(),
+  EXPECT_EQ(frames.Send(address_, "\x0a\xff\xff\xff\xff\x0f cut off").error_code(),
             grpc::StatusCode::INVALID_ARGUMENT);
-  EXPECT_TRUE(Eventually([&] { return receiver.service().stats().streams == 1; }));
+  EXPECT_TRUE(Eventually([&] { return receiver_->service_stats().streams == 1; }));
   other.Cancel();
   other.Wait();
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  EXPECT_EQ(inbox_.messages().size(), 1u);
 }
 
-TEST(PeerServiceTest, RefusesStreamsWhenItIsShutDown) {
-  Inbox inbox;
-  Receiver receiver(&inbox);
-  RawPeer before(receiver.address());
+TEST_F(PeerServiceTest, RefusesStreamsWhenItIsShutDown) {
+  RawPeer before(address_);
   before.Send({net::EncodeMessage(Numbered(1))});
-  ASSERT_TRUE(inbox.WaitForCount(1));
-  receiver.service().Refuse();
-  RawPeer after(receiver.address());
+  ASSERT_TRUE(inbox_.WaitForCount(1));
+  receiver_->service().Refuse();
+  RawPeer after(address_);
   after.Send({net::EncodeMessage(Numbered(2))});
   EXPECT_EQ(after.Wait().error_code(), grpc::StatusCode::UNAVAILABLE);
-  receiver.Stop();
+  receiver_->Stop();
   EXPECT_FALSE(before.Wait().ok());
-  EXPECT_EQ(inbox.messages().size(), 1u);
+  EXPECT_EQ(inbox_.messages().size(), 1u);
 }
 
-TEST(PeerServiceTest, ASecondServerOnThePortDoesNotStart) {
-  Inbox inbox;
-  const Receiver first(&inbox);
-  EXPECT_FALSE(Receiver(&inbox, first.address()).started());
+TEST_F(PeerServiceTest, ASecondServerOnThePortDoesNotStart) {
+  EXPECT_FALSE(Receiver(&inbox_, address_).started());
 }
 
 }  // namespace

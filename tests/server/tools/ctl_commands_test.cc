@@ -1,4 +1,4 @@
-// What lockstepctl understands of ranges, watches, leases, locks, and of keys in files.
+// Tests lockstepctl's ranges, watches, leases, locks, import files and shell completion.
 
 #include <gtest/gtest.h>
 
@@ -7,16 +7,18 @@
 #include <fstream>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
+#include "server/tools/ctl/commands/import.h"
+#include "server/tools/ctl/commands/lock.h"
+#include "server/tools/ctl/commands/watch.h"
 #include "server/tools/ctl/import/batch.h"
 #include "server/tools/ctl/import/copy_mark.h"
 #include "server/tools/ctl/import/key_range.h"
-#include "server/tools/ctl/key_line.h"
+#include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/line_reader.h"
-#include "server/tools/ctl/options.h"
-#include "server/tools/ctl/program.h"
+#include "server/tools/ctl/output/key_line.h"
+#include "tests/server/tools/ctl_harness.h"
 #include "tests/storage/temporary_folder.h"
 #include "tests/support/process.h"
 
@@ -25,34 +27,30 @@ namespace {
 
 using Arguments = std::vector<std::string>;
 
-const std::string kEndless(kv::kNoEnd);
+const std::string kNoRangeEnd(kv::kNoEnd);
 
-template <class T>
-T Parsed(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  EXPECT_TRUE(invocation.ok()) << invocation.status();
-  const T* const command = invocation.ok() ? std::get_if<T>(&invocation->command) : nullptr;
-  EXPECT_NE(command, nullptr);
-  return command == nullptr ? T() : *command;
+template <class Request>
+kv::KeyRange RangeOf(const Request& request) {
+  return {request.key(), request.range_end()};
 }
 
-std::string ErrorOf(const Arguments& arguments) {
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
-  return invocation.ok() ? "(no error)" : std::string(invocation.status().message());
+// Returns the operation of a write that the client wraps in a transaction of its session.
+pb::RequestOp SentOperation(const Arguments& arguments) {
+  return Decoded<pb::TxnRequest>(Sent<v1::ExecuteRequest>(arguments).txn()).success().at(0);
 }
 
-TEST(CtlRangeTest, AllWaysToNameARange) {
+TEST(CtlRangeTest, RangeFlagsSelectKeys) {
   const auto keys = [](const Arguments& more) {
     Arguments arguments = {"get"};
     arguments.insert(arguments.end(), more.begin(), more.end());
-    return Parsed<GetRangeCommand>(arguments).keys;
+    return RangeOf(Sent<pb::RangeRequest>(arguments));
   };
   EXPECT_EQ(keys({"--prefix", "a/"}), (kv::KeyRange{"a/", "a0"}));
   EXPECT_EQ(keys({"--prefix", "a\xFF"}), (kv::KeyRange{"a\xFF", "b"}));
-  EXPECT_EQ(keys({"--prefix", "\xFF"}), (kv::KeyRange{"\xFF", kEndless}));
-  EXPECT_EQ(keys({"--prefix", ""}), (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_EQ(keys({"--all"}), (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_EQ(keys({"--from-key", "a"}), (kv::KeyRange{"a", kEndless}));
+  EXPECT_EQ(keys({"--prefix", "\xFF"}), (kv::KeyRange{"\xFF", kNoRangeEnd}));
+  EXPECT_EQ(keys({"--prefix", ""}), (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
+  EXPECT_EQ(keys({"--all"}), (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
+  EXPECT_EQ(keys({"--from-key", "a"}), (kv::KeyRange{"a", kNoRangeEnd}));
   EXPECT_EQ(keys({"a", "--range-end", "c"}), (kv::KeyRange{"a", "c"}));
   EXPECT_EQ(keys({"a", "--revision", "7"}), (kv::KeyRange{"a", ""}));
   EXPECT_EQ(keys({"--prefix", "--", "-a"}), (kv::KeyRange{"-a", "-b"}));
@@ -64,39 +62,39 @@ TEST(CtlRangeTest, AllWaysToNameARange) {
             "get: --prefix, --from-key, --range-end and --all are mutually exclusive");
 }
 
-TEST(CtlRangeTest, WhatIsReadOfARange) {
-  const auto get = Parsed<GetRangeCommand>({"get",
-                                            "--prefix",
-                                            "a",
-                                            "--limit",
-                                            "3",
-                                            "--order",
-                                            "DESCEND",
-                                            "--sort-by",
-                                            "modify",
-                                            "--rev",
-                                            "9",
-                                            "--keys-only",
-                                            "--min-create-rev",
-                                            "1",
-                                            "--max-create-revision",
-                                            "2",
-                                            "--min-mod-rev",
-                                            "3",
-                                            "--max-mod-revision",
-                                            "4",
-                                            "--consistency",
-                                            "serializable"});
-  EXPECT_EQ(get.limit, 3);
-  EXPECT_TRUE(get.descending);
-  EXPECT_EQ(get.sort_by, GetRangeCommand::SortBy::kModify);
-  EXPECT_EQ(get.revision, 9);
-  EXPECT_TRUE(get.keys_only);
-  EXPECT_EQ(get.min_create_revision, 1);
-  EXPECT_EQ(get.max_create_revision, 2);
-  EXPECT_EQ(get.min_mod_revision, 3);
-  EXPECT_EQ(get.max_mod_revision, 4);
-  EXPECT_TRUE(get.serializable);
+TEST(CtlRangeTest, GetFlagsReachTheRequest) {
+  const auto get = Sent<pb::RangeRequest>({"get",
+                                           "--prefix",
+                                           "a",
+                                           "--limit",
+                                           "3",
+                                           "--order",
+                                           "DESCEND",
+                                           "--sort-by",
+                                           "modify",
+                                           "--rev",
+                                           "9",
+                                           "--keys-only",
+                                           "--min-create-rev",
+                                           "1",
+                                           "--max-create-revision",
+                                           "2",
+                                           "--min-mod-rev",
+                                           "3",
+                                           "--max-mod-revision",
+                                           "4",
+                                           "--consistency",
+                                           "serializable"});
+  EXPECT_EQ(get.limit(), 3);
+  EXPECT_EQ(get.sort_order(), pb::RangeRequest::DESCEND);
+  EXPECT_EQ(get.sort_target(), pb::RangeRequest::MOD);
+  EXPECT_EQ(get.revision(), 9);
+  EXPECT_TRUE(get.keys_only());
+  EXPECT_EQ(get.min_create_revision(), 1);
+  EXPECT_EQ(get.max_create_revision(), 2);
+  EXPECT_EQ(get.min_mod_revision(), 3);
+  EXPECT_EQ(get.max_mod_revision(), 4);
+  EXPECT_TRUE(get.serializable());
   EXPECT_EQ(ErrorOf({"get", "a", "--limit", "0"}),
             "get --limit: '0' is not a whole number from 1 to 9223372036854775807");
   EXPECT_EQ(ErrorOf({"get", "a", "--order", "up"}),
@@ -107,10 +105,12 @@ TEST(CtlRangeTest, WhatIsReadOfARange) {
   EXPECT_NE(ErrorOf({"get", "--prefix", "a", "--consistency", "lease"}), "(no error)");
 }
 
-TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
-  EXPECT_EQ(Parsed<DeleteRangeCommand>({"delete", "--prefix", "a"}).keys, (kv::KeyRange{"a", "b"}));
-  EXPECT_EQ(Parsed<DeleteRangeCommand>({"del", "--all"}).keys, (kv::KeyRange{kEndless, kEndless}));
-  EXPECT_TRUE(Parsed<DeleteRangeCommand>({"delete", "a", "--prev-kv"}).with_previous);
+TEST(CtlRangeTest, DeletingAllKeysRequiresAllFlag) {
+  EXPECT_EQ(RangeOf(SentOperation({"delete", "--prefix", "a"}).request_delete_range()),
+            (kv::KeyRange{"a", "b"}));
+  EXPECT_EQ(RangeOf(SentOperation({"del", "--all"}).request_delete_range()),
+            (kv::KeyRange{kNoRangeEnd, kNoRangeEnd}));
+  EXPECT_TRUE(SentOperation({"delete", "a", "--prev-kv"}).request_delete_range().prev_kv());
   for (const char* flag : {"--prefix", "--from-key"}) {
     EXPECT_EQ(ErrorOf({"delete", flag, ""}),
               "delete: an empty KEY would match all keys: use --all to delete them");
@@ -120,19 +120,19 @@ TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
 }
 
 TEST(CtlCoordinationTest, AProgramComesAfterTwoDashes) {
-  const auto watch = Parsed<WatchCommand>({"--endpoints", "watch:1", "watch", "a", "b", "--prefix",
+  const auto watch = Parsed<WatchOptions>({"--endpoints", "watch:1", "watch", "a", "b", "--prefix",
                                            "--revision", "5", "--", "git", "-x", "--", "[y]"});
   EXPECT_EQ(watch.keys, (std::vector<kv::KeyRange>{{"a", "b"}, {"b", "c"}}));
   EXPECT_EQ(watch.revision, 5);
   EXPECT_EQ(watch.program, (Arguments{"git", "-x", "--", "[y]"}));
-  EXPECT_EQ(Parsed<WatchCommand>({"watch", "--", "-a", "--", "true"}).keys.front().key, "-a");
-  EXPECT_EQ(Parsed<WatchCommand>({"watch", "--all", "--", "true"}).program, Arguments{"true"});
-  const auto lock = Parsed<HoldCommand>({"lock", "n", "--wait", "5s", "--", "env", "--json"});
+  EXPECT_EQ(Parsed<WatchOptions>({"watch", "--", "-a", "--", "true"}).keys.front().key, "-a");
+  EXPECT_EQ(Parsed<WatchOptions>({"watch", "--all", "--", "true"}).program, Arguments{"true"});
+  const auto lock = Parsed<HoldOptions>({"lock", "n", "--wait", "5s", "--", "env", "--json"});
   EXPECT_EQ(lock.name, "n");
   EXPECT_EQ(lock.value, std::nullopt);
   EXPECT_EQ(lock.wait, Seconds(5));
   EXPECT_EQ(lock.program, (Arguments{"env", "--json"}));
-  const auto elect = Parsed<HoldCommand>({"elect", "n", "me", "--ttl", "1500ms"});
+  const auto elect = Parsed<HoldOptions>({"elect", "n", "me", "--ttl", "1500ms"});
   EXPECT_EQ(elect.value, "me");
   EXPECT_EQ(elect.time_to_live, 2);
   EXPECT_TRUE(elect.program.empty());
@@ -140,36 +140,44 @@ TEST(CtlCoordinationTest, AProgramComesAfterTwoDashes) {
   EXPECT_EQ(ErrorOf({"elect", "n"}), "elect: expected NAME VALUE, and a command only after --");
 }
 
-TEST(CtlCoordinationTest, Leases) {
-  EXPECT_EQ(Parsed<LeaseGrantCommand>({"lease", "grant", "1m"}).time_to_live, 60);
-  EXPECT_EQ(Parsed<LeaseRevokeCommand>({"lease", "revoke", "1f", "ffffffffffffffff"}).leases,
-            (std::vector<std::int64_t>{31, -1}));
-  EXPECT_TRUE(Parsed<LeaseKeepAliveCommand>({"lease", "keep-alive", "1", "--once"}).once);
-  EXPECT_EQ(Parsed<PutCommand>({"put", "a", "b", "--lease", "0a"}).lease, 10);
+TEST(CtlCoordinationTest, ParsesLeaseIdsAndTtls) {
+  EXPECT_EQ(Sent<pb::LeaseGrantRequest>({"lease", "grant", "1m"}).ttl(), 60);
+  const CommandRun revoke =
+      RunCommand({"lease", "revoke", "1f", "ffffffffffffffff"}, "LeaseRevoke");
+  ASSERT_EQ(revoke.requests.size(), 2u);
+  EXPECT_EQ(Decoded<pb::LeaseRevokeRequest>(revoke.requests[0]).id(), 31);
+  EXPECT_EQ(Decoded<pb::LeaseRevokeRequest>(revoke.requests[1]).id(), -1);
+  pb::LeaseKeepAliveResponse renewed;
+  renewed.set_id(1);
+  renewed.set_ttl(60);
+  const CommandRun once = RunCommand({"lease", "keep-alive", "1", "--once"}, "LeaseKeepAlive",
+                                     renewed.SerializeAsString());
+  EXPECT_EQ(once.printed.code, ExitCode::kOk);
+  EXPECT_EQ(SentOperation({"put", "a", "b", "--lease", "0a"}).request_put().lease(), 10);
   EXPECT_EQ(ErrorOf({"lease", "show", "0"}),
             "lease show: 0 is not a lease ID: expected up to 16 hexadecimal digits");
   EXPECT_EQ(ErrorOf({"lease"}).rfind("lease: expected one of grant, ", 0), 0u);
 }
 
-TEST(CtlDataTest, WhereKeysComeFrom) {
-  const auto copy = Parsed<CopyCommand>({"import", "--from", "http://a:1, b:2", "--from-user",
-                                         "root:a:b", "--prefix", "p", "--once"});
-  EXPECT_EQ(copy.endpoints, (Arguments{"a:1", "b:2"}));
-  EXPECT_FALSE(copy.tls.enabled);
-  EXPECT_EQ(copy.user, "root");
-  EXPECT_EQ(copy.password, "a:b");
-  EXPECT_EQ(copy.prefix, "p");
-  EXPECT_TRUE(Parsed<CopyCommand>({"import", "--from", "https://a:1/"}).tls.enabled);
-  EXPECT_TRUE(Parsed<ImportCommand>({"import", "--overwrite", "-"}).overwrite);
-  EXPECT_EQ(Parsed<ExportCommand>({"export", "p", "--revision", "3"}).revision, 3);
-  EXPECT_EQ(Parsed<CompactCommand>({"compact", "3"}).revision, 3);
+TEST(CtlDataTest, ParsesImportExportAndCompactFlags) {
+  const auto from = Parsed<ImportOptions>({"import", "--from", "http://a:1, b:2", "--from-user",
+                                           "root:a:b", "--prefix", "p", "--once"});
+  EXPECT_EQ(from.endpoints, (Arguments{"a:1", "b:2"}));
+  EXPECT_FALSE(from.tls.enabled);
+  EXPECT_EQ(from.user, "root");
+  EXPECT_EQ(from.password, "a:b");
+  EXPECT_EQ(from.copy.prefix, "p");
+  EXPECT_TRUE(Parsed<ImportOptions>({"import", "--from", "https://a:1/"}).tls.enabled);
+  EXPECT_TRUE(Parsed<ImportOptions>({"import", "--overwrite", "-"}).copy.overwrite);
+  EXPECT_EQ(Sent<pb::RangeRequest>({"export", "p", "--revision", "3"}).revision(), 3);
+  EXPECT_EQ(Sent<pb::CompactionRequest>({"compact", "3"}, "Compact").revision(), 3);
   EXPECT_EQ(ErrorOf({"import"}), "import: expected either FILE or --from");
   EXPECT_EQ(ErrorOf({"import", "f", "--once"}), "import: --prefix and --once require --from");
   EXPECT_EQ(ErrorOf({"import", "--from", "a:1", "--from-user", "root"}),
             "import --from-user: expected NAME:PASSWORD");
 }
 
-TEST(CtlDataTest, AKeyComesBackFromItsLine) {
+TEST(CtlDataTest, KeyLineRoundTrips) {
   mvccpb::KeyValue found;
   found.set_key(std::string("\x00\xFF\"k", 4));
   found.set_value("\xC3\xA4\n\x1B[31m");
@@ -202,12 +210,11 @@ TEST(CtlDataTest, EachBadLineIsExplained) {
   EXPECT_NE(error(R"({"key":"a","value":"","lease":"x","lease_ttl":5})"), "");
 }
 
-// As editors and shells of other systems save it.
-TEST(CtlDataTest, LinesOfAnyTextFile) {
-  const storage::TemporaryFolder folder;
-  const auto lines = [&folder](const std::string& bytes) {
-    std::ofstream(folder / "file", std::ios::binary) << bytes;
-    absl::StatusOr<LineReader> reader = LineReader::Open(folder / "file");
+TEST(CtlDataTest, LineReaderHandlesEncodingsAndLineEndings) {
+  const storage::TemporaryFolder directory;
+  const auto lines = [&directory](const std::string& bytes) {
+    std::ofstream(directory / "file", std::ios::binary) << bytes;
+    absl::StatusOr<LineReader> reader = LineReader::Open(directory / "file");
     Arguments all;
     for (absl::StatusOr<std::optional<std::string>> line = reader->Next(); line.ok() && *line;
          line = reader->Next()) {
@@ -232,25 +239,25 @@ TEST(CtlDataTest, LinesOfAnyTextFile) {
   EXPECT_EQ(lines(wide(text, false)), expected);
   EXPECT_EQ(lines("a\n"), Arguments{"a"});
   EXPECT_EQ(lines(""), Arguments{});
-  const absl::StatusOr<LineReader> absent = LineReader::Open(folder / "none");
-  EXPECT_EQ(absent.status().message(), folder / "none" + ": No such file or directory");
+  const absl::StatusOr<LineReader> absent = LineReader::Open(directory / "none");
+  EXPECT_EQ(absent.status().message(), directory / "none" + ": No such file or directory");
 }
 
-TEST(CtlDataTest, ATransactionChangesNoKeyTwiceAndNoTwoWithLeases) {
+TEST(CtlDataTest, BatchRejectsDuplicateKeysAndIsolatesLeasedKeys) {
   Batch batch;
   batch.Add(Batch::Put("a", "1", 0));
-  EXPECT_TRUE(batch.Takes(Batch::Delete("b")));
-  EXPECT_FALSE(batch.Takes(Batch::Delete("a")));
-  EXPECT_FALSE(batch.Takes(Batch::Put("b", "1", 7)));
-  EXPECT_FALSE(batch.Takes({Batch::Delete("b"), Batch::Put("b", "2", 0)}));
-  EXPECT_TRUE(batch.Takes({Batch::Delete("b"), Batch::Put("c", "2", 0)}));
-  EXPECT_FALSE(batch.Takes(Batch::Put("b", std::string(1 << 20, 'x'), 0)));
+  EXPECT_TRUE(batch.Fits(Batch::Delete("b")));
+  EXPECT_FALSE(batch.Fits(Batch::Delete("a")));
+  EXPECT_FALSE(batch.Fits(Batch::Put("b", "1", 7)));
+  EXPECT_FALSE(batch.Fits({Batch::Delete("b"), Batch::Put("b", "2", 0)}));
+  EXPECT_TRUE(batch.Fits({Batch::Delete("b"), Batch::Put("c", "2", 0)}));
+  EXPECT_FALSE(batch.Fits(Batch::Put("b", std::string(1 << 20, 'x'), 0)));
   batch.Clear();
   batch.Add(Batch::Put("a", "1", 7));
-  EXPECT_FALSE(batch.Takes(Batch::Delete("b")));
+  EXPECT_FALSE(batch.Fits(Batch::Delete("b")));
 }
 
-TEST(CtlDataTest, HowFarACopyIsComesBack) {
+TEST(CtlDataTest, CopyMarkRoundTrips) {
   const CopyMark mark{.source = "123",
                       .prefix = std::string("\0\xFF", 2),
 
@@ -267,17 +274,17 @@ TEST(CtlDataTest, HowFarACopyIsComesBack) {
   EXPECT_FALSE(CopyMark::FromText("{}").has_value());
 }
 
-TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {
-  const storage::TemporaryFolder folder;
-  const std::string script = "cat >" + folder / "out" +
-                             "; printf '%s|%s|%s' \"$1\" \"$A\" \"${B-none}\" >>" + folder / "out" +
-                             "; exit 7";
+TEST(CtlProgramTest, ReceivesArgumentsEnvironmentAndInput) {
+  const storage::TemporaryFolder directory;
+  const std::string script = "cat >" + directory / "out" +
+                             "; printf '%s|%s|%s' \"$1\" \"$A\" \"${B-none}\" >>" +
+                             directory / "out" + "; exit 7";
   const auto program =
       Program::Start({"sh", "-c", script, "sh", "$(x) *"},
                      {{"A", "a b"}, {"B", std::string(200'000, 'b')}}, std::string(300'000, 'i'));
   ASSERT_TRUE(program.ok()) << program.status();
   EXPECT_EQ((*program)->Wait(), 7);
-  std::ifstream file(folder / "out");
+  std::ifstream file(directory / "out");
   const std::string out((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   EXPECT_EQ(out.substr(299'999), "i$(x) *|a b|none");
   const auto killed = Program::Start({"sh", "-c", "kill -TERM $$"}, {}, std::nullopt);
@@ -287,17 +294,14 @@ TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {
   EXPECT_TRUE(absl::IsNotFound(absent.status())) << absent.status();
 }
 
-// What bash offers, by the script that we make.
-TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
-  const storage::TemporaryFolder folder;
-  const absl::StatusOr<Invocation> invocation = ParseCommandLine({"completion", "bash"});
-  ASSERT_TRUE(invocation.ok() && invocation->print) << invocation.status();
-  std::ofstream(folder / "script") << *invocation->print;
-  const auto offered = [&folder](const std::string& line) {
-    const std::string ask = "source " + folder / "script" + "; COMP_WORDS=(" + line +
-                            "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _lockstepctl; "
-                            "echo \" ${COMPREPLY[*]} \"";
-    const e2e::Result result = e2e::RunToEnd({"/bin/bash", "-c", ask});
+TEST(CtlCompletionTest, BashCompletesCommandsFlagsAndValues) {
+  const storage::TemporaryFolder directory;
+  std::ofstream(directory / "script") << RunCommand({"completion", "bash"}).printed.out;
+  const auto offered = [&directory](const std::string& line) {
+    const std::string script = "source " + directory / "script" + "; COMP_WORDS=(" + line +
+                               "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _lockstepctl; "
+                               "echo \" ${COMPREPLY[*]} \"";
+    const e2e::Result result = e2e::RunToEnd({"/bin/bash", "-c", script});
     EXPECT_EQ(result.err, "");
     return result.out;
   };
@@ -306,12 +310,11 @@ TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
   EXPECT_EQ(offered("lockstepctl get --cou"), " --count-only \n");
   EXPECT_EQ(offered("lockstepctl get --timeo"), " --timeout \n");
   EXPECT_EQ(offered("lockstepctl get k --order d"), " descend \n");
-  EXPECT_EQ(offered("lockstepctl --cacert " + folder / "scr"), " " + folder / "script" + " \n");
+  EXPECT_EQ(offered("lockstepctl --cacert " + directory / "scr"),
+            " " + directory / "script" + " \n");
   EXPECT_EQ(offered("lockstepctl get member --pro"), "  \n");
   for (const char* shell : {"zsh", "fish"}) {
-    const absl::StatusOr<Invocation> other = ParseCommandLine({"completion", shell});
-    ASSERT_TRUE(other.ok() && other->print);
-    EXPECT_NE(other->print->find("keep-alive"), std::string::npos);
+    EXPECT_NE(RunCommand({"completion", shell}).printed.out.find("keep-alive"), std::string::npos);
   }
   EXPECT_EQ(ErrorOf({"completion", "tcsh"}), "completion: 'tcsh' is not one of bash, zsh, fish");
 }

@@ -6,12 +6,14 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 
 #include "sim/plan/format/text.h"
 #include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
 #include "sim/world/run.h"
+#include "tests/sim/helpers.h"
 
 namespace lockstep::sim {
 namespace {
@@ -36,12 +38,6 @@ Plan QuietPlan() {
   return plan;
 }
 
-void Add(Plan& plan, Fault fault) {
-  plan.faults.push_back(fault);
-  std::stable_sort(plan.faults.begin(), plan.faults.end(),
-                   [](const Fault& a, const Fault& b) { return a.at < b.at; });
-}
-
 // A sensible fault of the kind, at a node that leads if the kind allows it.
 Fault Sensible(const FaultRow& row, SimTime at) {
   Fault fault{.at = at, .kind = row.kind, .node = 1, .peer = 2, .group = 3};
@@ -63,6 +59,21 @@ Fault Sensible(const FaultRow& row, SimTime at) {
     fault.amount = 4;  // a write: syncs have a mark of their own
   }
   return fault;
+}
+
+TEST(FaultRowsTest, EachRowIsConsistent) {
+  std::set<std::string> names;
+  for (const FaultRow& row : FaultRows()) {
+    EXPECT_TRUE(names.insert(row.name).second) << row.name;
+    EXPECT_NE(row.help, nullptr) << row.name;
+    EXPECT_NE(row.begin, nullptr) << row.name;
+    EXPECT_LE(row.amount.min, row.amount.max) << row.name;
+    // A fault with an amount needs a generator for it, unless only scenarios create the fault.
+    EXPECT_EQ(row.amount.name != nullptr && !row.only_in_scenarios, row.amount.draw != nullptr)
+        << row.name;
+    EXPECT_TRUE(row.node || !row.harms_node) << row.name;
+    EXPECT_TRUE(row.lasts || row.end == nullptr) << row.name;
+  }
 }
 
 TEST(FaultsTest, TheClusterLivesThroughEachKind) {
@@ -127,7 +138,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       Plan plan = QuietPlan();
       Fault fault = Sensible(row, SimTime{} + Milliseconds(2000));
       fault.amount += attempt * (row.kind == FaultKind::kPageRot ? 8 * 4096 : 1);
-      Add(plan, fault);
+      InsertFault(plan, fault);
       ASSERT_EQ(Validate(plan), "") << row.name;
       const RunResult result = RunPlan(plan);
       EXPECT_FALSE(result.failure.has_value())
@@ -149,11 +160,11 @@ TEST(FaultsTest, ANodeMayFailAtEveryStorageOperationInTurn) {
       Plan plan = QuietPlan();
       plan.settings.fault_phase_us = 2'000'000;
       plan.operations.resize(70);
-      Add(plan, {.at = SimTime{} + Milliseconds(1000),
-                 .kind = kind,
-                 .node = kCurrentLeader,
-                 .lasts = Milliseconds(400),
-                 .amount = nth});
+      InsertFault(plan, {.at = SimTime{} + Milliseconds(1000),
+                         .kind = kind,
+                         .node = kCurrentLeader,
+                         .lasts = Milliseconds(400),
+                         .amount = nth});
       const RunResult result = RunPlan(plan);
       EXPECT_FALSE(result.failure.has_value())
           << Describe(plan.faults.front()) << ": " << result.failure->property << ": "
@@ -173,10 +184,10 @@ TEST(FaultsTest, AFirstStartMayBeCutAtEveryChangeInTurn) {
     plan.settings.fault_phase_us = 2'000'000;
     plan.operations.resize(70);
     for (const std::uint64_t node : {1, 2}) {
-      Add(plan, {.kind = FaultKind::kCrashInStart,
-                 .node = node,
-                 .lasts = Milliseconds(100),
-                 .amount = nth});
+      InsertFault(plan, {.kind = FaultKind::kCrashInStart,
+                         .node = node,
+                         .lasts = Milliseconds(100),
+                         .amount = nth});
     }
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value())
@@ -190,14 +201,14 @@ TEST(FaultsTest, ANodeWhoseFilesAreDamagedStopsAndTheOthersGoOn) {
   int given_up = 0;
   for (std::int64_t place = 0; place < 1'000'000; place += 20'011) {
     Plan plan = QuietPlan();
-    Add(plan, {.at = SimTime{} + Milliseconds(3000),
-               .kind = FaultKind::kBitRot,
-               .node = 3,
-               .amount = place});
-    Add(plan, {.at = SimTime{} + Milliseconds(3001),
-               .kind = FaultKind::kCrash,
-               .node = 3,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3000),
+                       .kind = FaultKind::kBitRot,
+                       .node = 3,
+                       .amount = place});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3001),
+                       .kind = FaultKind::kCrash,
+                       .node = 3,
+                       .lasts = Milliseconds(100)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value())
         << place << ": " << result.failure->property << ": " << result.failure->text;
@@ -213,16 +224,17 @@ TEST(FaultsTest, AFaultMayBeginWhileAnotherEnds) {
     Plan plan = QuietPlan();
     const auto at = [](std::int64_t ms) { return SimTime{} + Milliseconds(ms); };
     // The fifth fault is the one that makes a vector of them move.
-    Add(plan, {.at = at(1000), .kind = FaultKind::kCheckpoint, .node = 1});
-    Add(plan, {.at = at(2000), .kind = FaultKind::kIsolate, .node = 3, .lasts = Seconds(2)});
-    Add(plan, {.at = at(2500),
-               .kind = FaultKind::kCutSnapshot,
-               .node = kCurrentLeader,
-               .lasts = Milliseconds(50)});
-    Add(plan, {.at = at(3900 + offset),
-               .kind = FaultKind::kPause,
-               .node = kCurrentLeader,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = at(1000), .kind = FaultKind::kCheckpoint, .node = 1});
+    InsertFault(plan,
+                {.at = at(2000), .kind = FaultKind::kIsolate, .node = 3, .lasts = Seconds(2)});
+    InsertFault(plan, {.at = at(2500),
+                       .kind = FaultKind::kCutSnapshot,
+                       .node = kCurrentLeader,
+                       .lasts = Milliseconds(50)});
+    InsertFault(plan, {.at = at(3900 + offset),
+                       .kind = FaultKind::kPause,
+                       .node = kCurrentLeader,
+                       .lasts = Milliseconds(100)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
     lost += result.probes.Of(Probe::kSnapshotLost);
@@ -234,10 +246,10 @@ TEST(FaultsTest, AFaultMayBeginWhileAnotherEnds) {
 TEST(FaultsTest, WithoutAMajorityTheClusterStandsStill) {
   Plan plan = QuietPlan();
   for (std::uint64_t node = 1; node <= 3; ++node) {
-    Add(plan, {.at = SimTime{} + Milliseconds(2000 + 10 * static_cast<std::int64_t>(node)),
-               .kind = FaultKind::kWipe,
-               .node = node,
-               .lasts = Milliseconds(100)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(2000 + 10 * static_cast<std::int64_t>(node)),
+                       .kind = FaultKind::kWipe,
+                       .node = node,
+                       .lasts = Milliseconds(100)});
   }
   const RunResult result = RunPlan(plan);
   EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
@@ -256,12 +268,12 @@ TEST(FaultsTest, WhatBreaksAfterADiskLiedIsExcused) {
     plan.settings.nodes = 1;
     plan.clocks.resize(1);
     plan.settings.checkpoint_entries = 10'000;
-    Add(plan, {.at = SimTime{} + Milliseconds(1000),
-               .kind = FaultKind::kLyingDisk,
-               .lasts = Milliseconds(3000)});
-    Add(plan, {.at = SimTime{} + Milliseconds(3500),
-               .kind = FaultKind::kCrashAll,
-               .lasts = Milliseconds(300)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(1000),
+                       .kind = FaultKind::kLyingDisk,
+                       .lasts = Milliseconds(3000)});
+    InsertFault(plan, {.at = SimTime{} + Milliseconds(3500),
+                       .kind = FaultKind::kCrashAll,
+                       .lasts = Milliseconds(300)});
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
     excused += result.excused.has_value() ? 1 : 0;

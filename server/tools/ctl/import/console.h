@@ -1,4 +1,4 @@
-// How an import talks to its user.
+// The user interface of an import: the terminal in lockstepctl, a script in the simulator.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_
@@ -18,7 +18,7 @@ class ImportConsole {
 
   virtual ~ImportConsole() = default;
 
-  virtual void Tell(const std::string& text) = 0;
+  virtual void Log(const std::string& text) = 0;
   // Called often; may be dropped.
   virtual void ShowProgress(const std::string& text) = 0;
   // Polled between requests to the clusters.

@@ -121,11 +121,11 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     if (const std::optional<net::Error> error = outcome.error();
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
         error->cause != net::ErrorCause::kLeaseNotFound) {
-      console_.Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
-                                 " bytes and ", request.success_size(),
-                                 " operations. Its limits are key-bytes-max, request-bytes-max and "
-                                 "transaction-operations-max "
-                                 "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
+      console_.Log(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
+                                " bytes and ", request.success_size(),
+                                " operations. Its limits are key-bytes-max, request-bytes-max and "
+                                "transaction-operations-max "
+                                "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
     }
     return outcome;
   }
@@ -133,13 +133,13 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     text_ = next;
     return outcome;
   }
-  const pb::RangeResponse& there = outcome.value().responses(0).response_range();
-  if (there.kvs().empty() ? next.empty() : there.kvs(0).value() == next) {
+  const pb::RangeResponse& current = outcome.value().responses(0).response_range();
+  if (current.kvs().empty() ? next.empty() : current.kvs(0).value() == next) {
     text_ = next;
-    return outcome;  // it was done by an attempt whose answer was lost
+    return outcome;  // an earlier attempt succeeded, and its response was lost
   }
   // Without a mark, another import has finished, and there is nothing to resume.
-  loaded_stale_mark_ = mark_.writer != id_ && !there.kvs().empty();
+  loaded_stale_mark_ = mark_.writer != id_ && !current.kvs().empty();
   return net::NotDone{net::ErrorKind::kInvalid,
                       absl::StrCat("another client has changed the key ", kCopyMarkKey,
                                    ": another import is in progress")};

@@ -1,0 +1,488 @@
+// `lockstepctl snapshot`: saves all data to a file in etcd's format, verifies such a file, and restores a data
+// directory from it.
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/text.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/restore.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/records.h"
+#include "server/shell/config/table.h"
+#include "server/shell/os/system_host.h"
+#include "server/shell/os/write_back.h"
+#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/flags.h"
+#include "storage/status.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+namespace fs = std::filesystem;
+
+Printed PrintSnapshotError(const absl::Status& status, bool json) {
+  const auto kind = absl::IsUnavailable(status)         ? net::ErrorKind::kUnreachable
+                    : absl::IsResourceExhausted(status) ? net::ErrorKind::kOverloaded
+                                                        : net::ErrorKind::kInvalid;
+  return Print(net::NotDone{kind, std::string(status.message())}, json);
+}
+
+// Converts the error of a snapshot download to a status for PrintSnapshotError().
+absl::Status StatusOf(const net::Error& error) {
+  switch (error.kind) {
+    case net::ErrorKind::kDeadline:
+      return absl::UnavailableError("no endpoint was reached in time (--timeout)");
+    case net::ErrorKind::kOverloaded:
+      return absl::ResourceExhaustedError(error.text);
+    case net::ErrorKind::kInvalid:
+      return absl::InvalidArgumentError(error.text);
+    default:
+      return absl::UnavailableError(error.text);
+  }
+}
+
+// ---- save
+
+// A temporary file, PATH.part, that Commit() renames to `path`. The destructor deletes it otherwise.
+class PartialFile {
+ public:
+  explicit PartialFile(const fs::path& path)
+      : path_(path),
+        part_(path.string() + ".part"),
+        file_(open(part_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)),
+        error_(file_ < 0 ? errno : 0) {}
+  ~PartialFile() {
+    if (file_ >= 0) {
+      close(file_);
+    }
+    if (!is_renamed_ && error_ == 0) {
+      unlink(part_.c_str());
+    }
+  }
+  PartialFile(const PartialFile&) = delete;
+  PartialFile& operator=(const PartialFile&) = delete;
+
+  const fs::path& part() const { return part_; }
+  // Whether the file was renamed. If Commit() has failed, the rename may not be durable.
+  bool is_renamed() const { return is_renamed_; }
+  absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
+
+  absl::Status Write(std::string_view bytes) {
+    const std::size_t size = bytes.size();
+    while (!bytes.empty()) {
+      const ssize_t written = write(file_, bytes.data(), bytes.size());
+      if (written < 0 && errno != EINTR) {
+        return Failure(errno);
+      }
+      bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
+    }
+    if (const std::error_code error = write_back_.Written(file_, written_, size)) {
+      return Failure(error.value());
+    }
+    written_ += size;
+    return absl::OkStatus();
+  }
+
+  absl::Status Commit() {
+    if (fsync(file_) != 0) {
+      return Failure(errno);
+    }
+    const absl::Status moved = MoveFile(SystemFileSystem(), part_, path_);
+    is_renamed_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
+    return moved.ok() ? moved : absl::InternalError(moved.message());
+  }
+
+ private:
+  absl::Status Failure(int error) const {
+    return absl::InternalError(absl::StrCat(
+        part_.string(), ": ", std::error_code(error, std::generic_category()).message()));
+  }
+
+  const fs::path path_;
+  const fs::path part_;
+  const int file_;
+  const int error_;  // errno of open()
+  WriteBack write_back_;
+  std::uint64_t written_ = 0;
+  bool is_renamed_ = false;
+};
+
+// Returns the first endpoint that serves a linearizable read, and thus has applied all acknowledged writes.
+absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration timeout) {
+  pb::RangeRequest read;
+  read.set_key("a");
+  read.set_count_only(true);
+  std::string reasons;
+  for (const std::string& endpoint : cluster.endpoints) {
+    net::ClientOptions one = cluster;
+    one.endpoints = {endpoint};
+    one.call_timeout = timeout / static_cast<std::int64_t>(cluster.endpoints.size());
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
+    const net::Outcome<pb::RangeResponse> outcome = client->Range(read);
+    if (outcome.done()) {
+      return endpoint;
+    }
+    absl::StrAppend(
+        &reasons, "; ",
+        outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
+}
+
+absl::Status DownloadSnapshot(const net::ClientOptions& cluster, PartialFile* file) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client,
+                            net::Client::Connect(cluster));
+  absl::Status written;
+  const std::optional<net::Error> error = client
+                                              ->Snapshot([&](std::string_view chunk) {
+                                                written = file->Write(chunk);
+                                                return written.ok();
+                                              })
+                                              .error();
+  LOCKSTEP_RETURN_IF_ERROR(written);
+  if (error) {
+    return StatusOf(*error);
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), file->part()));
+  LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+  return file->Commit();
+}
+
+// Saves from the first endpoint that a quorum confirms to be up to date. If there is none, it saves from the first
+// reachable endpoint with a warning, or fails with --require-quorum.
+class SnapshotSaveCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Output path; replaced once the snapshot is complete.")
+        ->required();
+    app.add_flag("--require-quorum", require_quorum_,
+                 "Fail, instead of warning, if no quorum confirms that the data is up to date.");
+  }
+
+  Printed Run(const Context& context) override {
+    const net::ClientOptions cluster = ClientOptionsOf(context);
+    const bool json = context.json;
+    const Duration search = require_quorum_ ? cluster.call_timeout : cluster.call_timeout / 2;
+    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
+    net::ClientOptions source = cluster;
+    if (up_to_date.ok()) {
+      source.endpoints = {*up_to_date};
+    } else if (require_quorum_) {
+      return PrintSnapshotError(up_to_date.status(), json);
+    } else {
+      source.call_timeout = cluster.call_timeout - search;
+    }
+    Printed printed;
+    for (net::ClientOptions others = cluster;;) {
+      PartialFile file(file_);
+      if (!file.status().ok()) {
+        return PrintSnapshotError(file.status(), json);
+      }
+      const absl::Status saved = DownloadSnapshot(source, &file);
+      if (saved.ok()) {
+        break;
+      }
+      if (file.is_renamed()) {
+        return Print(net::Unknown{.reason = std::string(saved.message())}, json);
+      }
+      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
+        return PrintSnapshotError(saved, json);
+      }
+      std::erase(others.endpoints, source.endpoints.front());
+      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
+      if (!next.ok()) {
+        return PrintSnapshotError(saved, json);
+      }
+      source.endpoints = {*next};
+      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
+                      saved.message(), "\n");
+    }
+    if (!up_to_date.ok()) {
+      printed.err =
+          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
+                       std::string(up_to_date.status().message()), "\n");
+    }
+    printed.out =
+        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
+             : absl::StrCat("Snapshot saved at ", file_, "\n");
+    return printed;
+  }
+
+ private:
+  std::string file_;
+  bool require_quorum_ = false;
+};
+
+// ---- status
+
+struct FileStatus {
+  std::uint32_t hash = 0;
+  std::uint64_t revision = 0;
+  std::uint64_t oldest_revision = 1;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  std::string version;
+  bool is_verified = false;
+};
+
+absl::StatusOr<FileStatus> InspectSnapshot(const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), path));
+  FileStatus status{.bytes = reader.bytes()};
+  if (!reader.is_bare_database()) {
+    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+    status.is_verified = true;
+  }
+  Crc32c crc;
+  LOCKSTEP_RETURN_IF_ERROR(
+      reader.WalkAll([&](std::string_view bucket, std::string_view key, std::string_view value) {
+        if (key.empty()) {
+          crc.Add(bucket);
+          return absl::OkStatus();
+        }
+        crc.Add(key);
+        crc.Add(value);
+        ++status.records;
+        if (bucket == etcd_files::kKeyBucket) {
+          const std::optional<etcd_files::ChangeKey> change = etcd_files::ReadChangeKey(key);
+          status.revision = change ? change->revision : status.revision;
+        } else if (bucket == etcd_files::kMetaBucket && key == etcd_files::kStorageVersion) {
+          status.version = value;
+        } else if (bucket == etcd_files::kMetaBucket && (key == etcd_files::kScheduledCompaction ||
+                                                         key == etcd_files::kFinishedCompaction)) {
+          status.oldest_revision =
+              std::max(status.oldest_revision,
+                       etcd_files::ReadChangeKey(value).value_or(etcd_files::ChangeKey()).revision);
+        }
+        return absl::OkStatus();
+      }));
+  status.hash = crc.value();
+  return status;
+}
+
+Printed PrintFileStatus(const FileStatus& status, bool json) {
+  Printed printed;
+  printed.out =
+      json ? absl::StrFormat(
+                 "{\"ok\":true,\"revision\":%d,\"records\":%d,\"bytes\":%d,"
+                 "\"hash\":\"%08x\",\"version\":%s,\"oldest_revision\":%d,\"verified\":%s}\n",
+                 status.revision, status.records, status.bytes, status.hash,
+                 JsonString(status.version), status.oldest_revision,
+                 status.is_verified ? "true" : "false")
+           : absl::StrFormat(
+                 "revision %d, %d records, %.1f MB, hash %08x\noldest restorable revision: %d\n",
+                 status.revision, status.records, static_cast<double>(status.bytes) / 1e6,
+                 status.hash, status.oldest_revision);
+  if (status.revision == 0) {
+    printed.err = "lockstepctl: warning: the snapshot has no keys\n";
+  }
+  if (!status.is_verified) {
+    printed.err +=
+        "lockstepctl: warning: the contents were not verified, because the file has no SHA-256 "
+        "trailer. Unless it was copied from a data directory, it is truncated: use another copy\n";
+  }
+  return printed;
+}
+
+// Appends advice to an error from verifying or restoring a snapshot file.
+absl::Status WithNextStep(const absl::Status& status) {
+  const char* const step =
+      absl::IsDataLoss(status) ? "; use another copy of the snapshot, or an earlier backup"
+      : absl::IsResourceExhausted(status)
+          ? "; check the free disk space and memory, then run the command again"
+          : "";
+  return {status.code(), absl::StrCat(status.message(), step)};
+}
+
+class SnapshotStatusCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
+  }
+
+  Printed Run(const Context& context) override {
+    const absl::StatusOr<FileStatus> found = InspectSnapshot(file_);
+    return found.ok() ? PrintFileStatus(*found, context.json)
+                      : PrintSnapshotError(WithNextStep(found.status()), context.json);
+  }
+
+ private:
+  std::string file_;
+};
+
+// ---- restore
+
+class SnapshotRestoreCommand final : public Command {
+ public:
+  Needs needs() const override { return Needs::kEndpoints; }
+
+  void DeclareFlags(CLI::App& app) override {
+    app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
+    app.add_option("--data-dir", data_dir_,
+                   "Data directory to create. It must not hold a node's files.")
+        ->type_name("PATH")
+        ->required();
+    app.add_option(
+           "--cluster-name", cluster_name_,
+           "Name of the new cluster; choose one that no other cluster has had. Default: lockstep.")
+        ->type_name("NAME");
+    app.add_option("--node-id", node_, "ID of this node in the new cluster.")
+        ->type_name("ID")
+        ->required();
+    app.add_option("--peer", peers_,
+                   "ID and addresses of a member of the new cluster, as for lockstepd --peer; once "
+                   "for each member, this node included.")
+        ->type_name("ID=PEER_ADDRESS[,CLIENT_ADDRESS]")
+        ->required();
+    app.add_flag("--skip-hash-check", skip_hash_check_,
+                 "Accept a file without the SHA-256 trailer, such as member/snap/db copied from "
+                 "etcd's data directory.");
+    app.add_option_function<std::string>(
+           "--revision", [this](const std::string& text) { revision_ = text; },
+           "Revision to restore the keys to, for example the one before an accidental delete. "
+           "Default: the last one. 'snapshot status' shows the range.")
+        ->type_name("NUMBER");
+    app.add_option("--bump-revision", bump_revision_,
+                   "Number of revisions to skip, so that none that clients have seen since the "
+                   "snapshot is reused. Requires --mark-compacted.")
+        ->type_name("NUMBER");
+    app.add_flag("--mark-compacted", mark_compacted_,
+                 "Compact all history, so that watchers of earlier revisions must list again.");
+  }
+
+  absl::Status Parse(const Context&) override {
+    Settings settings;
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("cluster-name", {cluster_name_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("node-id", {node_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("data-dir", {data_dir_}, &settings));
+    LOCKSTEP_RETURN_IF_ERROR(ParseNodeFlag("peer", peers_, &settings));
+    if (settings.members.count(settings.node_id) == 0) {
+      return Invalid("snapshot restore: --peer must be given for each member, this node included");
+    }
+    absl::StrAppend(&start_flags_, " --initial-cluster-state existing");
+    options_ = {.data_dir = data_dir_,
+                .identity = {settings.cluster_id(), settings.node_id},
+                .members = settings.initial_membership(),
+                .checks_hash = !skip_hash_check_,
+                .mark_compacted = mark_compacted_};
+    if (revision_) {
+      LOCKSTEP_ASSIGN_OR_RETURN(options_.revision.value, ParseNumber("snapshot restore: --revision",
+                                                                     *revision_, 1, INT64_MAX));
+    }
+    if (!bump_revision_.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(
+          options_.bump_revision,
+          ParseNumber("snapshot restore: --bump-revision", bump_revision_, 1, INT64_MAX));
+      if (!mark_compacted_) {
+        return Invalid("snapshot restore: --bump-revision needs --mark-compacted");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  Printed Run(const Context& context) override {
+    umask(umask(0) | 0007);  // as lockstepd does
+    options_.inherits_owner = geteuid() == 0;
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), file_, options_);
+    if (!restored.ok()) {
+      return PrintSnapshotError(WithNextStep(restored.status()), context.json);
+    }
+    Printed printed;
+    if (!restored->warning.empty()) {
+      printed.err = absl::StrCat("lockstepctl: warning: ", restored->warning, "\n");
+    }
+    if (restored->regranted_leases > 0) {
+      absl::StrAppend(&printed.err, "lockstepctl: warning: leases that ended after revision ",
+                      options_.revision.value, " were granted again (", restored->regranted_leases,
+                      "); their keys expire ", kRegrantedLeaseTtl.ns / Seconds(1).ns,
+                      " s after the start unless they are renewed or written again\n");
+    }
+    printed.out =
+        context.json
+            ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
+                              restored->revision.value, restored->keys, restored->leases)
+            : absl::StrFormat(
+                  "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
+                  "start it with: lockstepd %s\n",
+                  options_.data_dir.string(), options_.identity.node.value,
+                  restored->revision.value, restored->keys, restored->leases, start_flags_);
+    return printed;
+  }
+
+ private:
+  // Parses a flag as lockstepd does, and appends it to start_flags_.
+  absl::Status ParseNodeFlag(const char* name, const std::vector<std::string>& values,
+                             Settings* settings) {
+    if (values.empty() || values.front().empty()) {
+      return absl::OkStatus();
+    }
+    if (const absl::Status given = ApplySetting(*FindSetting(name), values, settings);
+        !given.ok()) {
+      return Invalid(
+          absl::StrCat("snapshot restore: --", name, ": ", std::string(given.message())));
+    }
+    for (const std::string& value : values) {
+      absl::StrAppend(&start_flags_, start_flags_.empty() ? "" : " ", "--", name, " ", value);
+    }
+    return absl::OkStatus();
+  }
+
+  std::string file_;
+  std::string data_dir_;
+  std::string cluster_name_;
+  std::string node_;
+  std::vector<std::string> peers_;
+  bool skip_hash_check_ = false;
+  std::optional<std::string> revision_;
+  std::string bump_revision_;
+  bool mark_compacted_ = false;
+
+  // Parse() sets these.
+  RestoreOptions options_;
+  std::string start_flags_;  // printed as the flags that start lockstepd on the restored directory
+};
+
+}  // namespace
+
+void AddSnapshot(CLI::App& app, CommandSet& commands) {
+  CLI::App& snapshot =
+      commands.AddFamily(app, "snapshot", "Save, verify and restore snapshots in etcd's format.",
+                         "one of save, status and restore; see --help");
+  commands.Add<SnapshotSaveCommand>(
+      snapshot, "save",
+      "Save the data of a Lockstep or etcd cluster. --timeout limits the "
+      "search for an up-to-date member, not the transfer.");
+  commands.Add<SnapshotStatusCommand>(snapshot, "status",
+                                      "Verify a snapshot file and summarize its contents.");
+  commands.Add<SnapshotRestoreCommand>(
+      snapshot, "restore",
+      "Create the data directory of one node of a new cluster from a snapshot. For several nodes, "
+      "run it on each with the same file and the same flags, except --node-id and --data-dir.");
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,23 @@
+// `lockstepctl watch`: prints each change of some keys, or runs a program for it.
+
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_WATCH_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_WATCH_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/kv/types.h"
+
+namespace lockstep::server::ctl {
+
+struct WatchOptions {
+  std::vector<kv::KeyRange> keys;
+  std::int64_t revision = 0;  // the start revision; 0: the next one
+  bool with_previous = false;
+  std::vector<std::string> program;  // empty: print the events
+};
+
+}  // namespace lockstep::server::ctl
+
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_COMMANDS_WATCH_H_

@@ -1,0 +1,85 @@
+#include "server/tools/ctl/output/output.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/text.h"
+#include "server/tools/ctl/output/json.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+Printed PrintOutcome(ExitCode code, const char* outcome, const char* meaning, net::ErrorKind kind,
+                     const std::string& reason, bool json) {
+  if (json) {
+    return PrintJson(Json()
+                         .Bool("ok", false)
+                         .Text("outcome", outcome)
+                         .Text("error", net::Name(kind))
+                         .Text("message", reason),
+                     code);
+  }
+  return {code, "",
+          absl::StrCat("lockstepctl: ", meaning, ": ", reason, " (", std::string(net::Name(kind)),
+                       ")\n")};
+}
+
+}  // namespace
+
+Printed PrintLine(const std::string& line, ExitCode code) { return {code, line + "\n", ""}; }
+
+Printed PrintJson(const Json& json, ExitCode code) { return {code, json.Line(), ""}; }
+
+Printed PrintError(const absl::Status& status, ExitCode code) {
+  return {code, "", absl::StrCat("lockstepctl: ", status.message(), "\n")};
+}
+
+Printed Print(const net::NotDone& not_done, bool json) {
+  return PrintOutcome(ExitCode::kNotDone, "not-done", "certainly not done", not_done.kind,
+                      not_done.reason, json);
+}
+
+Printed Print(const net::Unknown& unknown, bool json) {
+  return PrintOutcome(ExitCode::kUnknown, "unknown", "it is not known whether it was done",
+                      unknown.kind, unknown.reason, json);
+}
+
+Printed PrintIncomplete(const net::Error& error, bool had_effect, bool json) {
+  if (had_effect && !json) {
+    return {ExitCode::kUnknown, "", "lockstepctl: only partly done: " + error.text + "\n"};
+  }
+  return error.certain && !had_effect ? Print(net::NotDone{error.kind, error.text}, json)
+                                      : Print(net::Unknown{error.kind, error.text}, json);
+}
+
+std::string DescribeValue(const std::optional<kv::KeyValue>& found) {
+  return found ? Quoted(found->value) : "(absent)";
+}
+
+std::string Table(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<std::size_t> widths;
+  for (const std::vector<std::string>& row : rows) {
+    widths.resize(std::max(widths.size(), row.size()));
+    // The last cell of a row may run on: it is a sentence where a node did not respond.
+    for (std::size_t i = 0; i + 1 < row.size(); ++i) {
+      widths[i] = std::max(widths[i], row[i].size());
+    }
+  }
+  std::string text;
+  for (const std::vector<std::string>& row : rows) {
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      const bool last = i + 1 == row.size();
+      absl::StrAppend(&text, row[i], last ? "\n" : std::string(widths[i] - row[i].size() + 2, ' '));
+    }
+  }
+  return text;
+}
+
+void Log(const std::string& text) { std::cerr << "lockstepctl: " + text + "\n" << std::flush; }
+
+}  // namespace lockstep::server::ctl

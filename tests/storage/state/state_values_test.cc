@@ -1,0 +1,210 @@
+// Values in state.db: loading, compression, scrubbing and space reclamation.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "storage/file/compression.h"
+#include "storage/node_store.h"
+#include "storage/snapshot/chunk_compression.h"
+#include "storage/snapshot/state_reader.h"
+#include "storage/sqlite/sqlite.h"
+#include "tests/core/kv/log.h"
+#include "tests/storage/models.h"
+#include "tests/storage/temporary_folder.h"
+
+namespace lockstep::storage {
+namespace {
+
+class StateValuesTest : public testing::Test {
+ protected:
+  StateValuesTest() { EXPECT_EQ(Open(Data::kIndex), absl::OkStatus()); }
+
+  absl::Status Open(Data data) {
+    store_.reset();
+    absl::StatusOr<NodeStore> store = NodeStore::Open(
+        directory_.path(), "", kIdentity, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
+    if (!store.ok()) return store.status();
+    store_.emplace(*std::move(store));
+    return absl::OkStatus();
+  }
+
+  // Returns the row ID.
+  std::uint64_t Put(const std::string& key, const std::string& value) {
+    logged_.Transact(kv::PutTransaction(key, value));
+    return logged_.machine.store().history().Find(key)->row_id();
+  }
+  void Checkpoint() { ASSERT_EQ(state().Apply(logged_.machine.TakeDelta()), absl::OkStatus()); }
+
+  // Puts a random value of `bytes` to each of `keys` keys, and writes a checkpoint.
+  void Fill(int keys, std::size_t bytes) {
+    for (int i = 0; i < keys; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
+    Checkpoint();
+  }
+
+  void ExecuteOnClosedFile(const char* sql) {
+    store_.reset();
+    auto connection = Connection::Open(directory_ / "state.db", "", Connection::Mode::kExisting);
+    ASSERT_EQ((*connection)->Execute(sql), absl::OkStatus());
+  }
+
+  StateStore& state() { return store_->state(); }
+  std::uint64_t FileBytes() const { return std::filesystem::file_size(directory_ / "state.db"); }
+
+  TemporaryFolder directory_;
+  kv::LoggedMachine logged_;
+  Random random_{1};
+  std::optional<NodeStore> store_;
+};
+
+TEST_F(StateValuesTest, AreLoadedByRowIdAndEmptyForMissingRows) {
+  std::vector<std::uint64_t> rows = {1};
+  std::vector<Bytes> values = {{}};
+  for (int i = 0; i < 200; ++i) {
+    values.emplace_back(DrawBytes(random_, random_.Below(i % 10 == 0 ? 90'000 : 900)));
+    rows.push_back(Put(std::to_string(i), values.back()));
+    rows.push_back(rows.back() + 1);
+    values.emplace_back();
+  }
+  Checkpoint();
+  for (std::size_t loader = 0; loader < kLoaders; ++loader) {
+    EXPECT_EQ(state().LoadValues(rows, loader).value(), values);
+  }
+}
+
+TEST_F(StateValuesTest, AreCompressed) {
+  for (int i = 0; i < 500; ++i) Put(std::to_string(i), std::string(10'000, 'v'));
+  Checkpoint();
+  store_.reset();
+  EXPECT_LT(FileBytes(), 500 * 10'000 / 20);
+}
+
+TEST_F(StateValuesTest, OnlyAnIndexOnlyStartMissesCorruption) {
+  std::uint64_t last = 0;
+  for (int i = 0; i < 50; ++i) last = Put(std::to_string(i), DrawBytes(random_, 10'000));
+  Checkpoint();
+  ExecuteOnClosedFile(
+      "UPDATE values_a SET content = substr(content, 2) WHERE id = (SELECT max(id) FROM values_a)");
+  EXPECT_TRUE(absl::IsDataLoss(Open(Data::kMachine)));
+  EXPECT_TRUE(absl::IsDataLoss(Open(Data::kIndexIfLarge)));
+  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());
+  const std::shared_ptr<kv::Machine> machine = store_->TakeStored().machine;
+  EXPECT_EQ(machine->summary(), logged_.machine.summary());
+  EXPECT_FALSE(machine->store().history().Find("0")->has_value());
+  EXPECT_TRUE(absl::IsDataLoss(state().LoadValues({&last, 1}).status()));
+
+  int steps = 1;
+  absl::Status scrub;
+  while (steps < 20 && (scrub = state().Maintain({.scrub_bytes = 100'000})).ok()) ++steps;
+  EXPECT_EQ(steps, 5) << "each step resumes after the previous one";
+  EXPECT_NE(scrub.message().find("table values_a"), std::string::npos) << scrub;
+}
+
+TEST_F(StateValuesTest, FreedSpaceIsReusedAndTheFileShrinks) {
+  Fill(1000, 10'000);
+  Fill(1000, 10'000);
+  const std::uint64_t full = FileBytes();
+  Fill(1000, 10'000);
+  EXPECT_LT(FileBytes(), full + full / 10);
+  Fill(1000, 10);
+  for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_EQ(std::filesystem::file_size(directory_ / "state.db-wal"), 0U);
+  EXPECT_LT(FileBytes(), full / 10);
+  EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
+}
+
+TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
+  Fill(100, 10'000);
+  EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
+  Fill(100, 10);
+  EXPECT_GT(state().Space().value().reusable_bytes, 900'000U);
+  EXPECT_EQ(state().EmptyWal(), absl::OkStatus());
+  Fill(100, 10'000);
+  EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
+}
+
+TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
+  Fill(200, 10'000);
+  EXPECT_GT(state().Space().value().pending_bytes, 2'000'000U);
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  EXPECT_EQ(state().Space().value().pending_bytes, 0U);
+
+  auto reader = StateReader::Open(directory_ / "state.db", "").value();
+  for (int i = 0; i < 100; ++i) Put(std::to_string(i), "");
+  Checkpoint();
+  const std::uint64_t pinned = state().size_bytes();
+  for (int step = 0; step < 5; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_EQ(state().size_bytes(), pinned);
+  EXPECT_EQ(state().Space().value().reusable_bytes, 0U);
+
+  reader.reset();
+  ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_LT(FileBytes(), 1'200'000U);
+}
+
+TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
+  constexpr std::uint64_t kDiskFreeBytes = 400'000;
+  Fill(2000, 2000);
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  const auto wal_bytes = [&] { return std::filesystem::file_size(directory_ / "state.db-wal"); };
+  for (int i = 0; i < 2000; ++i) {
+    if (i % 5 != 0) logged_.Transact(kv::DeleteTransaction(std::to_string(i)));
+  }
+  state().SetDiskFreeBytes(kDiskFreeBytes);
+  Checkpoint();
+  EXPECT_LT(wal_bytes(), kDiskFreeBytes);
+
+  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());  // reclamation resumes after a restart
+  state().SetDiskFreeBytes(kDiskFreeBytes);
+  for (int step = 0; FileBytes() > 2'000'000; ++step) {
+    ASSERT_LT(step, 100);
+    ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+    ASSERT_LT(wal_bytes(), kDiskFreeBytes);
+  }
+  ASSERT_EQ(Open(Data::kRows), absl::OkStatus());
+  EXPECT_EQ(store_->TakeStored().image, logged_.machine.ToImage());
+}
+
+TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
+  std::uint64_t view = 0;
+  for (const std::uint32_t version : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
+    logged_.SetRules(version);
+    Put("key", std::string(100'000, 'v'));
+    Checkpoint();
+    const raft::SnapshotPart chunk =
+        state().ReadPart({.peer = {1}, .view = ++view, .offset = 0, .bytes_max = 1 << 20}).value();
+    EXPECT_EQ(chunk.data.size() < 1000, version == raft::kRulesKnown);
+    std::string error;
+    EXPECT_EQ(UnpackChunk(chunk, &error), logged_.machine.ToImage()) << error;
+  }
+}
+
+TEST_F(StateValuesTest, ASnapshotChunkOfSmallRowsStaysWithinItsLimit) {
+  logged_.SetRules(raft::kRulesOfRelease02);  // uncompressed
+  for (int i = 0; i < 2000; ++i) Put(std::to_string(i), "");
+  Checkpoint();
+  const raft::SnapshotPart chunk =
+      state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 10'000}).value();
+  EXPECT_NEAR(static_cast<double>(chunk.data.size()), 10'000, 500);
+}
+
+TEST(CompressionTest, RejectsTruncatedOrOversizedFrames) {
+  const std::string bytes(1000, 'v');
+  std::string frame;
+  Compress(bytes, &frame);
+  EXPECT_TRUE(IsCompressed(frame));
+  EXPECT_FALSE(IsCompressed(bytes));
+  std::string decompressed;
+  ASSERT_TRUE(Decompress(frame, 1000, &decompressed));
+  EXPECT_EQ(decompressed, bytes);
+  EXPECT_FALSE(Decompress(frame, 999, &decompressed));
+  EXPECT_FALSE(Decompress(frame.substr(0, frame.size() - 1), 1000, &decompressed));
+  EXPECT_FALSE(Decompress("", 1000, &decompressed));
+}
+
+}  // namespace
+}  // namespace lockstep::storage
