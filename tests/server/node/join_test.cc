@@ -1,5 +1,5 @@
 // What a node that joins keeps, so that a crash at any moment changes nothing. That it then becomes
-// a member is for tests/e2e/members_test.cc to show.
+// a member is for tests/e2e/cluster/membership_test.py to show.
 
 #include "server/node/membership/join.h"
 
@@ -23,9 +23,9 @@
 #include "server/shell/daemon/launcher.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
-#include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server {
 namespace {

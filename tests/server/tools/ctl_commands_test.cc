@@ -18,9 +18,9 @@
 #include "server/tools/ctl/job/program.h"
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/output/key_line.h"
-#include "tests/e2e/process.h"
 #include "tests/server/tools/ctl_harness.h"
 #include "tests/storage/temporary_folder.h"
+#include "tests/support/process.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -1,7 +1,7 @@
 // The little of HTTP that a test of metrics needs.
 
-#ifndef LOCKSTEP_TESTS_E2E_HTTP_H_
-#define LOCKSTEP_TESTS_E2E_HTTP_H_
+#ifndef LOCKSTEP_TESTS_SUPPORT_HTTP_H_
+#define LOCKSTEP_TESTS_SUPPORT_HTTP_H_
 
 #include <string>
 
@@ -10,8 +10,7 @@ namespace lockstep::e2e {
 // A TCP connection to 127.0.0.1:`port`, or an attempt at one. Says nothing by itself.
 class Connection {
  public:
-  // It comes from 127.0.0.`host`.
-  explicit Connection(int port, unsigned host = 1);
+  explicit Connection(int port);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -31,4 +30,4 @@ std::string HttpGet(int port, const std::string& path);
 
 }  // namespace lockstep::e2e
 
-#endif  // LOCKSTEP_TESTS_E2E_HTTP_H_
+#endif  // LOCKSTEP_TESTS_SUPPORT_HTTP_H_
