@@ -34,7 +34,7 @@ void Node::TellState(StateSink& sink) const {
   sink.Number((expelled_ ? 1U : 0U) | (blocks_election_ ? 2U : 0U));
   sink.Number(foreign_nodes_.origin_since().value);
   sink.Number(DiskStalls() ? 1 : 0);
-  sink.Number(static_cast<std::uint64_t>(space_.shortage()));
+  sink.Number((space_.is_short() ? 1U : 0U) | (space_.shortage() == Shortage::kDisk ? 2U : 0U));
   durability_.TellState(sink);
   sink.Number(commit_index_.value);
   receiver_.Serialize(current_term(), sink);
@@ -93,6 +93,7 @@ void Node::TellState(StateSink& sink) const {
       sink.Number(leader.transfer->sent ? 1 : 0);
       sink.Number(static_cast<std::uint64_t>((leader.transfer->deadline - now_).ns));
     }
+    priorities_.SerializeLeaderState(*this, sink);
     leader.learners.Serialize(sink);
     for (const auto& [peer, progress] : leader.peers) {
       sink.Section(peer);

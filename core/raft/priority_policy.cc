@@ -26,6 +26,10 @@ bool IsPreferred(const Node& node, NodeId member) {
                      [&](const auto& other) { return other.second.priority < priority; });
 }
 
+void WriteRemaining(const Node& node, StateSink& sink, Instant until) {
+  sink.Number(until > node.now() ? static_cast<std::uint64_t>((until - node.now()).ns) : 0);
+}
+
 }  // namespace
 
 bool PriorityPolicy::BeginProbe(const Node& node) {
@@ -125,32 +129,30 @@ bool PriorityPolicy::IsBackingOff(const Node& node, NodeId member) const {
 }
 
 void PriorityPolicy::Serialize(const Node& node, StateSink& sink) const {
-  const auto write_remaining = [&](Instant until) {
-    sink.Number(until > node.now() ? static_cast<std::uint64_t>((until - node.now()).ns) : 0);
-  };
   for (const auto& [member, backoff] : backoffs_) {
     sink.Section(member);
-    write_remaining(backoff.until);
-    write_remaining(backoff.until + backoff.length * kBackoffResetFactor);
+    WriteRemaining(node, sink, backoff.until);
+    WriteRemaining(node, sink, backoff.until + backoff.length * kBackoffResetFactor);
     sink.Number(static_cast<std::uint64_t>(backoff.length.ns));
   }
   sink.Section(NodeId());
   sink.Node(preferred_leader_);
   if (IsPreferred(node, node.config().id)) {
-    write_remaining(next_probe_);
+    WriteRemaining(node, sink, next_probe_);
   }
   for (const NodeId voter : probe_acks_) {
     sink.Section(voter);
     sink.Number(1);
   }
   sink.Section(NodeId());
-  if (node.role() == Role::kLeader) {
-    for (const auto& [id, requested] : requests_) {
-      sink.Section(id);
-      write_remaining(requested + node.config().election_timeout);
-    }
-    sink.Section(NodeId());
+}
+
+void PriorityPolicy::SerializeLeaderState(const Node& node, StateSink& sink) const {
+  for (const auto& [id, requested] : requests_) {
+    sink.Section(id);
+    WriteRemaining(node, sink, requested + node.config().election_timeout);
   }
+  sink.Section(NodeId());
 }
 
 }  // namespace lockstep::raft

@@ -44,6 +44,7 @@ class PriorityPolicy {
 
   // Writes the state for the model checker.
   void Serialize(const Node& node, StateSink& sink) const;
+  void SerializeLeaderState(const Node& node, StateSink& sink) const;
 
  private:
   struct Backoff {
