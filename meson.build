@@ -7,7 +7,7 @@ project('lockstep', 'cpp',
 cpp = meson.get_compiler('cpp')
 
 add_project_arguments(cpp.get_supported_arguments([
-    '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Wimplicit-fallthrough',
+    '-Wshadow', '-Wnon-virtual-dtor', '-Wold-style-cast', '-Wimplicit-fallthrough', '-Wthread-safety',
     # Equal traces on every build need equal arithmetic: no fused multiply-add behind our back.
     '-ffp-contract=off',
     # Meson compiles for shared libraries, whose functions another one may replace, so that gcc
@@ -74,7 +74,7 @@ pkgconfig = import('pkgconfig')
 subdir('core')
 subdir('net')
 if with_grpc
-  # The client's headers and what they include. tests/e2e/api_page_test.py compiles each of them alone.
+  # The client's headers and what they include. tests/e2e/docs/api_page_test.py compiles each of them alone.
   install_headers('net/client.h', 'net/client/election.h', 'net/client/lease_keeper.h', 'net/client/lock.h',
     'net/client/watcher.h', 'net/environment.h', 'net/transport.h',
     'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
