@@ -29,7 +29,7 @@ class ABSL_LOCKABLE Monitor {
   virtual void NotifyAll() = 0;
 
   // Waits until `condition()` holds or `deadline` has passed, and returns whether it holds. A condition that reads
-  // guarded state needs ABSL_EXCLUSIVE_LOCKS_REQUIRED. The body is not analyzed, because clang cannot tell that the
+  // guarded state needs ABSL_EXCLUSIVE_LOCKS_REQUIRED. The body is not analyzed, because clang cannot infer that the
   // lock that the condition names is this one.
   template <class Condition>
   bool Await(Instant deadline, const Condition& condition)
@@ -69,7 +69,7 @@ class Environment {
 
   // The monotonic clock of all deadlines.
   virtual Instant Now() = 0;
-  // Wall-clock time since 1970, for names and the backup schedule. Safety may not depend on it.
+  // Wall-clock time since 1970, for file names and the backup schedule. Safety may not depend on it.
   virtual Duration UnixTime() = 0;
   virtual std::uint64_t RandomNumber() = 0;
 

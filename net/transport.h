@@ -26,7 +26,7 @@ inline constexpr char kNoWaitHeader[] = "lockstep-no-wait";
 struct CallStatus {
   absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers
   std::string text = {};
-  std::string detail = {};  // the trailing metadata kErrorMetadataKey (net/status.h); may be empty
+  std::string detail = {};  // Lockstep's serialized error details, from a trailer; may be empty
   // False if there was no connection, so that no server has seen the request.
   bool was_sent = true;
 
@@ -71,7 +71,7 @@ class Transport {
   virtual CallResult Call(const std::string& address, std::string_view method,
                           std::string_view request, const CallParameters& parameters) = 0;
 
-  // Resolves SRV records like LookUpService() in net/srv.h, with the transport's name server.
+  // Returns the HOST:PORT targets of the DNS SRV records of `service` in `domain`, or NotFound if there are none.
   virtual absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
                                                           const std::string& domain,
                                                           Duration timeout) = 0;

@@ -10,7 +10,7 @@
 
 namespace lockstep::net {
 
-// Its deadlines are on the clock of SystemEnvironment(). REQUIRES: Check(options.tls) was OK.
+// The transport's deadlines are on the clock of SystemEnvironment(). REQUIRES: Check(options.tls) was OK.
 std::shared_ptr<StreamingTransport> NewGrpcTransport(const ClientOptions& options);
 
 }  // namespace lockstep::net

@@ -1,4 +1,5 @@
-// Turns the metadata of a call into credentials, and renews the simple tokens that are in use.
+// Turns the metadata of a call into credentials, and renews the simple tokens that are in use. A simple token is a
+// random string that the cluster stores, as opposed to a signed JWT.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_AUTHENTICATOR_H_
 #define LOCKSTEP_SERVER_NODE_AUTH_AUTHENTICATOR_H_
@@ -19,7 +20,7 @@ inline Duration TokenLifetime(const Settings& settings) {
   return settings.auth_token_ttl + settings.auth_token_ttl / 4;
 }
 
-// Used only on the thread of one port.
+// Not thread-safe: each gRPC server (client port, peer port) has its own.
 class Authenticator {
  public:
   // `node` must outlive this.

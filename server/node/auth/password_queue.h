@@ -33,11 +33,12 @@ class PasswordQueue {
   PasswordQueue(const PasswordQueue&) = delete;
   PasswordQueue& operator=(const PasswordQueue&) = delete;
 
-  // Queues `job` for the host of `peer` (see rpc::Call::peer). A job takes one slot, plus one per KiB of its request. A
-  // full queue refuses the newest jobs of the host that has the most.
+  // Queues `job` for the host of `peer`, a client address such as "ipv4:10.0.0.1:40000". A job takes one slot, plus one
+  // per KiB of its request. A full queue refuses the newest jobs of the host that has the most.
   void Add(const std::string& peer, std::size_t request_bytes, Job job);
 
-  // Refuses all queued and future jobs. REQUIRES: the core thread has stopped, or will reply soon.
+  // Refuses all queued and future jobs. REQUIRES: the replica, for which a running job may wait, has stopped or will
+  // reply soon.
   void Stop();
 
  private:
@@ -53,8 +54,8 @@ class PasswordQueue {
   const std::unique_ptr<net::Monitor> monitor_;
   // By host; none is empty.
   std::map<std::string, std::deque<Waiting>> jobs_ ABSL_GUARDED_BY(monitor_);
-  std::size_t size_ ABSL_GUARDED_BY(monitor_) = 0;  // in slots
-  std::string served_last_ ABSL_GUARDED_BY(monitor_);
+  std::size_t size_ ABSL_GUARDED_BY(monitor_) = 0;     // in slots
+  std::string served_last_ ABSL_GUARDED_BY(monitor_);  // a host
   bool stop_ ABSL_GUARDED_BY(monitor_) = false;
   // Started by the first job.
   std::vector<std::unique_ptr<net::Task>> tasks_ ABSL_GUARDED_BY(monitor_);

@@ -1,4 +1,5 @@
-// Manages one cluster's backups in a directory that members and other clusters may share. ORIGIN is its unique ID.
+// Manages one cluster's backups in a directory that members and other clusters may share. ORIGIN is the cluster's
+// unique ID.
 //
 //   lockstep-TIME-rREVISION-ORIGIN.snapshot  a backup; it was verified before it got this name
 //   lockstep-ORIGIN-NODE.part                a partial backup that NODE is writing
@@ -35,12 +36,13 @@ class BackupDirectory {
   struct Options {
     std::filesystem::path path;
     Duration interval;
-    std::uint64_t keep = 1;
+    std::uint64_t keep = 1;  // the number of backups to retain
     Origin origin;
     NodeId node;
     // Polled during long reads. An error aborts the read, and is returned.
     std::function<absl::Status()> check_canceled;
   };
+  // Streams the node's data to `sink` as an etcd database, and returns its revision and hash.
   using WriteDatabase = std::function<absl::StatusOr<Exported>(const ExportSink& sink)>;
 
   // `log` must outlive this.
@@ -72,7 +74,7 @@ class BackupDirectory {
   const Options options_;
   EventLog& log_;
   std::optional<BackupFile> newest_;
-  std::set<std::string> unusable_;
+  std::set<std::string> unusable_;  // names of files that failed verification
 };
 
 }  // namespace lockstep::server

@@ -36,6 +36,7 @@ class BackupScheduler {
   absl::Status BackUpIfDue();
   // Returns nullopt unless the node knows its cluster, and has no reason to doubt its data.
   std::optional<raft::Membership> TrustedMembership() const;
+  // Whether a linearizable read succeeds.
   bool ConfirmsQuorum() const;
   absl::Status CheckCanceled() const;
 

@@ -1,7 +1,8 @@
 // Streams the data of a running node as an etcd database, for Maintenance.Snapshot and for scheduled backups.
 //
-// The data comes from a read transaction on state.db, so it needs no copy on disk. But the transaction pins SQLite's
-// write-ahead log, which grows with every concurrent write. The snapshot is aborted before that fills the disk.
+// The data comes from a read transaction on state.db, the node's key-value database, so it needs no copy on disk. But
+// the transaction pins SQLite's write-ahead log, which grows with every concurrent write. The snapshot is aborted
+// before that fills the disk.
 
 #ifndef LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_
 #define LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_
@@ -22,11 +23,12 @@ namespace lockstep::server {
 class NodeSnapshot {
  public:
   // Opens a snapshot of all applied entries. An error from `check_canceled` aborts this or any later call. Returns
-  // Unavailable if the node is stopping or its checkpoint timed out. `node` must outlive the snapshot.
+  // Unavailable if the node is stopping or writing those entries to state.db timed out. `node` must outlive the
+  // snapshot.
   static absl::StatusOr<NodeSnapshot> Open(const ServiceContext& node,
                                            std::function<absl::Status()> check_canceled);
 
-  // Also returns the errors of Check().
+  // Streams the database to `sink`, and returns its revision and hash. Also returns the errors of Check().
   absl::StatusOr<Exported> Write(const ExportSink& sink);
 
   // Returns ResourceExhausted if the write-ahead log threatens to fill the disk. A sink must call this while it waits.

@@ -1,4 +1,4 @@
-// Passwords and signed tokens. lockstepd uses bcrypt and JWT; the simulator only spends their time.
+// Passwords and signed tokens. lockstepd uses bcrypt and JWT; the simulator only models their delay.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_AUTH_CRYPTO_H_
 #define LOCKSTEP_SERVER_NODE_BASE_AUTH_CRYPTO_H_
@@ -31,7 +31,7 @@ class AuthCrypto {
   // Returns `count` letters from a cryptographically secure generator.
   virtual std::string RandomLetters(std::size_t count) = 0;
 
-  // Whether logins get a JWT instead of a simple token.
+  // Whether logins get a JWT instead of a simple token (a random string that the cluster stores).
   virtual bool uses_jwt() const = 0;
   // REQUIRES: uses_jwt().
   virtual absl::StatusOr<std::string> SignJwt(const std::string& user, std::uint64_t revision) = 0;

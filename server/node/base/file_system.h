@@ -1,8 +1,8 @@
 // Files and directories as deterministic code sees them, at the level of system calls. Programs pass
 // SystemFileSystem() (server/shell/os/system_host.h), and the simulator passes a simulated disk.
 //
-// Nothing here is durable by itself: contents need File::Sync(), and names need SyncDirectory(). The sequences that
-// survive a power cut are in server/node/datadir/directory.h.
+// No change is durable until it is synced: contents need File::Sync(), and names need SyncDirectory(). The sequences
+// that survive a power cut are in server/node/datadir/directory.h.
 //
 // An error's message is "PATH: the system's reason". Its code is NotFound, AlreadyExists, ResourceExhausted (the
 // disk is full) or Internal.
@@ -49,7 +49,7 @@ class File {
   // Returns how many bytes were read: fewer than `size` only at the end of the file.
   virtual absl::StatusOr<std::size_t> Read(std::uint64_t offset, char* to, std::size_t size) = 0;
   virtual absl::Status Write(std::uint64_t offset, std::string_view bytes) = 0;
-  // Writes this range back to the disk in small steps, so that the syncs of the log do not wait behind all of it.
+  // Writes this range back to the disk in small steps, so that the syncs of the Raft log do not wait behind all of it.
   // Makes nothing durable. After an error the file has lost data, even if Sync() succeeds.
   virtual absl::Status WriteBack(std::uint64_t offset, std::uint64_t size) = 0;
   virtual absl::Status Sync() = 0;

@@ -19,7 +19,8 @@ inline constexpr Duration kStalledLogSync = Seconds(5);
 inline constexpr Duration kCertificateWarning = Seconds(2'592'000);  // 30 days
 inline constexpr int kBackupOverdueAfterIntervals = 2;
 
-// In all releases, the entry of StatusResponse.troubles that reports a missing leader has this prefix.
+// In all releases, the entry of StatusResponse.troubles (a node's diagnostics) that reports a missing leader has this
+// prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";
 
 // Returns the default for members of release 0.2 and earlier, which do not report their election timeout.

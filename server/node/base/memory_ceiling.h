@@ -1,4 +1,4 @@
-// Derives all memory limits of a node from one number (docs/reference/memory.md).
+// Derives all memory limits of a node from one ceiling, the setting memory-bytes-max (docs/reference/memory.md).
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
 #define LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_

@@ -1,7 +1,7 @@
 // A node's settings, from its flags and its configuration file.
 //
-// The core's settings and their defaults are in ReplicaConfig (Settings::core). The names, limits and help texts of all
-// settings are in server/shell/config/table.cc.
+// The settings of the core (Raft and the key-value state) and their defaults are in ReplicaConfig (Settings::core). The
+// names, limits and help texts of all settings are in server/shell/config/table.cc.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_SETTINGS_H_
 #define LOCKSTEP_SERVER_NODE_BASE_SETTINGS_H_
@@ -32,8 +32,8 @@ struct Member {
   std::optional<Address> client;  // where clients reach it; used in redirects to the leader
 };
 
-// Additional settings of a node that was started with etcd's flags (server/shell/config/etcd/). Its node ID comes from
-// its data directory, or else from server/node/membership/initial_cluster.h.
+// Additional settings of a node in etcd mode: started as `lockstepd etcd` or `etcd`, with etcd's flags. Its node ID
+// comes from its data directory, or else from --initial-cluster.
 struct EtcdModeSettings {
   struct Peer {
     std::string name;
@@ -87,8 +87,8 @@ struct Settings {
   bool auto_move = true;   // allow a start at another peer address than the listed one
   bool allow_empty_cluster = false;  // allow a bootstrap although backup_dir has backups
   bool join_as_learner = false;
-  NodeId join_replaces;  // 0: none
-  std::uint64_t join_priority = 0;
+  NodeId join_replaces;                     // the member that this node replaces; 0: none
+  std::uint64_t join_priority = 0;          // a higher priority is preferred as leader
   std::optional<Address> advertise_peer;    // unset: the listen address
   std::optional<Address> advertise_client;  // unset: the listen address
 
@@ -147,7 +147,7 @@ struct Settings {
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kLogfmt;
 
-  // The remaining fields are set only by etcd's flags.
+  // The remaining fields are set only in etcd mode.
   std::optional<EtcdModeSettings> etcd;
   // All listen URLs of each port, including the address above. If empty, the port listens only on that address.
   std::vector<Url> peer_urls;
@@ -161,7 +161,7 @@ struct Settings {
   // The idle time after which a client is pinged (0: never), and the time that it has to respond.
   Duration client_keepalive_interval = Seconds(10);
   Duration client_keepalive_timeout = Seconds(5);
-  bool serves_json = true;
+  bool serves_json = true;                // etcd's JSON gateway
   std::vector<std::string> cors_origins;  // "*" allows all origins
   // The hosts that plaintext HTTP requests may name. Empty, or with "*": all.
   std::vector<std::string> allowed_hosts;
@@ -176,7 +176,7 @@ struct Settings {
   // The addresses at which peers and clients reach this node. REQUIRES: Check(*this) is OK.
   Address advertised_peer_address() const;
   Address advertised_client_address() const;
-  ReplicaConfig replica() const;  // without the incarnation, which is stored in the node's files
+  ReplicaConfig replica() const;  // without the incarnation, the random ID in the node's files
   raft::Membership initial_membership() const;
 };
 

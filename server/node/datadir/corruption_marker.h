@@ -1,6 +1,6 @@
-// The marker file `suspect` records that a running node has found corruption in state.db. A start normally reads only
-// the index of a large state.db; the marker makes it verify the whole file. That start then repairs the node, or
-// removes the marker if the error was transient.
+// The marker file `suspect` records that a running node has found corruption in state.db, its key-value database. A
+// start normally reads only the index of a large state.db; the marker makes it verify the whole file. That start then
+// repairs the node, or removes the marker if the error was transient.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_CORRUPTION_MARKER_H_

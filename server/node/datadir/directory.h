@@ -47,7 +47,7 @@ bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
 // Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
 absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
 
-// Returns the size of a database and its companion files (storage/sqlite/database_file.h). Missing files count as 0.
+// Returns the size of a SQLite database and its companion files, such as its -wal file. Missing files count as 0.
 // Safe to call while another thread writes them.
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
 

@@ -1,5 +1,6 @@
 // The marker file `diverged` records that the node's data differs from that of the other members, although its files
-// are intact. The files count as corrupt from then on, and a repair moves the marker aside with them.
+// are intact. The files count as corrupt from then on, and a repair (a rebuild from peers) moves the marker aside with
+// them.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_DIVERGENCE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_DIVERGENCE_H_

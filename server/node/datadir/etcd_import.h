@@ -18,8 +18,8 @@ namespace lockstep::server {
 inline constexpr char kEtcdMemberDirectory[] = "member";
 inline constexpr char kEtcdDatabasePath[] = "member/snap/db";
 
-// Changes nothing. Fails unless member/ is a complete restore: once etcd has run on it, its database may lack
-// writes that are only in the WAL. REQUIRES: settings.etcd is set.
+// Returns the options for importing member/, and changes nothing. Fails unless member/ is a complete restore: once etcd
+// has run on it, its database may lack writes that are only in the WAL. REQUIRES: settings.etcd is set.
 absl::StatusOr<RestoreOptions> PlanEtcdImport(FileSystem& files, const Settings& settings);
 
 // Writes the node's files, and leaves member/ as it is. REQUIRES: the caller holds the lock of the data directory.

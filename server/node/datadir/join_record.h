@@ -1,5 +1,5 @@
 // The file `join` in a data directory records the node's progress in joining, bootstrapping or repairing itself
-// (server/node/membership/join.h).
+// (rejoining under a new ID after corruption), so that a start can resume after a crash.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_JOIN_RECORD_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_JOIN_RECORD_H_
@@ -18,14 +18,14 @@ namespace lockstep::server {
 
 struct JoinRecord {
   ClusterId cluster;
-  Incarnation incarnation;
+  Incarnation incarnation;  // the random ID of the node's files
   // Set only for a repair: the member that this node replaces, the subdirectory for the corrupt files, and a one-line
   // description of the corruption.
   NodeId repairs;
   std::string aside;
   std::string corruption;
   NodeId node;              // 0: not known yet
-  bool files_made = false;  // implies that `node` is set
+  bool files_made = false;  // the databases exist; implies that `node` is set
 
   friend bool operator==(const JoinRecord&, const JoinRecord&) = default;
 };

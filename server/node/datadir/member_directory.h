@@ -9,13 +9,16 @@
 //   missing              set aside; start empty         kept                            start empty
 //   its placeholder      kept
 //   another placeholder  swapped for that one's data    kept                            that one's data returns
-//   a complete restore   set aside; import              older than the data: member/    import
-//   anything else        refused                          is renamed; newer: refused    refused
+//   a complete restore   set aside; import              see (*)                         import
+//   anything else        refused                        see (*)                         refused
+//
+// (*) If a file in member/ was modified after the node's file `join` (or else `members`), the start is refused.
+//     Otherwise the data is kept, and member/ is renamed to stale-member-ID/.
 //
 // INVARIANTS
 //   (1) A node's files are never deleted. They are set aside in replaced-ID/.
 //   (2) Only linked data is set aside: a link proves that member/ was changed after the node last started. Release
-//       0.2 ignores member/, so a start of it voids the link. So do `recover` and `snapshot restore`.
+//       0.2 ignores member/, so a start of it voids the link. So do lockstepctl's `recover` and `snapshot restore`.
 //   (3) While files move in either direction the link says so. After a crash, all of them go to replaced-ID/ and
 //       the table applies again. Every other step leaves a state of the table.
 //   (4) If member/ is on another volume, its operator expects the data there. Existing data is kept, with a warning;
@@ -35,8 +38,8 @@ namespace lockstep::server {
 
 inline constexpr char kMemberLinkName[] = "member-link";
 
-// Applies the table, before the node's files are opened. Without etcd's flags, fails where the table would change
-// which data the node has.
+// Applies the table, before the node's files are opened. Only a node in etcd mode (`lockstepd etcd`) follows etcd's
+// procedures; any other fails where the table would change which data it has.
 absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, EventLog* log);
 
 // Creates the placeholder and the link, unless there is a link. REQUIRES: the node's files exist.

@@ -42,7 +42,7 @@ std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesyste
 // Whether a release before 0.3 was the last to run in `directory`. Every release rewrites the file when it starts.
 absl::StatusOr<bool> LastRanOlderRelease(FileSystem& files, const std::filesystem::path& directory);
 
-// The package's data directory is /var/lib/lockstep/node, and its parent is easily given instead. Fails if
+// The Debian package's data directory is /var/lib/lockstep/node, and its parent is easily given instead. Fails if
 // `directory` has no node's files while the other one of such a pair has.
 absl::Status CheckNotBesideData(FileSystem& files, const std::filesystem::path& directory);
 

@@ -24,8 +24,9 @@ struct OpenedFiles {
   StoredState stored;  // for Replica::Start()
 };
 
-// Creates the directory and the databases at a first start, refuses diverged data, moves the log to where wal-dir
-// says, and consumes the clean-stop record. The last two arguments are those of storage::NodeStore::Open().
+// Creates the directory and the databases at a first start, refuses data that is marked as differing from its peers',
+// moves the Raft log to wal-dir, and consumes the record of a graceful shutdown. `page_bytes` is SQLite's page size.
+// `data` selects how much is read: by default, values are verified only in a small database.
 std::variant<OpenedFiles, StartFailure> OpenNodeFiles(
     const Host& host, const Settings& settings, EventLog* log,
     std::uint64_t page_bytes = storage::kPageBytesDefault,

@@ -40,22 +40,23 @@ struct RecoverOptions {
   std::string client_address;
   // Called before each step with a description for the user.
   std::function<void(const std::string& step)> progress = nullptr;
-  const StateMachineType* state_machine = nullptr;  // applies its commands in the log
+  const StateMachineType* state_machine = nullptr;  // a user's, to apply its log entries
   bool salvage = false;  // continue even if keys are lost to corrupt values
 };
 
 // Describes the old data and the result that a recovery would have.
 struct RecoverPlan {
   NodeId node;
-  // Whether the node has a join record. If so, it also starts with its previous flags and the new cluster name.
+  // Whether the node got its ID by a join, bootstrap or repair. If so, it also starts with its previous flags and the
+  // new cluster name.
   bool had_joined = false;
   raft::Membership members;  // of the old cluster, as this node knows it
   raft::LogPosition last;    // of the log
   Index applied;             // known to be committed and applied
-  kv::Summary held;          // the node's data, in the old cluster's numbering
-  kv::Summary summary;       // the new cluster's initial state
+  kv::Summary held;          // the node's applied index, revision and digest in the old cluster
+  kv::Summary summary;       // those of the new cluster's initial state
   std::size_t keys = 0;
-  storage::Losses losses;
+  storage::Losses losses;  // keys that corrupt values make lost or uncertain
   std::string unfinished;  // if an earlier run was interrupted, the path of its copy
 };
 

@@ -30,7 +30,7 @@ struct RestoreOptions {
   // Created if missing. It may hold other files, but not those of a node.
   std::filesystem::path data_dir;
   storage::Identity identity;  // the cluster and node that will own the files
-  // The new cluster's members, as Settings::initial_membership() returns them.
+  // The new cluster's members; equal on all nodes.
   raft::Membership members;
   // Whether the file must end with a SHA-256, as a snapshot does. A file copied from a data directory has none.
   bool checks_hash = true;
@@ -65,7 +65,7 @@ struct Restored {
 //   DataLoss            the file is corrupt or truncated; the message says where
 //   FailedPrecondition  the file is not an etcd database or lacks its hash, or `data_dir` has a node's files
 //   Unavailable         etcd is running on the file, or another process has locked `data_dir`
-//   and those of storage/sqlite/sqlite.h
+//   others              SQLite or the disk has failed
 absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem::path& file,
                                          const RestoreOptions& options);
 

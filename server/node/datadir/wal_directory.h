@@ -1,5 +1,6 @@
 // Implements wal-dir: the Raft log's entries are in a directory of their own, usually on another disk, and
-// log.db-entries is a link to them (storage/log/log_link.h). A start moves the log to where the setting says.
+// log.db-entries in the data directory is a link: a small file that holds their path. A start moves the log to where
+// the setting says.
 //
 // INVARIANTS
 //   (1) A move writes a complete copy, and takes effect with the rename that replaces log.db-entries.
@@ -35,6 +36,7 @@ absl::StatusOr<storage::NodeFiles> LockAndMoveLogBack(
     FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir,
     absl::FunctionRef<absl::StatusOr<storage::NodeFiles>()> lock);
 
+// Moves the log's entries into `wal_dir`.
 // REQUIRES: OpenWalDirectory() has succeeded; `log` is in `data_dir`, and ready for its first Save().
 absl::Status MoveLogOut(const Host& host, const std::filesystem::path& data_dir,
                         const std::filesystem::path& wal_dir, storage::LogStore* log);

@@ -1,7 +1,8 @@
 // Keeps the addresses of members correct when machines move.
 //
 // While a member is unreachable, it queries the addresses in the settings (`discover`, `join`, `discovery-srv`)
-// and the connected members, and reports to the peer directory where they reach whom.
+// and the connected members, and records the addresses that they report in the PeerDirectory, from which peers are
+// dialed.
 //
 // Once per process, when there is a leader, it compares the node's own addresses with the member list, and has
 // the leader correct the list, as `lockstepctl member update` does. A node corrects only its own entry, so that

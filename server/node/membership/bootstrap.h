@@ -1,5 +1,7 @@
 // Runs the bootstrap protocol (bootstrap_protocol.h) on a machine: polls the other machines, serves its own view,
-// and keeps its state in the file `forming` of the data directory.
+// and keeps its state in the file `forming` of the data directory. In that protocol, empty machines agree on a
+// Proposal: the first member list. A view is a machine's identity and protocol state. An incarnation is the random ID
+// of a node's files; new files get a new one.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
@@ -43,12 +45,12 @@ absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapState(
 absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
                                  const BootstrapState& previous, const BootstrapState& next);
 
-// Returns the view that a running node reports to machines that are still bootstrapping. If its record is missing or
-// corrupt, they must join instead. Fails on a read error, so that they retry.
+// Returns the view that a running node reports to machines that are still bootstrapping. If its stored bootstrap state
+// is missing or corrupt, they must join instead. Fails on a read error, so that they retry.
 absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings);
 
-// Sets the advertised addresses that the settings leave unset: from the member file, or else as they were
-// decided for `node` (0: not known yet).
+// Sets the advertised addresses that the settings leave unset: from the member list cached in the data directory, or
+// else as they were decided for `node` (0: not known yet).
 void SetAdvertised(FileSystem& files, NodeId node, Settings* settings, EventLog* log);
 
 }  // namespace lockstep::server

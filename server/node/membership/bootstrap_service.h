@@ -1,5 +1,5 @@
-// The service through which bootstrapping machines read each other's views, and the codec of its messages
-// (net/proto/forming.proto).
+// The service through which bootstrapping machines read each other's views (identity and protocol state), and the codec
+// of its messages (net/proto/forming.proto).
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_SERVICE_H_
@@ -18,7 +18,7 @@ void EncodeView(const BootstrapView& view, v1::LookResponse* response);
 // Returns InvalidArgument if the response is malformed.
 absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response);
 
-// Called by the port's thread with the caller's peer address, which may be empty. Must not block for long.
+// Called on the peer port's I/O thread with the caller's peer address, which may be empty. Must not block for long.
 // After an error the caller tries again.
 using GetBootstrapView = std::function<absl::StatusOr<BootstrapView>(const std::string& from)>;
 

@@ -1,5 +1,5 @@
-// Detects a claim: another cluster lists this node's address as that of its own member (rule 4 of identity.h). Queries
-// the non-members that connect to this node, and sets PeerDirectory::claim().
+// Detects a claim: another cluster lists this node's address as that of its own member, so this node must not serve
+// clients. Queries the non-members that connect to this node, and sets PeerDirectory::claim().
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_CLAIM_MONITOR_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_CLAIM_MONITOR_H_

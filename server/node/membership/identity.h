@@ -1,4 +1,6 @@
-// The rules that determine a node's identity. Bootstrap, join, repair and restore all follow them.
+// The rules that determine a node's identity. Bootstrap, join, repair and restore all follow them. A repair is a rejoin
+// under a new ID after corruption; an auto-join is the join of a node that was to bootstrap, but found its cluster
+// running.
 //
 // A member is one data directory at one peer address, and its cluster's member list records both.
 //
@@ -51,7 +53,7 @@ std::string DescribeExpulsion(const Settings& settings, const std::string& why);
 // Rule 3: returns why backup-dir forbids bootstrapping an empty cluster, or an empty string if it does not.
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
 
-// Rule 3, before a start. With a static member list or etcd's flags and no data, this queries the other
+// Rule 3, before a start. With a static member list or --initial-cluster, and no data, this queries the other
 // members, and blocks for up to a second for each that does not respond.
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings);
 

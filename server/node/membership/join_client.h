@@ -18,8 +18,8 @@
 namespace lockstep::server {
 
 // Tries the members in `settings` and in `known` until the cluster accepts or permanently refuses the
-// request, or until a stop is requested (monostate). For auto-join and for a repair, ChoosePredecessor()
-// (identity.h) decides which member it replaces.
+// request, or until a stop is requested (monostate). With --auto-join and after corruption, the node replaces the
+// stopped member that is listed at its own address, if any.
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
     Launcher& launcher, const Settings& settings, const std::vector<raft::Member>& known,
     const v1::JoinClusterRequest& request);

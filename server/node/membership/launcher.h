@@ -23,7 +23,7 @@ struct Transports {
   std::shared_ptr<net::Transport> clients;
 };
 
-// Serves until it is destroyed.
+// The listeners of a bootstrapping node. They serve until this is destroyed.
 class BootstrapPorts {
  public:
   virtual ~BootstrapPorts() = default;

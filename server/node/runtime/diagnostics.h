@@ -22,7 +22,8 @@ struct Diagnostic {
   std::string text;
 };
 
-// Returns the node's current problems. `links` are its peer connections; `claim` is PeerDirectory::claim().
+// Returns the node's current problems. `links` are its peer connections; `claim` describes another cluster that expects
+// its member at this node's address, or is empty.
 std::vector<Diagnostic> DiagnoseNode(const Settings& settings, const Status& status,
                                      const std::vector<PeerLinkStats>& links,
                                      const std::string& claim = "");

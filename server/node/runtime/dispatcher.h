@@ -1,4 +1,5 @@
-// Connects the services to the replica: admits requests, and routes responses and watch events back.
+// Connects the services to the replica (Raft and the key-value state): admits requests, and routes responses and watch
+// events back.
 //
 // It has two sides. Services call the first from any thread. A subclass queues what they submit, and
 // ReplicaLoop passes it to the second side on the core thread: the thread that owns the Replica.
@@ -53,7 +54,8 @@ class WatchSink {
 };
 
 struct AdmissionLimits {
-  // Requests that are queued for the core thread, or wait there for capacity. More are refused, unless they are paced.
+  // Requests that are queued for the core thread, or wait there for capacity. More are refused, unless they are paced:
+  // their sender has flow control.
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t queued_peer_bytes_max = 256 << 20;
   // Key and value bytes in responses that clients have not read. Half is for large reads, which wait in the replica
@@ -98,14 +100,14 @@ class Dispatcher {
     // On cancellation, a queued request is dropped, a read is stopped, and a lost write is no longer awaited.
     CancelToken cancellation = {};
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
-    // stuck while it is queued on a member without a leader, or while Replica::MayBeStuck() is true.
+    // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
     Duration stuck_timeout = {};
     std::size_t bytes = 0;  // set on admission
     Instant since = {};     // when it was queued
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
-  // the sender or the observer takes: any of them may be called before it gets control back.
+  // the peer transport or the metrics observer takes: any of them may be called before it gets control back.
   enum class Execution : std::uint8_t { kEnqueueOnly, kMayRunInline };
 
   virtual ~Dispatcher();
@@ -153,7 +155,8 @@ class Dispatcher {
   bool has_leader() const { return has_leader_; }
   // The revision that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
-  // Replica::may_require_auth(). It is updated before the reply to the change is sent.
+  // False only if authentication is disabled in the newest state ever applied. It is updated before the reply to the
+  // change is sent.
   bool auth_is_enabled() const { return auth_is_enabled_; }
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
@@ -220,6 +223,7 @@ class Dispatcher {
   void Respond(Reply reply);
   // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
   std::vector<RequestId> TakeConsumedReads();
+  // Returns the number of large reads that TakeConsumedReads() has yet to return.
   std::size_t counted_responses() const { return counted_.size(); }
   void Notify(std::vector<WatchResponse> responses);
   // Updates term(), revision() and the other values that any thread may read.
@@ -251,7 +255,7 @@ class Dispatcher {
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
   Instant next_cancellation_;
-  std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;
+  std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;  // large reads; expire when read
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
 

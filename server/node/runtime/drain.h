@@ -1,4 +1,5 @@
-// Times a graceful shutdown: when a node that admits no more requests writes its last checkpoint, and when it stops.
+// Times a graceful shutdown: when a node that admits no more requests writes its last checkpoint (the applied state, to
+// state.db), and when it stops.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_

@@ -41,12 +41,13 @@ class HealthMonitor {
   struct Link {
     Instant since;  // when the peer was first seen
     bool connected = false;
-    bool logged = false;  // as connected or unreachable
-    std::uint64_t dropped = 0;
+    bool logged = false;        // as connected or unreachable
+    std::uint64_t dropped = 0;  // messages
   };
 
   void CheckLinks();
   void CheckStatus();
+  // On the leader, warns when client sessions approach their limit.
   void CheckSessions(const Status& status);
   void LogDiagnostics(const Status& status);
 
@@ -61,7 +62,7 @@ class HealthMonitor {
   std::optional<Instant> leaderless_since_;
   bool serving_ = false;
   bool stalled_ = false;
-  bool many_sessions_ = false;
+  bool many_sessions_ = false;  // CheckSessions() has warned
 
   PeriodicTask task_;
 };

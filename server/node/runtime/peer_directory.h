@@ -1,5 +1,5 @@
 // Tracks the peer and client addresses of other nodes. The transport tries peer addresses in this order: from the
-// membership, from this node's settings, discovered (server/node/membership/address_keeper.h), and announced by the
+// membership, from this node's settings, discovered by querying other nodes, and announced by the
 // peer when it connects. The membership alone is not enough: only a leader can change it, so a cluster whose addresses
 // have all changed could never elect one.
 //

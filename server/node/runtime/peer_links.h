@@ -26,7 +26,7 @@ struct PeerLinkStats {
   std::vector<std::string> addresses;  // all candidates
   bool connected = false;              // the peer has accepted the message stream
   std::string error;                   // the last connection error, if any
-  // Sums over both streams to the peer.
+  // Sums over both streams to the peer: one for urgent messages, one for entries and snapshots.
   std::uint64_t queued_messages = 0;
   std::uint64_t queued_bytes = 0;
   std::uint64_t sent_messages = 0;  // handed to the stream, which may break before they arrive

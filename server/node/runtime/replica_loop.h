@@ -1,5 +1,6 @@
-// The core thread's loop: passes inputs to the replica, and carries out its effects. lockstepd and the simulator
-// both run it. Their subclasses supply the inbox, the clock, the disk and the network.
+// The loop of the core thread, which owns the replica (Raft and the key-value state). It passes inputs to the replica,
+// and carries out its effects: the messages, disk writes and replies that it requests. lockstepd and the simulator both
+// run it. Their subclasses supply the inbox, the clock, the disk and the network.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
@@ -34,6 +35,7 @@ class ReplicaLoop : public Dispatcher {
   struct CanceledRequest {
     RequestId id;
   };
+  // Clients have read the responses to these large reads.
   struct TakenResponses {
     std::vector<RequestId> ids;
   };
@@ -59,7 +61,8 @@ class ReplicaLoop : public Dispatcher {
   void HandleAll(std::vector<Input> inputs);
   Instant deadline() const;
 
-  // Whether a Drain has arrived; whether it has ended; and whether it completed all its work in time.
+  // Whether a Drain (a graceful shutdown) has arrived; whether it has ended; and whether it completed all its work in
+  // time.
   bool is_draining() const { return drain_.has_value(); }
   bool has_drained() const { return has_drained_; }
   bool has_drained_completely() const { return has_drained_ && drain_->is_complete(); }
@@ -67,7 +70,7 @@ class ReplicaLoop : public Dispatcher {
   // Fails an input that will never be handled.
   void Reject(Input& input);
 
-  // ---- The simulator overrides these two, to show each step to its oracles.
+  // ---- The simulator overrides these two, to show each step to its invariant checks.
 
   virtual void Feed(ReplicaInput& input);
   virtual void CarryOut(Effects& effects);
@@ -78,7 +81,8 @@ class ReplicaLoop : public Dispatcher {
 
   // The replica's clock.
   virtual Instant LocalTime() const = 0;
-  // Each of these three reports its completion as an input. A CloseView job need not.
+  // Each of these three reports its completion as an input. A StateJob is a checkpoint or snapshot operation on
+  // state.db; one that only closes a read transaction need not report.
   virtual void SaveLog(raft::Write write) = 0;
   virtual void QueueStateJob(storage::StateJob job) = 0;
   virtual void LoadValues(std::vector<ValuesWanted> wanted) = 0;

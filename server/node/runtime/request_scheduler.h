@@ -23,7 +23,7 @@
 
 namespace lockstep::server {
 
-// Used only on the core thread.
+// Used only on the thread that runs the replica.
 class RequestScheduler {
  public:
   using ClientRequest = Dispatcher::ClientRequest;
@@ -39,15 +39,16 @@ class RequestScheduler {
   bool CanStart(const ClientRequest& request);
   // Returns the request to submit to the replica. It is in flight until Finish().
   Request Start(ClientRequest& request, Instant now);
+  // Queues the request in its lane. Does not block.
   void Wait(ClientRequest request);
   // Removes and returns the next waiting request that fits. The caller must Start() it next.
   std::optional<ClientRequest> TakeNext();
   // Removes and returns the waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
   std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
-  // Returns the requests in flight that have been stuck for their stuck_timeout in total, or were canceled. A canceled
-  // write is returned only `lost_after` its start, and never if that is nullopt. The time since the previous call
-  // counts as stuck for each request that `may_be_stuck` now.
+  // Returns the requests in flight that have been stuck (waiting for other members or a disk) for their stuck_timeout
+  // in total, or were canceled. A canceled write is returned only `lost_after` its start, and never if that is nullopt.
+  // The time since the previous call counts as stuck for each request that `may_be_stuck` now.
   std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
                                       absl::FunctionRef<bool(RequestId)> may_be_stuck);
 

@@ -31,7 +31,7 @@ inline constexpr std::size_t kRequestOverheadBytes = 512 << 10;
 
 // Sizes and durations without a setting of their own. The simulator generates tiny values.
 struct ServiceThresholds {
-  // An etcd request that is stuck fails after this long: see Dispatcher::ClientRequest::stuck_timeout.
+  // An etcd request fails once it has waited this long for a leader, other members or a disk.
   Duration request_timeout = Seconds(7);
   // The TTL of a lock or campaign that names no lease.
   Duration default_lock_ttl = Seconds(60);
@@ -57,7 +57,8 @@ struct ServiceThresholds {
   // The number of concurrent password hashes, and the capacity of their queue.
   std::size_t password_tasks = 1;
   std::size_t queued_passwords_max = 10'000;
-  // Each port caches this many tokens, so that it need not verify them for each request.
+  // Each gRPC server (client port, peer port) caches this many tokens, so that it need not verify them for each
+  // request.
   std::size_t cached_tokens_max = 50'000;
 };
 
@@ -69,7 +70,7 @@ struct ServiceContext {
   FileSystem* files = nullptr;
   Dispatcher* dispatcher = nullptr;
   RequestMetrics* metrics = nullptr;
-  PeerDirectory* directory = nullptr;
+  PeerDirectory* directory = nullptr;        // the addresses of other nodes
   net::Transport* peer_transport = nullptr;  // for calls to other members
   // For Status requests to client ports, which may have other TLS settings.
   net::Transport* client_transport = nullptr;
@@ -86,7 +87,7 @@ struct ServiceContext {
 
   Instant Now() const { return environment->Now(); }
 
-  // Sizes of the node's databases with their companion files.
+  // Sizes of the node's databases with their companion files, such as SQLite's -wal.
   std::uint64_t log_db_bytes() const {
     return DatabaseBytes(*files, settings->data_dir + "/log.db") +
            (log_link_target ? files->Stat(*log_link_target).value_or(FileInfo()).size : 0);

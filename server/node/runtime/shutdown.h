@@ -1,4 +1,4 @@
-// The first step of a graceful shutdown. The next is a Drain (drain.h).
+// The first step of a graceful shutdown, before the requests in flight are drained.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SHUTDOWN_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_SHUTDOWN_H_

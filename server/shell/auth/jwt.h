@@ -18,7 +18,7 @@ class JwtKeys {
  public:
   struct Claims {
     std::string user;
-    std::uint64_t revision = 0;
+    std::uint64_t revision = 0;              // the auth revision
     std::optional<Duration> time_left = {};  // nullopt: it never expires
   };
 

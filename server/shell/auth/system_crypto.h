@@ -1,4 +1,4 @@
-// AuthCrypto with bcrypt from libxcrypt, OpenSSL's random numbers, and JWT.
+// Implements password hashing and tokens with bcrypt from libxcrypt, OpenSSL's random numbers, and JWT.
 
 #ifndef LOCKSTEP_SERVER_SHELL_AUTH_SYSTEM_CRYPTO_H_
 #define LOCKSTEP_SERVER_SHELL_AUTH_SYSTEM_CRYPTO_H_

@@ -43,13 +43,21 @@ struct Override {
 // Returns nullopt if the given value applies, or agrees with the member's state.
 using OverrideRule = std::optional<Override> (*)(const MemberState&);
 
+// For settings that need no warning.
 std::optional<Override> NoOverride(const MemberState&);
+// --node-id: the node was rebuilt under another ID.
 std::optional<Override> NodeIdOverride(const MemberState& state);
+// The cluster state is given as "new", but the node has data.
 std::optional<Override> ClusterStateOverride(const MemberState& state);
+// --peer: the configured member list differs from the cluster's.
 std::optional<Override> PeersOverride(const MemberState& state);
+// --join, --bootstrap-expect: the node is already a member.
 std::optional<Override> JoiningOverride(const MemberState& state);
+// --join-as: the member's role, voter or learner, differs.
 std::optional<Override> JoinAsOverride(const MemberState& state);
+// --join-replaces: the member to replace is still listed.
 std::optional<Override> JoinReplacesOverride(const MemberState& state);
+// --join-priority: the member's priority for leadership differs.
 std::optional<Override> JoinPriorityOverride(const MemberState& state);
 
 }  // namespace lockstep::server

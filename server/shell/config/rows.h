@@ -20,7 +20,7 @@
 
 namespace lockstep::server {
 
-// Returns the field, which is in Settings or in the core's configuration.
+// Returns the field, which is in Settings or in Settings::core, the replica's configuration.
 template <class S, class Struct, class Field>
 auto& FieldOf(S& settings, Field Struct::*field) {
   if constexpr (std::is_same_v<Struct, Settings>) {

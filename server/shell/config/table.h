@@ -33,7 +33,7 @@ struct Setting {
   std::function<std::string(const Settings& settings)> show;
   OverrideRule override_rule = nullptr;  // null: the setting applies at every start
 
-  // Returns this row with the rule that decides whether a member ignores the setting.
+  // Returns this row with the rule that decides whether a node ignores the setting once it is a member.
   Setting OnceMember(OverrideRule rule) && {
     override_rule = rule;
     return std::move(*this);

@@ -58,7 +58,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                        (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
   HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
                     .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
-                    .on_refused = [this] { ++refused_greedy_; }};
+                    .on_refused = [this] { ++refused_; }};
   const std::size_t watches_max =
       std::min(http_clients_max, limits.connections_bytes_max / HttpLimits::kConnectionBytes) / 4 *
       3;
@@ -96,7 +96,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.admits_greedy = [this](int connection) {
     const bool admits =
         LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
-    refused_greedy_ += admits ? 0 : 1;
+    refused_ += admits ? 0 : 1;
     return admits;
   };
   options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {

@@ -26,7 +26,8 @@ class ClientEndpoint {
   ClientEndpoint(Listeners* clients, Listeners* monitors)
       : client_listeners_(*clients), metrics_listeners_(*monitors) {}
 
-  // `options` has the TLS settings. `services` must outlive the endpoint.
+  // `options` has the TLS settings. `services` must outlive the endpoint. `find_page` renders the pages: read-only HTTP
+  // endpoints such as /metrics.
   std::optional<StartFailure> Start(const Settings& settings, rpc::PortOptions options,
                                     Services* services, Metrics* metrics, const Pages& find_page);
   // Stops accepting connections. With a timeout, also sends clients GOAWAY while the node can still respond.
@@ -38,19 +39,17 @@ class ClientEndpoint {
 
   // REQUIRES: Start() has succeeded.
   rpc::Port& port() { return *port_; }
-  std::uint64_t refused_connections() const {
-    return refused_greedy_ + client_listeners_.refused();
-  }
+  std::uint64_t refused_connections() const { return refused_ + client_listeners_.refused(); }
 
  private:
   Listeners& client_listeners_;
   Listeners& metrics_listeners_;
-  std::atomic<std::uint64_t> refused_greedy_ = 0;  // connections
+  std::atomic<std::uint64_t> refused_ = 0;  // connections beyond a host's share or the memory limit
   std::unique_ptr<rpc::Port> port_;
   std::unique_ptr<etcd::Gateway> gateway_;
   std::unique_ptr<HttpServer> metrics_pages_;
   std::unique_ptr<rpc::Port> metrics_port_;  // for https; null without
-  std::unique_ptr<HttpServer> pages_;        // with the gateway
+  std::unique_ptr<HttpServer> pages_;        // HTTP/1.1 for clients: pages and the JSON gateway
 };
 
 }  // namespace lockstep::server

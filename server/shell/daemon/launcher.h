@@ -18,7 +18,8 @@ namespace lockstep::server {
 
 class SystemLauncher final : public Launcher {
  public:
-  // `log` must outlive the launcher and the node.
+  // `log` must outlive the launcher and the node. `endings` are called when the node must stop: after a disk failure,
+  // its removal, or a divergence of its data.
   SystemLauncher(NodeLog* log, NodeEndings endings, std::function<bool()> stop_requested)
       : log_(*log), endings_(std::move(endings)), stop_requested_(std::move(stop_requested)) {}
 

@@ -1,4 +1,4 @@
-// The listening sockets of one port.
+// The listening sockets of one of a node's ports: for clients, peers or monitors (metrics scrapers).
 
 #ifndef LOCKSTEP_SERVER_SHELL_DAEMON_LISTENERS_H_
 #define LOCKSTEP_SERVER_SHELL_DAEMON_LISTENERS_H_

@@ -32,11 +32,12 @@ class PeerEndpoint {
   PeerService& service() { return service_; }
 
  private:
+  // Adds the Raft service and the HTTP endpoints to `options`.
   rpc::PortOptions WithRaft(rpc::PortOptions options);
 
   Listeners& listeners_;
   PeerService service_;
-  std::unique_ptr<HttpServer> pages_;
+  std::unique_ptr<HttpServer> pages_;  // serves /version over HTTP/1.1
   rpc::Port port_;
 };
 

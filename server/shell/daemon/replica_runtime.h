@@ -1,4 +1,5 @@
-// A running replica with all that it owns: the node's files, the driver's threads, and the connections to peers.
+// A running replica with all that it owns: the node's files, the threads that run it (the driver), and the connections
+// to peers.
 
 #ifndef LOCKSTEP_SERVER_SHELL_DAEMON_REPLICA_RUNTIME_H_
 #define LOCKSTEP_SERVER_SHELL_DAEMON_REPLICA_RUNTIME_H_
@@ -48,7 +49,8 @@ class ReplicaRuntime final : private PeerSender {
   PeerTransport& transport() { return transport_; }
   const ServiceContext& context() const { return context_; }
 
-  // As Driver::Stop(). With a timeout, records the clean stop.
+  // Finishes requests and stores the applied state for up to `timeout`, then joins the threads. Returns whether all
+  // work was completed. Unless `timeout` is 0, records the applied index for the next start.
   bool Stop(Duration timeout);
 
  private:

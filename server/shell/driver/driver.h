@@ -1,5 +1,6 @@
-// The production driver: carries out a Replica's effects on real threads, disks and the real clock, and decides
-// nothing. It does not use gRPC, so that all of its threads can run under ThreadSanitizer.
+// The production driver: carries out a Replica's effects (the messages, writes and replies that it requests) on real
+// threads, disks and the real clock, and decides nothing. It does not use gRPC, so that all of its threads can run
+// under ThreadSanitizer.
 //
 //   any thread ──▶ inbox ──▶ core thread (owns the Replica) ──┬──▶ log thread: group commit
 //                    ▲                                        ├──▶ state thread: checkpoints,
@@ -10,8 +11,8 @@
 //                    │                                        └──▶ PeerSender: messages
 //                    └──── "write 17 is durable" ◀── log, state and load thread
 //
-// Checkpoints have their own thread and file, so they never delay a commit. The log thread persists all pending writes
-// together (group commit).
+// Checkpoints, which store the applied key-value state, have their own thread and file, so they never delay a commit.
+// The log thread persists all pending writes together (group commit).
 //
 // Waking a thread costs more than handling a few inputs. So while the core thread sleeps, a producer may handle its
 // inputs inline (Mailbox::TryRunInline()). "On the core thread" includes such a producer: only one runs at a time.
@@ -99,7 +100,7 @@ class Driver final : public ReplicaLoop {
 
   // Reports that messages to `peer` were dropped, or that their connection broke. Thread-safe.
   void MessagesLost(NodeId peer);
-  // Thread-safe.
+  // Reports that `peer` refused a connection, so its process is probably down. Thread-safe.
   void ConnectionRefused(NodeId peer);
 
   void PollDiskSpace() override;
@@ -134,7 +135,7 @@ class Driver final : public ReplicaLoop {
 
   void RunLog();
   void RunState();
-  void RunLoads(std::size_t loader);
+  void RunLoads(std::size_t loader);  // `loader` is an index into load_queues_
   void ObserveState(const storage::StateJob& job, const storage::StateResult& result,
                     Duration took);
   void Fail(const absl::Status& status) override;  // any thread

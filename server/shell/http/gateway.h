@@ -1,5 +1,5 @@
 // etcd's API as JSON over HTTP: POST /v3/kv/range with {"key":"Zm9v"}. Each path maps to a gRPC method. In JSON, 64-bit
-// integers are strings, and bytes are base64.
+// integers are strings, and bytes are base64. "The port's thread" is the I/O thread of the client port's gRPC server.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_
@@ -28,7 +28,8 @@ class Gateway {
  public:
   // Serves the etcd methods among `methods`, calling them through `run` on the port's thread. Their services must
   // outlive the gateway.
-  // At most `watches_max` watches, observers and bidirectional WebSockets may be open, to leave connections to others.
+  // At most `watches_max` watches, election observers and bidirectional WebSockets may be open, to leave connections to
+  // others.
   // Large requests are refused while `pending_bytes_max` of requests await their responses, and small ones at twice as
   // much. Requests of bidirectional streams have a separate budget of that size.
   Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
@@ -48,8 +49,8 @@ class Gateway {
   void ExpireStreams();
 
  private:
-  class Budget;
-  class Outbox;
+  class Budget;  // limits the bytes of pending requests
+  class Outbox;  // passes a call's responses to the HTTP server's thread
   class Stream;
   class StreamResponse;
   class UnaryResponse;

@@ -1,5 +1,6 @@
-// Renders the responses of HTTP endpoints on two threads: one for health checks that may wait for the cluster, and one
-// for all others. These need no credentials, so each thread is limited to a quarter of a core.
+// Renders pages, the responses of read-only HTTP endpoints such as /metrics, on two threads: one for health checks that
+// may wait for the cluster, and one for all others. These need no credentials, so each thread is limited to a quarter
+// of a CPU.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
@@ -16,7 +17,8 @@
 
 namespace lockstep::server {
 
-// Paths take turns. Waiting requests for the same target share one page, which is newer than all of them.
+// Paths take turns. Waiting requests for the same target (path and query) share one page, which is newer than all of
+// them.
 // Thread-safe.
 class PageRenderer {
  public:

@@ -1,4 +1,4 @@
-// The messages of a WebSocket (RFC 6455) as the requests and responses of one call.
+// The messages of a WebSocket (RFC 6455) as the requests and responses of one call to etcd's JSON gateway.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_WEBSOCKET_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_WEBSOCKET_H_
@@ -33,7 +33,7 @@ class WebSocket {
 
   // Reads and writes a bounded amount. Returns false once the connection is to be closed.
   bool Pump();
-  // The epoll events at which to call Pump() again. It is also due when the call wakes.
+  // The epoll events at which to call Pump() again. It is also due when the call signals new output.
   std::uint32_t events() const;
   // Whether the call has started and has not ended.
   bool has_call() const { return response_ != nullptr && !has_ended_; }

@@ -52,6 +52,7 @@ class EtcdMetrics {
     double leases_granted = 0;
     double leases_revoked = 0;
   };
+  // Adds the current values to `scrape`.
   void Describe(const NodeSample& sample, const Counted& counted, Scrape& scrape) const;
   // The request durations under etcd's name and labels. `by_method` has one for each Method.
   static prometheus::MetricFamily HandlingTimes(

@@ -25,7 +25,7 @@ namespace lockstep::server {
 
 // A node's state at the time of a scrape.
 struct NodeSample {
-  std::optional<Status> status;         // empty if the core thread did not respond in time
+  std::optional<Status> status;         // empty if the replica did not respond in time
   v1::StatusResponse described;         // `status` as clients see it; empty without it
   std::optional<BackupStatus> backups;  // empty without backup-dir
   QueueLengths queues;
@@ -62,7 +62,8 @@ class Metrics final : public RequestMetrics {
   // Counts the result of a /health check.
   void CountHealth(bool is_healthy);
   void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
-  void CountCheckpoint(Duration took);
+  void CountCheckpoint(Duration took);  // a write of the applied state to disk
+  // These three time snapshots: storing the last chunk, storing any other, and reading one to send.
   void CountInstallation(Duration took);
   void CountChunkStored(Duration took, std::size_t bytes);
   void CountChunkRead(Duration took, std::size_t bytes);

@@ -1,4 +1,5 @@
-// A node's storage on the real file system. Adds the measurement of free space to StoreDisk.
+// A node's storage on the real file system. Adds the measurement of free space to StoreDisk, which reads and writes the
+// databases.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
 #define LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
@@ -20,7 +21,7 @@ class SqliteDisk final : public storage::StoreDisk {
 
  private:
   const std::string data_dir_;
-  const std::optional<std::string> log_link_target_;
+  const std::optional<std::string> log_link_target_;  // the Raft log's file in wal-dir, if set
 };
 
 }  // namespace lockstep::server

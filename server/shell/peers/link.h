@@ -24,7 +24,7 @@ enum class LinkKind : std::uint8_t {
   kSequence,  // ordered messages: appends with entries, snapshot chunks
 };
 
-// Sends the messages of one outbox to one peer, and reopens the stream when it breaks. Thread-safe.
+// Sends the messages of one outbox (a bounded queue) to one peer, and reopens the stream when it breaks. Thread-safe.
 //
 // The link's thread connects, reads, and writes large or delayed batches. The caller writes small messages inline,
 // which saves a wake-up. The thread shares ownership of the link and is not joined, because a DNS lookup cannot be
@@ -89,7 +89,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool Accept(const std::optional<net::Answerer>& responder) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Chooses the next address, and returns how long to wait before it is tried.
   Duration OnStreamEnded(const std::string& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Describes the responder if it is not the expected peer. Otherwise returns "".
+  // Describes the responder, the node that accepted the stream, if it is not the expected peer. Otherwise returns "".
   std::string DescribeMismatch(const std::optional<net::Answerer>& responder) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasOtherAddresses() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {

@@ -33,7 +33,7 @@ struct PeerServiceStats {
   std::map<NodeId, std::uint64_t> received_bytes = {};  // by the ID that the sender claims
 };
 
-// Belongs to the thread of the port that serves it, except for the functions marked thread-safe.
+// Belongs to the peer port's I/O thread, except for the functions marked thread-safe.
 class PeerService {
  public:
   // Receives the messages of one iteration of the port's event loop, in order within each stream.

@@ -1,4 +1,4 @@
-// One call of Peer.Exchange (net/proto/peer.proto), on a connection of its own.
+// An outgoing stream of Raft messages: one call of Peer.Exchange (net/proto/peer.proto), on a connection of its own.
 
 #ifndef LOCKSTEP_SERVER_SHELL_PEERS_STREAM_H_
 #define LOCKSTEP_SERVER_SHELL_PEERS_STREAM_H_

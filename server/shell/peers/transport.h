@@ -36,9 +36,8 @@ struct PeerTransportOptions {
   // The identity that each stream announces (net/introduction.h). Omitted if the address is empty.
   ClusterId cluster;
   net::PeerAddress self;
-  net::Outbox::Limits outbox;
-  // The number of urgent messages kept for an unreachable peer. Among appends and snapshots, only the last are kept
-  // (net::Outbox::DropStale()).
+  net::Outbox::Limits outbox;  // of each stream's send queue
+  // The number of urgent messages kept for an unreachable peer. Among appends and snapshots, only the last are kept.
   std::uint64_t kept_while_down = 64;
   // The reconnect backoff doubles from min to max, minus a jitter of up to half, and resets once the peer responds.
   // Between the addresses of one peer it is min. Max is also the connect timeout, and a stream that has lasted longer

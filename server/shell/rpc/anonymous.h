@@ -1,4 +1,5 @@
-// Bounds what clients without credentials can make a port spend.
+// Bounds what clients without credentials can make a port spend. A port is the gRPC server of one listen address; one
+// thread serves all its connections.
 //
 // A connection is anonymous during its TLS handshake and, while the port requires credentials, until it has presented
 // a verified certificate or a valid token. For anonymous connections:
@@ -26,7 +27,7 @@ namespace lockstep::server::rpc {
 // The functions are called on the port's thread.
 struct AnonymousPolicy {
   std::function<bool()> requires_credentials = [] { return false; };
-  // Returns the call with OK if its metadata proves a user, and else with the error for the method `path`.
+  // Completes the call with OK if its metadata proves a user, and else with the error for the method `path`.
   // Null: no method of the port needs a user.
   std::function<void(std::string_view path, std::unique_ptr<Call> call)> check = nullptr;
   // The memory budget that all anonymous connections share.
@@ -35,10 +36,11 @@ struct AnonymousPolicy {
   std::function<void(std::size_t connections)> on_closed = [](std::size_t) {};
 };
 
-// Returns AnonymousPolicy::bytes_max for a node's memory ceiling.
+// Returns AnonymousPolicy::bytes_max for a node's memory limit in bytes.
 std::size_t AnonymousBytesMax(std::uint64_t ceiling);
 
-// Rate-limits the requests that a port still dispatches after their credentials have failed the check.
+// Rate-limits the requests that a port still dispatches after their credentials have failed the check. A few are
+// dispatched, so that an ordinary client gets its method's own error, which the audit log records.
 class DeniedRequestAllowance {
  public:
   // False if a request of this size exceeds what is left of this second's allowance.

@@ -1,4 +1,4 @@
-// The certificates of a node's ports: reloads renewed files, and warns before a certificate expires.
+// The certificates of a node's client and peer ports: reloads renewed files, and warns before a certificate expires.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
@@ -71,8 +71,8 @@ class Certificates {
   bool verifies_peer_san_ = false;
   OutgoingTls outgoing_;
   std::chrono::steady_clock::time_point next_reload_;
-  std::map<std::string, std::string> other_files_;  // files that no port presents, by setting
-  std::chrono::steady_clock::time_point next_read_;
+  std::map<std::string, std::string> other_files_;   // files that no port presents, by setting
+  std::chrono::steady_clock::time_point next_read_;  // of other_files_
   mutable net::Mutex mutex_;
   // Unix times for other_files_.
   std::map<std::string, std::int64_t> expiries_ ABSL_GUARDED_BY(mutex_);

@@ -23,7 +23,7 @@ namespace lockstep::server::rpc {
 // Which certificates are accepted.
 struct TrustSettings {
   std::vector<SharedCertificate> anchors = {};  // empty: those that the system trusts
-  std::set<std::string> revoked = {};           // serial numbers, as SerialOf() gives them
+  std::set<std::string> revoked = {};           // serial numbers, in hexadecimal
   // Unless empty, the certificate must have one of these.
   std::vector<std::string> common_names = {};
   std::vector<std::string> hosts = {};  // as subjectAltName

@@ -1,4 +1,4 @@
-// The nghttp2 callbacks of Http2Connection. Internal to its implementation.
+// The nghttp2 callbacks of Http2Connection, the server side of a gRPC connection. Internal to its implementation.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_
@@ -24,7 +24,7 @@ inline constexpr std::uint64_t kResetsPerSecond = 2000;
 // The payload of the PING after a shutdown notice. Its ACK proves that the client has read the notice.
 inline constexpr std::array<std::uint8_t, 8> kDrainPing = {'g', 'o', 'o', 'd', 'b', 'y', 'e', '.'};
 
-// The abuse score of a reset that the client provokes. A useless frame scores 1.
+// The abuse score of a reset that the client provokes. A useless frame scores 1. A high total closes the connection.
 inline constexpr int kResetPenalty = 10;
 
 inline constexpr std::size_t kFrameBytes = 256 << 10;  // the largest DATA frame sent

@@ -2,7 +2,8 @@
 // completed calls into bytes to send. Malformed input can at worst close this connection.
 //
 // An "exchange" is the handler of a streaming call, and a "page" is the response of a plain HTTP endpoint such as
-// /metrics. A connection belongs to one thread.
+// /metrics. The "API" is etcd's JSON gateway. A connection belongs to the one thread of its "port", the server that
+// accepted it. It is "anonymous", and has tight limits, until it presents the credentials that the port requires.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
@@ -42,10 +43,10 @@ struct Dependencies {
   Methods methods;
   // Renders pages that are requested over HTTP/2. Called on other threads.
   Pages pages = nullptr;
-  HttpApi api = {};
+  HttpApi api = {};  // the JSON gateway
   // Schedules Http2Connection::Wake(). Thread-safe.
   std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
-  CallReturn* returns = nullptr;
+  CallReturn* returns = nullptr;  // receives served calls, and passes them to Respond()
 
   // The maximum size of a request message.
   std::size_t message_bytes_max = 4 << 20;
@@ -65,8 +66,9 @@ struct Dependencies {
   std::size_t streams = 0;
 
   AnonymousPolicy anonymous = {};
+  // Limits the bytes per second of requests that are still dispatched after their credentials failed the check.
   DeniedRequestAllowance denied_requests;
-  // Each credential check and page of an anonymous connection holds a copy.
+  // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
   std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
 
   // IDs of connections that have new output, perhaps without any input. The port calls TakeOutput() on them and clears
@@ -76,8 +78,8 @@ struct Dependencies {
 
 class Http2Connection {
  public:
-  // `id` identifies the connection in CallOrigin, and `peer` becomes Call::peer. `dependencies` must outlive the
-  // connection.
+  // `id` identifies the connection when calls are routed back to it, and `peer` is the client's address. `dependencies`
+  // must outlive the connection.
   Http2Connection(std::uint64_t id, std::string peer, Dependencies* dependencies);
   ~Http2Connection();
 
@@ -149,6 +151,7 @@ class Http2Connection {
   void HandleData(Stream& stream, std::string_view data);
   void HandleMessage(Stream& stream);
   void EndRequest(Stream& stream);
+  // Whether the connection may dispatch another unary call now.
   bool CanServe() const;
   bool streams_are_writable() const;
   // Returns `bytes` to the connection's flow-control window, as soon as no request is waiting.
@@ -182,7 +185,8 @@ class Http2Connection {
   // Returns false if no chunk is ready.
   bool NextApiChunk(Stream& stream, int* status);
 
-  void Continue(Stream& stream, Call& call);
+  // Lets an exchange send the response of a unary call piece by piece, as for a large range.
+  void ContinueAsExchange(Stream& stream, Call& call);
   void RespondPage(Stream& stream);
   // `length` is nullopt for a streamed body.
   void RespondHttp(Stream& stream, int status, std::string_view type,
@@ -198,20 +202,20 @@ class Http2Connection {
   std::shared_ptr<const std::string> common_name_;
   Dependencies& dependencies_;
   nghttp2_session* session_ = nullptr;
-  std::int64_t session_bytes_ = 0;
-  FrameFilter filter_;
-  std::string input_;  // not yet passed to filter_
+  std::int64_t session_bytes_ = 0;  // allocated by nghttp2
+  FrameFilter filter_;  // drops resets of unopened streams, which nghttp2 treats as fatal
+  std::string input_;   // not yet passed to filter_
   bool has_credentials_ = false;
   std::int32_t checking_stream_ = 0;  // 0 unless a credential check is in flight
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
   Stream* current_ = nullptr;         // the stream whose headers are being received
   std::deque<std::int32_t> waiting_;  // complete requests that cannot be served yet
   std::deque<std::int32_t> waiting_pages_;
-  std::int32_t page_stream_ = 0;        // the stream whose page is being rendered
-  std::deque<std::int32_t> unblocked_;  // exchanges for ServeWaiting() to resume
-  std::size_t serving_ = 0;             // calls in flight
-  std::size_t serving_bytes_ = 0;       // the size of their requests
-  std::size_t withheld_window_ = 0;
+  std::int32_t page_stream_ = 0;                    // the stream whose page is being rendered
+  std::deque<std::int32_t> unblocked_;              // exchanges for ServeWaiting() to resume
+  std::size_t serving_ = 0;                         // calls in flight
+  std::size_t serving_bytes_ = 0;                   // the size of their requests
+  std::size_t withheld_window_ = 0;                 // bytes that OpenWindow() has yet to return
   std::map<std::int32_t, Stream*> large_requests_;  // incomplete unary requests
   std::size_t large_request_bytes_ = 0;             // their announced size
   bool has_narrow_windows_ = false;

@@ -91,7 +91,7 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
                     stream->out.size());
       }
     } else if (call->continuation != nullptr) {
-      Continue(*stream, *call);
+      ContinueAsExchange(*stream, *call);
     } else if (!call->status.ok()) {
       RespondError(*stream, std::move(call->status));
     } else {
@@ -109,7 +109,7 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
   ServeWaiting();
 }
 
-void Http2Connection::Continue(Stream& stream, Call& call) {
+void Http2Connection::ContinueAsExchange(Stream& stream, Call& call) {
   stream.ignores_input = false;
   stream.deadline = call.deadline;
   if (call.counted) {

@@ -1,4 +1,6 @@
-// The per-stream state of Http2Connection. Internal to its implementation.
+// The per-stream state of Http2Connection, the server side of a gRPC connection. Internal to its implementation. An
+// exchange is the handler of a streaming call. A page is the response of a read-only HTTP endpoint, such as /metrics. A
+// tail is the end of a large response, encoded as the client reads. The HTTP API is etcd's JSON gateway.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
@@ -25,14 +27,14 @@ inline constexpr std::size_t kUnsentPerStreamMax = Client::kWritableBelowBytes;
 inline constexpr std::size_t kUnsentStreamBytesMax = 16 << 20;
 inline constexpr std::size_t kUnsentUnaryBytesMax = 16 << 20;
 
-// The limits of an anonymous connection.
+// The limits of an anonymous connection: one that has yet to present required credentials.
 inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
 inline constexpr std::size_t kAnonymousUnsentMax = 64 << 10;
 inline constexpr std::size_t kAnonymousPagesMax = 8;  // queued page requests
-// CallOrigin::stream of a credential check.
+// The pseudo stream ID under which the result of a credential check returns.
 inline constexpr std::int32_t kCheckOrigin = -1;
 
-// Renders a page as a slow call, off the port's thread.
+// Renders a page as a slow call, on a worker instead of the I/O thread.
 class Http2Connection::PageCall final : public Call {
  public:
   PageCall(const Pages* pages, std::string path) : pages_(*pages), path_(std::move(path)) {}
@@ -40,7 +42,7 @@ class Http2Connection::PageCall final : public Call {
   bool is_slow() const override { return true; }
 
   std::optional<Page> page;
-  std::shared_ptr<void> ticket;  // set on an anonymous connection
+  std::shared_ptr<void> ticket;  // counts against the limit of anonymous calls
 
  private:
   const Pages& pages_;
@@ -193,7 +195,7 @@ struct Http2Connection::Stream final : public Client {
   bool has_invalid_timeout = false;
   std::optional<Duration> timeout;
   CallMetadata metadata;
-  std::string origin;
+  std::string origin;                                        // the Origin header, for CORS
   std::optional<HttpRequest> api_request;                    // set for a path of the HTTP API
   std::vector<std::pair<std::string, std::string>> headers;  // other headers, for an exchange
   Status denial;  // the error of a failed credential check
@@ -215,7 +217,7 @@ struct Http2Connection::Stream final : public Client {
   std::unique_ptr<Call> call;          // null while it is being served
   std::unique_ptr<Exchange> exchange;  // set for a streaming call
   std::unique_ptr<HttpResponse> api_response;
-  std::shared_ptr<void> attachment;         // from Call::cancellation
+  std::shared_ptr<void> attachment;         // destroying it cancels the call
   Instant deadline = Instant::Never();      // exchanges only
   std::optional<CountedCall> counted_call;  // exchanges only
   std::string buffered_input;               // held back while the client does not read
@@ -234,10 +236,10 @@ struct Http2Connection::Stream final : public Client {
   std::size_t unencoded_bytes = 0;  // the size of `parts`
   std::size_t counted = 0;          // in unsent_total()
   bool finished = false;            // nothing follows `out` and `parts` but `status`
-  Duration read_timeout;
-  bool deferred = false;
-  bool is_page = false;        // a plain HTTP response, also of the API: no trailers
-  bool has_responded = false;  // plain HTTP headers were submitted
+  Duration read_timeout;            // how long the client may make no progress; 0: unlimited
+  bool deferred = false;            // nghttp2 requests no data until Resume()
+  bool is_page = false;             // a plain HTTP response, also of the API: no trailers
+  bool has_responded = false;       // plain HTTP headers were submitted
   Status status;
 };
 

@@ -1,5 +1,5 @@
-// The interface between an HTTP API and the HTTP/1.1 and HTTP/2 servers: requests with a body, and responses that may
-// be streamed.
+// The interface between an HTTP API (etcd's JSON gateway) and the HTTP/1.1 and HTTP/2 servers: requests with a body,
+// and responses that may be streamed.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
@@ -26,7 +26,7 @@ using HttpMetadata = std::map<std::string, std::string, std::less<>>;
 struct HttpRequest {
   std::string method;  // "POST"
   std::string path;    // without the query string
-  std::string peer;    // as rpc::Call::peer
+  std::string peer;    // the client's address: "ipv4:10.0.0.1:40000"
   std::string body;
   // An error if the request could not be received.
   absl::Status received;
@@ -52,7 +52,8 @@ class HttpResponse {
   };
 
   virtual ~HttpResponse() = default;
-  // Returns the next chunk, or nullopt if none is ready. The server calls again after a wake.
+  // Returns the next chunk, or nullopt if none is ready. The server calls again after a wake: a call of the `wake` that
+  // it passed to HttpApi::serve.
   virtual std::optional<Chunk> Next() = 0;
   // Whether to abandon the response when the client half-closes. Other responses are still sent.
   virtual bool ends_with_client() const { return false; }
@@ -81,7 +82,7 @@ struct HttpApi {
 
   bool Serves(const std::string& path) const { return serves != nullptr && serves(path); }
   bool Allows(std::string_view origin) const;
-  // Whether a page of `origin` may authenticate with its user's cookie: it is of `host` itself, or is listed
+  // Whether a web page of `origin` may authenticate with its user's cookie: it is of `host` itself, or is listed
   // by name. "*" does not count, or any site could act as the user. Only browsers send an origin.
   bool AllowsCookie(std::string_view origin, std::string_view host, bool is_encrypted) const;
   // `host` is the header Host, perhaps with a port.

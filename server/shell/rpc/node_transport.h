@@ -19,7 +19,7 @@ namespace lockstep::server::rpc {
 // Deadlines are on the clock of net::SystemEnvironment().
 class NodeTransport final : public net::Transport {
  public:
-  // A null `tls` means plaintext. `dns_server` is as in net::DnsOptions.
+  // A null `tls` means plaintext. `dns_server` is IP:PORT, or empty for the system's.
   NodeTransport(std::shared_ptr<const TlsClient> tls, std::string dns_server)
       : tls_(std::move(tls)), dns_server_(std::move(dns_server)) {}
 

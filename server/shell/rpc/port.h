@@ -42,8 +42,8 @@ struct PortOptions {
   // The initial HTTP/2 flow-control windows.
   std::uint32_t stream_window = 1 << 20;
   std::int32_t connection_window = 64 << 20;
-  ServedLimits served = {};
-  AnonymousPolicy anonymous = {};
+  ServedLimits served = {};        // limits the unary calls in flight
+  AnonymousPolicy anonymous = {};  // limits connections that lack required credentials
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
   Duration keepalive_interval = Seconds(10);
   Duration keepalive_timeout = Seconds(5);
@@ -55,7 +55,7 @@ struct PortOptions {
   // Takes ownership of an HTTP/1.1 connection. If null, such connections are closed.
   std::function<void(int connection, const std::string& peer, bool is_encrypted)> serve_http =
       nullptr;
-  // The plain HTTP endpoints and the HTTP API, for clients that request them over HTTP/2.
+  // The plain HTTP endpoints (such as /metrics) and etcd's JSON gateway, for clients that request them over HTTP/2.
   Pages pages = nullptr;
   HttpApi api = {};
   // Starts TLS on a new connection; null means plaintext. Called on the port's thread.
@@ -83,7 +83,7 @@ class Port final : public CallReturn {
   // Thread-safe.
   void Serve(int connection, bool is_plaintext = false);
 
-  // Thread-safe.
+  // Takes a served call back, and sends its response. Thread-safe.
   void Return(std::unique_ptr<Call> call) override;
 
   // Runs `task` on the port's thread, in FIFO order. Thread-safe.
@@ -143,6 +143,7 @@ class Port final : public CallReturn {
   bool Drained() const;
   // Whether the event loop can exit after Stop().
   bool Finished();
+  // Runs on slow_thread_, and completes the calls whose responses are slow to encode.
   void RunSlowCalls();
 
   PortOptions options_;
@@ -167,8 +168,8 @@ class Port final : public CallReturn {
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Connection>> connections_;
   absl::flat_hash_map<std::string, std::size_t> connections_by_host_;  // no entry is 0
   std::uint64_t last_id_ = 0;
-  std::vector<std::uint64_t> scheduled_;
-  std::vector<std::uint64_t> unread_;  // have buffered input that epoll does not report
+  std::vector<std::uint64_t> scheduled_;  // connections to write to in this turn
+  std::vector<std::uint64_t> unread_;     // have buffered input that epoll does not report
   std::deque<std::uint64_t> anonymous_turns_;
   AnonymousMemory anonymous_memory_;
   UploadQueue uploads_{options_.upload_budget_bytes};

@@ -1,5 +1,5 @@
-// Copies bytes between a client and an in-process server that needs its own socket. The client's socket cannot be
-// handed over: the port has consumed its first bytes, and terminates TLS.
+// Copies bytes between a client and an in-process HTTP/1.1 server that needs its own socket. The client's socket cannot
+// be handed over: the gRPC server has consumed its first bytes, and terminates TLS.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_RELAY_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_RELAY_H_

@@ -26,7 +26,8 @@ struct TlsPolicy {
   // TLS 1.2 suites by their RFC names, separated by commas. If empty, the secure ones that HTTP/2 allows. TLS 1.3 has
   // only such suites.
   std::string cipher_suites;
-  // Further conditions on the remote certificate, if it is verified: see TrustSettings and TlsPaths.
+  // Further conditions on the remote certificate, if it is verified: it is not revoked, and has one of the common names
+  // and one of the hosts. An empty field requires nothing.
   std::string crl_file = {};
   std::vector<std::string> common_names = {};
   std::vector<std::string> hosts = {};

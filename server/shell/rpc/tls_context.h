@@ -31,8 +31,8 @@ struct TlsPaths {
 struct TlsContents {
   std::vector<SharedCertificate> chain;  // begins with the certificate of `key`
   std::shared_ptr<EVP_PKEY> key;
-  std::vector<SharedCertificate> anchors;
-  std::set<std::string> revoked;
+  std::vector<SharedCertificate> anchors;  // the trusted CAs
+  std::set<std::string> revoked;           // serial numbers
 };
 
 struct TlsReload {
@@ -61,8 +61,8 @@ class ReloadingContext {
   struct Group {
     std::vector<std::string> paths;
     absl::Status (*read)(const TlsPaths&, TlsContents*);
-    std::string used_stamp = {};
-    std::string refused_stamp = {};
+    std::string used_stamp = {};     // identifies the version of the files in use
+    std::string refused_stamp = {};  // the last version that was reported as unusable
   };
 
   ReloadingContext() = default;

@@ -1,5 +1,5 @@
 // Backpressure for many connections that each send a large request. HTTP/2 flow control cannot limit their total,
-// because every connection starts with an open window. Beyond a budget the port therefore reads such connections only
+// because every connection starts with an open window. Beyond a budget the server therefore reads such connections only
 // in turn, and TCP holds the others back.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_UPLOAD_QUEUE_H_
@@ -24,7 +24,7 @@ class UploadQueue {
   explicit UploadQueue(std::size_t budget_bytes) : budget_bytes_(budget_bytes) {}
 
   // Returns whether `connection`, whose incomplete large requests have a size of `request_bytes`, may be read while the
-  // port holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
+  // server holds `held_bytes` of requests. If not, it is queued, and must not be read until StartTurns() returns it.
   bool TryRead(std::uint64_t connection, std::size_t request_bytes, std::size_t held_bytes);
 
   // Records a read. A turn ends once its bytes were read, or no large request is incomplete.

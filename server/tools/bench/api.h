@@ -63,7 +63,7 @@ constexpr bool LockstepSupports(Operation operation) {
 struct SessionFields {
   std::uint64_t id = 0;
   std::uint64_t sequence = 0;
-  std::uint64_t acknowledged = 0;
+  std::uint64_t acknowledged = 0;  // lets the server discard stored replies
 };
 
 struct Request {

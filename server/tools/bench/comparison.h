@@ -29,7 +29,7 @@ Metric LatencyMilliseconds(double fraction);
 template <class T>
 using Pair = std::array<T, 2>;
 
-// The results for one mix at one concurrency. Each round adds a pair of consecutive measurements.
+// The results for one mix of operations at one concurrency. Each round adds a pair of consecutive measurements.
 struct ComparedLoad {
   std::vector<Pair<Measurement>> pairs;
 
@@ -38,9 +38,11 @@ struct ComparedLoad {
   Spread Of(std::size_t store, const Metric& metric) const;
   // Summarizes the first store's throughput divided by the second's in the same round.
   Spread Ratio() const;
+  // Whether other programs used enough CPU time to make a measurement unreliable.
   bool disturbed() const;
 };
 
+// A measurement other than load, such as a recovery time, with one pair of numbers per round.
 struct ComparedScenario {
   std::string name;
   std::string unit;

@@ -21,8 +21,8 @@
 namespace lockstep::server::bench {
 
 struct LoadOptions {
-  Mix mix;
-  KeySpace space;
+  Mix mix;         // the operations and their percentages
+  KeySpace space;  // the number and sizes of keys and values
   std::uint64_t seed = 1;
   // The number of requests in flight; with a rate, the maximum.
   int concurrency = 64;
@@ -56,7 +56,7 @@ struct LoadResult {
   std::uint64_t unsent = 0;
   std::uint64_t events = 0;       // received by the watches of Mix::Kubernetes()
   std::uint64_t compactions = 0;  // including those of the warm-up
-  Usage usage;
+  Usage usage;                    // CPU time, memory and disk writes
 
   double rate() const { return seconds > 0 ? static_cast<double>(operations) / seconds : 0; }
   double PerOperation(double total) const {

@@ -43,9 +43,9 @@ struct RunCommand {
   Series series;
   bool etcd = false;
   std::vector<Address> endpoints;
-  bool all_endpoints = false;  // send the load to all endpoints, not only the leader
-  bool fill = false;
-  std::vector<ServerProcess> servers;
+  bool all_endpoints = false;          // send the load to all endpoints, not only the leader
+  bool fill = false;                   // put each key once before measuring
+  std::vector<ServerProcess> servers;  // local processes whose resource usage is measured
   net::TlsFiles tls;
 };
 
@@ -54,7 +54,7 @@ struct CompareCommand {
   Series series;
   std::array<ClusterConfig, 2> clusters;
   int rounds = 0;
-  std::vector<std::string> scenarios;  // names of kScenarios
+  std::vector<std::string> scenarios;  // names of measurements other than load
   std::string directory;
   std::string html;          // the report's path; empty: none
   bool to_follower = false;  // send the load to a follower

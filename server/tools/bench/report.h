@@ -15,7 +15,7 @@ namespace lockstep::server::bench {
 struct Measurement {
   std::string store;
   std::string workload;  // the mix's name, or "fill"
-  Mix mix;
+  Mix mix;               // the operations and their percentages
   int concurrency = 0;
   double rate = 0;  // the target rate; 0: closed loop
   LoadResult result;

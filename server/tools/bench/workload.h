@@ -25,7 +25,7 @@ struct KeySpace {
   std::size_t value_size = 256;
   Distribution distribution = Distribution::kUniform;
   std::size_t value_size_max = 0;  // if more than value_size, sizes are uniform between the two
-  bool has_pods = false;           // values resemble pods, not random bytes
+  bool has_pods = false;           // values resemble Kubernetes pods, not random bytes
 
   std::size_t largest_value() const { return std::max(value_size, value_size_max); }
 };
@@ -68,7 +68,7 @@ class Zipf {
   const double count_;
   const double from_;
   const double to_;
-  const double shortcut_;
+  const double shortcut_;  // a sample this close to its rank is accepted without the full test
 };
 
 class Workload {

@@ -37,7 +37,7 @@ struct Context {
   bool json = false;
 
   net::Client* client = nullptr;                    // set in Run() with Needs::kClient
-  const StateMachineType* state_machine = nullptr;  // set in a user's node (server/node_main.h)
+  const StateMachineType* state_machine = nullptr;  // set if a user's program extends the store
 };
 
 // Returns the options for a client of the cluster that the global flags name.

@@ -1,4 +1,5 @@
-// Findings about the quorum, and about members that are unreachable or lag.
+// Findings about the quorum, and about members that are unreachable or lag. A survey holds the status of all members at
+// one time.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_AVAILABILITY_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_AVAILABILITY_H_

@@ -1,4 +1,4 @@
-// `lockstepctl doctor`: surveys a cluster, and reports what is wrong with it.
+// `lockstepctl doctor`: surveys a cluster (requests the status of all members), and reports what is wrong with it.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_DOCTOR_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_DOCTOR_DOCTOR_H_

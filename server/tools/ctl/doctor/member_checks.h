@@ -8,7 +8,8 @@
 
 namespace lockstep::server::ctl {
 
-// Checks disks, space, certificates, backups and alarms, and compares digests, versions and settings.
+// Checks disks, space, certificates, backups and alarms, and compares digests (hashes of the data), versions and
+// settings.
 Findings CheckMembers(const Survey& survey);
 
 }  // namespace lockstep::server::ctl

@@ -18,8 +18,8 @@ namespace lockstep::server::ctl {
 struct EndpointStatus {
   std::string endpoint;
   std::optional<v1::StatusResponse> status;
-  std::string reason;  // the error, if `status` is unset
-  bool is_denied = false;
+  std::string reason;          // the error, if `status` is unset
+  bool is_denied = false;      // the endpoint requires a login
   bool lacks_leader = false;   // the login failed because there is no leader
   bool is_discovered = false;  // the endpoint is from a member list, not from the user
 };

@@ -37,7 +37,7 @@ class Batch {
   bool Fits(const Change& change) const;
   // Whether all of the changes fit together.
   bool Fits(const std::vector<Change>& changes) const;
-  // REQUIRES: Takes(change)
+  // REQUIRES: Fits(change).
   void Add(Change change);
   void Clear() { *this = Batch(changes_max_); }
 

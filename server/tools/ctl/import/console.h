@@ -1,4 +1,5 @@
-// The user interface of an import: the terminal in lockstepctl, a script in the simulator.
+// The user interface of `lockstepctl import --from`, which copies a running cluster: the terminal, or a simulated
+// operator.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_CONSOLE_H_

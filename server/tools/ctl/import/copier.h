@@ -21,7 +21,7 @@ struct CopyOptions {
   bool once = false;          // finish after one copy, without following changes
   bool keep_history = false;  // do not advance the target's revision
   std::size_t keys_per_request = Batch::kChangesMax;
-  net::PageOptions pages = {};
+  net::PageOptions pages = {};  // the pagination of range reads
 };
 
 struct CopyResult {

@@ -117,7 +117,7 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
   request.add_failure()->mutable_request_range()->set_key(kCopyMarkKey);
   const net::Outcome<pb::TxnResponse> outcome = target_.Txn(request, {}, {.idempotent = true});
   if (!outcome.done()) {
-    // etcd's API does not say which limit a request exceeds.
+    // etcd's API does not report which limit a request exceeds.
     if (const std::optional<net::Error> error = outcome.error();
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
         error->cause != net::ErrorCause::kLeaseNotFound) {

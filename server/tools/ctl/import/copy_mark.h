@@ -1,5 +1,6 @@
-// Marks a target whose import is unfinished. The mark is a key that changes in the same transactions as
-// the copied keys, so each of them is executed once however often it is sent, and two imports never mix.
+// Marks a target cluster whose import (`lockstepctl import --from`) is unfinished. The mark is a key that changes in
+// the same transactions as the copied keys, so each of them is executed once however often it is sent, and two imports
+// never mix.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_MARK_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_MARK_H_
@@ -25,7 +26,7 @@ struct CopyMark {
   std::int64_t advanced_to = 0;  // the target's revision was raised to this; 0: it was not
   // These two fields make each mark unique.
   std::uint64_t writer = 0;  // random, for each process
-  std::uint64_t step = 0;
+  std::uint64_t step = 0;    // grows with each write
 
   std::string ToText() const;
   // Returns nullopt if `text` is not a valid mark.

@@ -1,5 +1,5 @@
-// The leases of an import in the target cluster. They keep their IDs and TTLs, and the import renews
-// them until their owners can.
+// The leases that `lockstepctl import` creates in the target cluster. They keep their IDs and TTLs, and the import
+// renews them until their owners can.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_IMPORTED_LEASES_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_IMPORTED_LEASES_H_

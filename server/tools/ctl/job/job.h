@@ -1,4 +1,4 @@
-// Runs the command of `lock` or `elect` under a supervisor (supervisor.h).
+// Runs the command of `lock` or `elect` under a supervisor: a process that stops it before the lease expires.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_JOB_JOB_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_JOB_JOB_H_
@@ -14,7 +14,8 @@
 namespace lockstep::server::ctl {
 
 // Returns the command's exit status once it and its descendants have exited. Meanwhile it polls
-// `deadlines`, and forwards SIGINT, SIGTERM and SIGHUP. Unavailable: nothing was started.
+// `deadlines` for the times of SIGTERM and SIGKILL, and forwards SIGINT, SIGTERM and SIGHUP. Unavailable: nothing was
+// started.
 // REQUIRES: bench::CatchInterrupts() was called.
 absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
                            const Program::Variables& variables,

@@ -23,7 +23,7 @@ enum class ExitCode : int {
   kOk = 0,
   kNotFound = 1,         // there is no such key, lease or session
   kUsage = 2,            // wrong arguments; nothing was sent
-  kConditionFailed = 3,  // certainly executed, the condition did not hold
+  kConditionFailed = 3,  // executed, but the condition did not hold; status: data differs
   kNotDone = 4,          // it certainly had no effect
   kUnknown = 5,          // it may have had its effect, or may yet have it
   kNotWritten = 6,       // done, but the result could not be written to standard output
