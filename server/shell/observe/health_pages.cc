@@ -63,7 +63,7 @@ std::string CorruptionOf(const Status& status) {
 std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool cluster_matches,
                                   const char* no_leader, const HealthChecks& checks) {
   if (!status) {
-    return "the node does not answer";
+    return "the node does not respond";
   }
   if (!cluster_matches) {
     return "the data is of another cluster";
@@ -142,7 +142,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
     return VersionPage();
   }
   const NamedCheck alive{"serializable_read",
-                         [&] { return status ? "" : "the node does not answer"; }};
+                         [&] { return status ? "" : "the node does not respond"; }};
   if (std::optional<Page> page = ChecksPage(parsed, "/livez", {alive})) {
     return page;
   }

@@ -36,11 +36,12 @@ void PeerPortWarning::Check() {
                                      "certificate bypasses authentication on the peer port; give "
                                      "the members a CA of their own (security.md)")});
   } else {
-    node_.log->Write(LogLevel::kWarning, "peer-auth-missing",
-                     {address, Field("reason",
-                                     "whoever reaches the peer port bypasses authentication; set "
-                                     "peer-cert-file, peer-key-file and peer-trusted-ca-file "
-                                     "(security.md)")});
+    node_.log->Write(
+        LogLevel::kWarning, "peer-auth-missing",
+        {address, Field("reason",
+                        "anyone who reaches the peer port bypasses authentication; set "
+                        "peer-cert-file, peer-key-file and peer-trusted-ca-file "
+                        "(security.md)")});
   }
 }
 

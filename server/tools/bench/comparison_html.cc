@@ -209,7 +209,7 @@ std::string ToHtml(const Comparison& comparison) {
                       EscapeHtml(comparison.names.at(store)));
     }
     page +=
-        ". Solid: p50; dashed: p99. The numbers say how many requests were outstanding.</p>\n"
+        ". Solid: p50; dashed: p99. The labels are the numbers of requests in flight.</p>\n"
         "<div class=\"plots\">\n";
     for (const std::string& workload : operations) {
       page += Figure(comparison, workload);

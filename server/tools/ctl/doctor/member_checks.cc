@@ -181,7 +181,7 @@ void CheckPeerPorts(const Responses& members, Findings* found) {
     found->push_back(
         {&findings::kPeerAuthMissing, 0,
          absl::StrCat("authentication is enabled without peer certificates on ", FormatNodes(nodes),
-                      ", so whoever reaches the peer port can pose as a member and bypass it"),
+                      ", so anyone who reaches the peer port can pose as a member and bypass it"),
          "Set peer-cert-file, peer-key-file and peer-trusted-ca-file on all members (security.md). "
          "Until then, let only members reach the peer port."});
   }
