@@ -30,7 +30,7 @@ constexpr char kFooter[] =
     "  1  key, lease or session not found (put with an unknown --lease: 4)\n"
     "  2  invalid arguments; nothing was sent (import: nothing from the invalid line on)\n"
     "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
-    "existing keys have other values or leases\n"
+    "existing keys have other values or leases; status: the members' data is inconsistent\n"
     "  4  certainly not done: the request had no effect; status: a node did not respond\n"
     "  5  unknown: the request may have taken effect, or still may; lock, elect: lost while held; "
     "import: only partly done\n"

@@ -117,9 +117,10 @@ class GetCommand final : public Command {
     app.add_option("--order", order_, "Sort order.")
         ->type_name("ascend|descend")
         ->default_str("ascend");
-    app.add_option("--sort-by", sort_by_,
-                   "Field to sort by. Except by key, the response is not paginated and is limited "
-                   "to 256 MiB.")
+    app.add_option(
+           "--sort-by", sort_by_,
+           "Field to sort by. Except by key, the response is not paginated and is limited "
+           "to a quarter of the member's memory-bytes-max (at least 256 MiB, at most 1,900 MiB).")
         ->type_name("key|version|create|modify|value")
         ->default_str("key");
     app.add_flag("--keys-only", keys_only_, "Print keys without their values.");

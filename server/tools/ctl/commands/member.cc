@@ -219,7 +219,6 @@ void AddMember(CLI::App& app, CommandSet& commands) {
   CLI::App& member =
       commands.AddFamily(app, "member", "List or change the members of the cluster.",
                          "one of list, remove, promote, demote, replace and update; see --help");
-  member.footer("To add a member, start it with lockstepd --join.");
   commands.Add<MemberListCommand>(member, "list",
                                   "List the members, and mark those that are unreachable.");
   commands.Add<MemberChangeCommand<&net::Client::LeaveCluster>>(
@@ -232,6 +231,8 @@ void AddMember(CLI::App& app, CommandSet& commands) {
       member, "replace", "Remove a member and promote a learner in one membership change.");
   commands.Add<MemberUpdateCommand>(member, "update",
                                     "Change a member's addresses or priority in the member list.");
+  // Set last, because subcommands inherit the footer when they are added.
+  member.footer("To add a member, start it with lockstepd --join.");
 }
 
 }  // namespace lockstep::server::ctl
