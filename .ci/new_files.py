@@ -23,7 +23,7 @@ from typing import Callable
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'scripts'))
 
-import allowed_skips  # noqa: E402
+from lib import allowed_skips  # noqa: E402
 import group_sources  # noqa: E402
 
 # Release 0.1. What was there is old.

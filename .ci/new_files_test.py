@@ -13,8 +13,8 @@ import tempfile
 
 from new_files import BASE, ROOT, added_files, skip
 
-COPIED = ('.ci/new_files.py', '.clang-tidy', 'scripts/allowed_skips.py', 'scripts/group_sources.py',
-          'tests/allowed_skips.toml')
+COPIED = ('.ci/new_files.py', '.clang-tidy', 'scripts/lib/__init__.py', 'scripts/lib/allowed_skips.py',
+          'scripts/group_sources.py', 'tests/allowed_skips.toml')
 
 # File, what it holds, and what the linter must say of it.
 PLANTED = (

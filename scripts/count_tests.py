@@ -18,7 +18,7 @@ import shlex
 import sys
 import xml.etree.ElementTree as ElementTree
 
-import allowed_skips
+from lib import allowed_skips
 
 PROJECT = 'lockstep'
 

@@ -12,10 +12,10 @@ import re
 import runpy
 import sys
 
-from git_sources import Repository
-from mutant_format import (DIRECTORY, NAME, REQUIRED_REMARKS, Mutant, MutantError, changes_between, directory_reader,
-                           load_all, path_of, remarks_of, text_of)
-from mutant_refit import refit_all
+from lib.git_sources import Repository
+from lib.mutant_format import (DIRECTORY, NAME, REQUIRED_REMARKS, Mutant, MutantError, changes_between,
+                               directory_reader, load_all, path_of, remarks_of, text_of)
+from lib.mutant_refit import refit_all
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 

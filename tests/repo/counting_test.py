@@ -47,7 +47,7 @@ def check_output(project, output, counts):
 
 
 def check_stages(script, counts):
-    expect_counts(['bash', '-c', f'. scripts/common.sh; . scripts/stages.sh; {script}; report_stages'], counts)
+    expect_counts(['bash', '-c', f'. scripts/common.sh; . scripts/lib/stages.sh; {script}; report_stages'], counts)
 
 
 def check_bare_assertion(project):

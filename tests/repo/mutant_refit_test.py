@@ -16,8 +16,8 @@ SCRIPTS = pathlib.Path(__file__).resolve().parents[2] / 'scripts'
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(SCRIPTS))
 
-from mutant_format import Mutant, MutantError, directory_reader, load_all, path_of  # noqa: E402
-from mutant_refit import refit_all  # noqa: E402
+from lib.mutant_format import Mutant, MutantError, directory_reader, load_all, path_of  # noqa: E402
+from lib.mutant_refit import refit_all  # noqa: E402
 
 HEADER = '''class Node {
   void Send(int to, Reply reply);

@@ -21,8 +21,8 @@ import unittest.mock
 sys.dont_write_bytecode = True  # the source tree stays as it is
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / 'scripts'))
 
-from mutant_format import NAME, REQUIRED_REMARKS, SUFFIX, Mutant, MutantError  # noqa: E402
-from mutant_switch import HEADER, HEADER_NAME, combine, variant_of  # noqa: E402
+from lib.mutant_format import NAME, REQUIRED_REMARKS, SUFFIX, Mutant, MutantError  # noqa: E402
+from lib.mutant_switch import HEADER, HEADER_NAME, combine, variant_of  # noqa: E402
 
 # The rows of the catalogue that the README accounts for.
 ROWS = '''

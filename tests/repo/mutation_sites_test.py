@@ -13,7 +13,7 @@ import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'scripts'))
 
-from mutation_sites import SWITCH, find_sites, rewrite  # noqa: E402
+from lib.mutation_sites import SWITCH, find_sites, rewrite  # noqa: E402
 
 PROGRAM = '''#include <cstdio>
 #define CORE_ASSERT(holds)

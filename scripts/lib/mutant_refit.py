@@ -15,9 +15,9 @@ import re
 from dataclasses import dataclass
 from typing import Callable, Iterator
 
-from cpp_outline import Outline, Scope, Words, is_name, outline, shape
-from git_sources import Repository, Tree, vocabulary
-from mutant_format import DIRECTORY, SUFFIX, Change, Misfit, Mutant, MutantError, apply, path_of, text_of
+from .cpp_outline import Outline, Scope, Words, is_name, outline, shape
+from .git_sources import Repository, Tree, vocabulary
+from .mutant_format import DIRECTORY, SUFFIX, Change, Misfit, Mutant, MutantError, apply, path_of, text_of
 
 
 class Reordered(Misfit):

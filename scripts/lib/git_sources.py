@@ -7,8 +7,8 @@ import shutil
 import subprocess
 import tempfile
 
-from cpp_outline import outline
-from mutant_format import MutantError
+from .cpp_outline import outline
+from .mutant_format import MutantError
 
 SOURCE_SUFFIXES = ('.cc', '.h')
 

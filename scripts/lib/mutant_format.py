@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from typing import Callable, Iterable
 
-from cpp_outline import outline
+from .cpp_outline import outline
 
 DIRECTORY = 'tests/data/mutants'
 SUFFIX = '.mutant'

@@ -8,8 +8,8 @@ anything else, such as a constant, needs a build of its own.
 from collections import defaultdict
 from dataclasses import dataclass
 
-from cpp_outline import Scope, outline
-from mutant_format import Change, Mutant, Reader, apply
+from .cpp_outline import Scope, outline
+from .mutant_format import Change, Mutant, Reader, apply
 
 HEADER_NAME = 'mutant_switch.h'
 HEADER = '''#pragma once

@@ -3,7 +3,7 @@
 import os
 import re
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 PRODUCT = ('core', 'storage', 'net', 'server')
 NOT_SIMULATED = ('core/tools/', 'net/shell/', 'server/shell/', 'server/tools/')
