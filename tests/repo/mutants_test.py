@@ -148,7 +148,7 @@ def check_resume(tap, score):
     with tempfile.TemporaryDirectory() as directory, unittest.mock.patch.object(score, 'ROOT', directory):
         def commit(name):
             path = pathlib.Path(directory, name)
-            path.parent.mkdir(exist_ok=True)
+            path.parent.mkdir(parents=True, exist_ok=True)
             path.touch()
             for command in (['init'], ['add', name], ['commit', '--no-gpg-sign', '-m', name]):
                 subprocess.run(['git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *command],

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the sample of one release's files that tests/e2e/formats_test.py opens with today's programs.
+"""Makes the sample of one release's files that tests/e2e/backup/formats_test.py opens with today's programs.
 
 usage: make.py BIN ARCHIVE.tar.xz
 
