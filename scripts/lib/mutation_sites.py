@@ -6,8 +6,6 @@ It relies on clang-format's layout: binary operators have spaces around them, an
 import re
 from dataclasses import dataclass
 
-from group_sources import COMMENT_OR_TEXT
-
 # Included by every rewritten file. LOCKSTEP_MUTANT selects a mutant. Without it, the file LOCKSTEP_INFECTED gets the
 # numbers of the mutants that would have changed a value or skipped a statement.
 SWITCH = r'''#pragma once
@@ -66,6 +64,8 @@ LOCKSTEP_BOUNDARY(>=, >)
 }  // namespace mutant
 '''
 
+COMMENT_OR_TEXT = re.compile(
+    r'//[^\n]*|/\*.*?\*/|R"(\w*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])+\'', re.DOTALL)
 BOUNDARIES = {'<': '<=', '<=': '<', '>': '>=', '>=': '>'}
 # A call, an assignment or an increment that begins a line after another statement.
 STATEMENT = re.compile(r'(?<=[;{}])\s*\n +((?:\+\+|--)?[a-zA-Z_][\w:]*(?:(?:\.|->)\w+|\[[^\]\n]*\])*'
