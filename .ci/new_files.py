@@ -126,9 +126,10 @@ def mypy(files: list[str], _: str) -> tuple[bool, str]:
     for strict in (True, False):
         chosen = [path for path in files if path.startswith('tests/') != strict]
         if chosen:
+            # A script that imports the tests' harness does not make the harness subject to the strict options.
+            options = ['--disallow-untyped-defs', '--warn-unreachable', '--follow-imports=silent'] if strict else []
             fine, told = run(['mypy', '--no-error-summary', '--check-untyped-defs', '--scripts-are-modules',
-                              *(['--disallow-untyped-defs', '--warn-unreachable'] if strict else []), *chosen],
-                             MYPYPATH=folders)
+                              *options, *chosen], MYPYPATH=folders)
             good, text = good and fine, text + told
     return good, text
 

@@ -8,23 +8,21 @@ Flags and exit codes come from --help, metrics from a temporary two-member clust
 """
 
 import argparse
-import contextlib
 import re
-import socket
-import subprocess
-import tempfile
+import sys
 import textwrap
 import time
-import urllib.request
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'tests/e2e'))
+
+from harness import AUTHORITY, ROOT, Cluster, Member, run  # noqa: E402
+
 PAGES = ROOT / 'docs/reference'
 MARKER = '<!-- Generated from here on by scripts/reference_pages.py. -->\n'
 HELP_COLUMN = 34  # where lockstepd and lockstepctl start a description
-HOST = '127.0.0.77'  # connections take their ports from 127.0.0.1, so a free port here stays free
 
 # What CLI11 prints before a description. Version 2.1 shows a default as TYPE=DEFAULT, later ones as TYPE [DEFAULT].
 HEAD = re.compile(r'(?P<names>[^ ,]+(?:, ?[^ ,]+)*)(?: (?P<value>[^ (.]\S*?))??'
@@ -59,7 +57,7 @@ class Metric:
 
 
 def help_text(*command: str | Path) -> str:
-    return subprocess.run([*command, '--help'], check=True, capture_output=True, text=True).stdout
+    return run(*command, '--help').stdout
 
 
 def parse_entry(lines: str) -> Entry:
@@ -186,46 +184,23 @@ def exit_codes_page(build: Path) -> Iterator[str]:
             yield from (f'## {name}', table(['code', 'meaning', 'worth a restart?'], rows), found[2])
 
 
-def scrape(port: int) -> dict[str, Metric]:
-    """Empty while the node does not serve metrics."""
-    try:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(f'http://{HOST}:{port}/metrics', timeout=30) as response:
-            text = response.read().decode()
-    except OSError:
-        return {}
+def scrape(member: Member) -> dict[str, Metric]:
+    """Returns the metrics by name, or nothing while the member does not serve them."""
+    text = member.request('GET', '/metrics', port=member.spare_port).body
     families = re.findall(r'^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)\n((?:\w.*\n)+)', text, re.MULTILINE)
     return {name: Metric(kind, what, set(re.findall(r'[{,](\w+)="', samples)) - {'le'})
             for name, what, kind, samples in families}
 
 
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        ports = [stack.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
-    return ports
-
-
-@contextlib.contextmanager
-def cluster(lockstepd: Path) -> Iterator[list[int]]:
-    """Runs two members with every feature that has metrics of its own, and yields their metrics ports."""
-    with contextlib.ExitStack() as stack:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix='lockstep-reference-'))
-        subprocess.run('openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=node '
-                       f'-addext subjectAltName=IP:{HOST} -keyout key.pem -out cert.pem'.split(),
-                       cwd=directory, check=True, capture_output=True)
-        free = free_ports(6)
-        ports = {1: free[:3], 2: free[3:]}
-        flags = ['--log-level=error', '--disk-reserve-mib=0']
-        for node, (peer, client, _) in ports.items():
-            flags.append(f'--peer={node}={HOST}:{peer},{HOST}:{client}')
-        for side in ('--', '--peer-'):
-            flags += [f'{side}cert-file=cert.pem', f'{side}key-file=key.pem', f'{side}trusted-ca-file=cert.pem']
-        for node, (_, _, metrics) in ports.items():
-            process = stack.enter_context(subprocess.Popen(
-                [str(lockstepd), f'--node-id={node}', f'--data-dir=data-{node}', f'--backup-dir=backups-{node}',
-                 f'--listen-metrics={HOST}:{metrics}', *flags], cwd=directory, stdout=subprocess.DEVNULL))
-            stack.callback(process.kill)
-        yield [metrics for _, _, metrics in ports.values()]
+def start_members(cluster: Cluster) -> None:
+    """Starts the members with every feature that has metrics of its own."""
+    cluster.certificates.make('ca', extensions=AUTHORITY)
+    cluster.certificates.make('node', 'ca')
+    tls = [side + flag for side in ('--', '--peer-')
+           for flag in ('cert-file=node.pem', 'key-file=node.key', 'trusted-ca-file=ca.pem')]
+    for member in cluster:
+        member.start(*tls, f'--backup-dir=backups-{member.id}', f'--listen-metrics=127.0.0.1:{member.spare_port}',
+                     wait=False)
 
 
 def metrics_page(build: Path) -> Iterator[str]:
@@ -233,14 +208,15 @@ def metrics_page(build: Path) -> Iterator[str]:
     sources = ''.join(path.read_text() for path in (ROOT / 'server/shell/observe').glob('*.cc'))
     expected = set(re.findall(r'"((?:lockstep|etcd|grpc_server|process)_\w+)"', sources))
     deadline = time.monotonic() + 120
-    with cluster(build / 'server/lockstepd') as ports:
+    with Cluster(build / 'server', 2, flags=['--disk-reserve-mib=0']) as cluster:
+        start_members(cluster)
         while True:
-            leader = max(map(scrape, ports), key=len)
+            leader = max(map(scrape, cluster), key=len)
             missing = expected - set(leader)
             if not missing:
                 break
             if time.monotonic() > deadline:
-                raise TimeoutError(f'no member exports {", ".join(sorted(missing))}: see cluster() in {__file__}')
+                raise TimeoutError(f'no member exports {", ".join(sorted(missing))}: see start_members() in {__file__}')
             time.sleep(0.1)
     for heading, prefixes in (("Lockstep's metrics", ('lockstep_',)), ("etcd's metrics", ('etcd_', 'grpc_')),
                               ('Process metrics', ('process_',))):

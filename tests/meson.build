@@ -1,3 +1,7 @@
+# The Python that runs Meson has Debian's modules.
+debian_python = import('python').find_installation()
+pytest_args = ['-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_root()]
+
 gtest_dep = dependency('gtest')
 # Optimizing a test takes longer than it saves. The code under test stays optimized.
 unoptimized_dep = declare_dependency(compile_args : '-O0')
@@ -25,43 +29,37 @@ alias_target('benchmarks', micro_benchmarks)
 if with_grpc
   subdir('fuzz')
 
-  # Members and leaders that etcd's clients change. Takes a few seconds. Both with the Python that runs Meson,
-  # which has Debian's modules.
-  test('etcd members', import('python').find_installation(),
-    args : [files('conformance/members_test.py'), meson.project_source_root(),
-      meson.project_build_root() / 'server'],
+  test('etcd members', debian_python, args : [pytest_args, files('conformance/members_test.py')],
     suite : 'asan', protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
 
-  # Clients of etcd that Debian has, while a leader dies. Half a minute each; scripts/test-clients has more clients.
+  # Debian's etcd clients across a leader failure. Half a minute each; scripts/test-clients has more clients.
   foreach client, arguments : {
     'curl' : [files('clients/commands/curl_session.py')],
     'etcdctl' : [files('clients/commands/etcdctl_session.py'), 'etcdctl'],
     'python3-etcd3' : [files('clients/python/etcd3_session.py')],
   }
-    test('etcd client ' + client, import('python').find_installation(),
-      args : [files('clients/run_session.py'), meson.project_build_root() / 'server',
-        import('python').find_installation().full_path(), arguments],
+    test('etcd client ' + client, debian_python,
+      args : [files('clients/run_session.py'), meson.project_build_root() / 'server', debian_python.full_path(),
+        arguments],
       protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
   endforeach
 
-  # What etcd's clients see of a node, beside what they see of etcd. Takes two minutes, most of it waiting.
-  test('conformance', import('python').find_installation(),
+  # Compares a cluster's responses with etcd's. Takes two minutes, most of it waiting.
+  test('conformance', debian_python,
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server'], protocol : 'tap',
     suite : 'asan', priority : 2, timeout : 900, depends : [lockstepd, lockstepctl])
-  test('differential', import('python').find_installation(),
+  test('differential', debian_python,
     args : [files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
     protocol : 'tap', timeout : 600, depends : [lockstepd])
 endif
 
 # The form of the known bugs, and their tools. Only scripts/check-release requires that they fit the code.
-test('mutants', import('python').find_installation('python3'),
-  args : [files('repo/mutants_test.py'), meson.project_source_root()], protocol : 'tap',
-  timeout : 120)
+test('mutants', debian_python, args : [pytest_args, files('repo/mutants_test.py')], protocol : 'tap', timeout : 120)
 
-test('mutant refit', import('python').find_installation('python3'), args : files('repo/mutant_refit_test.py'),
+test('mutant refit', debian_python, args : [pytest_args, files('repo/mutant_refit_test.py')],
   protocol : 'tap', timeout : 120)
 
-test('counting', import('python').find_installation('python3'), args : files('repo/counting_test.py'),
+test('counting', debian_python, args : [pytest_args, files('repo/counting_test.py')],
   protocol : 'tap', timeout : 120)
 
 test('docs', import('python').find_installation('python3'), args : files('repo/docs_test.py'),
@@ -70,8 +68,8 @@ test('docs', import('python').find_installation('python3'), args : files('repo/d
 test('groups', import('python').find_installation('python3'), args : files('repo/group_sources_test.py'),
   protocol : 'tap')
 
-test('mutation sites', import('python').find_installation('python3'),
-  args : [files('repo/mutation_sites_test.py'), cpp.cmd_array()], protocol : 'tap', timeout : 120)
+test('mutation sites', debian_python, args : [pytest_args, files('repo/mutation_sites_test.py')],
+  env : {'CXX' : ' '.join(cpp.cmd_array())}, protocol : 'tap', timeout : 120)
 
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),

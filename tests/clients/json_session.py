@@ -2,10 +2,10 @@
 
 import json
 import time
-from base64 import b64encode
 from typing import Any, Callable, Protocol
 
-from session import PATIENCE, SECURE, Writer, check_remaining, expect, kill_leader, plain, restart, step, wait
+from harness import b64, unb64, wait
+from session import PATIENCE, SECURE, Writer, check_remaining, expect, kill_leader, restart, step
 
 
 class Call(Protocol):
@@ -25,11 +25,6 @@ Post = Callable[[str, str, str], Call]
 
 class Refused(Exception):
     """What a member answers, or the HTTP client says, instead of an answer."""
-
-
-def text(word: str) -> str:
-    """As JSON has bytes."""
-    return b64encode(word.encode()).decode()
 
 
 class Api:
@@ -82,21 +77,21 @@ class Api:
         return self.ask(path, request)
 
     def put(self, key: str, value: str, **more: Any) -> Any:
-        return self.ask('kv/put', {'key': text(key), 'value': text(value), **more})
+        return self.ask('kv/put', {'key': b64(key), 'value': b64(value), **more})
 
     def get(self, key: str, **more: Any) -> list[str]:
         """Values, in the order of the keys."""
-        answer = self.read('kv/range', {'key': text(key), **more})
-        return [plain(pair.get('value', '')) for pair in answer.get('kvs', [])]
+        answer = self.read('kv/range', {'key': b64(key), **more})
+        return [unb64(pair.get('value', '')) for pair in answer.get('kvs', [])]
 
     def watch(self, revision: int) -> Call:
-        request = {'create_request': {'key': text('count'), 'start_revision': revision}}
+        request = {'create_request': {'key': b64('count'), 'start_revision': revision}}
         return self.start('watch', request)
 
 
 def events(watch: Call) -> list[tuple[int, str]]:
     """The values that a watch has told, with their revisions."""
-    return [(int(event['kv']['mod_revision']), plain(event['kv']['value']))
+    return [(int(event['kv']['mod_revision']), unb64(event['kv']['value']))
             for line in list(watch.lines) for event in json.loads(line)['result'].get('events', [])]
 
 
@@ -104,24 +99,24 @@ def keys_and_txns(api: Api) -> None:
     step('puts, gets and ranges')
     api.put('fruit/apple', 'red')
     changed = api.put('fruit/apple', 'green', prev_kv=True)
-    expect(plain(changed['prev_kv']['value']), 'red')
+    expect(unb64(changed['prev_kv']['value']), 'red')
     api.put('fruit/banana', 'yellow')
-    fruit = {'range_end': text('fruit0')}
+    fruit = {'range_end': b64('fruit0')}
     expect(api.get('fruit/', **fruit), ['green', 'yellow'])
     expect(api.get('fruit/', **fruit, sort_order='DESCEND', sort_target='KEY', limit=1), ['yellow'])
     expect(api.get('fruit/', **fruit, revision=changed['header']['revision']), ['green'])
-    expect(api.read('kv/range', {'key': text('fruit/'), **fruit, 'count_only': True})['count'], '2')
-    expect(api.ask('kv/deleterange', {'key': text('fruit/'), **fruit})['deleted'], '2')
+    expect(api.read('kv/range', {'key': b64('fruit/'), **fruit, 'count_only': True})['count'], '2')
+    expect(api.ask('kv/deleterange', {'key': b64('fruit/'), **fruit})['deleted'], '2')
     expect(api.get('fruit/apple'), [])
 
     step('transactions')
-    once = {'compare': [{'key': text('once'), 'target': 'CREATE', 'create_revision': 0}],
-            'success': [{'request_put': {'key': text('once'), 'value': text('a')}}],
-            'failure': [{'request_range': {'key': text('once')}}]}
+    once = {'compare': [{'key': b64('once'), 'target': 'CREATE', 'create_revision': 0}],
+            'success': [{'request_put': {'key': b64('once'), 'value': b64('a')}}],
+            'failure': [{'request_range': {'key': b64('once')}}]}
     expect(api.ask('kv/txn', once)['succeeded'], True)
     again = api.ask('kv/txn', once)
     expect(again.get('succeeded', False), False)
-    expect(plain(again['responses'][0]['response_range']['kvs'][0]['value']), 'a')
+    expect(unb64(again['responses'][0]['response_range']['kvs'][0]['value']), 'a')
 
 
 def run(post: Post, addresses: list[str]) -> None:
@@ -131,8 +126,8 @@ def run(post: Post, addresses: list[str]) -> None:
 
     if SECURE:
         step('users may do what their roles permit, and a certificate names none')
-        api.expect_refusal('kv/put', {'key': text('zone')}, 'permission denied')
-        anonymous.expect_refusal('kv/range', {'key': text('once')}, 'user name is empty')
+        api.expect_refusal('kv/put', {'key': b64('zone')}, 'permission denied')
+        anonymous.expect_refusal('kv/range', {'key': b64('once')}, 'user name is empty')
 
     step('the leader dies while keys are written and watched')
     began = int(api.put('began', '')['header']['revision'])
@@ -140,7 +135,7 @@ def run(post: Post, addresses: list[str]) -> None:
     lease = api.ask('lease/grant', {'TTL': 60})['ID']
     granted = time.monotonic()
     api.put('leased', 'x', lease=lease)
-    lock = api.ask('lock/lock', {'name': text('lock'), 'lease': lease})['key']
+    lock = api.ask('lock/lock', {'name': b64('lock'), 'lease': lease})['key']
     writer = Writer(lambda value: int(api.put('count', value)['header']['revision']))
     writer.go_on(30)
     killed = kill_leader()
@@ -157,8 +152,8 @@ def run(post: Post, addresses: list[str]) -> None:
 
     step('a lock is held until it is given back')
     waiting = survivors.start('lock/lock',
-                              {'name': text('lock'), 'lease': survivors.ask('lease/grant', {'TTL': 60})['ID']})
-    wait('who waits stands in the queue', lambda: len(survivors.get('lock/', range_end=text('lock0'))) == 2)
+                              {'name': b64('lock'), 'lease': survivors.ask('lease/grant', {'TTL': 60})['ID']})
+    wait('who waits stands in the queue', lambda: len(survivors.get('lock/', range_end=b64('lock0'))) == 2)
     expect(waiting.outcome(), '')
     survivors.ask('lock/unlock', {'key': lock})
     expect(waiting.outcome(PATIENCE), '200')
@@ -169,8 +164,8 @@ def run(post: Post, addresses: list[str]) -> None:
     expect(restart(), killed)
     writer.go_on(10)
     writer.stop()
-    newest = survivors.read('kv/range', {'key': text('count')})['kvs'][0]
-    revision, value = int(newest['mod_revision']), plain(newest['value'])
+    newest = survivors.read('kv/range', {'key': b64('count')})['kvs'][0]
+    revision, value = int(newest['mod_revision']), unb64(newest['value'])
     expect(api.at(killed).get('count'), [value])
 
     step('watches have missed and repeated nothing')
@@ -183,7 +178,7 @@ def run(post: Post, addresses: list[str]) -> None:
 
     step('a compaction')
     survivors.logged_in('root').ask('kv/compaction', {'revision': revision})
-    survivors.expect_refusal('kv/range', {'key': text('count'), 'revision': began},
+    survivors.expect_refusal('kv/range', {'key': b64('count'), 'revision': began},
                              'required revision has been compacted')
     refused = survivors.watch(began)
     wait('an end of the watch', lambda: len(refused.lines) > 1)

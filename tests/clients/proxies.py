@@ -4,15 +4,11 @@ A proxy has a port for each node. It prefers that node, and uses the others whil
 terminates TLS, it requires a client certificate, verifies the nodes, and shows them the certificate of guest.
 """
 
-import contextlib
 import os
 import shutil
 import socket
-import subprocess
-from typing import Iterator
 
-from etcd_members import Certificates, wait
-from nodes import Nodes, free_ports
+from harness import Background, Cluster, wait
 
 NAMES = ('nginx', 'haproxy', 'haproxy-tcp')
 
@@ -77,20 +73,13 @@ def accepts(port: int) -> bool:
         return probe.connect_ex(('127.0.0.1', port)) == 0
 
 
-def log(nodes: Nodes) -> str:
-    return Certificates(nodes.folder).read('proxy.log').decode(errors='replace')
-
-
-@contextlib.contextmanager
-def in_front(name: str, nodes: Nodes) -> Iterator[dict[int, str]]:
-    """Runs the proxy, and yields its address for each node."""
-    ports = dict(zip(nodes.client, free_ports(len(nodes.client))))
-    routes = {port: [nodes.client[node], *(address for other, address in nodes.client.items() if other != node)]
-              for node, port in ports.items()}
-    files = Certificates(nodes.folder)
+def start(name: str, cluster: Cluster) -> Background:
+    """Runs the proxy on the members' spare ports until the cluster closes."""
+    routes = {member.spare_port: cluster.endpoints(member).split(',') for member in cluster}
+    files = cluster.certificates
     if name == 'nginx':
         files.write('proxy.conf', nginx(routes).encode())
-        program, arguments = 'nginx', ['-e', 'stderr', '-p', nodes.folder, '-c', 'proxy.conf']
+        program, arguments = 'nginx', ['-e', 'stderr', '-p', str(cluster.directory), '-c', 'proxy.conf']
     else:
         for owner in ('node', 'guest'):
             files.write(f'{owner}-and-key.pem', files.read(f'{owner}.pem') + files.read(f'{owner}.key'))
@@ -98,16 +87,10 @@ def in_front(name: str, nodes: Nodes) -> Iterator[dict[int, str]]:
         program, arguments = 'haproxy', ['-db', '-f', 'proxy.conf']
     path = shutil.which(program, path=os.environ['PATH'] + ':/usr/sbin')
     assert path, f'there is no {program}'
-    with open(files.path('proxy.log'), 'wb') as output:
-        process = subprocess.Popen([path, *arguments], cwd=nodes.folder, stdin=subprocess.DEVNULL, stdout=output,
-                                   stderr=output)
+    proxy = cluster.cleanup.enter_context(Background(path, *arguments, cwd=cluster.directory))
 
-    def listens() -> bool:
-        assert process.poll() is None, f'{program} has exited:\n{log(nodes)}'
+    def is_listening() -> bool:
+        assert proxy.process.poll() is None, f'{program} has exited: {proxy.err}'
         return all(accepts(port) for port in routes)
-    try:
-        wait(f'{program} listens', listens)
-        yield {node: f'127.0.0.1:{port}' for node, port in ports.items()}
-    finally:
-        process.kill()
-        process.wait()
+    wait(f'the ports of {program}', is_listening)
+    return proxy

@@ -32,72 +32,48 @@ import threading
 from typing import IO
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
+E2E = os.path.join(os.path.dirname(HERE), 'e2e')
+sys.path.insert(0, E2E)
 
 import proxies  # noqa: E402
-from nodes import Nodes, describe_failure  # noqa: E402
-from secure import SecureNodes  # noqa: E402
-
-MEMBERS = [1, 2, 3]
+import secure  # noqa: E402
+from harness import Cluster, Member  # noqa: E402
 
 # Seconds that a session may take, on a busy machine too.
 PATIENCE = 240
 
 
-class Cluster:
-    """Three nodes, of which one at a time is dead or paused."""
-
-    def __init__(self, nodes: Nodes) -> None:
-        self.nodes = nodes
-        self.killed = 0
-        self.paused = 0
-        self.address = nodes.client  # by which sessions reach each node
-        self.environment = {'no_proxy': '127.0.0.1', 'SESSION_CERTIFICATES': ''}  # HTTP proxies are for elsewhere
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS)
-        nodes.put('ready', '')
-        if isinstance(nodes, SecureNodes):
-            nodes.enable_authentication()
-            self.environment['SESSION_CERTIFICATES'] = nodes.folder
-
-    def addresses(self) -> str:
-        return ','.join(self.address.values())
-
-    def kill(self) -> str:
-        self.killed = self.nodes.leader()
-        self.nodes.stop(self.killed, signal.SIGKILL)
-        return self.address[self.killed]
-
-    def restart(self) -> str:
-        self.nodes.start(self.killed, MEMBERS)
-        self.nodes.leader()
-        return self.address[self.killed]
-
-    def pause(self) -> str:
-        self.paused = self.nodes.leader()
-        self.nodes.running[self.paused].send_signal(signal.SIGSTOP)
-        return self.address[self.paused]
-
-    def resume(self) -> str:
-        self.nodes.running[self.paused].send_signal(signal.SIGCONT)
-        self.nodes.leader()
-        return self.address[self.paused]
-
-
 class Session:
     """A session that runs, and the TAP of it."""
 
-    def __init__(self, cluster: Cluster, command: list[str], errors: IO[bytes]) -> None:
+    def __init__(self, cluster: Cluster, options: argparse.Namespace, errors: IO[bytes]) -> None:
         self.cluster = cluster
+        self.addresses = {member: f'127.0.0.1:{member.spare_port}' if options.proxy else member.client
+                          for member in cluster}
+        self.victim: Member  # the member that was last killed or paused
+        self.killed: Member | None = None
         self.errors = errors
         self.remarks: list[str] = []
         self.step = ''
         self.skipped = ''
         self.count = 0
-        # In a group of its own, so that what it has started ends with it.
-        self.process = subprocess.Popen([*command, cluster.addresses()], stdin=subprocess.PIPE,
+        environment = {**os.environ, 'PYTHONPATH': f'{HERE}:{E2E}', 'no_proxy': '127.0.0.1',
+                       'SESSION_CERTIFICATES': str(cluster.directory) if options.secure else ''}
+        # The program gets its own process group, so that its children can be killed with it.
+        self.process = subprocess.Popen([*options.command, ','.join(self.addresses.values())], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, stderr=errors, text=True, start_new_session=True,
-                                        env={**os.environ, **cluster.environment})
+                                        env=environment)
+
+    def control(self, command: str) -> str:
+        """Kills or pauses the leader, or restarts or resumes that member. Returns its address."""
+        is_fault = command in ('kill', 'pause')
+        if is_fault:
+            self.victim = self.cluster.leader()
+        getattr(self.victim, command)()
+        self.killed = self.victim if command == 'kill' else None
+        if not is_fault:
+            self.cluster.leader()
+        return self.addresses[self.victim]
 
     def end(self) -> None:
         # First a chance to stop what has left its group, as PostgreSQL does.
@@ -133,7 +109,7 @@ class Session:
                     self.verdict()
                 self.step = rest
             elif word in ('kill', 'restart', 'pause', 'resume'):
-                self.answer(getattr(self.cluster, word)())
+                self.answer(self.control(word))
             elif word == 'skip':
                 self.skipped = rest
             else:
@@ -144,8 +120,8 @@ class Session:
             told = self.errors.read().decode(errors='replace').splitlines()
             raise AssertionError('\n'.join([f'the session ends with {code}', *self.remarks[-20:], *told[-40:]]))
         assert self.step or self.skipped, 'the session has tried nothing'
-        for node, process in self.cluster.nodes.running.items():
-            assert process.poll() is None, f'node {node} has ended:\n{self.cluster.nodes.log(node)[-2000:]}'
+        for member in self.cluster.others(self.killed):
+            assert member.is_running(), f'{member} has exited'
 
     def run(self) -> int:
         """The exit code."""
@@ -153,7 +129,7 @@ class Session:
         try:
             self.follow()
         except AssertionError as error:
-            why = describe_failure(error)
+            why = f'{error}\n{self.cluster.log_tails()}'
         if self.skipped and not why:
             print(f'1..0 # SKIP {self.skipped}')
             return 0
@@ -176,19 +152,22 @@ def main() -> int:
         parser.error('--proxy needs --secure')
     # Whoever ends this program ends its nodes, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with contextlib.ExitStack() as stack:
-        nodes = stack.enter_context((SecureNodes if options.secure else Nodes)(len(MEMBERS), options.bin))
-        cluster = Cluster(nodes)
-        if options.proxy:
-            cluster.address = stack.enter_context(proxies.in_front(options.proxy, nodes))
-        session = Session(cluster, options.command, stack.enter_context(tempfile.TemporaryFile()))
+    with Cluster(options.bin, 3) as cluster:
+        stack = cluster.cleanup
+        if options.secure:
+            secure.configure_tls(cluster)
+        cluster.start().put('ready', '')
+        if options.secure:
+            secure.enable_authentication(cluster)
+        proxy = proxies.start(options.proxy, cluster) if options.proxy else None
+        session = Session(cluster, options, stack.enter_context(tempfile.TemporaryFile()))
         late = threading.Timer(PATIENCE, session.end)
         late.start()
         stack.callback(session.end)
         stack.callback(late.cancel)
         code = session.run()
-        if code and options.proxy:
-            for line in proxies.log(nodes).splitlines()[-30:]:
+        if code and proxy:
+            for line in proxy.err[-30:]:
                 print(f'# {options.proxy}: {line}')
     return code
 

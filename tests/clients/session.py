@@ -1,6 +1,5 @@
 """What the sessions in Python share: how they speak to run_session.py, and the writes that go on meanwhile."""
 
-import base64
 import itertools
 import os
 import subprocess
@@ -8,6 +7,8 @@ import sys
 import threading
 import time
 from typing import Callable
+
+from harness import wait
 
 # Seconds in which anything must have happened, on a busy machine too.
 PATIENCE = 60
@@ -45,18 +46,6 @@ def restart() -> str:
 
 def expect(found: object, expected: object) -> None:
     assert found == expected, f'found {found!r}, and not {expected!r}'
-
-
-def wait(what: str, holds: Callable[[], object]) -> None:
-    end = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < end, f'not in {PATIENCE} s: {what}'
-        time.sleep(0.05)
-
-
-def plain(text: str) -> str:
-    """Bytes, as JSON of etcd has them."""
-    return base64.b64decode(text).decode()
 
 
 class Running:

@@ -3,17 +3,14 @@
 
 The requests are divided into rounds. Each round has new servers and the next seed, so `--seed S` with the seed that
 a difference names repeats it in the first round. differential_rules.py lists what is not sent and which differences
-are accepted, and differential_old_etcd.py does so for etcd before 3.6. The data directories are in TMPDIR. Skipped
-without etcd or python3-grpcio. Speaks TAP.
+are accepted, and differential_old_etcd.py does so for etcd before 3.6. The data directories are in TMPDIR. Prints TAP.
 """
 
 import argparse
 import contextlib
-import importlib.util
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 from typing import Iterator
@@ -21,14 +18,10 @@ from typing import Iterator
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
 
-if importlib.util.find_spec('grpc') is None:
-    print('1..0 # SKIP there is no python3-grpcio')
-    sys.exit(0)
-
 from differential_calls import Side  # noqa: E402
 from differential_compare import Round, Tally  # noqa: E402
 from differential_rules import ACCEPTED, EVERY_VERSION, WITHHELD, Version, fails  # noqa: E402
-from etcd_members import Members, wait  # noqa: E402
+from harness import ETCD_MODE, REAL_ETCD, ROOT, Cluster, run  # noqa: E402
 from server_calls import Method, methods  # noqa: E402
 
 ROUND_REQUESTS = 2000
@@ -36,7 +29,7 @@ PLANTED_REQUESTS = 300
 
 
 def version_of(etcd: str) -> Version:
-    text = subprocess.run([etcd, '--version'], check=True, capture_output=True, text=True).stdout
+    text = run(etcd, '--version').stdout
     found = re.search(r'(\d+)\.(\d+)\.(\d+)', text)
     assert found, f'no version in: {text}'
     return tuple(map(int, found.groups()))
@@ -47,26 +40,28 @@ def dotted(version: Version) -> str:
 
 
 class Runner:
-    def __init__(self, etcd: str, lockstepd: str, known: dict[str, Method]) -> None:
-        self.programs = [[etcd], [lockstepd, 'etcd']]
+    def __init__(self, etcd: str, programs: str, known: dict[str, Method]) -> None:
+        self.etcd, self.programs = etcd, programs
         self.version = version_of(etcd)
         self.methods = known
 
     @contextlib.contextmanager
-    def server(self, program: list[str], *flags: str) -> Iterator[Side]:
-        with Members(program) as members:
-            member = members.start('--bcrypt-cost=4', '--auth-token-ttl=3600', *flags)
-            wait('a linearizable read', lambda: member.request('POST', '/v3/kv/range', '{"key":"YQ=="}')[0] == 200)
-            side = Side(f'127.0.0.1:{member.client}', self.methods)
+    def server(self, mode: str, *flags: str) -> Iterator[Side]:
+        with Cluster(self.programs, 1, mode, flags=['--bcrypt-cost=4', '--auth-token-ttl=3600']) as cluster:
+            member = cluster[1]
+            program, *arguments = member.command(*flags)
+            member.spawn(self.etcd if mode == REAL_ETCD else program, *arguments)
+            member.retry('kv/range', {'key': 'YQ=='})
+            side = Side(member.client, self.methods)
             with side.server.channel:
                 yield side
-            if member.process.poll() is not None:
-                comment(f'{program[0]} has exited:', *(line[:300] for line in member.log().splitlines()[-20:]))
+            if not member.is_running():
+                comment(f'{mode} has exited:', *(line[:300] for line in member.log().splitlines()[-20:]))
 
     def run(self, seed: int, requests: int, *lockstep_flags: str) -> Tally:
         tally = Tally(self.methods)
         for number, done in enumerate(range(0, requests, ROUND_REQUESTS)):
-            with self.server(self.programs[0]) as etcd, self.server(self.programs[1], *lockstep_flags) as lockstep:
+            with self.server(REAL_ETCD) as etcd, self.server(ETCD_MODE, *lockstep_flags) as lockstep:
                 Round(etcd, lockstep, self.version, seed + number, tally).run(min(ROUND_REQUESTS, requests - done))
         return tally
 
@@ -93,11 +88,9 @@ def main() -> int:
     parser.add_argument('--seed', type=int, default=1)
     options = parser.parse_args()
     if options.etcd is None:
-        print('1..0 # SKIP there is no etcd')
-        return 0
+        parser.error('etcd is not in PATH: use --etcd')
     with tempfile.TemporaryDirectory(prefix='lockstep-test-') as folder:
-        runner = Runner(os.path.abspath(options.etcd), os.path.abspath(os.path.join(options.bin, 'lockstepd')),
-                        methods(os.path.dirname(os.path.dirname(HERE)), folder))
+        runner = Runner(os.path.abspath(options.etcd), options.bin, methods(str(ROOT), folder))
         tally = runner.run(options.seed, options.requests)
         planted = runner.run(1, PLANTED_REQUESTS, '--max-txn-ops=2')
     summarize(tally, runner.version)

@@ -1,159 +1,115 @@
-#!/usr/bin/env python3
-"""Changes the members of a cluster and its leader as etcd's clients do.
+"""Changes a cluster's membership and leader through etcd's API. Each case continues from the previous one."""
 
-usage: members_test.py SOURCE_ROOT BIN
+import grpc  # type: ignore[import]
+import pytest
 
-BIN holds lockstepd and lockstepctl. Needs python3-grpcio, and is skipped without it. Speaks TAP.
-"""
+from harness import ROOT, wait
+from server_calls import Server, methods
 
-import os
-import signal
-import subprocess
-import sys
-import tempfile
-from typing import Any
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
-
-from nodes import TIMING, Nodes, run_tests  # noqa: E402
-
-try:
-    import grpc  # type: ignore[import]
-except ImportError:
-    print('1..0 # SKIP there is no python3-grpcio')
-    sys.exit(0)
-
-from server_calls import Method, Server, methods  # noqa: E402
+THREE_VOTERS = {1: False, 2: False, 3: False}
+BAD_TRANSFEREE = ('FAILED_PRECONDITION', 'etcdserver: bad leader transferee')
+URL_EXISTS = ('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists')
 
 
-class Cluster:
-    """Nodes 1 to 3, and a learner that joins them."""
+class Api:
+    """Calls the members 1 to 3 by their IDs."""
 
-    def __init__(self, known: dict[str, Method], nodes: Nodes) -> None:
-        self.known = known
-        self.nodes = nodes
-        for node in (1, 2, 3):
-            nodes.start(node, [1, 2, 3])
-        nodes.put('ready', '')
-        self.servers = {node: Server(address) for node, address in nodes.client.items()}
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.methods = methods(str(ROOT), str(cluster.directory))
+        self.channels = {member.id: Server(member.client).channel for member in cluster}
 
-    def call(self, node: int, name: str, /, **request: Any) -> Any:
-        """The answer, or code and text of the error."""
-        method = self.known[name]
+    def start(self, node, name, timeout, /, **request):
+        method = self.methods[name]
+        return method.call(self.channels[node]).future(method.request(**request), timeout=timeout)
+
+    def call(self, node, name, /, **request):
+        """Returns the response, or the code and message of the error."""
         try:
-            return method.call(self.servers[node].channel)(method.request(**request), timeout=10)
+            return self.start(node, name, 10, **request).result()
         except grpc.RpcError as error:
             return error.code().name, error.details()
 
-    def leader(self) -> int:
-        found: list[int] = []
+    def succeeds(self, node, name, /, **request):
+        return not isinstance(self.call(node, name, **request), tuple)
 
-        def is_there() -> bool:
-            found[:] = {getattr(self.call(node, 'Status'), 'leader', 0) for node in (1, 2, 3)}
-            return len(found) == 1 and found[0] != 0
-        self.nodes.wait('one leader for all', is_there)
-        return found[0]
+    def leader(self):
+        def find():
+            leaders = {getattr(self.call(node, 'Status'), 'leader', 0) for node in self.channels}
+            return len(leaders) == 1 and leaders.pop()
+        return wait('a leader', find)
 
-    def follower(self) -> int:
+    def follower(self):
         return self.leader() % 3 + 1
 
-    def join(self) -> None:
-        """As member 4."""
-        command = [os.path.join(self.nodes.programs, 'lockstepd'), '--join', self.nodes.client[1],
-                   '--join-as', 'learner', '--data-dir', os.path.join(self.nodes.folder, '4'), *TIMING,
-                   '--listen-peer', self.nodes.peer[4], '--listen-client', self.nodes.client[4],
-                   '--listen-metrics', 'off']
-        with open(os.path.join(self.nodes.folder, '4.log'), 'ab') as log:
-            self.nodes.running[4] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self.nodes.wait('a fourth member', lambda: self.members() == {1: False, 2: False, 3: False, 4: True})
-
-    def members(self) -> dict[int, bool]:
-        """Whether each is a learner, as a follower says it."""
-        return standings(self.call(self.follower(), 'MemberList', linearizable=True))
+    def members(self):
+        return learner_flags(self.call(self.follower(), 'MemberList', linearizable=True))
 
 
-def standings(answer: Any) -> dict[int, bool]:
-    assert hasattr(answer, 'members'), answer
-    return {member.ID: member.isLearner for member in answer.members}
+def learner_flags(response):
+    assert hasattr(response, 'members')
+    return {member.ID: member.isLearner for member in response.members}
 
 
-def expect(found: Any, expected: Any) -> None:
-    assert found == expected, f'found {found}, and not {expected}'
+@pytest.fixture(scope='module')
+def api(new_module_cluster):
+    cluster = new_module_cluster(3).start()
+    cluster.put('ready')
+    return Api(cluster)
 
 
-def tests(cluster: Cluster) -> dict[str, Any]:
-    not_leader = ('FAILED_PRECONDITION', 'etcdserver: not leader')
-
-    def test_leader() -> None:
-        leader, follower = cluster.leader(), cluster.follower()
-        expect(cluster.call(follower, 'MoveLeader', targetID=follower), not_leader)
-        expect(cluster.call(leader, 'MoveLeader', targetID=0),
-               ('FAILED_PRECONDITION', 'etcdserver: bad leader transferee'))
-        cluster.nodes.wait('a new leader', lambda: hasattr(
-            cluster.call(leader, 'MoveLeader', targetID=follower), 'header') or cluster.leader() == follower)
-        cluster.nodes.wait('the new leader is known', lambda: cluster.leader() == follower)
-
-    def test_lock() -> None:
-        leader, follower = cluster.leader(), cluster.follower()
-        first = cluster.call(follower, 'Lock', name=b'lock')
-        assert hasattr(first, 'key'), first
-        lock = cluster.known['Lock']
-        waiting = lock.call(cluster.servers[follower].channel).future(lock.request(name=b'lock'), timeout=30)
-        cluster.nodes.wait('who waits stands in the queue', lambda: cluster.call(
-            follower, 'Range', key=b'lock/', range_end=b'lock0').count == 2)
-        cluster.nodes.stop(leader, signal.SIGKILL)
-        cluster.nodes.wait('the lock is given back', lambda: hasattr(
-            cluster.call(follower, 'Unlock', key=first.key), 'header'))
-        assert waiting.result(timeout=30).key not in (b'', first.key)
-        cluster.nodes.start(leader, [1, 2, 3])
-        cluster.nodes.wait('all are there', lambda: cluster.leader() != 0)
-
-    def test_learner() -> None:
-        cluster.join()
-        expect(cluster.call(cluster.leader(), 'MoveLeader', targetID=4),
-               ('FAILED_PRECONDITION', 'etcdserver: bad leader transferee'))
-        cluster.nodes.wait('a fourth voter', lambda: not isinstance(
-            cluster.call(cluster.follower(), 'MemberPromote', ID=4), tuple))
-        expect(cluster.members(), {1: False, 2: False, 3: False, 4: False})
-
-    def test_address() -> None:
-        leader = cluster.leader()
-        here = cluster.call(leader, 'MemberList').members
-        urls = {member.ID: member.peerURLs[0] for member in here}
-        expect(standings(cluster.call(leader, 'MemberUpdate', ID=4, peerURLs=[urls[4]])),
-               {1: False, 2: False, 3: False, 4: False})
-        expect(cluster.call(leader, 'MemberUpdate', ID=4, peerURLs=[urls[1]]),
-               ('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'))
-        for wrong in ([], ['127.0.0.1:1'], ['ftp://127.0.0.1:1'], ['http://127.0.0.1'], ['http://a/b:1']):
-            expect(cluster.call(leader, 'MemberUpdate', ID=4, peerURLs=wrong),
-                   ('INVALID_ARGUMENT', 'etcdserver: given member URLs are invalid'))
-        moved = cluster.call(leader, 'MemberUpdate', ID=4, peerURLs=['http://localhost:1'])
-        expect([member.peerURLs[0] for member in moved.members if member.ID == 4], ['http://localhost:1'])
-
-    def test_removal() -> None:
-        leader = cluster.leader()
-        expect(standings(cluster.call(leader, 'MemberRemove', ID=4)), {1: False, 2: False, 3: False})
-        expect(cluster.call(leader, 'MemberRemove', ID=4), ('NOT_FOUND', 'etcdserver: member not found'))
-        expect(cluster.members(), {1: False, 2: False, 3: False})
-
-    def test_addition() -> None:
-        url = 'http://127.0.0.1:1'
-        added = cluster.call(cluster.follower(), 'MemberAdd', peerURLs=[url]).member
-        expect((added.ID, added.name, list(added.peerURLs), list(added.clientURLs)), (5, '', [url], []))
-        expect(cluster.call(cluster.leader(), 'MemberAdd', peerURLs=[url]),
-               ('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'))
-        expect(standings(cluster.call(cluster.follower(), 'MemberRemove', ID=5)), {1: False, 2: False, 3: False})
-
-    return {'the leader moves': test_leader, 'who waits for a lock gets it from the next leader': test_lock,
-            'a learner becomes a voter': test_learner, 'a member gets another address': test_address,
-            'a member leaves': test_removal, 'a member is added that nobody starts': test_addition}
+def test_move_leader(api):
+    leader, follower = api.leader(), api.follower()
+    assert api.call(follower, 'MoveLeader', targetID=follower) == ('FAILED_PRECONDITION', 'etcdserver: not leader')
+    assert api.call(leader, 'MoveLeader', targetID=0) == BAD_TRANSFEREE
+    wait('the transfer', lambda: api.succeeds(leader, 'MoveLeader', targetID=follower) or api.leader() == follower)
+    wait('the new leader', lambda: api.leader() == follower)
 
 
-def main() -> int:
-    with tempfile.TemporaryDirectory() as folder, Nodes(4, sys.argv[2]) as nodes:
-        return run_tests(tests(Cluster(methods(sys.argv[1], folder), nodes)))
+def test_lock_waiter_survives_failover(api):
+    leader, follower = api.leader(), api.follower()
+    first = api.call(follower, 'Lock', name=b'lock')
+    assert hasattr(first, 'key')
+    waiter = api.start(follower, 'Lock', 30, name=b'lock')
+    wait("the waiter's key", lambda: api.call(follower, 'Range', key=b'lock/', range_end=b'lock0').count == 2)
+    api.cluster[leader].kill()
+    wait('the unlock', lambda: api.succeeds(follower, 'Unlock', key=first.key))
+    assert waiter.result(timeout=30).key not in (b'', first.key)
+    api.cluster[leader].start()
+    api.leader()
 
 
-if __name__ == '__main__':
-    sys.exit(main())
+def test_promote_learner(api):
+    api.cluster.add().start('--join', api.cluster[1].client, '--join-as=learner', peers=[])
+    wait('a learner', lambda: api.members() == THREE_VOTERS | {4: True})
+    assert api.call(api.leader(), 'MoveLeader', targetID=4) == BAD_TRANSFEREE
+    wait('the promotion', lambda: api.succeeds(api.follower(), 'MemberPromote', ID=4))
+    assert api.members() == THREE_VOTERS | {4: False}
+
+
+def test_update_peer_url(api):
+    leader = api.leader()
+    urls = {member.ID: member.peerURLs[0] for member in api.call(leader, 'MemberList').members}
+    assert learner_flags(api.call(leader, 'MemberUpdate', ID=4, peerURLs=[urls[4]])) == THREE_VOTERS | {4: False}
+    assert api.call(leader, 'MemberUpdate', ID=4, peerURLs=[urls[1]]) == URL_EXISTS
+    for invalid in ([], ['127.0.0.1:1'], ['ftp://127.0.0.1:1'], ['http://127.0.0.1'], ['http://a/b:1']):
+        assert api.call(leader, 'MemberUpdate', ID=4, peerURLs=invalid) == (
+            'INVALID_ARGUMENT', 'etcdserver: given member URLs are invalid')
+    url = f'http://localhost:{api.cluster[4].spare_port}'
+    moved = api.call(leader, 'MemberUpdate', ID=4, peerURLs=[url])
+    assert [member.peerURLs[0] for member in moved.members if member.ID == 4] == [url]
+
+
+def test_remove_member(api):
+    leader = api.leader()
+    assert learner_flags(api.call(leader, 'MemberRemove', ID=4)) == THREE_VOTERS
+    assert api.call(leader, 'MemberRemove', ID=4) == ('NOT_FOUND', 'etcdserver: member not found')
+    assert api.members() == THREE_VOTERS
+
+
+def test_add_member_that_never_starts(api):
+    url = api.cluster.add().peer_url
+    added = api.call(api.follower(), 'MemberAdd', peerURLs=[url]).member
+    assert (added.ID, added.name, list(added.peerURLs), list(added.clientURLs)) == (5, '', [url], [])
+    assert api.call(api.leader(), 'MemberAdd', peerURLs=[url]) == URL_EXISTS
+    assert learner_flags(api.call(api.follower(), 'MemberRemove', ID=5)) == THREE_VOTERS

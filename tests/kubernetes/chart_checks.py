@@ -1,12 +1,12 @@
 """What the API server and the chart's own checks accept and refuse. Each `yield` names the step that follows."""
 
 import json
-import subprocess
 
 import yaml  # type: ignore[import]
 
-from container import expand, run
-from release import CHART, ROOT
+from container import expand
+from harness import ROOT, run
+from release import CHART
 
 TLS = {'peerSecret': 'peer', 'serverSecret': 'server', 'clientSecret': 'client'}
 
@@ -80,7 +80,7 @@ def steps(release):
     yield 'the image runs, and has the version of the chart'
     image = release.kubelet.image
     version = yaml.safe_load((ROOT / CHART / 'Chart.yaml').read_text())['appVersion']
-    printed = subprocess.check_output(['chroot', image.root, *image.entrypoint, '--version'], text=True)
+    printed = run('chroot', image.root, *image.entrypoint, '--version').stdout
     assert printed.split()[1] == version and image.user != 0, printed
     archive = release.directory / 'image.tar'
     run('tar', '-C', image.root, '-cf', archive, '.')

@@ -9,12 +9,9 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from harness import run
+
 BRIDGE = '10.244.0.1'
-
-
-def run(*command):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done
 
 
 def create_network():
@@ -105,7 +102,7 @@ class Container:
     def signal(self, number):
         """Sends it to the container's process 1, if that runs."""
         if self.process and self.exit_code() is None:
-            found = subprocess.run(['pgrep', '--parent', str(self.process.pid)], capture_output=True, check=False)
+            found = run('pgrep', '--parent', self.process.pid, code=None)
             with suppress(ProcessLookupError):
                 if found.stdout:
                     os.kill(int(found.stdout), number)

@@ -5,7 +5,7 @@ import secrets
 import signal
 from contextlib import closing
 
-from load import encode
+from harness import b64
 from release import CHART, UNINSTALL, page, revision_of, wait
 
 VALUES = {
@@ -51,7 +51,7 @@ def steps(release):
     release.verify(3)
     with closing(load.connect(release.pods()[0].container.ip, 30)) as client:
         for number in range(40):
-            client.call('kv/put', key=encode(f'bulk/{number}'), value=encode(secrets.token_hex(100_000)))
+            client.call('kv/put', key=b64(f'bulk/{number}'), value=b64(secrets.token_hex(100_000)))
 
     yield 'rolling restart'
     before = release.pods()

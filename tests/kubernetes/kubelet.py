@@ -13,8 +13,9 @@ from base64 import b64decode
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
-from container import BRIDGE, Container, run
+from container import BRIDGE, Container
 from control_plane import Refused
+from harness import run
 
 DNS_DELAY = 3  # seconds for which names keep their old addresses, as in a cache
 TICK = 0.1

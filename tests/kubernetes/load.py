@@ -6,17 +6,13 @@ import secrets
 import socket
 import threading
 import time
-from base64 import b64decode, b64encode
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 
+from harness import b64, unb64
 from kubelet import background
 
 WRITERS = 3
-
-
-def encode(text):
-    return b64encode(text.encode()).decode()
 
 
 class Client:
@@ -72,7 +68,7 @@ class Load:
                         if not self.is_running:
                             break
                         key, value = f'load/{secrets.token_hex(8)}', secrets.token_hex(8)
-                        header = client.call('kv/put', key=encode(key), value=encode(value))['header']
+                        header = client.call('kv/put', key=b64(key), value=b64(value))['header']
                         self.acknowledged[key] = value, int(header['revision'])
                         self.times.append(time.monotonic())
                         time.sleep(0.02)
@@ -87,6 +83,6 @@ class Load:
         """The keys of acknowledged writes that a linearizable read at this pod lacks, or has with another value."""
         expected = dict(self.acknowledged)
         with closing(self.connect(ip, 30)) as client:
-            rows = client.call('kv/range', key=encode('load/'), range_end=encode('load0')).get('kvs', [])
-        found = {b64decode(row['key']).decode(): b64decode(row['value']).decode() for row in rows}
+            rows = client.call('kv/range', key=b64('load/'), range_end=b64('load0')).get('kvs', [])
+        found = {unb64(row['key']): unb64(row['value']) for row in rows}
         return {key for key, (value, _) in expected.items() if found.get(key) != value}

@@ -4,7 +4,8 @@ import ssl
 from contextlib import closing
 from http.client import HTTPException
 
-from load import Client, encode
+from harness import b64
+from load import Client
 from release import page, revision_of, wait
 
 
@@ -47,7 +48,7 @@ def steps(release):
                   echo secret | ctl user add app && ctl role add app && ctl user grant-role app app
                   ctl role grant-permission app readwrite --prefix load/ && ctl auth enable''')
     try:
-        load.connect(release.pods()[0].container.ip, 30).call('kv/range', key=encode('load/'))
+        load.connect(release.pods()[0].container.ip, 30).call('kv/range', key=b64('load/'))
         raise AssertionError('a read needs no user')
     except HTTPException as error:
         assert 'user name is empty' in str(error), error

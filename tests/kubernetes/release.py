@@ -10,14 +10,13 @@ import subprocess
 import time
 from contextlib import closing, suppress
 from http.client import HTTPException
-from pathlib import Path
 
-from container import Image, create_network, run
+from container import Image, create_network
 from control_plane import Kubernetes
+from harness import ROOT, b64, run
 from kubelet import Dns, Kubelet, errors
-from load import Client, Load, encode
+from load import Client, Load
 
-ROOT = Path(__file__).resolve().parents[2]
 CHART = 'server/packaging/helm/lockstep'
 PATIENCE = 600
 # With --wait, Helm 4.2 sometimes fails immediately because the StatefulSet is still terminating.
@@ -85,9 +84,8 @@ class Release:
             f'/api/v1/namespaces/{namespace}/serviceaccounts/default'))
 
     def attempt(self, script, **variables):
-        return subprocess.run(
-            ['bash', '-euo', 'pipefail', '-c', PRELUDE + script], cwd=self.directory, capture_output=True, text=True,
-            stdin=subprocess.DEVNULL, check=False, timeout=2 * PATIENCE,
+        return run(
+            'bash', '-euo', 'pipefail', '-c', PRELUDE + script, cwd=self.directory, code=None, timeout=2 * PATIENCE,
             env={'PATH': f'{self.cluster.tools}:{os.environ["PATH"]}', 'HOME': str(self.cluster.directory),
                  'KUBECONFIG': f'{self.cluster.directory}/config', 'KUBELET': str(self.kubelet.directory),
                  'HELM_NAMESPACE': self.namespace, **variables})
@@ -139,7 +137,7 @@ class Release:
         self.fewest_ready = min(self.fewest_ready, sum(each.is_ready for each in self.pods()))
         if pod.is_ready:
             with suppress(OSError, HTTPException), closing(self.load.connect(pod.container.ip, 3)) as client:
-                header = client.call('kv/range', key=encode('load/'), serializable=True)['header']
+                header = client.call('kv/range', key=b64('load/'), serializable=True)['header']
                 if int(header.get('revision', 0)) < self.revision_at_start[pod.uid]:
                     errors.append(f'{pod.name} is ready, but has not caught up')
 

@@ -9,7 +9,7 @@ import traceback
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / name) for name in ('e2e', 'clients', 'clients/kubernetes')]
+sys.path += [str(TESTS / name) for name in ('e2e', 'clients/kubernetes')]
 
 import chart_checks  # noqa: E402
 import fault_scenario  # noqa: E402

@@ -1,17 +1,10 @@
-#!/usr/bin/env python3
-"""Plants skips, known failures and empty tests, and checks that none is counted as a pass. Speaks TAP."""
+"""Plants skips, known failures and empty tests, and checks that none is counted as a pass."""
 
-import functools
-import os
-import pathlib
-import subprocess
 import sys
-import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, os.path.join(ROOT, 'tests', 'e2e'))
+import pytest
 
-from nodes import run_tests  # noqa: E402
+from harness import ROOT, run
 
 # The output of a test called "clients", and how many cases pass, fail and are skipped.
 OUTPUTS = {
@@ -33,41 +26,36 @@ STAGES = {
 }
 
 
+@pytest.fixture(scope='module')
+def project(tmp_path_factory):
+    """A Meson project whose only test prints the file `output`."""
+    directory = tmp_path_factory.mktemp('project')
+    (directory / 'meson.build').write_text(
+        "project('lockstep')\ntest('clients', find_program('cat'), args : '../output', protocol : 'tap')\n")
+    run('meson', 'setup', 'build', cwd=directory)
+    return directory
+
+
 def expect_counts(command, counts):
-    run = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    last = run.stdout.splitlines()[-1].removeprefix('cases: ')
-    assert last == '{} passed, {} failed, {} skipped'.format(*counts), run
-    assert run.returncode == (1 if counts[1] else 0), run
+    last = run(*command, cwd=ROOT, code=1 if counts[1] else 0).stdout.splitlines()[-1]
+    assert last.removeprefix('cases: ') == '{} passed, {} failed, {} skipped'.format(*counts)
 
 
-def check_output(project, output, counts):
+@pytest.mark.parametrize('output, counts', OUTPUTS.values(), ids=list(OUTPUTS))
+def test_tap_output(project, output, counts):
     (project / 'output').write_text(output)
-    subprocess.run(['meson', 'test', '--no-rebuild'], cwd=project / 'build', capture_output=True, check=False)
+    run('meson', 'test', '--no-rebuild', cwd=project / 'build', code=None)
     expect_counts([sys.executable, 'scripts/count_tests.py', project / 'build'], counts)
 
 
-def check_stages(script, counts):
+@pytest.mark.parametrize('script, counts', STAGES.values(), ids=list(STAGES))
+def test_stages(script, counts):
     expect_counts(['bash', '-c', f'. scripts/common.sh; . scripts/lib/stages.sh; {script}; report_stages'], counts)
 
 
-def check_bare_assertion(project):
-    script = project / 'bare.py'
-    script.write_text('import nodes\ndef test():\n    assert 1 > 2\nnodes.run_tests({"a": test})\n')
-    output = subprocess.check_output([sys.executable, script], text=True,
-                                     env={**os.environ, 'PYTHONPATH': str(ROOT / 'tests' / 'e2e')})
-    assert output == 'not ok 1 - a\n# bare.py:3: assert 1 > 2\n1..1\n', output
-
-
-def main():
-    with tempfile.TemporaryDirectory() as directory:
-        project = pathlib.Path(directory)
-        (project / 'meson.build').write_text(
-            "project('lockstep')\ntest('clients', find_program('cat'), args : '../output', protocol : 'tap')\n")
-        subprocess.run(['meson', 'setup', 'build'], cwd=project, capture_output=True, check=True)
-        return run_tests({name: functools.partial(check_output, project, *case) for name, case in OUTPUTS.items()}
-                         | {name: functools.partial(check_stages, *case) for name, case in STAGES.items()}
-                         | {'an assertion without a message': functools.partial(check_bare_assertion, project)})
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+def test_assertion_without_a_message_is_reported(tmp_path):
+    script = tmp_path / 'bare_test.py'
+    script.write_text('def test_a():\n    assert 1 > 2\n')
+    output = run(sys.executable, '-m', 'pytest', '-p', 'conftest', '--tap', script, code=1, cwd=tmp_path,
+                 env={'PYTHONPATH': f'{ROOT}/tests:{ROOT}/tests/e2e'}).stdout
+    assert output == f'1..1\nnot ok 1 - test_a\n# {script}:2: assert 1 > 2\n'

@@ -1,19 +1,17 @@
-#!/usr/bin/env python3
-"""Creates, refits and tries mutants in small git repositories. Speaks TAP."""
+"""Creates, refits and tries mutants in small git repositories."""
 
 import contextlib
 import io
 import json
 import os
-import pathlib
 import shutil
-import subprocess
 import sys
-import tempfile
-import traceback
 
-SCRIPTS = pathlib.Path(__file__).resolve().parents[2] / 'scripts'
-sys.dont_write_bytecode = True
+import pytest
+
+from harness import ROOT, run
+
+SCRIPTS = ROOT / 'scripts'
 sys.path.insert(0, str(SCRIPTS))
 
 from lib.mutant_format import Mutant, MutantError, directory_reader, load_all, path_of  # noqa: E402
@@ -53,16 +51,15 @@ INSERTION = '@@ node.cc Node::Vote\n     Persist(from);\n+    Forget(from);\n'
 
 class Project:
     def __init__(self, root, edit):
-        self.root, self.mutant = pathlib.Path(root), path_of(root, NAME)
+        self.root, self.mutant = root, path_of(root, NAME)
         self.write('node.h', HEADER)
         self.write('node.cc', INCLUDE + VOTE + APPEND)
         self.write(self.mutant, REMARKS + edit)
         self.git('init', '-b', 'main')
         self.commit()
 
-    def git(self, *arguments, stdin=None):
-        return subprocess.run(['git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *arguments],
-                              cwd=self.root, input=stdin, text=True, check=True, capture_output=True).stdout
+    def git(self, *arguments):
+        return run('git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *arguments, cwd=self.root).stdout
 
     def commit(self):
         self.git('add', '-A')
@@ -87,13 +84,13 @@ class Project:
     def expect(self, edit):
         failed, output = self.refit()
         assert not failed, output
-        assert self.read(self.mutant) == REMARKS + edit, self.read(self.mutant)
+        assert self.read(self.mutant) == REMARKS + edit
         Mutant(NAME, REMARKS + edit).mutated(directory_reader(str(self.root)))
 
     def expect_listed(self, reason):
         before = self.read(self.mutant)
         failed, output = self.refit()
-        assert failed == 1 and f'{NAME}: cannot refit' in output and reason in output, output
+        assert failed == 1 and f'{NAME}: cannot refit' in output and reason in output
         assert self.read(self.mutant) == before
 
     def install_scripts(self):
@@ -103,51 +100,51 @@ class Project:
         self.write('docs/results/strength.md', '**1 killed of 1 (100.0 %)**\n')
 
     def script(self, name, *arguments, code=0):
-        done = subprocess.run([sys.executable, 'scripts/' + name, *arguments], cwd=self.root, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-        assert done.returncode == code, f'exit code {done.returncode}: {done.stdout}'
-        return done.stdout
+        result = run(sys.executable, 'scripts/' + name, *arguments, cwd=self.root, code=code)
+        return result.stdout + result.stderr
 
 
-CASES = []
+@pytest.fixture
+def project(request, tmp_path, monkeypatch):
+    """A repository with one mutant, whose edit is REPLACEMENT unless the case uses with_edit()."""
+    for variable in [name for name in os.environ if name.startswith('GIT_')]:
+        monkeypatch.delenv(variable)
+    monkeypatch.setenv('GIT_CONFIG_GLOBAL', os.devnull)
+    monkeypatch.setenv('GIT_CONFIG_NOSYSTEM', '1')
+    return Project(tmp_path, getattr(request, 'param', REPLACEMENT))
 
 
-def case(edit=REPLACEMENT):
-    return lambda function: CASES.append((function, edit))
+def with_edit(edit):
+    return pytest.mark.parametrize('project', [edit], ids=['edit'], indirect=True)
 
 
-@case()
-def changed_neighbors_need_no_edit(project):
+def test_changed_neighbors_need_no_edit(project):
     project.replace('    Persist(from);\n', '    Store(from, 1);\n    Log();\n')
     project.expect(REPLACEMENT)
 
 
-@case()
-def follows_an_untracked_moved_file_and_leaves_the_index(project):
+def test_follows_an_untracked_moved_file_and_leaves_the_index(project):
     project.write('raft/votes.cc', project.read('node.cc'))
     (project.root / 'node.cc').unlink()
     project.expect(REPLACEMENT.replace('node.cc', 'raft/votes.cc'))
     assert project.git('diff', '--cached') == ''
 
 
-@case()
-def follows_a_function_that_is_moved_and_renamed(project):
+def test_follows_a_function_that_is_moved_and_renamed(project):
     project.replace(VOTE, '')
     project.replace('Vote', 'HandleVote', ['node.h'])
     project.write('votes.cc', INCLUDE + VOTE.replace('Vote', 'HandleVote').replace('from', 'sender'))
     project.expect(REPLACEMENT.replace('node.cc Node::Vote', 'votes.cc Node::HandleVote').replace('from', 'sender'))
 
 
-@case()
-def renames_what_only_the_replacement_uses(project):
+def test_renames_what_only_the_replacement_uses(project):
     project.replace('SendNow', 'SendUnsynced', ['node.h', 'node.cc'])
     project.commit()
     assert project.refit(check=True)[0] == 1 and project.git('status', '--porcelain') == ''
     project.expect(REPLACEMENT.replace('SendNow', 'SendUnsynced'))
 
 
-@case()
-def refits_again_before_anything_is_committed(project):
+def test_refits_again_before_anything_is_committed(project):
     edit = REPLACEMENT
     for old, new in (('from', 'peer'), ('SendNow', 'SendEarly'), ('peer', 'voter')):
         project.replace(old, new, ['node.h', 'node.cc'])
@@ -155,29 +152,26 @@ def refits_again_before_anything_is_committed(project):
         project.expect(edit)
 
 
-@case()
-def renames_a_variable_and_not_the_field_of_that_name(project):
+def test_renames_a_variable_and_not_the_field_of_that_name(project):
     project.replace(VOTE, VOTE.replace('granted', 'is_free').replace('.is_free', '.granted'))
     project.expect(REPLACEMENT.replace('= granted', '= is_free'))
 
 
-@case()
-def follows_indentation_and_wrapping(project):
+def test_follows_indentation_and_wrapping(project):
     project.replace(SEND, '    {\n      Send(from,\n           {.granted = granted});\n    }\n')
     project.expect('@@ node.cc Node::Vote\n-      Send(from,\n-           {.granted = granted});\n'
                    '+      SendNow(from, {.granted = granted});\n')
 
 
-@case('@@ node.cc Node::Vote\n-      IsFree(from);\n+      true;\n')
-def keeps_code_that_wrapping_has_joined_to_the_line(project):
+@with_edit('@@ node.cc Node::Vote\n-      IsFree(from);\n+      true;\n')
+def test_keeps_code_that_wrapping_has_joined_to_the_line(project):
     project.replace('= IsFree', '=\n      IsFree')
     project.git('commit', '-a', '--amend', '-m', 'wrapped')
     project.replace('=\n      IsFree', '= IsFree')
     project.expect('@@ node.cc Node::Vote\n-  const bool granted = IsFree(from);\n+  const bool granted = true;\n')
 
 
-@case()
-def follows_several_commits_and_a_reverted_one(project):
+def test_follows_several_commits_and_a_reverted_one(project):
     for old, new in (('Send(', 'Reply1('), ('Reply1(', 'Reply2(')):
         project.replace(old, new, ['node.h', 'node.cc'])
         project.commit()
@@ -188,8 +182,8 @@ def follows_several_commits_and_a_reverted_one(project):
     project.expect(REPLACEMENT.replace('Send(', 'Reply2(').replace('node.cc', 'raft.cc'))
 
 
-@case(INSERTION)
-def follows_a_mutant_that_was_merged_or_rebased_onto_a_rename(project):
+@with_edit(INSERTION)
+def test_follows_a_mutant_that_was_merged_or_rebased_onto_a_rename(project):
     project.git('switch', '-c', 'side')
     project.write(project.mutant, REMARKS + REPLACEMENT)
     project.commit()
@@ -202,46 +196,41 @@ def follows_a_mutant_that_was_merged_or_rebased_onto_a_rename(project):
         project.git('reset', '--hard', 'HEAD^')
 
 
-@case(INSERTION)
-def an_insertion_stays_before_its_other_neighbor(project):
+@with_edit(INSERTION)
+def test_an_insertion_stays_before_its_other_neighbor(project):
     project.replace('    Persist(from);', '    Persist(from, true);')
     project.expect(INSERTION.replace('Persist(from)', 'Persist(from, true)'))
 
 
-@case(INSERTION)
-def lists_an_insertion_without_its_neighbors(project):
+@with_edit(INSERTION)
+def test_lists_an_insertion_without_its_neighbors(project):
     project.replace('    Persist(from);\n' + SEND, '    PersistAndSend(from);\n')
     project.expect_listed('has changed')
 
 
-@case()
-def lists_changed_code_that_another_function_still_has(project):
+def test_lists_changed_code_that_another_function_still_has(project):
     project.replace(SEND, '    Send(from, {.granted = granted, .term = 1});\n')
     project.expect_listed('has changed')
 
 
-@case()
-def lists_a_deleted_function_whose_line_a_new_one_has(project):
+def test_lists_a_deleted_function_whose_line_a_new_one_has(project):
     project.replace(VOTE, f'void Node::Probe(int from) {{\n  if (IsUp()) {{\n{SEND}  }}\n}}\n')
     project.expect_listed('0 new definitions')
 
 
-@case()
-def lists_a_function_that_was_copied_twice(project):
+def test_lists_a_function_that_was_copied_twice(project):
     project.replace(VOTE, '')
     project.write('a.cc', INCLUDE + VOTE.replace('Node', 'Voter'))
     project.write('b.cc', INCLUDE + VOTE.replace('Node', 'Learner'))
     project.expect_listed('2 new definitions')
 
 
-@case()
-def lists_a_line_that_is_repeated(project):
+def test_lists_a_line_that_is_repeated(project):
     project.replace(SEND, SEND * 2)
     project.expect_listed('repeated')
 
 
-@case()
-def lists_a_line_in_another_branch_until_it_is_checked(project):
+def test_lists_a_line_in_another_branch_until_it_is_checked(project):
     project.replace(SEND, '')
     project.replace('    Count(from);\n', '    Count(from);\n' + SEND)
     project.expect_listed('Its text still matches')
@@ -250,34 +239,26 @@ def lists_a_line_in_another_branch_until_it_is_checked(project):
     assert project.refit(check=True)[0] == 0
 
 
-@case()
-def a_call_of_another_function_is_no_rename(project):
+def test_a_call_of_another_function_is_no_rename(project):
     project.replace(SEND, SEND.replace('Send', 'SendNow'))
     project.expect_listed('has changed')
 
 
-@case()
-def lists_a_replacement_whose_function_was_deleted(project):
+def test_lists_a_replacement_whose_function_was_deleted(project):
     project.replace('  SendNow(from, {});\n', '')
     project.replace('SendNow', 'Unrelated', ['node.h'])
     project.expect_listed('`SendNow`')
 
 
-@case()
-def a_shallow_clone_is_an_error(project):
+def test_a_shallow_clone_is_an_error(project):
     project.replace('from', 'peer')
     project.commit()
     project.git('clone', '--depth', '1', project.root.as_uri(), 'clone')
-    try:
+    with pytest.raises(MutantError, match='git fetch --unshallow'):
         refit_all(str(project.root / 'clone'), load_all(str(project.root / 'clone')))
-    except MutantError as error:
-        assert 'git fetch --unshallow' in str(error)
-    else:
-        raise AssertionError('no error')
 
 
-@case()
-def creates_mutants_from_a_patch_and_from_uncommitted_changes(project):
+def test_creates_mutants_from_a_patch_and_from_uncommitted_changes(project):
     project.install_scripts()
     patch = project.script('mutants.py', 'diff', 'E01')
     project.write('E02-copy.patch', REMARKS.replace('E01', 'E02') + patch)
@@ -293,16 +274,14 @@ def creates_mutants_from_a_patch_and_from_uncommitted_changes(project):
     assert project.read(project.mutant) == REMARKS + INSERTION
 
 
-@case()
-def refresh_refits(project):
+def test_refresh_refits(project):
     project.install_scripts()
     project.replace('from', 'peer')
     project.script('mutation-score', '--refresh')
     assert project.read(project.mutant) == REMARKS + REPLACEMENT.replace('from', 'peer')
 
 
-@case()
-def tries_a_mutant_in_an_existing_build_and_restores_it(project):
+def test_tries_a_mutant_in_an_existing_build_and_restores_it(project):
     project.install_scripts()
     # Seed 2 fails with the mutant, and seed 3 always.
     project.write('simulator', '#!/bin/sh\n[ "$3" != 3 ] && ! { [ "$3" = 2 ] && grep -q "Now.*granted" "$0.cc"; }\n')
@@ -315,26 +294,3 @@ def tries_a_mutant_in_an_existing_build_and_restores_it(project):
         assert text in project.script('mutation-score', '--build', 'build', '--seed', '1', '--seed', seed, 'E01',
                                       code=code)
         assert project.read('node.cc') == project.read('build/sim/lockstep-sim.cc') == INCLUDE + VOTE + APPEND
-
-
-def main():
-    for variable in [name for name in os.environ if name.startswith('GIT_')]:
-        del os.environ[variable]
-    os.environ.update(GIT_CONFIG_GLOBAL=os.devnull, GIT_CONFIG_NOSYSTEM='1')
-    print(f'1..{len(CASES)}')
-    failed = 0
-    for number, (function, edit) in enumerate(CASES, 1):
-        problem = ''
-        with tempfile.TemporaryDirectory() as root:
-            try:
-                function(Project(root, edit))
-            except Exception:
-                problem = traceback.format_exc()
-        failed += bool(problem)
-        print(f'{"not ok" if problem else "ok"} {number} - {function.__name__.replace("_", " ")}')
-        print(''.join(f'# {line}\n' for line in problem.splitlines()), end='')
-    return 1 if failed else 0
-
-
-if __name__ == '__main__':
-    sys.exit(main())

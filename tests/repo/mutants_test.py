@@ -1,25 +1,19 @@
-#!/usr/bin/env python3
-"""Checks the known bugs in tests/data/mutants: that each is well-formed and says what it is, and that their results and the
-score in docs/results/strength.md agree. Whether they fit the code is a release check.
+"""Checks the known bugs in tests/data/mutants: that each is well-formed and says what it is, and that their results and
+the score in docs/results/strength.md agree. Whether they fit the code is a release check.
 
-usage: mutants_test.py SOURCE_ROOT
-
-Builds no mutant of the product: scripts/mutation-score does that. Speaks TAP.
+Builds no mutant of the product: scripts/mutation-score does that.
 """
 
 import importlib.machinery
-import importlib.util
-import os
-import pathlib
 import re
-import subprocess
 import sys
-import tempfile
 import types
-import unittest.mock
 
-sys.dont_write_bytecode = True  # the source tree stays as it is
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / 'scripts'))
+import pytest
+
+from harness import ROOT, run
+
+sys.path.insert(0, str(ROOT / 'scripts'))
 
 from lib.mutant_format import NAME, REQUIRED_REMARKS, SUFFIX, Mutant, MutantError  # noqa: E402
 from lib.mutant_switch import HEADER, HEADER_NAME, combine, variant_of  # noqa: E402
@@ -36,6 +30,14 @@ K01 K02 K04 K05 K07 K08 K10 K11 K13 K14 K16 K17 K19 K20 K22 K23 K25 K26
 '''.split()
 # The letters of rows that are in no catalogue.
 OWN = 'ABDHMNOPQUVWX'
+
+DIRECTORY = ROOT / 'tests/data/mutants'
+PATHS = {path.name.removesuffix(SUFFIX): path for path in sorted(DIRECTORY.iterdir()) if path.suffix != '.md'}
+RESULTS = (DIRECTORY / 'results.md').read_text('utf-8')
+STRENGTH = (ROOT / 'docs/results/strength.md').read_text('utf-8')
+OUTDATED = 'outdated: run scripts/mutation-score --update-docs with a mutant'
+EDIT = '@@ a.cc F\n-a;\n+b;\n'
+SOURCE = 'constexpr int kStep = 1;\n\nint main() {\n  int sum = 10;\n  sum += kStep;\n  return sum;\n}\n'
 
 
 def name_offence(name):
@@ -75,13 +77,11 @@ def readme_offences(readme, names):
     return offences
 
 
-def load_mutation_score(root: str) -> types.ModuleType:
-    path = os.path.join(root, 'scripts', 'mutation-score')
-    loader = importlib.machinery.SourceFileLoader('mutation_score', path)
-    spec = importlib.util.spec_from_loader('mutation_score', loader)
-    assert spec is not None
-    module = importlib.util.module_from_spec(spec)
-    loader.exec_module(module)
+@pytest.fixture(scope='module')
+def score():
+    module = types.ModuleType('mutation_score')
+    module.__file__ = str(ROOT / 'scripts/mutation-score')
+    importlib.machinery.SourceFileLoader(module.__name__, module.__file__).exec_module(module)
     return module
 
 
@@ -93,122 +93,104 @@ def strength_offences(text: str, names: list[str]) -> list[str]:
             if name not in names and name not in rows]
 
 
-class Tap:
-    def __init__(self):
-        self.count = self.failed = 0
-
-    def check(self, what, offences):
-        self.count += 1
-        self.failed += bool(offences)
-        print(f'{"not ok" if offences else "ok"} {self.count} - {what}')
-        for offence in offences:
-            print(f'# {offence}')
-
-    def finish(self):
-        print(f'1..{self.count}')
-        return 1 if self.failed else 0
+@pytest.mark.parametrize('name', PATHS)
+def test_mutant_is_well_formed(name):
+    assert not name_offence(name)
+    assert not form_offences(name, PATHS[name].read_text('utf-8'))
 
 
-def check_planted(tap):
-    """This test finds what it looks for."""
-    edit = '@@ a.cc F\n-a;\n+b;\n'
-    tap.check('finds wrong names', [name for name in ('E01', 'E03-no-row', 'e01-small') if not name_offence(name)])
-    tap.check('finds missing remarks', [] if len(form_offences('E01-x', '# Row: E01\n# Tier:\n' + edit)) ==
-              len(REQUIRED_REMARKS) - 1 else ['not found'])
-    tap.check('finds malformed edits', [
-        text for text in ('', '@@ a.cc\n+b;\n', '@@ a.cc\n a;\n', edit + '-c;\n', '--- a/a.cc\n' + edit)
-        if 'expected' not in form_offences('E01-x', text)[0]])
-    tap.check('finds a mutant that is not there',
-              [] if strength_offences('| E01, E99-nothing |', ['E01-x']) ==
-              ['names E99-nothing, which is not there'] else ['not found'])
-    tap.check('finds a row that nobody accounts for',
-              [] if readme_offences('| E01 | why not, in five words |\n', []) else ['not found'])
+def test_readme_accounts_for_every_row_and_mutant():
+    assert not readme_offences((DIRECTORY / 'README.md').read_text('utf-8'), PATHS)
 
 
-def check_switch(tap):
-    source = 'constexpr int kStep = 1;\n\nint main() {\n  int sum = 10;\n  sum += kStep;\n  return sum;\n}\n'
-    variants = [variant_of(Mutant('E01-x', '@@ a.cc' + edit), lambda _: source) for edit in (
+def test_pages_name_existing_mutants():
+    assert not strength_offences(RESULTS + STRENGTH + (DIRECTORY / 'detection.md').read_text('utf-8'), list(PATHS))
+
+
+def test_results_have_only_generated_lines(score):
+    # A new mutant needs no row yet.
+    assert set(RESULTS.splitlines()) <= set(score.results_page({}, RESULTS).splitlines()), OUTDATED
+
+
+def test_mutant_without_a_result_counts_as_not_measured(score):
+    for cells in score.table_rows(score.results_page({}, '')).values():
+        assert cells[1] == score.NOT_KILLED + ': not measured'
+
+
+def test_strength_page_has_the_score(score):
+    assert score.with_score(STRENGTH, RESULTS) == STRENGTH, OUTDATED
+
+
+def test_update_docs_changes_only_the_score(score):
+    updated = score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n')
+    assert updated == 'a\n**1 killed of 1 (100.0 %)**\nb\n'
+
+
+def test_finds_wrong_names():
+    assert all(map(name_offence, ('E01', 'E03-no-row', 'e01-small')))
+
+
+def test_finds_missing_remarks():
+    assert len(form_offences('E01-x', '# Row: E01\n# Tier:\n' + EDIT)) == len(REQUIRED_REMARKS) - 1
+
+
+def test_finds_malformed_edits():
+    for text in ('', '@@ a.cc\n+b;\n', '@@ a.cc\n a;\n', EDIT + '-c;\n', '--- a/a.cc\n' + EDIT):
+        assert 'expected' in form_offences('E01-x', text)[0]
+
+
+def test_finds_an_unknown_mutant():
+    assert strength_offences('| E01, E99-nothing |', ['E01-x']) == ['names E99-nothing, which is not there']
+
+
+def test_finds_a_missing_row():
+    assert readme_offences('| E01 | why not, in five words |\n', [])
+
+
+def variant(edit):
+    return variant_of(Mutant('E01-x', '@@ a.cc' + edit), lambda _: SOURCE)
+
+
+def test_changed_constant_needs_its_own_build():
+    assert variant('\n-constexpr int kStep = 1;\n+constexpr int kStep = 2;\n') is None
+
+
+def test_switch_selects_one_mutant_or_none(tmp_path):
+    variants = map(variant, (
         ' main\n-  sum += kStep;\n',
-        ' main\n-  int sum = 10;\n+  int sum = start;\n@@ a.cc\n constexpr int kStep = 1;\n+int start = 20;\n',
-        '\n-constexpr int kStep = 1;\n+constexpr int kStep = 2;\n')]
-    tap.check('a changed constant needs a build of its own', [] if variants[2] is None else ['it has a variant'])
-    with tempfile.TemporaryDirectory() as directory:
-        pathlib.Path(directory, HEADER_NAME).write_text(HEADER, 'utf-8')
-        combined = combine(dict(enumerate(variants[:2], 1)), lambda _: source)
-        pathlib.Path(directory, 'a.cc').write_text(combined['a.cc'], 'utf-8')
-        subprocess.run(['c++', 'a.cc', '-o', 'a'], cwd=directory, check=True)
-        codes = [subprocess.run([os.path.join(directory, 'a')], env={'LOCKSTEP_MUTANT': number}, check=False).returncode
-                 for number in '012']
-    tap.check('the switch selects one mutant of a function, or none', [] if codes == [11, 10, 21] else [str(codes)])
+        ' main\n-  int sum = 10;\n+  int sum = start;\n@@ a.cc\n constexpr int kStep = 1;\n+int start = 20;\n'))
+    (tmp_path / HEADER_NAME).write_text(HEADER)
+    (tmp_path / 'a.cc').write_text(combine(dict(enumerate(variants, 1)), lambda _: SOURCE)['a.cc'])
+    run('c++', 'a.cc', '-o', 'a', cwd=tmp_path)
+    for number, code in enumerate((11, 10, 21)):
+        run(tmp_path / 'a', env={'LOCKSTEP_MUTANT': number}, code=code)
 
 
-def check_resume(tap, score):
+@pytest.mark.parametrize('reused, killed, budget, changed_options, changed_file', [
+    pytest.param(True, True, 900, {}, None, id='reuses a kill within the budget'),
+    pytest.param(False, True, 10, {}, None, id='discards a kill beyond the budget'),
+    pytest.param(True, False, 60, {}, None, id='reuses a survivor of the same budget'),
+    pytest.param(False, False, 900, {}, None, id='discards a survivor of a smaller budget'),
+    pytest.param(False, False, 60, {'tests': True}, None, id='discards a survivor that no test has run on'),
+    pytest.param(False, True, 60, {'start_seed': 2}, None, id='discards a hunt of other seeds'),
+    pytest.param(True, True, 60, {}, 'docs/a.md', id='reuses a result after a change to the docs'),
+    pytest.param(False, True, 60, {}, 'sim/a.cc', id='discards a result after a change to the simulator'),
+])
+def test_resume(score, tmp_path, monkeypatch, reused, killed, budget, changed_options, changed_file):
+    def commit(name):
+        (tmp_path / name).parent.mkdir()
+        (tmp_path / name).touch()
+        for command in (['init'], ['add', name], ['commit', '--no-gpg-sign', '-m', name]):
+            run('git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *command, cwd=tmp_path)
+
     mutant = score.load_mutants(['E01'])[0]
     options = {'tests': False, 'start_seed': 1, 'stall': 60, 'shrink_seconds': 2}
-    with tempfile.TemporaryDirectory() as directory, unittest.mock.patch.object(score, 'ROOT', directory):
-        def commit(name):
-            path = pathlib.Path(directory, name)
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.touch()
-            for command in (['init'], ['add', name], ['commit', '--no-gpg-sign', '-m', name]):
-                subprocess.run(['git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *command],
-                               cwd=directory, check=True, capture_output=True)
-
-        def check(what, reused, killed=True, budget=60, **changed):
-            score.remember(directory, {**stored, 'killed': killed})
-            current = score.conditions(types.SimpleNamespace(**options | changed))
-            result = score.recall(directory, mutant, current, budget)
-            tap.check(f'--resume {"reuses" if reused else "discards"} {what}',
-                      [] if (result is not None) == reused else [f'returned {result}'])
-
-        commit('core/a.cc')
-        commit('tests/a.cc')
-        stored = {'name': mutant.name, 'patch': score.fingerprint(mutant), 'budget': 60, 'seconds': 30,
-                  'conditions': score.conditions(types.SimpleNamespace(**options))}
-        check('a kill within the budget', True, budget=900)
-        check('a kill beyond the budget', False, budget=10)
-        check('a survivor of the same budget', True, killed=False)
-        check('a survivor of a smaller budget', False, killed=False, budget=900)
-        check('a survivor that no test has run on', False, killed=False, tests=True)
-        check('a hunt of other seeds', False, start_seed=2)
-        commit('docs/results/strength.md')
-        check('a result after a change to the docs', True)
-        commit('sim/a.cc')
-        check('a result after a change to the simulator', False)
-
-
-def main():
-    root = sys.argv[1]
-    folder = os.path.join(root, 'tests', 'data', 'mutants')
-    paths = sorted(path for path in pathlib.Path(folder).iterdir() if path.suffix != '.md')
-    names = [path.name.removesuffix(SUFFIX) for path in paths]
-    tap = Tap()
-    for name, path in zip(names, paths):
-        problems = [name_offence(name)] + form_offences(name, path.read_text('utf-8'))
-        tap.check(name, [problem for problem in problems if problem])
-    with open(os.path.join(folder, 'README.md'), encoding='utf-8') as file:
-        tap.check('the README accounts for every row and mutant',
-                  readme_offences(file.read(), names))
-    score = load_mutation_score(root)
-    results, strength, detection = (pathlib.Path(root, path).read_text('utf-8') for path in (
-        score.RESULTS, score.DOCUMENT, 'tests/data/mutants/detection.md'))
-    tap.check('the pages name mutants that are there', strength_offences(results + strength + detection, names))
-    outdated = ['outdated: run scripts/mutation-score --update-docs with a mutant']
-    # A new mutant needs no row yet.
-    tap.check('results.md has only generated lines',
-              [] if set(results.splitlines()) <= set(score.results_page({}, results).splitlines()) else outdated)
-    unmeasured = score.table_rows(score.results_page({}, ''))
-    tap.check('a mutant without a result counts as not measured',
-              [name for name, cells in unmeasured.items() if cells[1] != score.NOT_KILLED + ': not measured'])
-    tap.check('docs/results/strength.md has their score', [] if score.with_score(strength, results) == strength else outdated)
-    tap.check('--update-docs changes only the score',
-              [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
-              'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
-    check_planted(tap)
-    check_switch(tap)
-    check_resume(tap, score)
-    return tap.finish()
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+    monkeypatch.setattr(score, 'ROOT', str(tmp_path))
+    commit('core/a.cc')
+    commit('tests/a.cc')
+    score.remember(tmp_path, {'name': mutant.name, 'patch': score.fingerprint(mutant), 'budget': 60, 'seconds': 30,
+                              'killed': killed, 'conditions': score.conditions(types.SimpleNamespace(**options))})
+    if changed_file:
+        commit(changed_file)
+    current = score.conditions(types.SimpleNamespace(**options | changed_options))
+    assert (score.recall(tmp_path, mutant, current, budget) is not None) == reused

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
-"""The mutants of scripts/generated-mutants compile, change nothing unless selected, and do what they say.
-
-usage: mutation_sites_test.py COMPILER...
-
-Speaks TAP.
-"""
+"""Checks that the mutants of scripts/generated-mutants compile, and have their effect only when selected."""
 
 import os
-import subprocess
 import sys
-import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'scripts'))
+import pytest
+
+from harness import ROOT, run
+
+sys.path.insert(0, str(ROOT / 'scripts'))
 
 from lib.mutation_sites import SWITCH, find_sites, rewrite  # noqa: E402
 
@@ -44,29 +40,27 @@ EXPECTED = {
     (12, '< becomes <='): '3 < 14',
     (13, 'statement is deleted'): '0 < 10',
 }
+MUTANTS = dict(enumerate(find_sites('a.cc', PROGRAM), 1))
 
 
-def main():
-    mutants = dict(enumerate(find_sites('a.cc', PROGRAM), 1))
-    with tempfile.TemporaryDirectory() as directory:
-        for name, text in (('mutant_switch.h', SWITCH), ('a.cc', rewrite(PROGRAM, mutants)), ('infected', '')):
-            with open(os.path.join(directory, name), 'w', encoding='utf-8') as file:
-                file.write(text)
-        subprocess.run([*sys.argv[1:], '-std=c++20', '-w', 'a.cc', '-o', 'a'], cwd=directory, check=True)
-
-        def output(**variables):
-            return subprocess.check_output(['./a'], cwd=directory, env=variables, text=True)
-
-        found = {(site.line, site.change): output(LOCKSTEP_MUTANT=str(number)) for number, site in mutants.items()}
-        unmutated = output(LOCKSTEP_INFECTED='infected')
-        with open(os.path.join(directory, 'infected'), encoding='utf-8') as file:
-            infected = sorted(map(int, file.read().split()))
-    checks = [('each mutant has its effect', found, EXPECTED), ('no mutant, no effect', unmutated, '2 < 13'),
-              ('infections are recorded once', infected, list(mutants))]
-    for number, (name, actual, expected) in enumerate(checks, 1):
-        print(f'ok {number} - {name}' if actual == expected else f'not ok {number} - {name}\n# {actual}')
-    print(f'1..{len(checks)}')
+@pytest.fixture(scope='module')
+def program(tmp_path_factory):
+    directory = tmp_path_factory.mktemp('program')
+    (directory / 'mutant_switch.h').write_text(SWITCH)
+    (directory / 'a.cc').write_text(rewrite(PROGRAM, MUTANTS))
+    run(*os.environ.get('CXX', 'c++').split(), '-std=c++20', '-w', 'a.cc', '-o', 'a', cwd=directory)
+    return directory / 'a'
 
 
-if __name__ == '__main__':
-    main()
+def test_each_mutant_has_its_effect(program):
+    assert {(site.line, site.change): run(program, env={'LOCKSTEP_MUTANT': number}).stdout
+            for number, site in MUTANTS.items()} == EXPECTED
+
+
+def test_unselected_mutants_have_no_effect(program):
+    assert run(program, env={'LOCKSTEP_INFECTED': os.devnull}).stdout == '2 < 13'
+
+
+def test_infections_are_recorded_once(program, tmp_path):
+    run(program, env={'LOCKSTEP_INFECTED': tmp_path / 'infected'})
+    assert sorted(map(int, (tmp_path / 'infected').read_text().split())) == list(MUTANTS)

@@ -78,8 +78,8 @@ foreach name, sources : sim_tests
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root(), 'LOCKSTEP_SIM' : lockstep_sim.full_path()})
 endforeach
 
-test('sim artifacts', import('python').find_installation('python3'),
-  args : [files('artifacts_test.py'), meson.project_source_root(), lockstep_sim], protocol : 'tap', timeout : 240)
+test('sim artifacts', debian_python, args : [pytest_args, files('artifacts_test.py')],
+  depends : lockstep_sim, protocol : 'tap', timeout : 240)
 
 # Debian's own Python: python3-selenium is installed for no other.
 story_pages = executable('story_pages', files('report/story_pages.cc'),

@@ -4,14 +4,11 @@
 usage: curl_session.py ADDRESS,ADDRESS,ADDRESS
 """
 
-import os
 import shutil
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-import json_session  # noqa: E402
-from session import SECURE, Running, skip  # noqa: E402
+import json_session
+from session import SECURE, Running, skip
 
 STATUS = 'status '
 CURL = ['curl', '--silent', '--show-error', '--no-buffer', '--write-out', f'\n{STATUS}%{{http_code}}']

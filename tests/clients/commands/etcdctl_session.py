@@ -5,17 +5,14 @@ usage: etcdctl_session.py ETCDCTL ADDRESS,ADDRESS,ADDRESS
 """
 
 import json
-import os
 import shutil
 import subprocess
 import sys
 import time
 from typing import Any
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-from session import (Running, Writer, check_remaining, expect, kill_leader, plain, restart, skip,  # noqa: E402
-                     step, wait)
+from harness import unb64, wait
+from session import Running, Writer, check_remaining, expect, kill_leader, restart, skip, step
 
 
 class Etcdctl:
@@ -45,7 +42,7 @@ class Etcdctl:
 
 def events(watch: Running) -> list[tuple[int, str]]:
     """The values that a watch has told, with their revisions."""
-    return [(event['kv']['mod_revision'], plain(event['kv']['value']))
+    return [(event['kv']['mod_revision'], unb64(event['kv']['value']))
             for line in list(watch.lines) for event in json.loads(line)['Events'] or []]
 
 
@@ -123,7 +120,7 @@ def main() -> None:
     writer.go_on(5)
     writer.stop()
     newest = etcdctl.json('get', 'count')['kvs'][0]
-    expect(Etcdctl(program, killed).text('get', 'count', '--print-value-only'), plain(newest['value']))
+    expect(Etcdctl(program, killed).text('get', 'count', '--print-value-only'), unb64(newest['value']))
     members = etcdctl.json('endpoint', 'status')
     expect(len({member['Status']['leader'] for member in members}), 1)
     expect({member['Endpoint'] for member in members}, set(addresses))
@@ -133,7 +130,7 @@ def main() -> None:
 
     step('watches have missed and repeated nothing')
     watches.insert(0, etcdctl.watch(began))
-    wait('the last event', lambda: all(events(watch)[-1:] == [(newest['mod_revision'], plain(newest['value']))]
+    wait('the last event', lambda: all(events(watch)[-1:] == [(newest['mod_revision'], unb64(newest['value']))]
                                        for watch in watches))
     for watch in watches:
         writer.check(events(watch))

@@ -11,15 +11,12 @@ line "ID URL TOKEN BODY" that it reads (TOKEN may be empty), it sends a POST req
   ID end OUTCOME     the HTTP status, or a description of the failure
 """
 
-import os
 import subprocess
 import sys
 import threading
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-import json_session  # noqa: E402
-from session import SECURE, expect, step  # noqa: E402
+import json_session
+from session import SECURE, expect, step
 
 
 class Relayed:

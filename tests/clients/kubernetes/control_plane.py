@@ -8,8 +8,7 @@ import urllib.error
 import urllib.request
 from typing import Any, Sequence
 
-from nodes import free_ports
-from session import wait
+from harness import free_ports, run, wait
 
 TOKEN = 'token'
 
@@ -72,8 +71,7 @@ class Kubernetes:
         self.folder = folder
         port, controllers_port = free_ports(2)
         self.api = Api(port, self.file('certificates/apiserver.crt'))
-        subprocess.run(['openssl', 'genpkey', '-quiet', '-algorithm', 'RSA', '-out', self.file('accounts.key')],
-                       check=True)
+        run('openssl', 'genpkey', '-quiet', '-algorithm', 'RSA', '-out', self.file('accounts.key'))
         with open(self.file('tokens'), 'w', encoding='utf-8') as tokens:
             tokens.write(f'{TOKEN},admin,1,"system:masters"\n')
         self.start('kube-apiserver', f'--etcd-servers={",".join("http://" + one for one in addresses.split(","))}',

@@ -7,7 +7,6 @@ PROGRAMS is a folder with kube-apiserver and kube-controller-manager.
 """
 
 import json
-import os
 import re
 import sys
 import tempfile
@@ -15,12 +14,9 @@ import threading
 import time
 from typing import Iterator
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(HERE)), 'e2e'))
-
-from control_plane import Api, Kubernetes, Object  # noqa: E402
-from session import Writer, expect, kill_leader, restart, step, wait  # noqa: E402
+from control_plane import Api, Kubernetes, Object
+from harness import wait
+from session import Writer, expect, kill_leader, restart, step
 
 CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
 

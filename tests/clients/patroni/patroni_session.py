@@ -6,7 +6,6 @@ usage: patroni_session.py PATRONI POSTGRES_BIN ADDRESSES
 Run by run_session.py. PostgreSQL refuses to run as root, so root runs Patroni as the user nobody.
 """
 
-import base64
 import http.client
 import json
 import os
@@ -19,11 +18,8 @@ import tempfile
 import time
 from typing import Any
 
-CLIENTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [CLIENTS, os.path.join(os.path.dirname(CLIENTS), 'e2e')]
-
-from nodes import free_ports  # noqa: E402
-from session import ask, expect, step, wait  # noqa: E402
+from harness import b64, free_ports, wait
+from session import ask, expect, step
 
 TTL = 20  # the least that Patroni accepts
 SETTINGS = {'ttl': TTL, 'loop_wait': 2, 'retry_timeout': 8}
@@ -43,10 +39,6 @@ def request(address: str, path: str, body: Any = None) -> str:
 
 def call(address: str, path: str, body: Any) -> Any:
     return json.loads(request(address, f'/v3/{path}', body) or '{}')
-
-
-def b64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 def watched(members: list[str]) -> list[str]:

@@ -4,14 +4,12 @@
 usage: etcd3_session.py ADDRESS,ADDRESS,ADDRESS
 """
 
-import os
 import sys
 import time
 from typing import Any
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-from session import SECURE, Writer, check_remaining, expect, kill_leader, restart, skip, step, wait  # noqa: E402
+from harness import wait
+from session import SECURE, Writer, check_remaining, expect, kill_leader, restart, skip, step
 
 try:
     import etcd3  # type: ignore[import]

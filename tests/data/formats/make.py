@@ -10,12 +10,11 @@ of which the third was killed while it ran, and expected.json: what the cluster 
 import io
 import json
 import os
-import signal
 import sys
 import tarfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../e2e'))
-from nodes import Nodes  # noqa: E402
+from harness import Cluster, wait  # noqa: E402
 
 # Text of a transaction, as `lockstepctl txn` reads it.
 MANY = '\n'.join(f'then put many-{i} "{i} {"x" * i}"' for i in range(100))
@@ -37,20 +36,20 @@ WRITES = (
 KEYS = ['text', 'empty', 'large', 'bytes', 'made', 'deleted', 'made-anew', 'after-kill', 'many-0', 'many-50', 'many-99']
 
 
-def write(nodes: Nodes, *arguments: str) -> None:
-    nodes.wait(f'{arguments[0]} {arguments[1][:20]}',
-               lambda: any(nodes.ctl(node, *arguments)['ok'] for node in nodes.running))
+def write(cluster: Cluster, *arguments: str) -> None:
+    wait(f'{arguments[0]} {arguments[1][:20]}',
+         lambda: any(node.ctl_json(*arguments)['ok'] for node in cluster.running()))
 
 
-def pack(nodes: Nodes, expected: dict, path: str) -> None:
+def pack(cluster: Cluster, expected: dict, path: str) -> None:
     def without_origin(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
         member.uid = member.gid = member.mtime = 0
         member.uname = member.gname = ''
         return None if member.name.endswith('-shm') else member  # SQLite makes it anew
 
     with tarfile.open(path, 'w:xz') as archive:
-        for node in nodes.peer:
-            archive.add(os.path.join(nodes.folder, str(node)), str(node), filter=without_origin)
+        for node in cluster:
+            archive.add(node.data_dir, str(node.id), filter=without_origin)
         content = json.dumps(expected, ensure_ascii=False, indent=1).encode()
         member = tarfile.TarInfo('expected.json')
         member.size = len(content)
@@ -61,17 +60,16 @@ def main() -> int:
     if len(sys.argv) != 3:
         print(__doc__, file=sys.stderr)
         return 2
-    with Nodes(3, sys.argv[1]) as nodes:
-        for node in nodes.peer:
-            nodes.start(node, list(nodes.peer))
+    with Cluster(sys.argv[1], 3) as cluster:
+        cluster.start()
         for arguments in WRITES:
-            write(nodes, *arguments)
-        nodes.stop(3, signal.SIGKILL)
-        write(nodes, 'put', 'after-kill', 'yes')
-        expected = {'keys': KEYS, 'answers': nodes.ctl(1, 'get', *KEYS)['keys']}
-        nodes.stop(1)
-        nodes.stop(2)
-        pack(nodes, expected, sys.argv[2])
+            write(cluster, *arguments)
+        cluster[3].kill()
+        write(cluster, 'put', 'after-kill', 'yes')
+        expected = {'keys': KEYS, 'answers': cluster[1].ctl_json('get', *KEYS)['keys']}
+        cluster[1].stop()
+        cluster[2].stop()
+        pack(cluster, expected, sys.argv[2])
     print(f'{sys.argv[2]}: {os.path.getsize(sys.argv[2])} bytes, {len(KEYS)} keys')
     return 0
 
