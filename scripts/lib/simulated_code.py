@@ -6,7 +6,7 @@ import re
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 PRODUCT = ('core', 'storage', 'net', 'server')
-NOT_SIMULATED = ('core/tools/', 'net/shell/', 'server/shell/', 'server/tools/')
+NOT_SIMULATED = ('core/base/parsing.', 'net/shell/', 'server/shell/', 'server/tools/')
 SIMULATED_TOOLS = ('server/tools/ctl/import/', 'server/tools/ctl/doctor/')
 
 
