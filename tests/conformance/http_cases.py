@@ -2,7 +2,7 @@
 
 from typing import Any, Callable
 
-from answers import difference
+from matching import difference
 from auth_cases import CLEAN, ON, USER
 from cluster_cases import MEMBERS, OFF, switch
 from notation import ALL, ANY, DONE, SET, Case, Data, Http, Matcher, State, at, base64_of, digits, like, \

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from answers import difference
+from matching import difference
 from errors import FUTURE, KEY_MISSING, SORT_OPTION
 from notation import ALL, ANY, DONE, Case, Data, Error, IfServed, State, Whole, at, kv, puts, rev, save, \
     saved, table

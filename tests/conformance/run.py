@@ -19,7 +19,7 @@ except ImportError:
 
 from notation import Case
 from server_calls import Method, Server, methods
-from trial import Trial
+from case_runner import Trial
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))

@@ -9,7 +9,7 @@ from typing import Any
 import grpc  # type: ignore[import]
 from google.protobuf.message import Message  # type: ignore[import]
 
-from answers import difference, fill, plain, written
+from matching import difference, fill, plain, written
 from notation import CLOSE, DONE, END, PREFIX_END, SILENCE, AnyOrder, Case, Data, Error, Eventually, Events, \
     Http, IfServed, State, Step, Whole
 from server_calls import PATIENCE, QUIET, Method, Server, Stream, as_json
