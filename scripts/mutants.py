@@ -21,7 +21,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 
 def create(repository: Repository, source: str) -> Mutant:
-    """A mutant from a patch file, or from the uncommitted changes. An existing one keeps its remarks."""
+    """Creates a mutant from a patch file, or from the uncommitted changes. An existing one keeps its remarks."""
     name = os.path.basename(source).removesuffix('.patch')
     if not NAME.fullmatch(name):
         raise MutantError(f'{name} is not a name like E01-vote-given-twice')

@@ -1,4 +1,4 @@
-"""The C++ files of a git repository's commits and of its working tree."""
+"""Reads the C++ files of a git repository's commits and of its working tree."""
 
 import functools
 import os
@@ -78,7 +78,7 @@ class Tree:
         return sorted({path for path, _ in self.blobs.items() ^ other.blobs.items()})
 
     def find_visible(self, path: str) -> list[str]:
-        """The file and all that it includes."""
+        """Returns the file and all files that it includes."""
         found = [path]
         for each in found:
             found += [header for header in includes(self.read(each)) if header in self.blobs and header not in found]

@@ -94,12 +94,12 @@ def changes_between(path: str, old: str, new: str) -> list[Change]:
 
 
 def apply(changes: Iterable[Change], read: Reader) -> dict[str, str]:
-    """The text of each changed file."""
+    """Returns the new text of each changed file."""
     texts = {}
-    for path, of_file in itertools.groupby(sorted(changes, reverse=True), lambda change: change.path):
+    for path, file_changes in itertools.groupby(sorted(changes, reverse=True), lambda change: change.path):
         lines = read(path).split('\n')
         limit = len(lines)
-        for change in of_file:
+        for change in file_changes:
             if change.end > limit:
                 raise Misfit(f'two edits overlap in {path}')
             lines[change.begin:change.end] = change.added

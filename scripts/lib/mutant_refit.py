@@ -106,7 +106,7 @@ class Step:
                 if each.old == name]
 
     def rename(self, identity: str, old: Region, new: Region) -> str:
-        """What an identifier of `old` is called in `new`. Other tokens stay."""
+        """Returns the name in `new` of an identifier of `old`. Returns other tokens unchanged."""
         name = identity.removeprefix('.')
         if not is_name(name):
             return name or identity
@@ -126,7 +126,7 @@ class Step:
         targets = {each.new for each in self.substitutions_of(name, visible)
                    if each.is_declaration or is_gone and not self.old.knows(old.path, each.new)}
         if is_gone and name.islower() and not any(name in whole_file(self.old, path).declared for path in visible):
-            return name  # of the standard library
+            return name  # the standard library declares it
         if not targets and not is_gone:
             return name
         if not is_gone:  # several things had this name: only the nearest uses show which one is meant
@@ -143,7 +143,7 @@ class Step:
         raise Misfit(f'cannot determine what became of `{name}`')
 
     def successor(self, old: Region) -> Region:
-        """The same scope in the new tree."""
+        """Returns the corresponding scope of the new tree, or raises Misfit."""
         file = whole_file(self.new, self.moved.get(old.path, old.path))
         for same in (lambda scope: scope.signature == old.scope.signature, lambda scope: scope.name == old.scope.name):
             found = list(filter(same, file.source.scopes))
@@ -202,7 +202,7 @@ class Step:
 
 
 def follow_tokens(old: Region, new: Region, begin: int, end: int, rename: Callable[[str], str]) -> int:
-    """Where the tokens [begin, end) of `old` begin in `new`."""
+    """Returns the index at which the tokens [begin, end) of `old` begin in `new`."""
     def renamed(first: int, last: int) -> Words:
         return tuple(rename(old.source.identity(index)) for index in range(first, last))
 
@@ -291,7 +291,7 @@ class Refitter:
         self.notes = pathlib.Path(repository.root, repository.git('rev-parse', '--git-path', 'mutant-refits').strip())
 
     def note(self, text: str) -> pathlib.Path:
-        """Names the tree for which a refit wrote this text, since that tree may never be committed."""
+        """Returns the file that records the tree for which a refit wrote this text. That tree may be uncommitted."""
         return self.notes / hashlib.sha256(text.encode()).hexdigest()
 
     def base(self, mutant: Mutant, written: str | None) -> tuple[Tree, list[Change], list[str]]:

@@ -31,13 +31,13 @@ class Body:
 
 @dataclass(frozen=True)
 class Variant:
-    """What one mutant makes of the functions that it changes, and the lines that it adds outside of them."""
+    """One mutant's function bodies, and the lines that it adds outside of functions."""
     bodies: dict[Body, str]
     insertions: dict[Body, str]  # each at an empty range
 
 
 def body_of(path: str, text: str, scope: Scope) -> Body | None:
-    """None unless the scope is a function that is only ever evaluated at run time."""
+    """Returns None unless the scope is a function that is only ever evaluated at run time."""
     source = outline(text)
     if not scope.parameters:
         return None
@@ -49,7 +49,7 @@ def body_of(path: str, text: str, scope: Scope) -> Body | None:
 
 
 def variant_of(mutant: Mutant, read: Reader) -> Variant | None:
-    """None if the mutant needs a build of its own."""
+    """Returns None if the mutant needs a build of its own."""
     changes: dict[Body, list[Change]] = defaultdict(list)
     insertions: dict[Body, str] = {}
     for change in mutant.locate(read):
@@ -63,8 +63,8 @@ def variant_of(mutant: Mutant, read: Reader) -> Variant | None:
         else:
             return None
     bodies = {}
-    for body, of_body in changes.items():
-        text, mutated = read(body.path), apply(of_body, read)[body.path]
+    for body, body_changes in changes.items():
+        text, mutated = read(body.path), apply(body_changes, read)[body.path]
         if not mutated.startswith(text[:body.begin + 1]) or not mutated.endswith(text[body.end - 1:]):
             return None  # it changes the signature or a member initializer
         bodies[body] = mutated[body.begin:len(mutated) - (len(text) - body.end)]

@@ -77,10 +77,10 @@ IGNORED = re.compile(r'\b(?:CORE_ASSERT|static_assert)\(|^ *(?:inline |static )*
 
 @dataclass(frozen=True)
 class Site:
-    """One mutant: `before` is inserted at `begin` and `after` at `end`. Both have ID for its number."""
+    """One mutant: `before` is inserted at `begin` and `after` at `end`. In `before`, ID stands for its number."""
     path: str
     line: int
-    change: str  # for people
+    change: str  # a description
     begin: int
     end: int
     before: str
@@ -102,7 +102,7 @@ def blank(code: str, begin: int, end: int) -> str:
 
 
 def mutable_code(text: str) -> str:
-    """`text` with spaces in the place of comments, literals and assertions."""
+    """Returns `text` with spaces in the place of comments, literals and assertions."""
     code = re.sub(r"(?<=[0-9a-fA-F])'(?=[0-9a-fA-F])", '0', text)
     code = COMMENT_OR_TEXT.sub(lambda match: re.sub(r'[^\n]', ' ', match.group()), code)
     for match in IGNORED.finditer(code):
@@ -140,7 +140,7 @@ def rewrite(text: str, mutants: dict[int, Site]) -> str:
     """Inserts all mutants of one file. Lines keep their numbers."""
     insertions: list[tuple[tuple[int, int, int, int], str]] = []
     for number, site in mutants.items():
-        # Of two that begin or end at one position, the outer one opens first and closes last.
+        # If two sites begin or end at one position, the outer one opens first and closes last.
         insertions.append(((site.begin, 1, -site.end, number), site.before.replace('ID', str(number))))
         insertions.append(((site.end, 0, -site.begin, -number), site.after))
     for (position, *_), inserted in sorted(insertions, reverse=True):

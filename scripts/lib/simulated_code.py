@@ -1,4 +1,4 @@
-"""Which source files of the product the simulator runs. tests/repo/layers_test.py keeps them deterministic."""
+"""Decides which product sources the simulator runs. tests/repo/layers_test.py keeps them deterministic."""
 
 import os
 import re
@@ -28,6 +28,6 @@ def directory_of(path: str) -> str:
 
 
 def code_lines(path: str) -> int:
-    """Lines that are neither empty nor only a comment."""
+    """Counts the lines that are neither empty nor only a comment."""
     with open(os.path.join(ROOT, path), encoding='utf-8') as file:
         return sum(1 for line in file if not re.match(r'\s*(//|$)', line))

@@ -5,30 +5,30 @@ import time
 from typing import Any, Callable, Protocol
 
 from harness import b64, unb64, wait
-from session import PATIENCE, SECURE, Writer, check_remaining, expect, kill_leader, restart, step
+from session import TIMEOUT, SECURE, Writer, check_remaining, expect, kill_leader, restart, step
 
 
 class Call(Protocol):
-    """A POST request that is under way."""
+    """A POST request in flight."""
 
     @property
     def lines(self) -> list[str]:
-        """Of the response's body, so far."""
+        """The lines of the response body received so far."""
 
     def outcome(self, seconds: float = 0) -> str:
-        """Waits so long for the end. The HTTP status, a description of the failure, or '' if it goes on."""
+        """Waits up to `seconds`. Returns the HTTP status, a description of the failure, or '' if still in flight."""
 
 
 # Starts a call, given its URL, its token (which may be empty) and its body.
 Post = Callable[[str, str, str], Call]
 
 
-class Refused(Exception):
-    """What a member answers, or the HTTP client says, instead of an answer."""
+class RequestError(Exception):
+    """An error response, or a failure of the HTTP client."""
 
 
 class Api:
-    """The members of a cluster. It uses one address at a time, and the next one after a failure."""
+    """A client of a cluster. It uses one address at a time, and the next one after a failure."""
 
     def __init__(self, post: Post, addresses: list[str], token: str = '') -> None:
         self.post = post
@@ -36,61 +36,61 @@ class Api:
         self.token = token
 
     def at(self, *addresses: str) -> 'Api':
-        """Other members, with the same token."""
+        """Returns a client of other members, with the same token."""
         return Api(self.post, list(addresses), self.token)
 
     def logged_in(self, user: str) -> 'Api':
         if not SECURE:
             return self
-        token = self.ask('auth/authenticate', {'name': user, 'password': f'{user}-secret'})['token']
+        token = self.request('auth/authenticate', {'name': user, 'password': f'{user}-secret'})['token']
         return Api(self.post, self.addresses, token)
 
-    def start(self, path: str, request: dict[str, Any]) -> Call:
+    def start(self, path: str, body: dict[str, Any]) -> Call:
         scheme = 'https' if SECURE else 'http'
-        return self.post(f'{scheme}://{self.addresses[0]}/v3/{path}', self.token, json.dumps(request))
+        return self.post(f'{scheme}://{self.addresses[0]}/v3/{path}', self.token, json.dumps(body))
 
-    def ask(self, path: str, request: dict[str, Any]) -> Any:
-        """The answer of one member, which is asked once."""
-        call = self.start(path, request)
+    def request(self, path: str, body: dict[str, Any]) -> Any:
+        """Sends the request once to the current member. Returns the response, or raises RequestError."""
+        call = self.start(path, body)
         outcome = call.outcome(10)
         if outcome == '200':
             return json.loads(call.lines[0])
         if not outcome.isdigit() or outcome == '503':
             self.addresses.append(self.addresses.pop(0))
-        raise Refused(f'{outcome or "no answer"} {call.lines}')
+        raise RequestError(f'{outcome or "no response"} {call.lines}')
 
-    def expect_refusal(self, path: str, request: dict[str, Any], reason: str) -> None:
+    def expect_error(self, path: str, body: dict[str, Any], reason: str) -> None:
         try:
-            self.ask(path, request)
-        except Refused as refusal:
-            assert reason in str(refusal), refusal
+            self.request(path, body)
+        except RequestError as error:
+            assert reason in str(error), error
         else:
-            raise AssertionError(f'{path} {request} is not refused')
+            raise AssertionError(f'{path} {body} is not refused')
 
-    def read(self, path: str, request: dict[str, Any]) -> Any:
-        """The answer of the first member that has one: to ask twice does no harm."""
+    def read(self, path: str, body: dict[str, Any]) -> Any:
+        """Tries the members in turn. The request must be idempotent."""
         for _ in self.addresses[1:]:
             try:
-                return self.ask(path, request)
-            except Refused as refusal:
-                print(path, refusal)
-        return self.ask(path, request)
+                return self.request(path, body)
+            except RequestError as error:
+                print(path, error)
+        return self.request(path, body)
 
     def put(self, key: str, value: str, **more: Any) -> Any:
-        return self.ask('kv/put', {'key': b64(key), 'value': b64(value), **more})
+        return self.request('kv/put', {'key': b64(key), 'value': b64(value), **more})
 
     def get(self, key: str, **more: Any) -> list[str]:
-        """Values, in the order of the keys."""
-        answer = self.read('kv/range', {'key': b64(key), **more})
-        return [unb64(pair.get('value', '')) for pair in answer.get('kvs', [])]
+        """Returns the values in key order."""
+        response = self.read('kv/range', {'key': b64(key), **more})
+        return [unb64(pair.get('value', '')) for pair in response.get('kvs', [])]
 
     def watch(self, revision: int) -> Call:
-        request = {'create_request': {'key': b64('count'), 'start_revision': revision}}
-        return self.start('watch', request)
+        body = {'create_request': {'key': b64('count'), 'start_revision': revision}}
+        return self.start('watch', body)
 
 
 def events(watch: Call) -> list[tuple[int, str]]:
-    """The values that a watch has told, with their revisions."""
+    """Returns the revision and value of each event that the watch has received."""
     return [(int(event['kv']['mod_revision']), unb64(event['kv']['value']))
             for line in list(watch.lines) for event in json.loads(line)['result'].get('events', [])]
 
@@ -106,15 +106,15 @@ def keys_and_txns(api: Api) -> None:
     expect(api.get('fruit/', **fruit, sort_order='DESCEND', sort_target='KEY', limit=1), ['yellow'])
     expect(api.get('fruit/', **fruit, revision=changed['header']['revision']), ['green'])
     expect(api.read('kv/range', {'key': b64('fruit/'), **fruit, 'count_only': True})['count'], '2')
-    expect(api.ask('kv/deleterange', {'key': b64('fruit/'), **fruit})['deleted'], '2')
+    expect(api.request('kv/deleterange', {'key': b64('fruit/'), **fruit})['deleted'], '2')
     expect(api.get('fruit/apple'), [])
 
     step('transactions')
     once = {'compare': [{'key': b64('once'), 'target': 'CREATE', 'create_revision': 0}],
             'success': [{'request_put': {'key': b64('once'), 'value': b64('a')}}],
             'failure': [{'request_range': {'key': b64('once')}}]}
-    expect(api.ask('kv/txn', once)['succeeded'], True)
-    again = api.ask('kv/txn', once)
+    expect(api.request('kv/txn', once)['succeeded'], True)
+    again = api.request('kv/txn', once)
     expect(again.get('succeeded', False), False)
     expect(unb64(again['responses'][0]['response_range']['kvs'][0]['value']), 'a')
 
@@ -125,44 +125,44 @@ def run(post: Post, addresses: list[str]) -> None:
     keys_and_txns(api)
 
     if SECURE:
-        step('users may do what their roles permit, and a certificate names none')
-        api.expect_refusal('kv/put', {'key': b64('zone')}, 'permission denied')
-        anonymous.expect_refusal('kv/range', {'key': b64('once')}, 'user name is empty')
+        step('roles limit what users may do, and a certificate identifies no user')
+        api.expect_error('kv/put', {'key': b64('zone')}, 'permission denied')
+        anonymous.expect_error('kv/range', {'key': b64('once')}, 'user name is empty')
 
     step('the leader dies while keys are written and watched')
     began = int(api.put('began', '')['header']['revision'])
     watches = {address: api.at(address).watch(began) for address in addresses}
-    lease = api.ask('lease/grant', {'TTL': 60})['ID']
+    lease = api.request('lease/grant', {'TTL': 60})['ID']
     granted = time.monotonic()
     api.put('leased', 'x', lease=lease)
-    lock = api.ask('lock/lock', {'name': b64('lock'), 'lease': lease})['key']
+    lock = api.request('lock/lock', {'name': b64('lock'), 'lease': lease})['key']
     writer = Writer(lambda value: int(api.put('count', value)['header']['revision']))
-    writer.go_on(30)
+    writer.await_puts(30)
     killed = kill_leader()
     wait('the end of the watch at the leader', watches[killed].outcome)
     seen = events(watches.pop(killed))
     survivors = api.at(*watches)
     moved = survivors.watch(seen[-1][0] + 1 if seen else began)
-    writer.go_on(30)
+    writer.await_puts(30)
 
-    step('leases live on, and no longer than they should')
+    step('leases survive the failover with their remaining TTL')
     check_remaining(lambda: int(survivors.read('lease/timetolive', {'ID': lease})['TTL']), 60, granted)
-    expect(survivors.ask('lease/keepalive', {'ID': lease})['result']['TTL'], '60')
+    expect(survivors.request('lease/keepalive', {'ID': lease})['result']['TTL'], '60')
     expect(survivors.get('leased'), ['x'])
 
-    step('a lock is held until it is given back')
+    step('a lock is held until released')
     waiting = survivors.start('lock/lock',
-                              {'name': b64('lock'), 'lease': survivors.ask('lease/grant', {'TTL': 60})['ID']})
-    wait('who waits stands in the queue', lambda: len(survivors.get('lock/', range_end=b64('lock0'))) == 2)
+                              {'name': b64('lock'), 'lease': survivors.request('lease/grant', {'TTL': 60})['ID']})
+    wait('the key of the waiter', lambda: len(survivors.get('lock/', range_end=b64('lock0'))) == 2)
     expect(waiting.outcome(), '')
-    survivors.ask('lock/unlock', {'key': lock})
-    expect(waiting.outcome(PATIENCE), '200')
-    survivors.ask('lease/revoke', {'ID': lease})
+    survivors.request('lock/unlock', {'key': lock})
+    expect(waiting.outcome(TIMEOUT), '200')
+    survivors.request('lease/revoke', {'ID': lease})
     expect(survivors.get('leased'), [])
 
-    step('the dead member comes back, and knows all')
+    step('the killed member restarts and catches up')
     expect(restart(), killed)
-    writer.go_on(10)
+    writer.await_puts(10)
     writer.stop()
     newest = survivors.read('kv/range', {'key': b64('count')})['kvs'][0]
     revision, value = int(newest['mod_revision']), unb64(newest['value'])
@@ -172,14 +172,14 @@ def run(post: Post, addresses: list[str]) -> None:
     late = api.at(killed).watch(began)
     wait('the last event', lambda: all(events(watch)[-1:] == [(revision, value)]
                                        for watch in [late, moved, *watches.values()]))
-    for told in (events(late), seen + events(moved), *map(events, watches.values())):
-        writer.check(told)
-        expect(told, events(late))
+    for received in (events(late), seen + events(moved), *map(events, watches.values())):
+        writer.check(received)
+        expect(received, events(late))
 
     step('a compaction')
-    survivors.logged_in('root').ask('kv/compaction', {'revision': revision})
-    survivors.expect_refusal('kv/range', {'key': b64('count'), 'revision': began},
-                             'required revision has been compacted')
+    survivors.logged_in('root').request('kv/compaction', {'revision': revision})
+    survivors.expect_error('kv/range', {'key': b64('count'), 'revision': began},
+                           'required revision has been compacted')
     refused = survivors.watch(began)
-    wait('an end of the watch', lambda: len(refused.lines) > 1)
+    wait('the cancellation of the watch', lambda: len(refused.lines) > 1)
     expect(json.loads(refused.lines[1])['result']['compact_revision'], str(revision))

@@ -1,7 +1,7 @@
 """Reverse proxies in front of secure nodes, for run_session.py --proxy.
 
 A proxy has a port for each node. It prefers that node, and uses the others while that one is down. Where it
-terminates TLS, it requires a client certificate, verifies the nodes, and shows them the certificate of guest.
+terminates TLS, it requires a client certificate, verifies the nodes, and presents the certificate of guest.
 """
 
 import os
@@ -45,7 +45,7 @@ def nginx(routes: Routes) -> str:
 
 
 def haproxy(routes: Routes, terminates_tls: bool) -> str:
-    """HTTP/2 on both sides, or TCP that is passed through. Health checks ask for /readyz."""
+    """Uses HTTP/2 on both sides, or passes TCP through. Health checks request /readyz."""
     text = f'''
         global
             maxconn 500

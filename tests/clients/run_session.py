@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a session of a client of etcd against three nodes, and kills their leader when the session asks for it.
+"""Runs a session, a program that exercises an etcd client, against three nodes. Kills their leader on request.
 
 usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
 
@@ -7,18 +7,17 @@ usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
                 variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
   --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
 
-BIN holds lockstepd and lockstepctl. COMMAND is a program that gets one more argument: the nodes' addresses for
-clients, with commas between them. It speaks in lines:
+BIN is the directory of lockstepd and lockstepctl. COMMAND gets the nodes' comma-separated client addresses as its
+last argument, and this directory and tests/e2e in PYTHONPATH. It prints these lines, and reads the replies from stdin:
 
-  step NAME      What follows is tried under this name. It has passed when the next step begins, or when the
-                 program ends with exit code 0.
-  skip REASON    There is no such client here.
-  kill           Kills the leader with SIGKILL. The answer is its address, in a line.
-  restart        Starts it again. The answer is its address, once it follows the new leader.
-  pause          Stops the leader with SIGSTOP. The answer is its address.
-  resume         Continues it. The answer is its address, once it follows the new leader.
+  step NAME      Starts a test case. The case passes when the next step starts, or when the program exits with 0.
+  skip REASON    Reports that the client is not installed.
+  kill           Kills the leader with SIGKILL. The reply is its address.
+  restart        Restarts that member. The reply is its address, once it follows the new leader.
+  pause          Stops the leader with SIGSTOP. The reply is its address.
+  resume         Resumes that member. The reply is its address, once it follows the new leader.
 
-What it writes otherwise, or as errors, is shown if a step fails. Speaks TAP.
+All other output of COMMAND is shown if a step fails. Prints TAP.
 """
 
 import argparse
@@ -39,12 +38,12 @@ import proxies  # noqa: E402
 import secure  # noqa: E402
 from harness import Cluster, Member  # noqa: E402
 
-# Seconds that a session may take, on a busy machine too.
-PATIENCE = 240
+# The limit for a session, in seconds. It allows for a busy machine.
+TIMEOUT = 240
 
 
 class Session:
-    """A session that runs, and the TAP of it."""
+    """Runs the session's program, and reports its steps as TAP."""
 
     def __init__(self, cluster: Cluster, options: argparse.Namespace, errors: IO[bytes]) -> None:
         self.cluster = cluster
@@ -53,7 +52,7 @@ class Session:
         self.victim: Member  # the member that was last killed or paused
         self.killed: Member | None = None
         self.errors = errors
-        self.remarks: list[str] = []
+        self.output: list[str] = []
         self.step = ''
         self.skipped = ''
         self.count = 0
@@ -75,68 +74,68 @@ class Session:
             self.cluster.leader()
         return self.addresses[self.victim]
 
-    def end(self) -> None:
-        # First a chance to stop what has left its group, as PostgreSQL does.
+    def stop(self) -> None:
+        # SIGTERM lets the program stop children that have left its group, as PostgreSQL does.
         self.process.terminate()
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(5)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
 
-    def verdict(self, why: str = '') -> None:
-        """The step has passed, or failed for this reason."""
+    def report_step(self, failure: str = '') -> None:
+        """Prints the result of the current step, which has passed if `failure` is empty."""
         self.count += 1
-        print(f"{'not ok' if why else 'ok'} {self.count} - {self.step}", flush=True)
-        for line in why.splitlines():
+        print(f"{'not ok' if failure else 'ok'} {self.count} - {self.step}", flush=True)
+        for line in failure.splitlines():
             print(f'# {line}', flush=True)
-        self.remarks.clear()
+        self.output.clear()
 
-    def answer(self, text: str) -> None:
+    def reply(self, text: str) -> None:
         assert self.process.stdin
         try:
             self.process.stdin.write(text + '\n')
             self.process.stdin.flush()
         except BrokenPipeError:
-            pass  # its exit code tells
+            pass  # serve() reports the exit code
 
-    def follow(self) -> None:
-        """Until the session ends."""
+    def serve(self) -> None:
+        """Handles the program's lines until it exits. Raises AssertionError if it fails, or if a member has crashed."""
         assert self.process.stdout
         for line in self.process.stdout:
             word, _, rest = line.strip().partition(' ')
             if word == 'step':
                 if self.step:
-                    self.verdict()
+                    self.report_step()
                 self.step = rest
             elif word in ('kill', 'restart', 'pause', 'resume'):
-                self.answer(self.control(word))
+                self.reply(self.control(word))
             elif word == 'skip':
                 self.skipped = rest
             else:
-                self.remarks.append(line.rstrip())
+                self.output.append(line.rstrip())
         code = self.process.wait()
         if code:
             self.errors.seek(0)
-            told = self.errors.read().decode(errors='replace').splitlines()
-            raise AssertionError('\n'.join([f'the session ends with {code}', *self.remarks[-20:], *told[-40:]]))
-        assert self.step or self.skipped, 'the session has tried nothing'
+            stderr = self.errors.read().decode(errors='replace').splitlines()
+            raise AssertionError('\n'.join([f'the session exited with {code}', *self.output[-20:], *stderr[-40:]]))
+        assert self.step or self.skipped, 'the session ran no step'
         for member in self.cluster.others(self.killed):
             assert member.is_running(), f'{member} has exited'
 
     def run(self) -> int:
-        """The exit code."""
-        why = ''
+        """Returns the exit code."""
+        failure = ''
         try:
-            self.follow()
+            self.serve()
         except AssertionError as error:
-            why = f'{error}\n{self.cluster.log_tails()}'
-        if self.skipped and not why:
+            failure = f'{error}\n{self.cluster.log_tails()}'
+        if self.skipped and not failure:
             print(f'1..0 # SKIP {self.skipped}')
             return 0
         self.step = self.step or 'the session begins'
-        self.verdict(why)
+        self.report_step(failure)
         print(f'1..{self.count}')
-        return 1 if why else 0
+        return 1 if failure else 0
 
 
 def main() -> int:
@@ -150,7 +149,7 @@ def main() -> int:
         parser.error('there is no COMMAND')
     if options.proxy and not options.secure:
         parser.error('--proxy needs --secure')
-    # Whoever ends this program ends its nodes, too.
+    # Unwind on SIGTERM, so that the nodes are killed too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with Cluster(options.bin, 3) as cluster:
         stack = cluster.cleanup
@@ -161,10 +160,10 @@ def main() -> int:
             secure.enable_authentication(cluster)
         proxy = proxies.start(options.proxy, cluster) if options.proxy else None
         session = Session(cluster, options, stack.enter_context(tempfile.TemporaryFile()))
-        late = threading.Timer(PATIENCE, session.end)
-        late.start()
-        stack.callback(session.end)
-        stack.callback(late.cancel)
+        watchdog = threading.Timer(TIMEOUT, session.stop)
+        watchdog.start()
+        stack.callback(session.stop)
+        stack.callback(watchdog.cancel)
         code = session.run()
         if code and proxy:
             for line in proxy.err[-30:]:

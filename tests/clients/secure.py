@@ -1,10 +1,10 @@
-"""Nodes that require client certificates and have authentication enabled, for run_session.py --secure.
+"""Makes a cluster require client certificates and authentication, for run_session.py --secure.
 
 The sessions rely on these users:
 
   root   has the password root-secret
   app    has the password app-secret, and reads and writes the keys from "/" up to "z"
-  guest  has no password, and only reads those keys. The certificate that every session shows has this name, so a
+  guest  has no password, and only reads those keys. The certificate that every session presents has this name, so a
          client that loses its token cannot write
 """
 

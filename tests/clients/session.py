@@ -1,4 +1,4 @@
-"""What the sessions in Python share: how they speak to run_session.py, and the writes that go on meanwhile."""
+"""Helpers for the Python sessions: the line protocol of run_session.py, and a background writer."""
 
 import itertools
 import os
@@ -10,8 +10,8 @@ from typing import Callable
 
 from harness import wait
 
-# Seconds in which anything must have happened, on a busy machine too.
-PATIENCE = 60
+# The limit for any wait, in seconds. It allows for a busy machine.
+TIMEOUT = 60
 
 # The directory with the certificates, under run_session.py --secure. Otherwise empty.
 SECURE = os.environ.get('SESSION_CERTIFICATES', '')
@@ -27,29 +27,29 @@ def skip(reason: str) -> None:
     sys.exit(0)
 
 
-def ask(what: str) -> str:
+def control(what: str) -> str:
     print(what, flush=True)
-    answer = sys.stdin.readline().strip()
-    assert answer, f'nobody answers {what!r}'
-    return answer
+    response = sys.stdin.readline().strip()
+    assert response, f'no reply to {what!r}'
+    return response
 
 
 def kill_leader() -> str:
-    """The address for clients that it had."""
-    return ask('kill')
+    """Returns the killed member's client address."""
+    return control('kill')
 
 
 def restart() -> str:
     """Starts the killed member again."""
-    return ask('restart')
+    return control('restart')
 
 
 def expect(found: object, expected: object) -> None:
-    assert found == expected, f'found {found!r}, and not {expected!r}'
+    assert found == expected, f'found {found!r}, expected {expected!r}'
 
 
-class Running:
-    """A command that goes on, and the lines that it has written."""
+class Child:
+    """Runs a command, and collects its stdout. Unlike harness.Background, it is killed with the session's group."""
 
     def __init__(self, *command: str) -> None:
         self.lines: list[str] = []
@@ -63,26 +63,26 @@ class Running:
             self.lines.append(line.strip())
 
     def stop(self) -> None:
-        """So that it still gives back what it holds."""
+        """Sends SIGTERM, so that the command can release its locks."""
         self.process.terminate()
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
 
 
 class Writer:
-    """Puts the numbers from 0 up into one key, each once, whatever becomes of it."""
+    """Puts 0, 1, 2, ... into one key, and never retries a put."""
 
     def __init__(self, put: Callable[[str], int]) -> None:
-        """`put` returns the revision, and raises anything if it does not know that the value was put."""
+        """`put` returns the revision, and raises an exception if the outcome is unknown."""
         self.put = put
         self.revisions: dict[str, int] = {}
         self.unknown: set[str] = set()
-        self.over = threading.Event()
+        self.stopped = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
     def run(self) -> None:
         for number in map(str, itertools.count()):
-            if self.over.is_set():
+            if self.stopped.is_set():
                 return
             try:
                 self.revisions[number] = self.put(number)
@@ -91,33 +91,33 @@ class Writer:
                 self.unknown.add(number)
                 time.sleep(0.05)
 
-    def go_on(self, count: int) -> None:
-        """Until so many more have been put."""
-        so_far = len(self.revisions)
-        wait(f'{count} more puts', lambda: len(self.revisions) >= so_far + count)
+    def await_puts(self, count: int) -> None:
+        """Waits until `count` more puts have been acknowledged."""
+        before = len(self.revisions)
+        wait(f'{count} more puts', lambda: len(self.revisions) >= before + count)
 
     def stop(self) -> None:
-        self.over.set()
-        self.thread.join(PATIENCE)
-        assert not self.thread.is_alive(), 'a put does not end'
+        self.stopped.set()
+        self.thread.join(TIMEOUT)
+        assert not self.thread.is_alive(), 'a put hangs'
 
     def check(self, events: list[tuple[int, str]]) -> None:
-        """Whether the values with their revisions, as somebody saw them, are what this writer was told."""
+        """Asserts that the events are in order, have each acknowledged put once, and have no other writer's."""
         order = [revision for revision, _ in events]
         assert order == sorted(set(order)), f'revisions out of order, or twice: {order}'
         seen = {value: revision for revision, value in events}
         expect(len(seen), len(events))
         missed = {value: revision for value, revision in self.revisions.items() if seen.get(value) != revision}
         assert not missed, f'put and not seen at their revisions: {missed}'
-        made_up = set(seen) - set(self.revisions) - self.unknown
-        assert not made_up, f'seen and never put: {made_up}'
+        phantom = set(seen) - set(self.revisions) - self.unknown
+        assert not phantom, f'seen and never put: {phantom}'
 
 
-def check_remaining(ask_remaining: Callable[[], int], granted: int, since: float) -> None:
-    """Whether a lease, granted at `since` for so many seconds, has as many left as if no leader had died since."""
-    time.sleep(max(0.0, since + 4 - time.monotonic()))  # or a lease that began anew would look the same
+def check_remaining(get_remaining: Callable[[], int], granted: int, since: float) -> None:
+    """Asserts that a failover has not changed the expiry of a lease granted at `since` for `granted` seconds."""
+    time.sleep(max(0.0, since + 4 - time.monotonic()))  # otherwise a reset TTL would go unnoticed
     before = time.monotonic() - since
-    remaining = ask_remaining()
+    remaining = get_remaining()
     after = time.monotonic() - since
     assert granted - after - 3 <= remaining <= granted - before + 1, (
         f'{remaining} s are left of {granted} after {before:.1f} s')

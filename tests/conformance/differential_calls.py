@@ -6,8 +6,8 @@ from typing import Any
 
 import grpc  # type: ignore[import]
 
-from differential_requests import LASTING_TTL, Caller, Step
-from server_calls import PATIENCE, Method, Server, Stream
+from differential_requests import LONG_TTL, Caller, Step
+from server_calls import CALL_TIMEOUT, Method, Server, Stream
 
 
 @dataclasses.dataclass(frozen=True)
@@ -20,12 +20,12 @@ class Failure:
         return Failure(error.code().name, error.details())
 
 
-# Responses, and last the Failure if the call has failed.
+# The responses, followed by a Failure if the call has failed.
 Outcome = list[Any]
 
 
 def mask_header(response: Any) -> Any:
-    """What identifies the server is only compared for being set."""
+    """Reduces the fields that identify the server to whether they are set."""
     if response.HasField('header'):
         for name in ('cluster_id', 'member_id', 'raft_term'):
             setattr(response.header, name, min(getattr(response.header, name), 1))
@@ -33,7 +33,7 @@ def mask_header(response: Any) -> Any:
 
 
 def mask(step: Step, response: Any) -> Any:
-    """Also sorts the lists that etcd takes from a hash map or orders by time."""
+    """Masks server-specific values, and sorts the lists that etcd takes from a hash map or orders by time."""
     match step.method:
         case 'Authenticate' if response.token:
             response.token = 'masked'
@@ -41,7 +41,7 @@ def mask(step: Step, response: Any) -> Any:
             response.ID = 1
         case 'LeaseTimeToLive':
             response.keys.sort()
-            if response.grantedTTL - LASTING_TTL // 2 < response.TTL <= response.grantedTTL and response.TTL > 0:
+            if response.grantedTTL - LONG_TTL // 2 < response.TTL <= response.grantedTTL and response.TTL > 0:
                 response.TTL = response.grantedTTL
         case 'LeaseLeases':
             response.leases.sort(key=lambda lease: lease.ID)
@@ -50,8 +50,8 @@ def mask(step: Step, response: Any) -> Any:
     return mask_header(response)
 
 
-class Side:
-    """One of the two servers, with the tokens that it has given out."""
+class Target:
+    """One of the two servers, with the tokens that it has issued."""
 
     def __init__(self, address: str, methods: dict[str, Method]) -> None:
         self.server = Server(address)
@@ -69,8 +69,8 @@ class Side:
         return [] if token is None else [(caller.header, caller.prefix + token)]
 
     def send(self, step: Step) -> Outcome:
-        """For all methods but Watch."""
-        options = {'metadata': self.metadata(step.caller), 'timeout': PATIENCE}
+        """Sends a step of any method except Watch, and returns its masked outcome."""
+        options = {'metadata': self.metadata(step.caller), 'timeout': CALL_TIMEOUT}
         outcome: Outcome = []
         try:
             if self.methods[step.method].streams_in:
@@ -82,19 +82,19 @@ class Side:
             return [*outcome, Failure.of(error)]
         if step.method == 'Authenticate':
             self.tokens[step.request.name] = [*self.tokens.get(step.request.name, [])[-1:], response.token]
-        if step.method == 'LeaseGrant' and (step.request.ID == 0 or response.TTL < LASTING_TTL):
-            # It may have expired already.
+        if step.method == 'LeaseGrant' and (step.request.ID == 0 or response.TTL < LONG_TTL):
+            # Ignore the result: the lease may have expired already.
             self.send(Step('LeaseRevoke', step.caller, [self.methods['LeaseRevoke'].request(ID=response.ID)]))
         return [mask(step, response)]
 
 
 class WatchStream:
-    """The watchers of one step. How events are divided into responses, and how watchers interleave, is left open."""
+    """The watchers of one step. How events are divided into responses, and how watchers interleave, is ignored."""
 
-    def __init__(self, side: Side, step: Step) -> None:
+    def __init__(self, target: Target, step: Step) -> None:
         self.step = step
-        self.method = side.methods['Watch']
-        self.stream = Stream(side.calls['Watch'], None, True, side.metadata(step.caller))
+        self.method = target.methods['Watch']
+        self.stream = Stream(target.calls['Watch'], None, True, target.metadata(step.caller))
         self.creations: Outcome = []
         self.by_watcher: dict[int, Outcome] = {}
         self.progress: Outcome = []
@@ -107,7 +107,7 @@ class WatchStream:
         count = len(self.creations)
         self.stream.requests.put(request)
         while len(self.creations) == count and not self.end:
-            if not self.receive(PATIENCE):
+            if not self.receive(CALL_TIMEOUT):
                 self.end.append(Failure('DEADLINE_EXCEEDED', 'no response to a create request'))
 
     def receive(self, seconds: float) -> bool:
@@ -138,7 +138,7 @@ class WatchStream:
         del self.creations[count:]
 
     def outcome(self) -> Outcome:
-        """Of what has arrived so far."""
+        """Returns the responses received so far."""
         while self.receive(0):
             pass
         return [*self.creations, *(each for _, responses in sorted(self.by_watcher.items()) for each in responses),

@@ -9,17 +9,17 @@ from typing import Any
 from google.protobuf import text_format  # type: ignore[import]
 
 import differential_old_etcd  # noqa: F401 (adds its rules)
-from differential_calls import Failure, Outcome, Side, WatchStream
+from differential_calls import Failure, Outcome, Target, WatchStream
 from differential_requests import Coverage, Generator, State, Step
 from differential_rules import ACCEPTED, EVERY_VERSION, WITHHELD, Rule, Version, fails
-from server_calls import STREAM_PATIENCE, Method
+from server_calls import STREAM_TIMEOUT, Method
 
 # etcd sends past events every 0.1 s.
 REPLAY_SECONDS = 0.12
-# Watches stay open for so many steps, and see their events live.
+# Watches stay open for this number of steps, and see their events live.
 WATCH_STEPS = 60
-# Watches are finished before these. Compaction races with the replay of events, and Lockstep deliberately cancels
-# a watch that has lost its permission, which etcd does not.
+# Watches are finished before these methods. Compaction races with the replay of events, and Lockstep deliberately
+# cancels a watch that has lost its permission, which etcd does not.
 ENDS_WATCHES = {'Compact', 'AuthEnable', 'AuthDisable', 'UserDelete', 'UserChangePassword', 'UserRevokeRole',
                 'RoleDelete', 'RoleGrantPermission', 'RoleRevokePermission'}
 READS = {'Range', 'Watch', 'LeaseTimeToLive', 'LeaseLeases', 'LeaseKeepAlive', 'AuthStatus', 'UserGet', 'UserList',
@@ -59,8 +59,8 @@ class Difference:
         return lines
 
 
-class Tally:
-    """What all rounds have seen."""
+class Stats:
+    """Counters and differences, accumulated over all rounds."""
 
     def __init__(self, methods: dict[str, Method]) -> None:
         self.coverage = Coverage(methods)
@@ -83,10 +83,10 @@ class OpenWatch:
 class Round:
     """A sequence of steps for two servers that start empty."""
 
-    def __init__(self, etcd: Side, lockstep: Side, version: Version, seed: int, tally: Tally) -> None:
-        self.sides = [etcd, lockstep]
+    def __init__(self, etcd: Target, lockstep: Target, version: Version, seed: int, stats: Stats) -> None:
+        self.targets = [etcd, lockstep]
         self.seed = seed
-        self.tally = tally
+        self.stats = stats
         self.withheld = [each for each in WITHHELD if version < each.before]
         self.accepted = [each for each in ACCEPTED if version < each.before]
         self.state = State()
@@ -95,7 +95,7 @@ class Round:
 
     def run(self, count: int) -> None:
         """Ends early if the states of the servers may have diverged."""
-        steps = filter(self.is_sent, Generator(self.sides[0].methods, self.seed, self.state).steps())
+        steps = filter(self.is_sent, Generator(self.targets[0].methods, self.seed, self.state).steps())
         for number, step in zip(range(1, count + 1), steps):
             while self.watches and (step.method in ENDS_WATCHES or number > self.watches[0].number + WATCH_STEPS):
                 self.finish(self.watches.pop(0))
@@ -108,32 +108,32 @@ class Round:
     def is_sent(self, step: Step) -> bool:
         rule = next((each for each in self.withheld if each.function(step, self.state)), None)
         if rule is not None:
-            self.tally.rules[rule] += 1
+            self.stats.rules[rule] += 1
         # An old etcd lacks some fields and methods: for these it is enough that they are generated.
         if rule is None or rule.before != EVERY_VERSION:
-            self.tally.coverage.note(step)
+            self.stats.coverage.record(step)
         return rule is None
 
     def send(self, number: int, step: Step) -> None:
         if step.method == 'Watch':
-            streams = [WatchStream(side, step) for side in self.sides]
+            streams = [WatchStream(target, step) for target in self.targets]
             self.watches.append(OpenWatch(number, step, streams, time.monotonic() + REPLAY_SECONDS))
             return
-        etcd, lockstep = (side.send(step) for side in self.sides)
-        if not self.judge(number, step, etcd, lockstep):
+        etcd, lockstep = (target.send(step) for target in self.targets)
+        if not self.check(number, step, etcd, lockstep):
             both_fail = fails(etcd) and fails(lockstep)
             is_lost = any(fails(each) and each[-1].code in ('UNAVAILABLE', 'DEADLINE_EXCEEDED')
                           for each in (etcd, lockstep))
             self.diverged = is_lost or not (both_fail or step.method in READS)
         if not fails(etcd):
-            self.state.learn(step, etcd[0])
+            self.state.record(step, etcd[0])
 
     def finish(self, watch: OpenWatch) -> None:
-        """No response tells that all events have come, so this waits until both servers have sent the same."""
+        """No response marks the end of the events, so this waits until both servers have sent the same events."""
         time.sleep(max(0, watch.replayed_at - time.monotonic()))
-        deadline = time.monotonic() + STREAM_PATIENCE
+        deadline = time.monotonic() + STREAM_TIMEOUT
         while time.monotonic() < deadline:
-            # A request for progress goes unanswered while a watcher is behind.
+            # A progress request gets no response while a watcher is unsynced.
             for stream in watch.streams:
                 stream.send('progress_request')
             time.sleep(0.005)
@@ -144,14 +144,14 @@ class Round:
         while (self.explain(watch.step, *(stream.outcome() for stream in watch.streams)) is None
                and time.monotonic() < deadline):
             time.sleep(0.005)
-        self.judge(watch.number, watch.step, *(stream.outcome() for stream in watch.streams))
-        self.tally.events += sum(len(each.events) for responses in watch.streams[0].by_watcher.values()
+        self.check(watch.number, watch.step, *(stream.outcome() for stream in watch.streams))
+        self.stats.events += sum(len(each.events) for responses in watch.streams[0].by_watcher.values()
                                  for each in responses)
         for stream in watch.streams:
             stream.stream.cancel()
 
     def explain(self, step: Step, etcd: Outcome, lockstep: Outcome) -> list[Rule] | None:
-        """The accepted differences between the outcomes, or None if there is another one."""
+        """Returns the rules that account for all differences between the outcomes, or None if a difference remains."""
         used = []
         for rule in self.accepted:
             if etcd == lockstep:
@@ -162,16 +162,16 @@ class Round:
                 used.append(rule)
         return used if etcd == lockstep else None
 
-    def judge(self, number: int, step: Step, etcd: Outcome, lockstep: Outcome) -> bool:
-        self.tally.sent[step.method] += 1
+    def check(self, number: int, step: Step, etcd: Outcome, lockstep: Outcome) -> bool:
+        self.stats.sent[step.method] += 1
         if fails(etcd):
-            self.tally.errors.add(etcd[-1])
+            self.stats.errors.add(etcd[-1])
         else:
-            self.tally.succeeded[step.method] += 1
+            self.stats.succeeded[step.method] += 1
         used = self.explain(step, etcd, lockstep)
-        self.tally.rules.update(used or [])
+        self.stats.rules.update(used or [])
         if used is None:
             state = (f'  revision {self.state.revision}, compacted {self.state.compacted}, '
                      f'auth enabled: {self.state.auth_enabled}, alarms: {sorted(self.state.alarms)}')
-            self.tally.differences.append(Difference(self.seed, number, step, state, etcd, lockstep))
+            self.stats.differences.append(Difference(self.seed, number, step, state, etcd, lockstep))
         return used is not None

@@ -1,4 +1,4 @@
-"""Seeded random requests for the differential test. They depend on the seed and on what etcd has answered."""
+"""Seeded random requests for the differential test. They depend on the seed and on etcd's earlier responses."""
 
 import base64
 import dataclasses
@@ -19,7 +19,7 @@ VALUES = [b'', b'\0', b'1', b'2', b'10', b'\x7f', b'\x80', b'\xff\xfe']
 LARGE_VALUE_SIZES = [70_000, 70_000, 1_600_000, 2_200_000]
 LEASES = [1, 2, 3, -1, 2**63 - 1, -2**63]
 # A lease with a shorter TTL could expire during a run, so it is revoked as soon as it is granted.
-LASTING_TTL = 3600
+LONG_TTL = 3600
 TTL_MAX = 9_000_000_000
 TTLS = [2, 3, TTL_MAX, TTL_MAX + 1, *INT64_EDGES]
 USERS = ['root', 'alice', 'bob']
@@ -78,7 +78,7 @@ class Step:
 
 
 class State:
-    """What etcd's responses have told of its state."""
+    """etcd's state, as inferred from its responses."""
 
     def __init__(self) -> None:
         self.revision = 1
@@ -91,8 +91,8 @@ class State:
         self.permissions: dict[str, list[tuple[bytes, bytes]]] = {}
         self.alarms: set[tuple[int, int]] = set()
 
-    def learn(self, step: Step, response: Any) -> None:
-        """Takes note of a unary call that has succeeded."""
+    def record(self, step: Step, response: Any) -> None:
+        """Updates the state after a successful unary call."""
         request = step.request
         self.revision = max(self.revision, response.header.revision)
         match step.method:
@@ -140,7 +140,7 @@ class Generator:
         self.state = state
 
     def steps(self) -> Iterator[Step]:
-        """Endless: phases without and with authentication alternate."""
+        """Yields steps forever, alternating between phases without and with authentication."""
         while True:
             yield from self.phase(self.random.randint(150, 300))
             yield from self.enable_auth()
@@ -205,7 +205,7 @@ class Generator:
         return self.random.choice(odd if odd and self.chance(odd_share) else usual)
 
     def some(self, probability: float, **fields: Any) -> Fields:
-        """Each of the fields with this probability."""
+        """Keeps each field with this probability."""
         return {name: value for name, value in fields.items() if self.chance(probability)}
 
     def enum(self, count: int, unknown_share: float = 0.02) -> int:
@@ -271,9 +271,9 @@ class Generator:
             return {}
         if depth < 4 and self.chance(0.15):
             return {'request_txn': self.txn(depth + 1)}
-        name, draw = self.pick([('request_range', self.range), ('request_put', self.put)] * 2
-                               + [('request_delete_range', self.delete_range)])
-        return {name: draw()}
+        name, generate = self.pick([('request_range', self.range), ('request_put', self.put)] * 2
+                                   + [('request_delete_range', self.delete_range)])
+        return {name: generate()}
 
     def txn(self, depth: int = 0) -> Fields:
         counts = [0, 1, 1, 1, 2, 2, 3] if depth == 0 else [0, 1, 1, 2]
@@ -288,7 +288,7 @@ class Generator:
         return fields
 
     def watch_stream(self) -> list[Fields]:
-        """Creations, and then what is sent once their events have arrived."""
+        """Returns create requests, followed by the requests to send once their events have arrived."""
         ids = [1, 2, 3, *INT64_EDGES]
         creations = [self.span(0.7) | self.some(0.75, start_revision=self.revision())
                      | self.some(0.4, prev_kv=True, filters=[self.enum(2, 0.1) for _ in range(self.pick([1, 1, 2]))])
@@ -304,7 +304,7 @@ class Generator:
             case 'Compact':
                 return {'revision': self.revision()} | self.some(0.3, physical=True)
             case 'LeaseGrant':
-                return {'ID': self.pick(LEASES, [0]), 'TTL': self.pick([LASTING_TTL, 100_000], TTLS, 0.3)}
+                return {'ID': self.pick(LEASES, [0]), 'TTL': self.pick([LONG_TTL, 100_000], TTLS, 0.3)}
             case 'LeaseRevoke':
                 return {'ID': self.lease()}
             case 'LeaseTimeToLive':
@@ -363,7 +363,7 @@ class Generator:
 
 
 def messages_in(message: Any) -> Iterator[Any]:
-    """The message and all that are nested in it."""
+    """Yields the message and all messages nested in it."""
     yield message
     for field, value in message.ListFields():
         if field.message_type is not None:
@@ -372,16 +372,16 @@ def messages_in(message: Any) -> Iterator[Any]:
 
 
 class Coverage:
-    """Which methods, fields and enum values of the covered services no request has had yet."""
+    """Tracks the methods, fields and enum values of the covered services that no request has used yet."""
 
     SERVICES = {f'etcdserverpb.{name}' for name in ('KV', 'Lease', 'Watch', 'Auth')}
-    # Of etcd 3.7.
-    LEFT_OUT = {'RangeStream'}
+    # Added in etcd 3.7.
+    EXCLUDED = {'RangeStream'}
 
     def __init__(self, methods: dict[str, Method]) -> None:
         self.missing: set[str] = set()
         for name, method in methods.items():
-            if (method.service in self.SERVICES or name in WEIGHTS) and name not in self.LEFT_OUT:
+            if (method.service in self.SERVICES or name in WEIGHTS) and name not in self.EXCLUDED:
                 self.missing.add(name)
                 self.expect(method.request.DESCRIPTOR)
 
@@ -395,7 +395,7 @@ class Coverage:
                 if field.message_type is not None:
                     self.expect(field.message_type)
 
-    def note(self, step: Step) -> None:
+    def record(self, step: Step) -> None:
         if not self.missing:
             return
         self.missing.discard(step.method)

@@ -22,22 +22,22 @@ class Rule:
     before: Version
 
 
-# function(step, state) tells whether the step is withheld.
+# function(step, state) returns true if the step must not be sent.
 WITHHELD: list[Rule] = []
 # function(step, state, etcd, lockstep) returns the two outcomes without the difference, or None if it is not there.
 ACCEPTED: list[Rule] = []
 
 
 def rule(rules: list[Rule], before: Version = EVERY_VERSION) -> Callable[[Any], Any]:
-    """The name of the function is that of the rule, and its docstring is the reason."""
+    """Registers a function as a rule of the same name. The docstring is the reason."""
     def add(function: Any) -> Any:
         rules.append(Rule(function.__name__, ' '.join(function.__doc__.split()), function, before))
         return function
     return add
 
 
-def parts(step: Step, name: str) -> list[Any]:
-    """The messages of this type, at any depth."""
+def find_all(step: Step, name: str) -> list[Any]:
+    """Returns the step's messages of this type, at any depth."""
     return [each for request in step.requests for each in messages_in(request) if each.DESCRIPTOR.name == name]
 
 
@@ -68,7 +68,7 @@ def put_that_keeps_part_of_a_deleted_key(step: Step, _: State) -> bool:
     in the middle of the transaction."""
     return step.method == 'Txn' and any(
         (put.ignore_value or put.ignore_lease) and delete.range_end == OPEN_END and put.key >= delete.key
-        for delete in parts(step, 'DeleteRangeRequest') for put in parts(step, 'PutRequest'))
+        for delete in find_all(step, 'DeleteRangeRequest') for put in find_all(step, 'PutRequest'))
 
 
 @rule(WITHHELD)
@@ -82,7 +82,7 @@ def permission_for_a_reversed_range(step: Step, state: State) -> bool:
     """Whether etcd permits a range that ends before its start depends on the shape of its tree of permissions."""
     return state.auth_enabled and step.caller.user not in (None, 'root') and any(
         is_reversed(each) for name in ('RangeRequest', 'DeleteRangeRequest', 'Compare', 'WatchCreateRequest')
-        for each in parts(step, name))
+        for each in find_all(step, name))
 
 
 # Deliberate differences after which the states of the servers would differ.
@@ -101,10 +101,10 @@ def unknown_alarm_type(step: Step, _: State) -> bool:
 
 @rule(WITHHELD)
 def negative_revision_in_txn(step: Step, state: State) -> bool:
-    """etcd takes it for compacted in a transaction, and for the current revision elsewhere. Lockstep always takes it
-    for the current revision."""
+    """etcd treats the revision as compacted in a transaction, and as the current revision elsewhere. Lockstep always
+    treats it as the current revision."""
     return step.method == 'Txn' and any(each.revision < min(state.compacted, 0)
-                                        for each in parts(step, 'RangeRequest'))
+                                        for each in find_all(step, 'RangeRequest'))
 
 
 @rule(WITHHELD)
@@ -154,14 +154,13 @@ def auth_status_is_public(step: Step, _: State, etcd: Outcome, lockstep: Outcome
 
 @rule(ACCEPTED)
 def permission_before_alarm(_: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """Of two reasons to refuse a write, etcd names the alarm and Lockstep the missing permission."""
+    """If both errors apply to a write, etcd reports the alarm and Lockstep the missing permission."""
     return ([], []) if state.alarms and state.auth_enabled and is_alarm(etcd) and is_denied(lockstep) else None
 
 
 @rule(ACCEPTED)
 def argument_before_caller(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """Of two reasons to refuse a request, etcd names the caller or an alarm, and Lockstep an argument that is never
-    valid."""
+    """If both errors apply, etcd reports the caller or an alarm, and Lockstep an argument that is never valid."""
     match step.method:
         case 'LeaseGrant':
             is_invalid = step.request.TTL > TTL_MAX and fails(lockstep, 'too large lease TTL')
@@ -176,7 +175,7 @@ def argument_before_caller(step: Step, _: State, etcd: Outcome, lockstep: Outcom
 
 @rule(ACCEPTED)
 def size_before_content(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """Of two reasons to refuse a request that is too large, Lockstep names the size and etcd the other one."""
+    """If an oversized request has another error too, Lockstep reports the size and etcd the other error."""
     is_too_large = fails(lockstep, 'request is too large') and step.request.ByteSize() > REQUEST_BYTES_MAX
     is_invalid = fails(etcd) and etcd[-1].code in ('INVALID_ARGUMENT', 'UNAUTHENTICATED')
     return ([], []) if is_too_large and is_invalid else None
@@ -190,8 +189,7 @@ def caller_before_password(_: Step, __: State, etcd: Outcome, lockstep: Outcome)
 
 @rule(ACCEPTED)
 def hash_before_user(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """Of two reasons to refuse a change of password, etcd names the unknown user, and Lockstep the hashedPassword
-    that is not base64."""
+    """If both errors apply, etcd reports the unknown user, and Lockstep the hashedPassword that is not base64."""
     is_case = has_malformed_hash(step) and fails(etcd, 'user name not found')
     return ([], []) if is_case and fails(lockstep, 'no password user') else None
 
@@ -200,7 +198,7 @@ def hash_before_user(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> 
 def lease_before_key(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
     """For a put that keeps the value of a missing key and has an unknown lease, Lockstep always names the lease. etcd
     names the key if the put is in a transaction."""
-    is_case = step.method == 'Txn' and any(put.ignore_value and put.lease for put in parts(step, 'PutRequest'))
+    is_case = step.method == 'Txn' and any(put.ignore_value and put.lease for put in find_all(step, 'PutRequest'))
     return ([], []) if is_case and fails(etcd, 'key not found') and fails(lockstep, 'lease not found') else None
 
 
@@ -213,7 +211,7 @@ def anonymous_asks_for_itself(step: Step, _: State, etcd: Outcome, lockstep: Out
 
 @rule(ACCEPTED)
 def compaction_to_zero_again(step: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """It removes nothing. etcd lets it succeed only once, and Lockstep until something has been compacted."""
+    """The compaction removes nothing. etcd accepts it only once, and Lockstep until something has been compacted."""
     is_case = step.method == 'Compact' and step.request.revision == state.compacted == 0
     return ([], []) if is_case and fails(etcd, 'has been compacted') and not fails(lockstep) else None
 
@@ -221,8 +219,8 @@ def compaction_to_zero_again(step: Step, state: State, etcd: Outcome, lockstep: 
 @rule(ACCEPTED)
 def progress_just_before_the_start(step: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
     """For a watcher that starts at the next revision, Lockstep reports the current one, from which a client would
-    resume correctly. etcd leaves the request for progress unanswered."""
-    if any(each.start_revision == state.revision + 1 for each in parts(step, 'WatchCreateRequest')):
+    resume correctly. etcd ignores the progress request."""
+    if any(each.start_revision == state.revision + 1 for each in find_all(step, 'WatchCreateRequest')):
         return etcd, [each for each in lockstep
                       if each in etcd or not (is_progress(each) and each.header.revision == state.revision)]
     return None
@@ -230,9 +228,9 @@ def progress_just_before_the_start(step: Step, state: State, etcd: Outcome, lock
 
 @rule(ACCEPTED)
 def nested_read_during_corruption(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """The alarm CORRUPT lets reads pass. etcd takes every nested transaction for a write, and Lockstep does not."""
-    is_read = not parts(step, 'PutRequest') and not parts(step, 'DeleteRangeRequest')
-    return ([], []) if len(parts(step, 'TxnRequest')) > 1 and is_read and fails(etcd, 'corrupt cluster') else None
+    """The alarm CORRUPT lets reads pass. etcd treats every nested transaction as a write, and Lockstep does not."""
+    is_read = not find_all(step, 'PutRequest') and not find_all(step, 'DeleteRangeRequest')
+    return ([], []) if len(find_all(step, 'TxnRequest')) > 1 and is_read and fails(etcd, 'corrupt cluster') else None
 
 
 @rule(ACCEPTED)

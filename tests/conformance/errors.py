@@ -1,4 +1,4 @@
-"""Errors of etcd, which clients know by code and text."""
+"""etcd's errors. Clients match both the code and the message."""
 
 from notation import Error
 
@@ -13,8 +13,8 @@ def refused(text: str) -> Error:
 
 KEY_MISSING = invalid('key is not provided')
 KEY_NOT_FOUND = invalid('key not found')
-VALUE_GIVEN = invalid('value is provided')
-LEASE_GIVEN = invalid('lease is provided')
+VALUE_PROVIDED = invalid('value is provided')
+LEASE_PROVIDED = invalid('lease is provided')
 TOO_MANY_OPERATIONS = invalid('too many operations in txn request')
 DUPLICATE_KEY = invalid('duplicate key given in txn request')
 SORT_OPTION = invalid('invalid sort option')

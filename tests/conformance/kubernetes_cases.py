@@ -1,14 +1,14 @@
-"""What Kubernetes' API server sends, and what it looks at."""
+"""The requests of Kubernetes' API server, and the response fields that it relies on."""
 
 from errors import COMPACTED
-from notation import DONE, PROGRESS, Case, Data, Step, at, created, delete_event, events, kv, put_event, \
+from notation import OK, PROGRESS, Case, Data, Step, at, created, delete_event, events, kv, put_event, \
     puts, rev, save, saved, table, watch
 
 PODS: Data = {'key': 'pods/', 'range_end': 'pods0'}
 
 
-def if_changed_at(key: str, revision: int, operation: Data, otherwise: bool = True) -> Data:
-    """The one shape of its writes: do it if nobody else has changed the object, else read what there is."""
+def if_mod_revision(key: str, revision: int, operation: Data, otherwise: bool = True) -> Data:
+    """Returns the API server's write txn: run `operation` if the object is unchanged, otherwise read the object."""
     compare = {'target': 'MOD', 'key': key, 'mod_revision': rev(revision) if revision else 0}
     failure = {'failure': [{'request_range': {'key': key}}]} if otherwise else {}
     return {'compare': [compare], 'success': [operation], **failure}
@@ -34,57 +34,57 @@ def page(*names: str, count: int, header: int) -> Data:
 
 
 FIVE = puts(*(f'pods/{name}=1' for name in 'abcde'))
-# What others do while a list is read page by page.
-MEANWHILE: list[Step] = [('DeleteRange', {'key': 'pods/d'}, DONE), *puts('pods/c=2', 'pods/f=1')]
+# Other clients write these between two pages of a list.
+CONCURRENT_WRITES: list[Step] = [('DeleteRange', {'key': 'pods/d'}, OK), *puts('pods/c=2', 'pods/f=1')]
 
 CASES = [
     *table('create', puts('pods/a=1'), [
-        ('a new object', 'Txn', if_changed_at('pods/b', 0, put('pods/b', '1'), False), was_put(2)),
-        ('one that there is', 'Txn', if_changed_at('pods/a', 0, put('pods/a', '2'), False),
+        ('a new object', 'Txn', if_mod_revision('pods/b', 0, put('pods/b', '1'), False), was_put(2)),
+        ('an existing object', 'Txn', if_mod_revision('pods/a', 0, put('pods/a', '2'), False),
          {'header': at(1)}),
-        ('one with a lease, which takes it away', [
+        ('an object is deleted with its lease', [
             ('LeaseGrant', {'TTL': 60}, {'ID': save('lease'), 'TTL': 60}),
-            ('Txn', if_changed_at('event', 0, put('event', '1', lease=saved('lease')), False), was_put(2)),
+            ('Txn', if_mod_revision('event', 0, put('event', '1', lease=saved('lease')), False), was_put(2)),
             ('Watch', watch('event', prev_kv=True), created(2)),
             ('LeaseRevoke', {'ID': saved('lease')}, {'header': at(3)}),
             ('Watch', None, events(3, delete_event('event', 3,
                                                    prev=kv('event', '1', 2, lease=saved('lease')))))]),
     ]),
     *table('update', puts('pods/a=1', 'pods/b=1'), [
-        ('an object as it was read', 'Txn', if_changed_at('pods/a', 1, put('pods/a', '2')), was_put(3)),
-        ('one that was changed meanwhile: the answer has it', [
+        ('an unchanged object', 'Txn', if_mod_revision('pods/a', 1, put('pods/a', '2')), was_put(3)),
+        ('a conflict returns the current object', [
             *puts('pods/a=2'),
-            ('Txn', if_changed_at('pods/a', 1, put('pods/a', '3')),
+            ('Txn', if_mod_revision('pods/a', 1, put('pods/a', '3')),
              was_read(3, kv('pods/a', '2', 1, 3, 2)))]),
-        ('one that was deleted meanwhile: the answer has none', [
-            ('DeleteRange', {'key': 'pods/a'}, DONE),
-            ('Txn', if_changed_at('pods/a', 1, put('pods/a', '3')), was_read(3))]),
+        ('a conflict with a deletion returns no object', [
+            ('DeleteRange', {'key': 'pods/a'}, OK),
+            ('Txn', if_mod_revision('pods/a', 1, put('pods/a', '3')), was_read(3))]),
     ]),
     *table('delete', puts('pods/a=1', 'pods/b=1'), [
-        ('an object as it was read', 'Txn',
-         if_changed_at('pods/a', 1, {'request_delete_range': {'key': 'pods/a'}}),
+        ('an unchanged object', 'Txn',
+         if_mod_revision('pods/a', 1, {'request_delete_range': {'key': 'pods/a'}}),
          {'header': at(3), 'succeeded': True,
           'responses': [{'response_delete_range': {'header': at(3), 'deleted': 1}}]}),
-        ('one that was changed meanwhile: the answer has it', [
+        ('a conflict returns the current object', [
             *puts('pods/a=2'),
-            ('Txn', if_changed_at('pods/a', 1, {'request_delete_range': {'key': 'pods/a'}}),
+            ('Txn', if_mod_revision('pods/a', 1, {'request_delete_range': {'key': 'pods/a'}}),
              was_read(3, kv('pods/a', '2', 1, 3, 2)))]),
     ]),
 
-    *table('list', [*FIVE, ('Range', {**PODS, 'limit': 2}, page('a', 'b', count=5, header=5)), *MEANWHILE], [
-        ('the next pages are as of the first one', [
+    *table('list', [*FIVE, ('Range', {**PODS, 'limit': 2}, page('a', 'b', count=5, header=5)), *CONCURRENT_WRITES], [
+        ('later pages use the revision of the first', [
             ('Range', {**PODS, 'key': 'pods/b\0', 'limit': 2, 'revision': rev(5)},
              page('c', 'd', count=3, header=8)),
             ('Range', {**PODS, 'key': 'pods/d\0', 'limit': 2, 'revision': rev(5)},
              page('e', count=1, header=8))]),
-        ('a page that is compacted meanwhile', [
-            ('Compact', {'revision': rev(6)}, DONE),
+        ('a compaction between pages fails the next', [
+            ('Compact', {'revision': rev(6)}, OK),
             ('Range', {**PODS, 'key': 'pods/b\0', 'limit': 2, 'revision': rev(5)}, COMPACTED)]),
         ('the number of objects', 'Range', {**PODS, 'count_only': True}, {'header': at(8), 'count': 5}),
     ]),
-    Case('health: a key that there need not be', [('Range', {'key': 'health'}, {'header': at(0)})]),
+    Case('health: reads a missing key', [('Range', {'key': 'health'}, {'header': at(0)})]),
 
-    Case('watch: a list, and then all that came after it', [
+    Case('watch: continues from the revision of a list', [
         *puts('pods/a=1', 'pods/b=1'),
         ('Range', PODS, {'header': at(2), 'kvs': [kv('pods/a', '1', 1), kv('pods/b', '1', 2)], 'count': 2}),
         *puts('pods/a=2', 'services/a=1'),
@@ -92,26 +92,26 @@ CASES = [
                                       'progress_notify': True}},
          created(4), {'hasleader': 'true'}),
         ('Watch', None, events(4, put_event('pods/a', '2', 1, 3, 2, prev=kv('pods/a', '1', 1)))),
-        ('DeleteRange', {'key': 'pods/b'}, DONE),
+        ('DeleteRange', {'key': 'pods/b'}, OK),
         ('Watch', None, events(5, delete_event('pods/b', 5, prev=kv('pods/b', '1', 2)))),
     ]),
-    Case('watch: progress up to a write elsewhere, which a read from the cache waits for', [
+    Case('watch: progress covers writes to other keys, for consistent reads from the cache', [
         ('Watch', {'create_request': {**PODS, 'prev_kv': True, 'progress_notify': True}}, created(0)),
         *(step for i in range(1, 6) for step in (
             *puts(f'services/a={i}'),
             ('Watch', PROGRESS, {'header': at(i), 'watch_id': -1}))),
     ]),
-    Case('watch: one that begins below the compacted revision ends with it', [
-        *FIVE, ('Compact', {'revision': rev(4)}, DONE),
+    Case('watch: a compacted start revision cancels the watch', [
+        *FIVE, ('Compact', {'revision': rev(4)}, OK),
         ('Watch', {'create_request': {**PODS, 'start_revision': rev(2)}}, [
             created(5), {'header': {'revision': 0}, 'canceled': True, 'compact_revision': rev(4)}]),
     ]),
 
-    Case('compaction: of several API servers one wins, and the others read what it wrote', [
+    Case('compaction: one API server wins, and the others read its value', [
         *(('Txn', {'compare': [{'target': 'VERSION', 'key': 'compact_rev_key', 'version': version}],
                    'success': [put('compact_rev_key', value)],
-                   'failure': [{'request_range': {'key': 'compact_rev_key'}}]}, answer)
-          for version, value, answer in (
+                   'failure': [{'request_range': {'key': 'compact_rev_key'}}]}, response)
+          for version, value, response in (
               (0, '10', was_put(1)),
               (0, '10', was_read(1, kv('compact_rev_key', '10', 1))),
               (1, '20', was_put(2)),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares servers with etcd, by what clients see of them."""
+"""Checks that servers respond to clients as etcd does."""
 
 import argparse
 import fnmatch
@@ -17,9 +17,9 @@ except ImportError:
     print('1..0 # SKIP there is no python3-grpcio')
     sys.exit(0)
 
+from case_runner import CaseRunner
 from notation import Case
 from server_calls import Method, Server, methods
-from case_runner import Trial
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -28,11 +28,11 @@ ROOT = os.path.dirname(os.path.dirname(HERE))
 AREAS = ('range', 'put', 'txn', 'compact', 'watch', 'lease', 'kubernetes', 'cluster', 'lock',
          'auth', 'http')
 
-USAGE = """The answers that are expected are those of a real etcd. Each case has keys of its own: the store
-may hold data, and keeps it. But the cases compact it, and nobody else may write to it meanwhile. It must
-have no users: the cases make and delete some.
+USAGE = """The expected responses are those of a real etcd. Each case uses its own keys, so existing keys are kept.
+However, the cases compact the store, and no other client may write to it during the run. The store must
+have no users, because the cases create and delete users.
 
-Output: TAP. Exit code: 0 all is as expected; 1 something differs; 2 bad usage, or no server answers."""
+Output: TAP. Exit code: 0 all is as expected; 1 something differs; 2 bad usage, or no server responds."""
 
 
 def all_cases() -> dict[str, Case]:
@@ -46,7 +46,7 @@ def all_cases() -> dict[str, Case]:
 
 
 def read_differences(path: str, known: dict[str, Case]) -> dict[str, str]:
-    """The reasons by the cases' names."""
+    """Returns the reason for each known difference, by case name."""
     reasons: dict[str, str] = {}
     name = ''
     with open(path, encoding='utf-8') as file:
@@ -68,29 +68,29 @@ def read_differences(path: str, known: dict[str, Case]) -> dict[str, str]:
     return reasons
 
 
-def numbers(version: str) -> tuple[int, ...]:
+def parse_version(version: str) -> tuple[int, ...]:
     if not re.fullmatch(r'\d+(\.\d+)+', version):
-        raise ValueError(f'This is no version of etcd: {version!r}')
+        raise ValueError(f'Invalid etcd version: {version!r}')
     return tuple(int(part) for part in version.split('.'))
 
 
 def reached(version: str, firsts: str) -> bool:
-    """Whether a version is one of those or a later one: '3.5.25 3.6.6' has 3.5.26 and 3.7.0, not 3.6.5."""
-    own = numbers(version)
-    lines = [numbers(first) for first in firsts.split()]
-    same = [first for first in lines if first[:2] == own[:2]]
-    return own >= (same[0] if same else lines[-1])
+    """Whether `version` is at least its series' entry: '3.5.25 3.6.6' includes 3.5.26 and 3.7.0, but not 3.6.5."""
+    own = parse_version(version)
+    series = [parse_version(first) for first in firsts.split()]
+    same = [first for first in series if first[:2] == own[:2]]
+    return own >= (same[0] if same else series[-1])
 
 
 def reason_to_skip(case: Case, version: str, servers: int, spare_etcd: bool) -> str:
     if case.breaks_etcd and spare_etcd and not reached(version, '3.7'):
-        return 'sets the members of an etcd cluster apart'
+        return 'makes the members of an etcd cluster diverge'
     if case.members > servers:
         return f'needs {case.members} servers'
     if case.since and not reached(version, case.since):
-        return f'etcd does so since {case.since.replace(" ", ", ")}'
+        return f'applies to etcd since {case.since.replace(" ", ", ")}'
     if case.before and reached(version, case.before):
-        return f'etcd does so before {case.before.replace(" ", ", ")}'
+        return f'applies to etcd before {case.before.replace(" ", ", ")}'
     return ''
 
 
@@ -98,16 +98,16 @@ def parse() -> tuple[argparse.Namespace, dict[str, Case], dict[str, str]]:
     parser = argparse.ArgumentParser(description=__doc__, epilog=USAGE, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--endpoint', metavar='HOST:PORT,...',
-                        help='Client addresses of one server, or of several of one cluster: they take turns.')
+                        help='Client addresses of one server, or of several members to use in rotation.')
     parser.add_argument('--only', metavar='PATTERN', default='',
-                        help='Run the cases whose names have this in them. * stands for any text.')
+                        help='Run the cases whose names contain PATTERN. * matches any text.')
     parser.add_argument('--list', action='store_true', help='Print the names of the cases, and run none.')
     parser.add_argument('--spare-etcd', action='store_true',
-                        help='Leave out the cases after which members of a real etcd cluster hold different '
-                             'data, by a bug that it has up to 3.6. One member alone needs no such care.')
+                        help='Skip the cases that make the members of a real etcd cluster diverge, because of a bug '
+                             'in etcd up to 3.6. A single member is not affected.')
     parser.add_argument('--differences', metavar='FILE',
                         help='Cases in which the server may differ. A line has the name of a case, and the '
-                             'indented lines after it the reason. One that differs no more is an error.')
+                             'indented lines after it the reason. A listed case that passes is an error.')
     options = parser.parse_args()
     cases = all_cases()
     try:
@@ -125,56 +125,56 @@ def parse() -> tuple[argparse.Namespace, dict[str, Case], dict[str, str]]:
     return options, chosen, reasons
 
 
-def look_at(servers: list[Server], known: dict[str, Method]) -> tuple[str, int]:
-    """The version and the place of the leader. Raises ValueError where the cases cannot be run."""
-    def ask(server: Server, name: str) -> Any:
+def preflight(servers: list[Server], known: dict[str, Method]) -> tuple[str, int]:
+    """Returns the version and the leader's index. Raises ValueError if the cases cannot run on these servers."""
+    def call(server: Server, name: str) -> Any:
         return known[name].call(server.channel)(known[name].request(), timeout=10)
 
     try:
-        states = [ask(server, 'Status') for server in servers]
-        leaders = [i for i, state in enumerate(states) if state.leader == state.header.member_id]
+        statuses = [call(server, 'Status') for server in servers]
+        leaders = [i for i, status in enumerate(statuses) if status.leader == status.header.member_id]
     except grpc.RpcError as error:
-        raise ValueError(f'A server does not tell its state: {error.details()}') from error
-    numbers(states[0].version)
+        raise ValueError(f'Status failed: {error.details()}') from error
+    parse_version(statuses[0].version)
     if not leaders:
         raise ValueError('None of the servers is the leader.')
     try:
-        users = ask(servers[0], 'UserList').users
+        users = call(servers[0], 'UserList').users
     except grpc.RpcError as error:
         if error.code() != grpc.StatusCode.UNIMPLEMENTED:
-            raise ValueError(f'A server does not tell its users: {error.details()}') from error
+            raise ValueError(f'UserList failed: {error.details()}') from error
         users = []
     if users:
         raise ValueError(f'The store has users, and the cases would delete them: {", ".join(users)}')
-    return states[0].version, leaders[0]
+    return statuses[0].version, leaders[0]
 
 
 def run(servers: list[Server], cases: dict[str, Case], reasons: dict[str, str], spare_etcd: bool,
-        folder: str) -> int:
-    known = methods(ROOT, folder)
+        directory: str) -> int:
+    known = methods(ROOT, directory)
     try:
-        version, leader = look_at(servers, known)
+        version, leader = preflight(servers, known)
     except ValueError as error:
         print(f'Bail out! {error}')
         return 2
     print(f'1..{len(cases)}\n# etcd {version}', flush=True)
-    differ = 0
-    beginning = f'conformance/{time.time_ns():x}/'
+    failed = 0
+    run_prefix = f'conformance/{time.time_ns():x}/'
     for number, (name, case) in enumerate(cases.items(), 1):
         skip = reason_to_skip(case, version, len(servers), spare_etcd)
         if skip:
             print(f'ok {number} - {name} # SKIP {skip}', flush=True)
             continue
         first = leader if case.leader else number % len(servers)
-        prefix = (b'\xff' * 16 if case.last_keys else b'') + f'{beginning}{number}/'.encode()
-        fault = Trial(known, servers[first:] + servers[:first], prefix).run(case)
-        known_to_differ = f' # TODO {reasons[name]}' if fault and name in reasons else ''
-        if not fault and name in reasons:
-            fault = 'It differs no more: take it off the list of differences.'
-        differ += bool(fault and not known_to_differ)
-        print(f'{"not ok" if fault else "ok"} {number} - {name}{known_to_differ}')
-        print(''.join(f'#   {line[:3000]}\n' for line in (fault or '').splitlines()), end='', flush=True)
-    return 1 if differ else 0
+        prefix = (b'\xff' * 16 if case.last_keys else b'') + f'{run_prefix}{number}/'.encode()
+        failure = CaseRunner(known, servers[first:] + servers[:first], prefix).run(case)
+        known_to_differ = f' # TODO {reasons[name]}' if failure and name in reasons else ''
+        if not failure and name in reasons:
+            failure = 'The case passes: remove it from the list of differences.'
+        failed += bool(failure and not known_to_differ)
+        print(f'{"not ok" if failure else "ok"} {number} - {name}{known_to_differ}')
+        print(''.join(f'#   {line[:3000]}\n' for line in (failure or '').splitlines()), end='', flush=True)
+    return 1 if failed else 0
 
 
 def main() -> int:
@@ -182,9 +182,9 @@ def main() -> int:
     if options.list:
         print('\n'.join(cases))
         return 0
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         servers = [Server(address) for address in options.endpoint.split(',')]
-        return run(servers, cases, reasons, options.spare_etcd, folder)
+        return run(servers, cases, reasons, options.spare_etcd, directory)
 
 
 if __name__ == '__main__':

@@ -1,4 +1,4 @@
-"""Calls to a server of etcd's API: gRPC and HTTP."""
+"""Calls a server of etcd's API over gRPC and HTTP."""
 
 import glob
 import http.client
@@ -17,11 +17,11 @@ from google.protobuf import descriptor_pool  # type: ignore[import]
 from notation import Data
 
 # Seconds that a call may take.
-PATIENCE = 10
-# Seconds in which the next message of a stream must come.
-STREAM_PATIENCE = 5
-# Seconds after which nothing is taken to come.
-QUIET = 0.3
+CALL_TIMEOUT = 10
+# Seconds to wait for the next message of a stream.
+STREAM_TIMEOUT = 5
+# Seconds to wait before concluding that no message will arrive.
+SILENCE_SECONDS = 0.3
 
 
 class Method:
@@ -39,16 +39,16 @@ class Method:
         return getattr(channel, kind)(self.path, self.request.SerializeToString, self.response.FromString)
 
 
-def methods(root: str, folder: str) -> dict[str, Method]:
-    """All methods by their names. protoc writes its modules into the folder."""
+def methods(root: str, directory: str) -> dict[str, Method]:
+    """Returns all methods by name. protoc writes its modules into the directory."""
     files = [os.path.relpath(path, root) for path in glob.glob(os.path.join(root, 'net/proto/etcd/*.proto'))]
     files.append('net/proto/health.proto')
-    subprocess.run(['protoc', f'--proto_path={root}', f'--python_out={folder}', *files], check=True)
-    sys.path.insert(0, folder)
+    subprocess.run(['protoc', f'--proto_path={root}', f'--python_out={directory}', *files], check=True)
+    sys.path.insert(0, directory)
     modules = [importlib.import_module(file[:-len('.proto')].replace('/', '.') + '_pb2') for file in files]
     found = {}
     for module in modules:
-        # This version of protobuf tells of streams only in the file's own description.
+        # This version of protobuf exposes the streaming flags only in the FileDescriptorProto.
         file = importlib.import_module('google.protobuf.descriptor_pb2').FileDescriptorProto()
         module.DESCRIPTOR.CopyToProto(file)
         for service in file.service:
@@ -61,13 +61,13 @@ def methods(root: str, folder: str) -> dict[str, Method]:
 
 
 class Stream:
-    """What a stream brings is read as it comes."""
+    """A streaming call. A thread queues its messages as they arrive."""
 
-    def __init__(self, start: Callable[..., Any], first: Any, takes_more: bool, metadata: Any) -> None:
+    def __init__(self, start: Callable[..., Any], first: Any, streams_in: bool, metadata: Any) -> None:
         self.requests: queue.Queue[Any] = queue.Queue()
         self.messages: queue.Queue[Any] = queue.Queue()
-        self.looked_at: list[Any] = []
-        self.call = start(iter(self.requests.get, None) if takes_more else first, metadata=metadata)
+        self.peeked: list[Any] = []
+        self.call = start(iter(self.requests.get, None) if streams_in else first, metadata=metadata)
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self) -> None:
@@ -82,19 +82,19 @@ class Stream:
         self.call.cancel()
         self.requests.put(None)
 
-    def next(self, seconds: float = STREAM_PATIENCE) -> Any:
-        """A message, the error that ended the stream, None at its end, or TimeoutError()."""
-        if self.looked_at:
-            return self.looked_at.pop()
+    def next(self, seconds: float = STREAM_TIMEOUT) -> Any:
+        """Returns a message, the error that ended the stream, None at its end, or TimeoutError()."""
+        if self.peeked:
+            return self.peeked.pop()
         try:
             return self.messages.get(timeout=seconds)
         except queue.Empty:
             return TimeoutError()
 
-    def look(self) -> Any:
-        """What next() will give."""
-        self.looked_at.append(self.next())
-        return self.looked_at[0]
+    def peek(self) -> Any:
+        """Returns the result of next() without consuming it."""
+        self.peeked.append(self.next())
+        return self.peeked[0]
 
 
 class Server:
@@ -106,14 +106,14 @@ class Server:
 
     def http(self, method: str, path: str, body: str | None, headers: Data,
              lines: int) -> tuple[int, str, Data]:
-        """Status, text and headers. Of an answer that has no end, only so many lines are read."""
-        connection = http.client.HTTPConnection(self.address, timeout=PATIENCE)
+        """Returns the status, body and headers. A nonzero `lines` limits the lines read, for endless responses."""
+        connection = http.client.HTTPConnection(self.address, timeout=CALL_TIMEOUT)
         try:
             connection.request(method, path, body, headers)
-            answer = connection.getresponse()
-            text = b''.join(answer.readline() for _ in range(lines)) if lines else answer.read()
-            found = {name.lower(): value for name, value in answer.getheaders()}
-            return answer.status, text.decode(errors='replace'), found
+            response = connection.getresponse()
+            text = b''.join(response.readline() for _ in range(lines)) if lines else response.read()
+            found = {name.lower(): value for name, value in response.getheaders()}
+            return response.status, text.decode(errors='replace'), found
         finally:
             connection.close()
 

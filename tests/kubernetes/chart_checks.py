@@ -1,4 +1,4 @@
-"""What the API server and the chart's own checks accept and refuse. Each `yield` names the step that follows."""
+"""Checks the chart's validation, and submits its objects to the API server. Each `yield` names the next step."""
 
 import json
 
@@ -58,7 +58,7 @@ def steps(release):
                                VALUES=json.dumps(values))
 
     def objects(values):
-        """With a pod of each template: Pod Security only warns of templates."""
+        """Renders the objects, and adds a pod for each template, since Pod Security only warns about templates."""
         rendered = render(values)
         assert rendered.returncode == 0, rendered.stderr
         found = {each['kind'] + each['metadata']['name']: each for each in yaml.safe_load_all(rendered.stdout)}

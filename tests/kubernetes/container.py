@@ -86,7 +86,7 @@ class Container:
             run('ip', *command.split())
 
     def start(self, exec_script):
-        """Also writes a script that runs its arguments in the container."""
+        """Starts the container, and writes a script that runs its arguments in it."""
         script = ' && '.join(map(shlex.join, [*self.mounts, ['exec', *self.enter, *self.command]]))
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(
@@ -100,7 +100,7 @@ class Container:
         return self.process.poll()
 
     def signal(self, number):
-        """Sends it to the container's process 1, if that runs."""
+        """Sends the signal to the container's process 1, if it is running."""
         if self.process and self.exit_code() is None:
             found = run('pgrep', '--parent', self.process.pid, code=None)
             with suppress(ProcessLookupError):
@@ -108,6 +108,6 @@ class Container:
                     os.kill(int(found.stdout), number)
 
     def disconnect(self):
-        """From now on nothing responds at its address, not even with a reset."""
+        """Removes the network. Nothing responds at the address afterwards, not even with a reset."""
         run('ip', 'link', 'delete', self.link)
         run('ip', 'netns', 'delete', self.link)

@@ -25,8 +25,8 @@ def steps(release):
     install = f'helm upgrade --install orders {CHART} -f values.yaml'
 
     def eviction(pod):
-        return api.refusal(f'{pods_path}/{pod.name}/eviction', 'POST',
-                           {'apiVersion': 'policy/v1', 'kind': 'Eviction', 'metadata': {'name': pod.name}})
+        return api.error_status(f'{pods_path}/{pod.name}/eviction', 'POST',
+                                {'apiVersion': 'policy/v1', 'kind': 'Eviction', 'metadata': {'name': pod.name}})
 
     def learners(pod):
         return [member['node_id'] for member in release.members(pod) if member['standing'] == 'learner']
@@ -37,7 +37,7 @@ def steps(release):
 
     yield 'two pods wait for the third, which needs a node of its own'
     (release.directory / 'values.yaml').write_text(json.dumps(VALUES))
-    api.ask(f'/api/v1/namespaces/{release.namespace}/persistentvolumeclaims', 'POST', SHARED)
+    api.request(f'/api/v1/namespaces/{release.namespace}/persistentvolumeclaims', 'POST', SHARED)
     for number in range(2):
         release.kubelet.add_node(f'faults-{number}', VALUES['nodeSelector'])
     release.sh(install)

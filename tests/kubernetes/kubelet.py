@@ -1,4 +1,4 @@
-"""Stands in for the kubelets, the volume provisioner and the cluster's DNS, beside a real control plane."""
+"""Emulates the kubelets, the volume provisioner and the cluster's DNS, beside a real control plane."""
 
 import itertools
 import json
@@ -14,13 +14,13 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
 from container import BRIDGE, Container
-from control_plane import Refused
+from control_plane import RequestError
 from harness import run
 
 DNS_DELAY = 3  # seconds for which names keep their old addresses, as in a cache
 TICK = 0.1
 
-errors: list[str] = []  # of background threads
+errors: list[str] = []  # failures in background threads
 
 
 def background(function, *arguments):
@@ -41,7 +41,7 @@ def now():
 def watch(api, path, on_event):
     """Calls on_event(kind, object) for all objects, and then for each change."""
     def follow():
-        with api.open(f'{path}?watch=true&timeoutSeconds=86400', patience=86400) as events:
+        with api.open(f'{path}?watch=true&timeoutSeconds=86400', timeout=86400) as events:
             for event in map(json.loads, events):
                 assert event['type'] != 'ERROR', event
                 on_event(event['type'], event['object'])
@@ -52,12 +52,12 @@ def watch(api, path, on_event):
 def update(api, path, change):
     while True:
         try:
-            found = api.ask(path)
+            found = api.request(path)
             change(found)
-            api.ask(path, 'PUT', found)
+            api.request(path, 'PUT', found)
             return
-        except Refused as refusal:
-            if refusal.status != 409:
+        except RequestError as error:
+            if error.status != 409:
                 raise
 
 
@@ -71,7 +71,7 @@ class Probe:
         self.failures = 0
 
     def check(self, ip):
-        """True after a success, False at the failure threshold, otherwise None."""
+        """Returns True after a success, False at the failure threshold, otherwise None."""
         if self.spec is None:
             return True
         if time.monotonic() < self.due:
@@ -89,7 +89,7 @@ class Probe:
 
 
 class Pod:
-    """The life of one pod, from its binding to a node until its deletion."""
+    """Runs one pod, from its binding to a node until its deletion."""
 
     def __init__(self, kubelet, pod, number):
         self.kubelet, self.api, self.pod, self.number = kubelet, kubelet.api, pod, number
@@ -117,8 +117,8 @@ class Pod:
         """Returns the volume's directory."""
         group = self.pod['spec']['securityContext'].get('fsGroup')
         if 'persistentVolumeClaim' in volume:
-            claim = self.api.ask(f'{self.path}/persistentvolumeclaims/'
-                                 + volume['persistentVolumeClaim']['claimName'])
+            claim = self.api.request(f'{self.path}/persistentvolumeclaims/'
+                                     + volume['persistentVolumeClaim']['claimName'])
             directory = self.kubelet.directory / claim['spec']['volumeName']
             if group and directory.stat().st_gid != group:
                 run('chgrp', '-R', group, directory)
@@ -126,7 +126,7 @@ class Pod:
                 run('chmod', 'g+s', directory)
             return directory
         source, directory = volume['secret'], self.directory / volume['name']
-        data = self.api.ask(f'{self.path}/secrets/{source["secretName"]}')['data']
+        data = self.api.request(f'{self.path}/secrets/{source["secretName"]}')['data']
         directory.mkdir()
         for item in source.get('items') or [{'key': key, 'path': key} for key in data]:
             file = directory / item['path']
@@ -135,7 +135,7 @@ class Pod:
             file.chmod(source['defaultMode'])
         return directory
 
-    def live(self):
+    def lifecycle(self):
         self.directory.mkdir()
         self.volumes = {volume['name']: self.prepare(volume) for volume in self.pod['spec']['volumes']}
         self.container = Container(self.kubelet.image, self.pod, self.number, self.directory, self.volumes)
@@ -143,8 +143,8 @@ class Pod:
         self.container.disconnect()
         while not self.is_deleted:
             time.sleep(TICK)
-        self.api.refusal(f'{self.path}/pods/{self.name}', 'DELETE',
-                         {'gracePeriodSeconds': 0, 'preconditions': {'uid': self.uid}})
+        self.api.error_status(f'{self.path}/pods/{self.name}', 'DELETE',
+                              {'gracePeriodSeconds': 0, 'preconditions': {'uid': self.uid}})
 
     def run_container(self):
         while not self.is_deleted:
@@ -164,7 +164,7 @@ class Pod:
                 time.sleep(TICK)
 
     def probe(self):
-        """Until the container exits, fails a probe or is deleted."""
+        """Runs the probes until the container exits, fails a probe or is deleted."""
         startup, liveness, readiness = (Probe(self.pod['spec']['containers'][0], f'{kind}Probe')
                                         for kind in ('startup', 'liveness', 'readiness'))
         has_started = False
@@ -203,7 +203,7 @@ class Kubelet:
     def add_node(self, name, labels):
         def ready(node):
             node['spec'] = {}  # without the taint of a new node
-        self.api.ask('/api/v1/nodes', 'POST', {
+        self.api.request('/api/v1/nodes', 'POST', {
             'metadata': {'name': name, 'labels': {'kubernetes.io/hostname': name, **labels}},
             'status': {'capacity': {'cpu': '8', 'memory': '32Gi', 'pods': '110'}}})
         update(self.api, f'/api/v1/nodes/{name}', ready)
@@ -212,7 +212,7 @@ class Kubelet:
         uid = pod['metadata']['uid']
         if pod['spec'].get('nodeName') and uid not in self.pods:
             self.pods[uid] = Pod(self, pod, next(self.numbers))
-            background(self.pods[uid].live)
+            background(self.pods[uid].lifecycle)
         if uid in self.pods and 'deletionTimestamp' in pod['metadata']:
             self.pods[uid].is_deleted = True
 

@@ -76,11 +76,11 @@ class Load:
                 time.sleep(0.1)
 
     def revision(self):
-        """Of the last acknowledged write."""
+        """Returns the revision of the last acknowledged write."""
         return max((revision for _, revision in dict(self.acknowledged).values()), default=0)
 
     def missing(self, ip):
-        """The keys of acknowledged writes that a linearizable read at this pod lacks, or has with another value."""
+        """Returns the acknowledged keys that a linearizable read at this pod lacks, or has with another value."""
         expected = dict(self.acknowledged)
         with closing(self.connect(ip, 30)) as client:
             rows = client.call('kv/range', key=b64('load/'), range_end=b64('load0')).get('kvs', [])

@@ -1,4 +1,4 @@
-"""docs/operate/kubernetes.md as written, with mutual TLS and users, under load. Each `yield` names the step that follows."""
+"""Follows docs/operate/kubernetes.md with mutual TLS and users, under load. Each `yield` names the next step."""
 
 import ssl
 from contextlib import closing
@@ -26,7 +26,7 @@ def steps(release):
         return release.sh(blocks[heading].pop(0), **variables)
 
     def verify_rolled(before):
-        """The pods have stopped cleanly, one at a time."""
+        """Asserts that the pods have stopped cleanly, one at a time."""
         assert all(pod.is_deleted and pod.exit_codes == [0] for pod in before), [pod.exit_codes for pod in before]
         assert release.fewest_ready == 2, release.fewest_ready
         release.verify(3)

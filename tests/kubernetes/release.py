@@ -18,11 +18,11 @@ from kubelet import Dns, Kubelet, errors
 from load import Client, Load
 
 CHART = 'server/packaging/helm/lockstep'
-PATIENCE = 600
+TIMEOUT = 600
 # With --wait, Helm 4.2 sometimes fails immediately because the StatefulSet is still terminating.
 UNINSTALL = 'helm uninstall orders && kubectl wait pod -l app.kubernetes.io/instance=orders --for delete --timeout 5m'
 
-# The API server cannot reach the stand-in, so `kubectl exec POD -- COMMAND` enters the container directly.
+# The API server cannot reach the fake kubelet, so `kubectl exec POD -- COMMAND` enters the container directly.
 PRELUDE = '''kubectl() {
   if [[ $1 == exec && $3 == -- ]]; then sh "$KUBELET/exec.$HELM_NAMESPACE.$2" "${@:4}"
   else command kubectl --namespace "$HELM_NAMESPACE" "$@"; fi
@@ -32,7 +32,7 @@ PRELUDE = '''kubectl() {
 
 def wait(what, condition):
     """Returns the first true result. A request that fails counts as false."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while True:
         assert not errors, errors.pop()
         try:
@@ -40,12 +40,12 @@ def wait(what, condition):
                 return result
         except (OSError, HTTPException) as error:
             what = f'{what.partition(" (")[0]} ({error!r})'
-        assert time.monotonic() < deadline, f'not in {PATIENCE} s: {what}'
+        assert time.monotonic() < deadline, f'timed out after {TIMEOUT} s: {what}'
         time.sleep(0.2)
 
 
 class Cluster:
-    """Its processes end with the PID namespace that scripts/try-kubernetes creates."""
+    """Starts Kubernetes. The processes exit with the PID namespace that scripts/try-kubernetes creates."""
 
     def __init__(self, programs, tools, directory):
         self.programs, self.tools, self.directory = programs, tools, directory
@@ -80,12 +80,12 @@ class Release:
         if namespace != 'default':
             self.sh(f'kubectl create namespace {namespace}')
         self.sh(f'kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted')
-        wait('the service account', lambda: not cluster.api.refusal(
+        wait('the service account', lambda: not cluster.api.error_status(
             f'/api/v1/namespaces/{namespace}/serviceaccounts/default'))
 
     def attempt(self, script, **variables):
         return run(
-            'bash', '-euo', 'pipefail', '-c', PRELUDE + script, cwd=self.directory, code=None, timeout=2 * PATIENCE,
+            'bash', '-euo', 'pipefail', '-c', PRELUDE + script, cwd=self.directory, code=None, timeout=2 * TIMEOUT,
             env={'PATH': f'{self.cluster.tools}:{os.environ["PATH"]}', 'HOME': str(self.cluster.directory),
                  'KUBECONFIG': f'{self.cluster.directory}/config', 'KUBELET': str(self.kubelet.directory),
                  'HELM_NAMESPACE': self.namespace, **variables})
@@ -117,8 +117,8 @@ class Release:
 
     def members(self, pod):
         """The members that have the pod's address, as another pod lists them."""
-        asked = wait('a ready pod', lambda: [each for each in self.pods() if each.is_ready and each is not pod])[0]
-        return [member for member in self.ctl(asked, 'member list')['members']
+        other = wait('a ready pod', lambda: [each for each in self.pods() if each.is_ready and each is not pod])[0]
+        return [member for member in self.ctl(other, 'member list')['members']
                 if member['peer_address'].startswith(f'{pod.name}.')]
 
     def node_id(self, pod):
@@ -142,7 +142,7 @@ class Release:
                     errors.append(f'{pod.name} is ready, but has not caught up')
 
     def lose_volumes(self, *pods):
-        """Kills the containers, which restart on empty data volumes. Nobody tells Kubernetes."""
+        """Kills the containers, which restart on empty data volumes. Kubernetes is not notified."""
         for pod in pods:
             pod.is_held = True
             pod.container.signal(signal.SIGKILL)
@@ -164,7 +164,7 @@ class Release:
         return wait(f'a read at {pod.name}', lambda: [self.load.missing(pod.container.ip)])[0]
 
     def verify(self, count):
-        """Each of `count` pods is a voter and has all acknowledged writes, and writes go on."""
+        """Asserts that each of `count` pods is a voter and has all acknowledged writes, and that writes continue."""
         self.await_voters(count)
         goal = len(self.load.times) + 100
         wait('more writes', lambda: len(self.load.times) >= goal)
@@ -174,7 +174,7 @@ class Release:
         self.fewest_ready = count
 
     def verify_restored(self, revision):
-        """The pods have exactly the writes up to the revision. The load forgets the others."""
+        """Asserts that the pods have exactly the writes up to the revision. Discards the record of later writes."""
         later = {key for key, written in self.load.acknowledged.items() if written[1] > revision}
         assert 0 < len(later) < len(self.load.acknowledged)
         for pod in self.pods():

@@ -8,7 +8,7 @@ import shutil
 import sys
 
 import json_session
-from session import SECURE, Running, skip
+from session import SECURE, Child, skip
 
 STATUS = 'status '
 CURL = ['curl', '--silent', '--show-error', '--no-buffer', '--write-out', f'\n{STATUS}%{{http_code}}']
@@ -20,18 +20,18 @@ class Curl:
     """One run of curl: a json_session.Call."""
 
     def __init__(self, url: str, token: str, body: str) -> None:
-        self.running = Running(*CURL, *(['--header', f'Authorization: {token}'] if token else []), '--data', body, url)
+        self.child = Child(*CURL, *(['--header', f'Authorization: {token}'] if token else []), '--data', body, url)
 
     @property
     def lines(self) -> list[str]:
-        return [line for line in self.running.lines if line and not line.startswith(STATUS)]
+        return [line for line in self.child.lines if line and not line.startswith(STATUS)]
 
     def outcome(self, seconds: float = 0) -> str:
-        self.running.thread.join(seconds)
-        if self.running.thread.is_alive():
+        self.child.thread.join(seconds)
+        if self.child.thread.is_alive():
             return ''
-        code = self.running.process.wait()
-        return f'curl ends with {code}' if code else self.running.lines[-1].removeprefix(STATUS)
+        code = self.child.process.wait()
+        return f'curl exited with {code}' if code else self.child.lines[-1].removeprefix(STATUS)
 
 
 if not shutil.which('curl'):

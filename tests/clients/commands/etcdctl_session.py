@@ -12,36 +12,36 @@ import time
 from typing import Any
 
 from harness import unb64, wait
-from session import Running, Writer, check_remaining, expect, kill_leader, restart, skip, step
+from session import Child, Writer, check_remaining, expect, kill_leader, restart, skip, step
 
 
 class Etcdctl:
     def __init__(self, program: str, addresses: str) -> None:
         self.command = [program, '--endpoints', addresses]
 
-    def run(self, *arguments: str, given: str = '') -> tuple[int, str]:
-        """The exit code, and all that it writes."""
-        done = subprocess.run([*self.command, *arguments], input=given, stdout=subprocess.PIPE,
+    def run(self, *arguments: str, stdin: str = '') -> tuple[int, str]:
+        """Returns the exit code, and stdout and stderr combined."""
+        done = subprocess.run([*self.command, *arguments], input=stdin, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, check=False, timeout=60)
         return done.returncode, done.stdout.strip()
 
-    def text(self, *arguments: str, given: str = '') -> str:
-        code, text = self.run(*arguments, given=given)
-        assert code == 0, f'{arguments} ends with {code}: {text}'
+    def text(self, *arguments: str, stdin: str = '') -> str:
+        code, text = self.run(*arguments, stdin=stdin)
+        assert code == 0, f'{arguments} exited with {code}: {text}'
         return text
 
     def json(self, *arguments: str) -> Any:
         return json.loads(self.text(*arguments, '--write-out', 'json'))
 
-    def begin(self, *arguments: str) -> Running:
-        return Running(*self.command, *arguments)
+    def start(self, *arguments: str) -> Child:
+        return Child(*self.command, *arguments)
 
-    def watch(self, revision: int) -> Running:
-        return self.begin('watch', 'count', '--rev', str(revision), '--write-out', 'json')
+    def watch(self, revision: int) -> Child:
+        return self.start('watch', 'count', '--rev', str(revision), '--write-out', 'json')
 
 
-def events(watch: Running) -> list[tuple[int, str]]:
-    """The values that a watch has told, with their revisions."""
+def events(watch: Child) -> list[tuple[int, str]]:
+    """Returns the revision and value of each event that the watch has received."""
     return [(event['kv']['mod_revision'], unb64(event['kv']['value']))
             for line in list(watch.lines) for event in json.loads(line)['Events'] or []]
 
@@ -50,20 +50,20 @@ def keys_and_txns(etcdctl: Etcdctl) -> None:
     step('puts, gets and ranges')
     etcdctl.text('put', 'fruit/apple', 'red')
     expect(etcdctl.text('put', 'fruit/apple', 'green', '--prev-kv'), 'OK\nfruit/apple\nred')
-    there = etcdctl.json('get', 'fruit/apple')['header']['revision']
-    etcdctl.text('put', 'fruit/banana', given='yellow')
+    revision = etcdctl.json('get', 'fruit/apple')['header']['revision']
+    etcdctl.text('put', 'fruit/banana', stdin='yellow')
     etcdctl.text('put', 'fruit/cherry', 'black')
     expect(etcdctl.text('get', 'fruit/none'), '')
     expect(etcdctl.text('get', '--prefix', 'fruit/', '--keys-only', '--sort-by', 'VALUE', '--order', 'DESCEND'),
            'fruit/banana\n\nfruit/apple\n\nfruit/cherry')
     expect(etcdctl.text('get', 'fruit/b', 'fruit/d', '--limit', '1', '--print-value-only'), 'yellow')
-    expect(etcdctl.text('get', '--prefix', 'fruit/', '--rev', str(there)), 'fruit/apple\ngreen')
+    expect(etcdctl.text('get', '--prefix', 'fruit/', '--rev', str(revision)), 'fruit/apple\ngreen')
     expect(etcdctl.text('del', '--prefix', 'fruit/'), '3')
 
     step('transactions')
     txn = 'create("once") = "0"\n\nput once a\n\nget once\ndel once\n\n'
-    expect(etcdctl.text('txn', given=txn), 'SUCCESS\n\nOK')
-    expect(etcdctl.text('txn', given=txn), 'FAILURE\n\nonce\na\n\n1')
+    expect(etcdctl.text('txn', stdin=txn), 'SUCCESS\n\nOK')
+    expect(etcdctl.text('txn', stdin=txn), 'FAILURE\n\nonce\na\n\n1')
 
 
 def main() -> None:
@@ -83,41 +83,41 @@ def main() -> None:
     etcdctl.text('put', 'leased', 'x', '--lease', lease)
     kept = etcdctl.text('lease', 'grant', '5').split()[1]
     etcdctl.text('put', 'kept', 'x', '--lease', kept)
-    keeper = etcdctl.begin('lease', 'keep-alive', kept)
-    holder = etcdctl.begin('lock', 'lock', '--ttl', '5')
+    keeper = etcdctl.start('lease', 'keep-alive', kept)
+    holder = etcdctl.start('lock', 'lock', '--ttl', '5')
     wait('a lock', lambda: holder.lines)
-    rival = etcdctl.begin('lock', 'lock', '--ttl', '5')
-    officer = etcdctl.begin('elect', 'office', 'first')
-    wait('an officer', lambda: officer.lines[1:] == ['first'])
-    successor = etcdctl.begin('elect', 'office', 'second')
+    rival = etcdctl.start('lock', 'lock', '--ttl', '5')
+    incumbent = etcdctl.start('elect', 'office', 'first')
+    wait('an election leader', lambda: incumbent.lines[1:] == ['first'])
+    successor = etcdctl.start('elect', 'office', 'second')
     writer = Writer(lambda value: etcdctl.json('put', 'count', value)['header']['revision'])
-    writer.go_on(10)
+    writer.await_puts(10)
     killed = kill_leader()
-    writer.go_on(30)
+    writer.await_puts(30)
 
-    step('leases live on, and no longer than they should')
+    step('leases survive the failover with their remaining TTL')
     check_remaining(lambda: etcdctl.json('lease', 'timetolive', lease)['ttl'], 60, granted)
     time.sleep(max(0.0, granted + 7 - time.monotonic()))
     expect(etcdctl.text('get', 'kept'), 'kept\nx')
     keeper.stop()
-    wait('the end of what nobody keeps alive', lambda: not etcdctl.text('get', 'kept'))
+    wait('the expiry of the lease', lambda: not etcdctl.text('get', 'kept'))
     expect(etcdctl.text('lease', 'timetolive', kept), f'lease {kept} already expired')
     etcdctl.text('lease', 'revoke', lease)
     expect(etcdctl.text('get', 'leased'), '')
 
-    step('locks and offices pass on when they are given back, and not before')
+    step('locks and elections are held until released')
     expect((rival.lines, successor.lines), ([], []))
     holder.stop()
-    wait('the next has the lock', lambda: rival.lines)
-    officer.stop()
-    wait('the next has the office', lambda: successor.lines[1:] == ['second'])
+    wait('the rival has the lock', lambda: rival.lines)
+    incumbent.stop()
+    wait('the successor is elected', lambda: successor.lines[1:] == ['second'])
     rival.stop()
     successor.stop()
     expect(etcdctl.text('get', '--prefix', 'lock/') + etcdctl.text('get', '--prefix', 'office/'), '')
 
-    step('the dead member comes back, and knows all')
+    step('the killed member restarts and catches up')
     expect(restart(), killed)
-    writer.go_on(5)
+    writer.await_puts(5)
     writer.stop()
     newest = etcdctl.json('get', 'count')['kvs'][0]
     expect(Etcdctl(program, killed).text('get', 'count', '--print-value-only'), unb64(newest['value']))
@@ -137,7 +137,7 @@ def main() -> None:
         expect(events(watch), events(watches[0]))
 
     step('a compaction')
-    member = Etcdctl(program, killed)  # the others may not have heard of it yet
+    member = Etcdctl(program, killed)  # the others may not have applied the compaction yet
     expect(member.text('compaction', str(newest['mod_revision'])), f'compacted revision {newest["mod_revision"]}')
     for command in ('get', 'watch'):
         code, text = member.run(command, 'count', '--rev', str(began))

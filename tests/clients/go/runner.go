@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// In which anything must have happened, on a busy machine too.
-const patience = time.Minute
+// The limit for any wait. It allows for a busy machine.
+const timeout = time.Minute
 
-// What run_session.py reads and answers.
+// The line protocol of run_session.py.
 
 func step(name string) { fmt.Println("step", name) }
 
-var answers = bufio.NewReader(os.Stdin)
+var replies = bufio.NewReader(os.Stdin)
 
-func ask(what string) string {
+func control(what string) string {
 	fmt.Println(what)
-	answer, err := answers.ReadString('\n')
+	response, err := replies.ReadString('\n')
 	must(err)
-	return strings.TrimSpace(answer)
+	return strings.TrimSpace(response)
 }
 
-// How a session fails: the runner shows what it has written.
+// Assertions. After a failure, run_session.py prints the session's output.
 
 func fail(format string, arguments ...any) {
 	panic(fmt.Sprintf(format, arguments...))
@@ -38,28 +38,28 @@ func must(err error) {
 
 func expect[T comparable](what string, found, expected T) {
 	if found != expected {
-		fail("%s: found %v, and not %v", what, found, expected)
+		fail("%s: found %v, expected %v", what, found, expected)
 	}
 }
 
-func wait(what string, holds func() bool) {
-	for end := time.Now().Add(patience); !holds(); time.Sleep(20 * time.Millisecond) {
+func wait(what string, condition func() bool) {
+	for end := time.Now().Add(timeout); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			fail("not in %v: %s", patience, what)
+			fail("timed out after %v: %s", timeout, what)
 		}
 	}
 }
 
-// Soon returns what comes through a channel.
-func soon[T any](what string, channel <-chan T) T {
+// Receive returns the channel's next value. It fails if the channel is closed, or after the timeout.
+func receive[T any](what string, channel <-chan T) T {
 	select {
 	case value, open := <-channel:
 		if !open {
-			fail("it has ended: %s", what)
+			fail("the channel is closed: %s", what)
 		}
 		return value
-	case <-time.After(patience):
-		fail("not in %v: %s", patience, what)
+	case <-time.After(timeout):
+		fail("timed out after %v: %s", timeout, what)
 	}
 	panic("not reached")
 }

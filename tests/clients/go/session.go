@@ -21,9 +21,9 @@ import (
 	"lockstep/tests/clients/go/secure"
 )
 
-// ConnectAs logs in if the cluster is secure. Without a user, the certificate names one.
+// ConnectAs logs in if the cluster is secure. Without a user, the certificate identifies the client.
 func connectAs(user string, addresses ...string) *clientv3.Client {
-	config := clientv3.Config{Endpoints: addresses, DialTimeout: patience, Logger: zap.NewNop(), TLS: secure.Config()}
+	config := clientv3.Config{Endpoints: addresses, DialTimeout: timeout, Logger: zap.NewNop(), TLS: secure.Config()}
 	if config.TLS != nil && user != "" {
 		config.Username, config.Password = user, user+"-secret"
 	}
@@ -35,7 +35,7 @@ func connectAs(user string, addresses ...string) *clientv3.Client {
 func connect(addresses ...string) *clientv3.Client { return connectAs("app", addresses...) }
 
 func permissions(client, guest *clientv3.Client) {
-	step("users may do what their roles permit, and no more")
+	step("roles limit what users may do")
 	expect("what the guest reads", text(get(guest, "once")), "once=a")
 	_, err := guest.Put(context.Background(), "once", "x")
 	expect("a put of the guest", err, error(rpctypes.ErrPermissionDenied))
@@ -44,23 +44,23 @@ func permissions(client, guest *clientv3.Client) {
 }
 
 func get(client *clientv3.Client, key string, options ...clientv3.OpOption) *clientv3.GetResponse {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	answer, err := client.Get(ctx, key, options...)
+	response, err := client.Get(ctx, key, options...)
 	must(err)
-	return answer
+	return response
 }
 
 func put(client *clientv3.Client, key, value string, options ...clientv3.OpOption) *clientv3.PutResponse {
-	answer, err := client.Put(context.Background(), key, value, options...)
+	response, err := client.Put(context.Background(), key, value, options...)
 	must(err)
-	return answer
+	return response
 }
 
-// Text has the keys and values of an answer, in its order.
-func text(answer *clientv3.GetResponse) string {
+// Text formats the keys and values of a response, in order.
+func text(response *clientv3.GetResponse) string {
 	var words []string
-	for _, kv := range answer.Kvs {
+	for _, kv := range response.Kvs {
 		words = append(words, fmt.Sprintf("%s=%s", kv.Key, kv.Value))
 	}
 	return strings.Join(words, " ")
@@ -82,7 +82,7 @@ func keys(client *clientv3.Client) {
 	expect("there are more", some.More, true)
 	expect("count", get(client, "fruit/b", clientv3.WithFromKey(), clientv3.WithCountOnly(),
 		clientv3.WithRange("fruit/z")).Count, 2)
-	expect("what was there", text(get(client, "fruit/", clientv3.WithPrefix(), clientv3.WithRev(first.Header.Revision))),
+	expect("an old revision", text(get(client, "fruit/", clientv3.WithPrefix(), clientv3.WithRev(first.Header.Revision))),
 		"fruit/apple=green")
 	expect("keys only", text(get(client, "fruit/c", clientv3.WithPrefix(), clientv3.WithKeysOnly(),
 		clientv3.WithSerializable())), "fruit/cherry=")
@@ -94,36 +94,36 @@ func keys(client *clientv3.Client) {
 
 	step("transactions")
 	for _, expected := range []bool{true, false} {
-		answer, err := client.Txn(context.Background()).
+		response, err := client.Txn(context.Background()).
 			If(clientv3.Compare(clientv3.CreateRevision("once"), "=", 0)).
 			Then(clientv3.OpPut("once", "a"), clientv3.OpTxn(
 				[]clientv3.Cmp{clientv3.Compare(clientv3.Value("once"), "=", "a")},
 				[]clientv3.Op{clientv3.OpPut("twice", "b")}, nil)).
 			Else(clientv3.OpGet("once"), clientv3.OpGet("twice")).Commit()
 		must(err)
-		expect("done", answer.Succeeded, expected)
+		expect("done", response.Succeeded, expected)
 		if !expected {
-			expect("once", string(answer.Responses[0].GetResponseRange().Kvs[0].Value), "a")
-			expect("twice, by what nested conditions saw", len(answer.Responses[1].GetResponseRange().Kvs), 0)
+			expect("once", string(response.Responses[0].GetResponseRange().Kvs[0].Value), "a")
+			expect("keys put by the nested txn", len(response.Responses[1].GetResponseRange().Kvs), 0)
 		}
 	}
 }
 
 // Remaining is the time that a lease has left, in seconds.
 func remaining(client *clientv3.Client, lease clientv3.LeaseID) int64 {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	answer, err := client.TimeToLive(ctx, lease)
+	response, err := client.TimeToLive(ctx, lease)
 	must(err)
-	return answer.TTL
+	return response.TTL
 }
 
-// Add adds one to a number under a key in transactions until it is told to end. It returns how often it has
-// succeeded, and how often it does not know.
-func add(client *clientv3.Client, over <-chan struct{}) (done, unknown int) {
+// Add increments a key in transactions until stopped is closed. It returns the numbers of transactions that
+// succeeded and whose outcome is unknown.
+func add(client *clientv3.Client, stopped <-chan struct{}) (done, unknown int) {
 	for {
 		select {
-		case <-over:
+		case <-stopped:
 			return done, unknown
 		default:
 		}
@@ -162,7 +162,7 @@ func main() {
 
 	long, err := client.Grant(background, 60)
 	must(err)
-	asked := time.Now() // the TTL begins before the answer arrives
+	requested := time.Now() // the TTL starts before the response arrives
 	short, err := client.Grant(background, 5)
 	must(err)
 	granted := time.Now()
@@ -171,11 +171,11 @@ func main() {
 	ended := make(chan time.Duration, 1)
 	ends := client.Watch(background, "short", clientv3.WithFilterPut())
 	go func() {
-		soon("the end of the short lease", ends)
-		ended <- time.Since(asked)
+		receive("the expiry of the short lease", ends)
+		ended <- time.Since(requested)
 	}()
 
-	// Short enough that it ends if the failover keeps it from being renewed.
+	// The lease is short enough to expire if the failover blocks its keep-alives.
 	holder, err := concurrency.NewSession(client, concurrency.WithTTL(5))
 	must(err)
 	lock := concurrency.NewMutex(holder, "lock")
@@ -187,33 +187,33 @@ func main() {
 	locked := make(chan error, 1)
 	go func() { locked <- rivalLock.Lock(background) }()
 
-	office := concurrency.NewElection(holder, "office")
-	must(office.Campaign(background, "holder"))
+	election := concurrency.NewElection(holder, "office")
+	must(election.Campaign(background, "holder"))
 	elected := make(chan error, 1)
 	successor := concurrency.NewElection(rival, "office")
 	go func() { elected <- successor.Campaign(background, "rival") }()
-	officers := concurrency.NewElection(rival, "office").Observe(background)
-	expect("elected", string(soon("an officer", officers).Kvs[0].Value), "holder")
+	leaders := concurrency.NewElection(rival, "office").Observe(background)
+	expect("elected", string(receive("an election leader", leaders).Kvs[0].Value), "holder")
 
-	over := make(chan struct{})
+	stopped := make(chan struct{})
 	var adders sync.WaitGroup
 	var sums sync.Mutex
 	done, unknown := 0, 0
 	for range 3 {
 		adders.Go(func() {
-			well, ill := add(client, over)
+			succeeded, failed := add(client, stopped)
 			sums.Lock()
 			defer sums.Unlock()
-			done, unknown = done+well, unknown+ill
+			done, unknown = done+succeeded, unknown+failed
 		})
 	}
 	writer := startWriter(client)
-	writer.goOn(30)
-	killed := ask("kill")
-	writer.goOn(30)
+	writer.awaitPuts(30)
+	killed := control("kill")
+	writer.awaitPuts(30)
 
 	step("a transaction is done once, or its outcome is unknown")
-	close(over)
+	close(stopped)
 	adders.Wait()
 	sum, err := strconv.Atoi(string(get(client, "sum").Kvs[0].Value))
 	must(err)
@@ -221,42 +221,42 @@ func main() {
 		fail("%d additions were done and %d unknown, and the sum is %d", done, unknown, sum)
 	}
 
-	step("leases live on, and no longer than they should")
-	time.Sleep(time.Until(granted.Add(4 * time.Second))) // or a lease that began anew would look the same
+	step("leases survive the failover with their remaining TTL")
+	time.Sleep(time.Until(granted.Add(4 * time.Second))) // otherwise a reset TTL would go unnoticed
 	passed := time.Since(granted)
 	left := float64(remaining(client, long.ID))
 	if left > 61-passed.Seconds() || left < 57-time.Since(granted).Seconds() {
 		fail("%v s are left of 60 after %v", left, passed)
 	}
-	if lived := soon("the end of the short lease", ended); lived < 4990*time.Millisecond || lived > 9*time.Second {
+	if lived := receive("the expiry of the short lease", ended); lived < 4990*time.Millisecond || lived > 9*time.Second {
 		fail("5 s took %v", lived)
 	}
 	expect("the short lease", remaining(client, short.ID), -1)
 	expect("its key", len(get(client, "short").Kvs), 0)
 
-	step("locks and offices pass on when they are given back, and not before")
+	step("locks and elections are held until released")
 	select {
 	case err := <-locked:
-		fail("a lock that is held was given: %v", err)
+		fail("a held lock was acquired: %v", err)
 	case err := <-elected:
-		fail("a second officer was elected: %v", err)
+		fail("a second leader was elected: %v", err)
 	case <-holder.Done():
 		fail("the session has ended")
 	default:
 	}
 	must(lock.Unlock(background))
-	must(soon("the lock", locked))
-	must(office.Resign(background))
-	must(soon("the election", elected))
-	wait("the news of it", func() bool { return string(soon("an officer", officers).Kvs[0].Value) == "rival" })
+	must(receive("the lock", locked))
+	must(election.Resign(background))
+	must(receive("the election", elected))
+	wait("the observed new leader", func() bool { return string(receive("an election leader", leaders).Kvs[0].Value) == "rival" })
 	must(holder.Close())
 	must(rival.Close())
-	expect("keys of locks and offices", get(client, "lock/", clientv3.WithPrefix()).Count+
+	expect("keys of locks and elections", get(client, "lock/", clientv3.WithPrefix()).Count+
 		get(client, "office/", clientv3.WithPrefix()).Count, 0)
 
-	step("the dead member comes back, and knows all")
-	expect("it", ask("restart"), killed)
-	writer.goOn(20)
+	step("the killed member restarts and catches up")
+	expect("the restarted member", control("restart"), killed)
+	writer.awaitPuts(20)
 	writer.stop()
 	newest := get(client, "count").Kvs[0]
 	expect("its last value", text(get(connect(killed), "count")), "count="+string(newest.Value))
@@ -271,15 +271,15 @@ func main() {
 	}
 
 	step("a compaction")
-	member := connectAs("root", killed) // the others may not have heard of it yet
+	member := connectAs("root", killed) // the others may not have applied the compaction yet
 	_, err = member.Compact(background, newest.ModRevision)
 	must(err)
 	_, err = member.Get(background, "count", clientv3.WithRev(newest.ModRevision-1))
 	if !errors.Is(err, rpctypes.ErrCompacted) {
-		fail("a read of what was forgotten: %v", err)
+		fail("a read of a compacted revision: %v", err)
 	}
-	refused := soon("an answer", member.Watch(background, "count", clientv3.WithRev(began)))
+	refused := receive("a watch response", member.Watch(background, "count", clientv3.WithRev(began)))
 	expect("the first revision to watch from", refused.CompactRevision, newest.ModRevision)
-	expect("what is there", text(get(member, "count", clientv3.WithRev(newest.ModRevision))),
+	expect("the compacted revision", text(get(member, "count", clientv3.WithRev(newest.ModRevision))),
 		"count="+string(newest.Value))
 }

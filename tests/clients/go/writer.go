@@ -12,19 +12,19 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// A writer puts the numbers from 0 up into one key, each once, whatever becomes of it.
+// A writer puts 0, 1, 2, ... into one key, and never retries a put.
 type writer struct {
-	client *clientv3.Client
-	over   chan struct{}
-	done   sync.WaitGroup
+	client  *clientv3.Client
+	stopped chan struct{}
+	done    sync.WaitGroup
 
 	mutex     sync.Mutex
-	revisions map[string]int64 // of what was put
-	unknown   map[string]bool  // what may have been put
+	revisions map[string]int64 // acknowledged puts, by value
+	unknown   map[string]bool  // values whose put has an unknown outcome
 }
 
 func startWriter(client *clientv3.Client) *writer {
-	w := &writer{client: client, over: make(chan struct{}), revisions: map[string]int64{}, unknown: map[string]bool{}}
+	w := &writer{client: client, stopped: make(chan struct{}), revisions: map[string]int64{}, unknown: map[string]bool{}}
 	w.done.Go(w.run)
 	return w
 }
@@ -32,17 +32,17 @@ func startWriter(client *clientv3.Client) *writer {
 func (w *writer) run() {
 	for number := 0; ; number++ {
 		select {
-		case <-w.over:
+		case <-w.stopped:
 			return
 		default:
 		}
 		value := strconv.Itoa(number)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		answer, err := w.client.Put(ctx, "count", value)
+		response, err := w.client.Put(ctx, "count", value)
 		cancel()
 		w.mutex.Lock()
 		if err == nil {
-			w.revisions[value] = answer.Header.Revision
+			w.revisions[value] = response.Header.Revision
 		} else {
 			w.unknown[value] = true
 			fmt.Printf("put %s: %v\n", value, err)
@@ -57,18 +57,18 @@ func (w *writer) count() int {
 	return len(w.revisions)
 }
 
-// GoOn returns once so many more have been put.
-func (w *writer) goOn(count int) {
-	soFar := w.count()
-	wait(fmt.Sprintf("%d more puts", count), func() bool { return w.count() >= soFar+count })
+// AwaitPuts returns after `count` more puts have been acknowledged.
+func (w *writer) awaitPuts(count int) {
+	initial := w.count()
+	wait(fmt.Sprintf("%d more puts", count), func() bool { return w.count() >= initial+count })
 }
 
 func (w *writer) stop() {
-	close(w.over)
+	close(w.stopped)
 	w.done.Wait()
 }
 
-// Check fails unless the events are what the writer was told, in their order, and each once.
+// Check fails unless the events are in order, have each acknowledged put once, and have no other writer's.
 func (w *writer) check(events []*clientv3.Event) {
 	seen := map[string]int64{}
 	last := int64(0)
@@ -91,7 +91,7 @@ func (w *writer) check(events []*clientv3.Event) {
 	}
 }
 
-// A watcher collects what happens to the key of the writer.
+// A watcher collects the events of the writer's key.
 type watcher struct {
 	mutex  sync.Mutex
 	events []*clientv3.Event
@@ -105,20 +105,20 @@ func isElection(err error) bool {
 
 func startWatcher(ctx context.Context, client *clientv3.Client, revision int64) *watcher {
 	w := &watcher{}
-	answers := client.Watch(ctx, "count", clientv3.WithRev(revision))
+	responses := client.Watch(ctx, "count", clientv3.WithRev(revision))
 	go func() {
-		for answer, open := <-answers; open; answer, open = <-answers {
-			if client.Username != "" && isElection(answer.Err()) {
-				// The client logs in before it reopens a stream, and ends the watch if that fails. With etcd too.
+		for response, open := <-responses; open; response, open = <-responses {
+			if client.Username != "" && isElection(response.Err()) {
+				// The client logs in before it reopens a stream, and ends the watch if that fails, as it does with etcd.
 				time.Sleep(50 * time.Millisecond)
-				answers = client.Watch(ctx, "count", clientv3.WithRev(revision))
+				responses = client.Watch(ctx, "count", clientv3.WithRev(revision))
 				continue
 			}
 			w.mutex.Lock()
-			w.events = append(w.events, answer.Events...)
-			w.err = answer.Err()
+			w.events = append(w.events, response.Events...)
+			w.err = response.Err()
 			w.mutex.Unlock()
-			for _, event := range answer.Events {
+			for _, event := range response.Events {
 				revision = event.Kv.ModRevision + 1
 			}
 		}
@@ -126,7 +126,7 @@ func startWatcher(ctx context.Context, client *clientv3.Client, revision int64) 
 	return w
 }
 
-// Until returns all events once that of the revision is there.
+// Until waits for the event of the revision, and returns all events.
 func (w *watcher) until(revision int64) []*clientv3.Event {
 	var events []*clientv3.Event
 	wait(fmt.Sprintf("revision %d is seen", revision), func() bool {

@@ -29,7 +29,7 @@ final class Relay {
     }
   }
 
-  /** With the certificates of run_session.py --secure. */
+  /** Loads the certificates of run_session.py --secure. */
   static SSLContext tls(Path directory) throws Exception {
     byte[] key =
         Base64.getMimeDecoder().decode(Files.readString(directory.resolve("guest.key")).replaceAll("-----.*-----", ""));

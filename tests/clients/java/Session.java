@@ -44,45 +44,45 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 final class Session {
-  // Seconds in which anything must have happened, on a busy machine too.
-  static final int PATIENCE = 60;
+  // The limit for any wait, in seconds. It allows for a busy machine.
+  static final int TIMEOUT = 60;
 
   // The directory with the certificates, under run_session.py --secure. Otherwise empty.
   static final String SECURE = System.getenv().getOrDefault("SESSION_CERTIFICATES", "");
 
-  static final BufferedReader ANSWERS =
+  static final BufferedReader REPLIES =
       new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
 
-  // What run_session.py reads and answers.
+  // The line protocol of run_session.py.
 
   static void step(String name) {
     System.out.println("step " + name);
   }
 
-  static String ask(String what) throws IOException {
+  static String control(String what) throws IOException {
     System.out.println(what);
-    return ANSWERS.readLine();
+    return REPLIES.readLine();
   }
 
-  // How a session fails: the runner shows what it has written.
+  // Assertions. After a failure, run_session.py prints the session's output.
 
   static void expect(String what, Object found, Object expected) {
     if (!found.equals(expected)) {
-      throw new AssertionError(what + ": found " + found + ", and not " + expected);
+      throw new AssertionError(what + ": found " + found + ", expected " + expected);
     }
   }
 
-  static void await(String what, BooleanSupplier holds) throws InterruptedException {
-    for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE); !holds.getAsBoolean(); ) {
+  static void await(String what, BooleanSupplier condition) throws InterruptedException {
+    for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT); !condition.getAsBoolean(); ) {
       if (System.nanoTime() > end) {
-        throw new AssertionError("not in " + PATIENCE + " s: " + what);
+        throw new AssertionError("timed out after " + TIMEOUT + " s: " + what);
       }
       Thread.sleep(20);
     }
   }
 
-  static <T> T soon(CompletableFuture<T> future) throws Exception {
-    return future.get(PATIENCE, TimeUnit.SECONDS);
+  static <T> T receive(CompletableFuture<T> future) throws Exception {
+    return future.get(TIMEOUT, TimeUnit.SECONDS);
   }
 
   static ByteSequence bytes(String text) {
@@ -95,7 +95,7 @@ final class Session {
     return String.join(" ", words);
   }
 
-  /** Logs in if the cluster is secure. Without a user, the certificate names one. */
+  /** Logs in if the cluster is secure. Without a user, the certificate identifies the client. */
   static Client connectAs(String user, String... addresses) throws IOException {
     String scheme = SECURE.isEmpty() ? "http://" : "https://";
     ClientBuilder builder =
@@ -115,21 +115,21 @@ final class Session {
   }
 
   static void expectError(String what, CompletableFuture<?> call, String text) throws Exception {
-    String error = soon(call.handle((answer, thrown) -> String.valueOf(thrown)));
+    String error = receive(call.handle((response, thrown) -> String.valueOf(thrown)));
     expect(what + " ends with " + error, error.contains(text), true);
   }
 
   static void permissions(KV kv, KV guest) throws Exception {
-    step("users may do what their roles permit, and no more");
-    expect("what the guest reads", text(soon(guest.get(bytes("once"))).getKvs()), "once=a");
+    step("roles limit what users may do");
+    expect("what the guest reads", text(receive(guest.get(bytes("once"))).getKvs()), "once=a");
     expectError("a put of the guest", guest.put(bytes("once"), EMPTY), "permission denied");
     expectError("a put beyond the role", kv.put(bytes("zone"), EMPTY), "permission denied");
   }
 
-  /** Puts the numbers from 0 up into one key, each once, whatever becomes of it. */
+  /** Puts 0, 1, 2, ... into one key, and never retries a put. */
   static final class Writer extends Thread {
     private final KV kv;
-    private volatile boolean over;
+    private volatile boolean stopped;
     private final Map<String, Long> revisions = new ConcurrentHashMap<>();
     private final Set<String> unknown = ConcurrentHashMap.newKeySet();
 
@@ -141,7 +141,7 @@ final class Session {
 
     @Override
     public void run() {
-      for (int number = 0; !over; ++number) {
+      for (int number = 0; !stopped; ++number) {
         String value = String.valueOf(number);
         try {
           revisions.put(value, kv.put(bytes("count"), bytes(value)).get(10, TimeUnit.SECONDS).getHeader().getRevision());
@@ -152,25 +152,25 @@ final class Session {
       }
     }
 
-    /** Returns once so many more have been put. */
-    void goOn(int count) throws InterruptedException {
-      int soFar = revisions.size();
-      await(count + " more puts", () -> revisions.size() >= soFar + count);
+    /** Returns after `count` more puts have been acknowledged. */
+    void awaitPuts(int count) throws InterruptedException {
+      int initial = revisions.size();
+      await(count + " more puts", () -> revisions.size() >= initial + count);
     }
 
     void end() throws InterruptedException {
-      over = true;
+      stopped = true;
       join();
     }
 
-    /** Fails unless the versions are what this writer was told, in their order, and each once. */
+    /** Fails unless the versions are in order, have each acknowledged put once, and have no other writer's. */
     void check(List<KeyValue> versions) {
       long last = 0;
       Set<String> seen = new HashSet<>();
       for (KeyValue version : versions) {
         String value = version.getValue().toString();
         if (version.getModRevision() <= last || !seen.add(value)) {
-          throw new AssertionError(value + " comes again, or too late");
+          throw new AssertionError(value + " is repeated or out of order");
         }
         last = version.getModRevision();
         if (!unknown.contains(value)) {
@@ -183,7 +183,7 @@ final class Session {
     }
   }
 
-  /** Collects what happens to the key of the writer. */
+  /** Collects the events of the writer's key. */
   static final class Watcher {
     private final List<KeyValue> versions = new CopyOnWriteArrayList<>();
     private final List<Throwable> errors = new CopyOnWriteArrayList<>();
@@ -198,7 +198,7 @@ final class Session {
      */
     private void watch(Client client, long revision) {
       client.getWatchClient().watch(bytes("count"), WatchOption.builder().withRevision(revision).build(),
-          answer -> answer.getEvents().forEach(event -> versions.add(event.getKeyValue())),
+          response -> response.getEvents().forEach(event -> versions.add(event.getKeyValue())),
           error -> {
             errors.add(error);
             if (error instanceof EtcdException failure && failure.getErrorCode() == ErrorCode.UNKNOWN
@@ -209,7 +209,7 @@ final class Session {
           });
     }
 
-    /** All versions, once that of the revision is there. */
+    /** Waits for the event of the revision, and returns all versions. */
     List<KeyValue> until(long revision) throws InterruptedException {
       System.out.println("a watch has " + versions.size() + " events so far, and these errors: " + errors);
       await("revision " + revision + " is seen",
@@ -220,42 +220,42 @@ final class Session {
 
   static void keys(KV kv) throws Exception {
     step("puts, gets and ranges");
-    soon(kv.put(bytes("fruit/apple"), bytes("red")));
-    var changed = soon(kv.put(bytes("fruit/apple"), bytes("green"), PutOption.builder().withPrevKV().build()));
+    receive(kv.put(bytes("fruit/apple"), bytes("red")));
+    var changed = receive(kv.put(bytes("fruit/apple"), bytes("green"), PutOption.builder().withPrevKV().build()));
     expect("value before", changed.getPrevKv().getValue().toString(), "red");
-    soon(kv.put(bytes("fruit/banana"), bytes("yellow")));
+    receive(kv.put(bytes("fruit/banana"), bytes("yellow")));
     GetOption.Builder fruit = GetOption.builder().isPrefix(true);
-    expect("one", text(soon(kv.get(bytes("fruit/apple"))).getKvs()), "fruit/apple=green");
-    expect("all", text(soon(kv.get(bytes("fruit/"), fruit.build())).getKvs()), "fruit/apple=green fruit/banana=yellow");
-    expect("what was there",
-        text(soon(kv.get(bytes("fruit/"), fruit.withRevision(changed.getHeader().getRevision()).build())).getKvs()),
+    expect("one", text(receive(kv.get(bytes("fruit/apple"))).getKvs()), "fruit/apple=green");
+    expect("all", text(receive(kv.get(bytes("fruit/"), fruit.build())).getKvs()), "fruit/apple=green fruit/banana=yellow");
+    expect("an old revision",
+        text(receive(kv.get(bytes("fruit/"), fruit.withRevision(changed.getHeader().getRevision()).build())).getKvs()),
         "fruit/apple=green");
-    var last = soon(kv.get(bytes("fruit/"), GetOption.builder().isPrefix(true).withLimit(1)
+    var last = receive(kv.get(bytes("fruit/"), GetOption.builder().isPrefix(true).withLimit(1)
         .withSortField(GetOption.SortTarget.KEY).withSortOrder(GetOption.SortOrder.DESCEND).build()));
     expect("the last", text(last.getKvs()), "fruit/banana=yellow");
     expect("there are more", last.isMore(), true);
     expect("deleted",
-        soon(kv.delete(bytes("fruit/"), DeleteOption.builder().isPrefix(true).build())).getDeleted(), 2L);
+        receive(kv.delete(bytes("fruit/"), DeleteOption.builder().isPrefix(true).build())).getDeleted(), 2L);
 
     step("transactions");
     for (boolean expected : new boolean[] {true, false}) {
-      TxnResponse answer = soon(kv.txn()
+      TxnResponse response = receive(kv.txn()
           .If(new Cmp(bytes("once"), Cmp.Op.EQUAL, CmpTarget.createRevision(0)))
           .Then(Op.put(bytes("once"), bytes("a"), PutOption.DEFAULT))
           .Else(Op.get(bytes("once"), GetOption.DEFAULT)).commit());
-      expect("done", answer.isSucceeded(), expected);
+      expect("done", response.isSucceeded(), expected);
       if (!expected) {
-        expect("once", text(answer.getGetResponses().get(0).getKvs()), "once=a");
+        expect("once", text(response.getGetResponses().get(0).getKvs()), "once=a");
       }
     }
   }
 
   static long grant(Client client, long seconds) throws Exception {
-    return soon(client.getLeaseClient().grant(seconds)).getID();
+    return receive(client.getLeaseClient().grant(seconds)).getID();
   }
 
-  /** What waits at a member that dies is lost: this client does not ask again. */
-  static <T> CompletableFuture<T> unlessLost(CompletableFuture<T> waiting, Supplier<CompletableFuture<T>> again) {
+  /** jetcd does not retry a blocked call whose member dies. */
+  static <T> CompletableFuture<T> retryIfFailed(CompletableFuture<T> waiting, Supplier<CompletableFuture<T>> again) {
     return waiting.isCompletedExceptionally() ? again.get() : waiting;
   }
 
@@ -268,42 +268,42 @@ final class Session {
     }
 
     step("the leader dies while keys are written and watched, and locks are waited for");
-    long began = soon(kv.put(bytes("began"), EMPTY)).getHeader().getRevision();
+    long began = receive(kv.put(bytes("began"), EMPTY)).getHeader().getRevision();
     List<Watcher> watchers = new ArrayList<>(List.of(new Watcher(client, began)));
     for (String address : addresses) {
       watchers.add(new Watcher(connect(address), began));
     }
     long lease = grant(client, 60);
     long granted = System.nanoTime();
-    soon(kv.put(bytes("leased"), EMPTY, PutOption.builder().withLeaseId(lease).build()));
-    // So short that it ends if the failover keeps it from being renewed.
+    receive(kv.put(bytes("leased"), EMPTY, PutOption.builder().withLeaseId(lease).build()));
+    // The lease is short enough to expire if the failover blocks its keep-alives.
     long holder = grant(client, 5);
     AtomicInteger renewals = new AtomicInteger();
     client.getLeaseClient().keepAlive(holder, new StreamObserver<LeaseKeepAliveResponse>() {
       @Override
-      public void onNext(LeaseKeepAliveResponse answer) {
+      public void onNext(LeaseKeepAliveResponse response) {
         renewals.incrementAndGet();
       }
 
       @Override
       public void onError(Throwable error) {
-        System.out.println("keep-alive, which goes on: " + error);
+        System.out.println("keep-alive error (retried): " + error);
       }
 
       @Override
       public void onCompleted() {}
     });
-    ByteSequence lock = soon(client.getLockClient().lock(bytes("lock"), holder)).getKey();
-    var office = soon(client.getElectionClient().campaign(bytes("office"), holder, bytes("holder"))).getLeader();
+    ByteSequence lock = receive(client.getLockClient().lock(bytes("lock"), holder)).getKey();
+    var election = receive(client.getElectionClient().campaign(bytes("office"), holder, bytes("holder"))).getLeader();
     Client rivals = connect(addresses);
     long rival = grant(rivals, 300);
     var locked = rivals.getLockClient().lock(bytes("lock"), rival);
     var elected = rivals.getElectionClient().campaign(bytes("office"), rival, bytes("rival"));
-    List<String> officers = new CopyOnWriteArrayList<>();
+    List<String> leaders = new CopyOnWriteArrayList<>();
     client.getElectionClient().observe(bytes("office"), new Election.Listener() {
       @Override
-      public void onNext(LeaderResponse answer) {
-        officers.add(answer.getKv().getValue().toString());
+      public void onNext(LeaderResponse response) {
+        leaders.add(response.getKv().getValue().toString());
       }
 
       @Override
@@ -315,41 +315,41 @@ final class Session {
       public void onCompleted() {}
     });
     Writer writer = new Writer(client);
-    writer.goOn(30);
-    String killed = ask("kill");
-    writer.goOn(30);
+    writer.awaitPuts(30);
+    String killed = control("kill");
+    writer.awaitPuts(30);
 
-    step("leases live on, and no longer than they should");
+    step("leases survive the failover with their remaining TTL");
     TimeUnit.NANOSECONDS.sleep(granted + TimeUnit.SECONDS.toNanos(7) - System.nanoTime());
     double before = (System.nanoTime() - granted) / 1e9;
-    long left = soon(client.getLeaseClient().timeToLive(lease, LeaseOption.DEFAULT)).getTTL();
+    long left = receive(client.getLeaseClient().timeToLive(lease, LeaseOption.DEFAULT)).getTTL();
     double after = (System.nanoTime() - granted) / 1e9;
     if (left > 61 - before || left < 57 - after) {
       throw new AssertionError(left + " s are left of 60 after " + before);
     }
-    int soFar = renewals.get();
-    await("the short lease is kept alive", () -> renewals.get() > soFar);
+    int initial = renewals.get();
+    await("the short lease is kept alive", () -> renewals.get() > initial);
 
-    step("locks and offices pass on when they are given back, and not before");
-    locked = unlessLost(locked, () -> rivals.getLockClient().lock(bytes("lock"), rival));
-    elected = unlessLost(elected, () -> rivals.getElectionClient().campaign(bytes("office"), rival, bytes("rival")));
+    step("locks and elections are held until released");
+    locked = retryIfFailed(locked, () -> rivals.getLockClient().lock(bytes("lock"), rival));
+    elected = retryIfFailed(elected, () -> rivals.getElectionClient().campaign(bytes("office"), rival, bytes("rival")));
     Thread.sleep(500);
-    expect("the lock has passed on", locked.isDone(), false);
-    expect("the office has passed on", elected.isDone(), false);
-    soon(client.getLockClient().unlock(lock));
-    soon(locked);
-    soon(client.getElectionClient().resign(office));
-    soon(elected);
-    expect("the officer", soon(client.getElectionClient().leader(bytes("office"))).getKv().getValue().toString(),
+    expect("the rival has the lock", locked.isDone(), false);
+    expect("the rival is elected", elected.isDone(), false);
+    receive(client.getLockClient().unlock(lock));
+    receive(locked);
+    receive(client.getElectionClient().resign(election));
+    receive(elected);
+    expect("the leader", receive(client.getElectionClient().leader(bytes("office"))).getKv().getValue().toString(),
         "rival");
-    System.out.println("officers that were seen: " + officers);
+    System.out.println("observed leaders: " + leaders);
 
-    step("the dead member comes back, and knows all");
-    expect("it", ask("restart"), killed);
-    writer.goOn(20);
+    step("the killed member restarts and catches up");
+    expect("the restarted member", control("restart"), killed);
+    writer.awaitPuts(20);
     writer.end();
-    KeyValue newest = soon(kv.get(bytes("count"))).getKvs().get(0);
-    expect("its last value", text(soon(connect(killed).getKVClient().get(bytes("count"))).getKvs()),
+    KeyValue newest = receive(kv.get(bytes("count"))).getKvs().get(0);
+    expect("its last value", text(receive(connect(killed).getKVClient().get(bytes("count"))).getKvs()),
         text(List.of(newest)));
 
     step("watches have missed and repeated nothing");
@@ -358,9 +358,9 @@ final class Session {
     }
 
     step("a compaction");
-    soon(connectAs("root", addresses).getKVClient().compact(newest.getModRevision()));
+    receive(connectAs("root", addresses).getKVClient().compact(newest.getModRevision()));
     CompletableFuture<?> old = kv.get(bytes("count"), GetOption.builder().withRevision(began).build());
-    expectError("a read of what was forgotten", old, "required revision has been compacted");
+    expectError("a read of a compacted revision", old, "required revision has been compacted");
   }
 
   public static void main(String[] arguments) {

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What Session.java needs. Maven fetches it, and Java runs the session as it is. -->
+<!-- The dependencies of Session.java. Maven only fetches them; Java runs the source file directly. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>lockstep</groupId>

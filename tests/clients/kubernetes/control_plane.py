@@ -15,8 +15,8 @@ TOKEN = 'token'
 Object = dict[str, Any]
 
 
-class Refused(Exception):
-    """An answer that is none."""
+class RequestError(Exception):
+    """An HTTP error from the API server."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(f'{status} {text}')
@@ -30,45 +30,43 @@ class Api:
         self.url = f'https://127.0.0.1:{port}'
         self.certificate = certificate
 
-    def open(self, path: str, method: str = 'GET', sent: Object | None = None, patience: float = 30) -> Any:
+    def open(self, path: str, method: str = 'GET', body: Object | None = None, timeout: float = 30) -> Any:
         request = urllib.request.Request(self.url + path, method=method,
-                                         data=json.dumps(sent).encode() if sent is not None else None,
+                                         data=json.dumps(body).encode() if body is not None else None,
                                          headers={'Authorization': f'Bearer {TOKEN}',
                                                   'Content-Type': 'application/json'})
         trust = ssl.create_default_context(cafile=self.certificate)
         try:
-            return urllib.request.urlopen(request, context=trust, timeout=patience)
+            return urllib.request.urlopen(request, context=trust, timeout=timeout)
         except urllib.error.HTTPError as error:
-            raise Refused(error.code, error.read().decode(errors='replace')) from error
+            raise RequestError(error.code, error.read().decode(errors='replace')) from error
 
-    def ask(self, path: str, method: str = 'GET', sent: Object | None = None) -> Object:
-        with self.open(path, method, sent) as answer:
-            told: Object = json.load(answer)
-            return told
+    def request(self, path: str, method: str = 'GET', body: Object | None = None) -> Object:
+        with self.open(path, method, body) as response:
+            return json.load(response)
 
     def create(self, path: str, kind: str, version: str, name: str, **content: Any) -> Object:
-        return self.ask(path, 'POST', {'kind': kind, 'apiVersion': version, 'metadata': {'name': name}, **content})
+        return self.request(path, 'POST', {'kind': kind, 'apiVersion': version, 'metadata': {'name': name}, **content})
 
-    def page(self, path: str) -> str:
-        with self.open(path) as answer:
-            text: str = answer.read().decode()
-            return text
+    def text(self, path: str) -> str:
+        with self.open(path) as response:
+            return response.read().decode()
 
-    def refusal(self, path: str, method: str = 'GET', sent: Object | None = None) -> int:
-        """The status of an answer that must be a refusal, or 0."""
+    def error_status(self, path: str, method: str = 'GET', body: Object | None = None) -> int:
+        """Returns the HTTP status if the request fails, or 0 if it succeeds."""
         try:
-            self.ask(path, method, sent)
-        except Refused as refusal:
-            return refusal.status
+            self.request(path, method, body)
+        except RequestError as error:
+            return error.status
         return 0
 
 
 class Kubernetes:
-    """An API server and the controllers, in a folder of their own. Whoever ends the session ends them."""
+    """Starts an API server and the controllers. They run until the caller's process group or namespace is killed."""
 
-    def __init__(self, programs: str, folder: str, addresses: str, controller_flags: Sequence[str] = ()) -> None:
+    def __init__(self, programs: str, directory: str, addresses: str, controller_flags: Sequence[str] = ()) -> None:
         self.programs = programs
-        self.folder = folder
+        self.directory = directory
         port, controllers_port = free_ports(2)
         self.api = Api(port, self.file('certificates/apiserver.crt'))
         run('openssl', 'genpkey', '-quiet', '-algorithm', 'RSA', '-out', self.file('accounts.key'))
@@ -96,7 +94,7 @@ class Kubernetes:
                    *controller_flags)
 
     def file(self, name: str) -> str:
-        return os.path.join(self.folder, name)
+        return os.path.join(self.directory, name)
 
     def start(self, program: str, *flags: str) -> None:
         with open(self.file(f'{program}.log'), 'wb') as log:
@@ -105,15 +103,14 @@ class Kubernetes:
 
     def ready(self) -> bool:
         try:
-            return self.api.page('/readyz') == 'ok'
-        except (Refused, OSError):
+            return self.api.text('/readyz') == 'ok'
+        except (RequestError, OSError):
             return False
 
-    def complaints(self) -> str:
-        """The last lines of both logs."""
-        told = []
+    def log_tails(self) -> str:
+        lines = []
         for program in ('kube-apiserver', 'kube-controller-manager'):
             if os.path.exists(self.file(f'{program}.log')):
                 with open(self.file(f'{program}.log'), encoding='utf-8', errors='replace') as log:
-                    told += [f'{program}:', *(line.rstrip() for line in log.readlines()[-8:])]
-        return '\n'.join(told)
+                    lines += [f'{program}:', *(line.rstrip() for line in log.readlines()[-8:])]
+        return '\n'.join(lines)

@@ -10,14 +10,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { noop } from 'cockatiel';
 import { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError, IOptions, Watcher } from 'etcd3';
 
-// Milliseconds in which anything must have happened, on a busy machine too.
-const PATIENCE = 60_000;
+// The limit for any wait, in milliseconds. It allows for a busy machine.
+const TIMEOUT = 60_000;
 
 // The directory with the certificates, under run_session.py --secure.
 const SECURE = process.env.SESSION_CERTIFICATES;
 const SCHEME = SECURE ? 'https' : 'http';
 
-/** Without a user, the certificate names one. */
+/** Without a user, the certificate identifies the client. */
 function credentials(user?: string): Partial<IOptions> {
   if (!SECURE) {
     return {};
@@ -31,48 +31,48 @@ function credentials(user?: string): Partial<IOptions> {
 
 const step = (name: string) => console.log('step', name);
 
-const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+const replies = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
-async function ask(what: string): Promise<string> {
+async function control(what: string): Promise<string> {
   console.log(what);
-  return (await answers.next()).value;
+  return (await replies.next()).value;
 }
 
-async function wait(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const end = Date.now() + PATIENCE;
-  while (!(await holds())) {
-    assert(Date.now() < end, `not in ${PATIENCE} ms: ${what}`);
+async function wait(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  const end = Date.now() + TIMEOUT;
+  while (!(await condition())) {
+    assert(Date.now() < end, `not in ${TIMEOUT} ms: ${what}`);
     await sleep(20);
   }
 }
 
 type Event = { revision: number; value: string };
 
-/** What happens to a key, as a watcher tells it. */
+/** Returns an array that collects the watcher's put events. */
 function record(watcher: Watcher): Event[] {
   const events: Event[] = [];
   watcher.on('put', kv => events.push({ revision: Number(kv.mod_revision), value: kv.value.toString() }));
   return events;
 }
 
-/** Puts the numbers from 0 up into one key, each once, whatever becomes of it. */
+/** Puts 0, 1, 2, ... into one key, and never retries a put. */
 class Writer {
   readonly revisions = new Map<string, number>();
   readonly unknown = new Set<string>();
-  private over = false;
+  private stopped = false;
   private readonly end: Promise<void>;
 
-  /** The client must not repeat what has failed. */
+  /** The client must not retry failed requests. */
   constructor(private readonly client: Etcd3) {
     this.end = this.run();
   }
 
   private async run(): Promise<void> {
-    for (let number = 0; !this.over; ++number) {
+    for (let number = 0; !this.stopped; ++number) {
       const value = String(number);
       try {
-        const answer = await this.client.put('count').value(value).options({ deadline: Date.now() + 5000 });
-        this.revisions.set(value, Number(answer.header.revision));
+        const response = await this.client.put('count').value(value).options({ deadline: Date.now() + 5000 });
+        this.revisions.set(value, Number(response.header.revision));
       } catch (error) {
         console.log(`put ${value}: ${error}`);
         this.unknown.add(value);
@@ -81,17 +81,17 @@ class Writer {
     }
   }
 
-  goOn(count: number): Promise<void> {
-    const soFar = this.revisions.size;
-    return wait(`${count} more puts`, () => this.revisions.size >= soFar + count);
+  awaitPuts(count: number): Promise<void> {
+    const initial = this.revisions.size;
+    return wait(`${count} more puts`, () => this.revisions.size >= initial + count);
   }
 
   stop(): Promise<void> {
-    this.over = true;
+    this.stopped = true;
     return this.end;
   }
 
-  /** Whether the events are what this writer was told, in their order, and each once. */
+  /** Asserts that the events are in order, have each acknowledged put once, and have no other writer's. */
   check(events: Event[]): void {
     events.slice(1).forEach((event, at) => assert(event.revision > events[at].revision, 'out of order, or twice'));
     const seen = new Map(events.map(event => [event.value, event.revision]));
@@ -138,7 +138,7 @@ async function main(): Promise<void> {
   await keysAndTransactions(client);
 
   if (SECURE) {
-    step('users may do what their roles permit, and no more');
+    step('roles limit what users may do');
     const guest = connect(credentials());
     assert.equal(await guest.get('once'), 'a');
     await assert.rejects(async () => guest.put('once').value('x'), /permission denied/);
@@ -148,7 +148,7 @@ async function main(): Promise<void> {
   step('the leader dies while keys are written and watched');
   const began = (await client.put('began').value('')).header.revision;
   const watch = (from: Etcd3) => from.watch().key('count').startRevision(began).create();
-  // One of them loses its member for a while.
+  // One of these watches loses its member for a while.
   const singles = hosts.map(host => watch(connect({ hosts: host, faultHandling: { host: () => noop } })));
   const watches = (await Promise.all([watch(client), ...singles])).map(record);
 
@@ -162,19 +162,19 @@ async function main(): Promise<void> {
   const lock = client.lock('lock').ttl(60);
   await lock.acquire();
   const election = client.election('office', 60);
-  const officer = election.campaign('first');
-  await officer.wait();
+  const incumbent = election.campaign('first');
+  await incumbent.wait();
   const successor = election.campaign('second');
   let elected = false;
   successor.on('elected', () => (elected = true));
 
   const writer = new Writer(connect({ faultHandling: { global: noop, host: () => noop } }));
-  await writer.goOn(30);
-  const killed = await ask('kill');
-  await writer.goOn(30);
+  await writer.awaitPuts(30);
+  const killed = await control('kill');
+  await writer.awaitPuts(30);
 
-  step('leases live on, and no longer than they should');
-  await sleep(Math.max(0, granted + 6000 - Date.now())); // the kept one would have ended
+  step('leases survive the failover with their remaining TTL');
+  await sleep(Math.max(0, granted + 6000 - Date.now())); // without keep-alives, `kept` would have expired
   const before = (Date.now() - granted) / 1000;
   const left = Number((await client.leaseClient.leaseTimeToLive({ ID: await lease.grant() })).TTL);
   const after = (Date.now() - granted) / 1000;
@@ -186,20 +186,20 @@ async function main(): Promise<void> {
   await lease.revoke();
   await assert.rejects(async () => client.put('leased').value('y').lease(await lease.grant()), EtcdLeaseInvalidError);
 
-  step('locks and offices pass on when they are given back, and not before');
+  step('locks and elections are held until released');
   await assert.rejects(client.lock('lock').acquire(), EtcdLockFailedError);
   await lock.release();
   await (await client.lock('lock').acquire()).release();
   assert.equal(elected, false);
   assert.equal(await election.leader(), 'first');
-  await officer.resign();
+  await incumbent.resign();
   await wait('the second is elected', () => elected);
   assert.equal(await election.leader(), 'second');
   await successor.resign();
 
-  step('the dead member comes back, and knows all');
-  assert.equal(await ask('restart'), killed);
-  await writer.goOn(20);
+  step('the killed member restarts and catches up');
+  assert.equal(await control('restart'), killed);
+  await writer.awaitPuts(20);
   await writer.stop();
   const newest = (await client.get('count').exec()).kvs[0];
   const returned = connect({ hosts: `${SCHEME}://${killed}` });

@@ -19,9 +19,9 @@ import time
 from typing import Any
 
 from harness import b64, free_ports, wait
-from session import ask, expect, step
+from session import control, expect, step
 
-TTL = 20  # the least that Patroni accepts
+TTL = 20  # the minimum that Patroni accepts
 SETTINGS = {'ttl': TTL, 'loop_wait': 2, 'retry_timeout': 8}
 
 
@@ -48,7 +48,7 @@ def watched(members: list[str]) -> list[str]:
 
 
 def leader_has_the_watch(members: list[str]) -> bool:
-    """Otherwise transfers the leadership to the member that has it."""
+    """Whether the leader serves the watch. If not, transfers leadership to the member that does."""
     statuses = {member: call(member, 'maintenance/status', {}) for member in members}
     ids = {member: status['header']['member_id'] for member, status in statuses.items()}
     leaders = [member for member, status in statuses.items() if status.get('leader') == ids[member]]
@@ -98,7 +98,7 @@ class Patroni:
         return (status.get('state'), status.get('role')) == ('running', 'primary')
 
     def stop(self) -> None:
-        """PostgreSQL has a session of its own, and would outlive this one."""
+        """Also stops PostgreSQL, which has its own process session and would outlive this program."""
         self.process.kill()
         self.process.wait()
         pid_file = f'{self.directory}/data/postmaster.pid'
@@ -125,7 +125,7 @@ def run(patroni: Patroni, members: list[str]) -> None:
 
     step('the leader hangs for longer than the TTL: the watch moves, and the primary stays')
     wait('the leader has the watch', lambda: leader_has_the_watch(members))
-    hanging = ask('pause')
+    hanging = control('pause')
     others = [member for member in members if member != hanging]
     end = time.monotonic() + TTL + 4
     while time.monotonic() < end:
@@ -135,7 +135,7 @@ def run(patroni: Patroni, members: list[str]) -> None:
     change_settings(patroni, others[0], 2)
 
     step('the member resumes: PostgreSQL has run as primary throughout')
-    ask('resume')
+    control('resume')
     change_settings(patroni, hanging, 3)
     expect(call(hanging, 'kv/range', {'key': b64('/service/orders/leader')})['kvs'][0]['value'], b64('first'))
     wait('a primary', patroni.is_primary)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A session of python-etcd3, for run_session.py. Each of its clients speaks to one member.
+"""A session of python-etcd3, for run_session.py. Each of its clients connects to one member.
 
 usage: etcd3_session.py ADDRESS,ADDRESS,ADDRESS
 """
@@ -18,7 +18,7 @@ except ImportError:
 
 
 def connect(address: str, user: str = 'app') -> Any:
-    """Without a user, the certificate names one."""
+    """Without a user, the certificate identifies the client."""
     host, port = address.split(':')
     options = {}
     if SECURE:
@@ -30,7 +30,7 @@ def connect(address: str, user: str = 'app') -> Any:
 
 
 def permissions(client: Any, address: str) -> None:
-    step('users may do what their roles permit, and no more')
+    step('roles limit what users may do')
     guest = connect(address, user='')
     expect(guest.get('once')[0], b'd')
     for writer, key in ((client, 'zone'), (guest, 'once')):
@@ -69,35 +69,35 @@ def keys_and_txns(client: Any) -> None:
     expect(client.replace('once', 'a', 'c'), True)
     on = client.transactions
     for version, expected in ((2, True), (9, False)):
-        done, told = client.transaction(
+        done, responses = client.transaction(
             compare=[on.version('once') == version, on.value('once') > 'b'],
             success=[on.put('once', 'd'), on.delete('none')], failure=[on.get('once')])
         expect(done, expected)
-    expect([pairs(found) for found in told], [[(b'once', b'd')]])
+    expect([pairs(found) for found in responses], [[(b'once', b'd')]])
 
 
 class Watch:
-    """What happens to a key. After an error it has to be begun anew, after the last revision."""
+    """Collects the events of a key. After an error, start() resumes from the next revision."""
 
     def __init__(self, client: Any, key: str, revision: int) -> None:
         self.key = key
         self.next = revision
         self.events: list[tuple[int, str]] = []
-        self.heard = 0.0
+        self.last_response_at = 0.0
         self.error: Exception | None = None
-        self.begin(client)
+        self.start(client)
 
-    def begin(self, client: Any) -> None:
+    def start(self, client: Any) -> None:
         self.error = None
-        client.add_watch_callback(self.key, self.hear, start_revision=self.next)
+        client.add_watch_callback(self.key, self.on_response, start_revision=self.next)
 
-    def hear(self, answer: Any) -> None:
-        if isinstance(answer, Exception):
-            self.error = answer
+    def on_response(self, response: Any) -> None:
+        if isinstance(response, Exception):
+            self.error = response
             return
-        self.heard = time.monotonic()
-        self.events += [(event.mod_revision, event.value.decode()) for event in answer.events]
-        self.next = answer.header.revision + 1
+        self.last_response_at = time.monotonic()
+        self.events += [(event.mod_revision, event.value.decode()) for event in response.events]
+        self.next = response.header.revision + 1
 
 
 def main() -> None:
@@ -117,45 +117,45 @@ def main() -> None:
     lease = follower.lease(60)
     granted = time.monotonic()
     follower.put('leased', 'x', lease=lease)
-    short_asked = time.monotonic()  # the TTL begins before the answer arrives
+    short_requested = time.monotonic()  # the TTL starts before the response arrives
     short = other.lease(5)
     other.put('short', 'x', lease=short)
     lock = to_leader.lock('lock', ttl=60)
     expect(lock.acquire(), True)
     stays, moves = Watch(follower, 'count', began), Watch(to_leader, 'count', began)
-    ends = Watch(other, 'short', began)
+    expiry = Watch(other, 'short', began)
     writer = Writer(lambda value: other.put('count', value).header.revision)
-    writer.go_on(30)
+    writer.await_puts(30)
     expect(kill_leader(), leader_address)
     wait('the end of the watch at the leader', lambda: moves.error)
-    moves.begin(other)
-    writer.go_on(30)
+    moves.start(other)
+    writer.await_puts(30)
 
-    step('leases live on, and no longer than they should')
+    step('leases survive the failover with their remaining TTL')
     check_remaining(lambda: lease.remaining_ttl, 60, granted)
     expect(lease.keys, [b'leased'])
-    wait('the end of the short lease', lambda: len(ends.events) == 2)
-    lived = ends.heard - short_asked
+    wait('the expiry of the short lease', lambda: len(expiry.events) == 2)
+    lived = expiry.last_response_at - short_requested
     assert 4.99 <= lived < 9, f'5 s took {lived:.1f}'
     expect(other.get('short'), (None, None))
-    expect([answer.TTL for answer in lease.refresh()], [60])
+    expect([response.TTL for response in lease.refresh()], [60])
     lease.revoke()
     expect(follower.get('leased'), (None, None))
 
-    step('a lock is held until it is given back')
-    # As a rival asks. To wait for a lock fails in this client, with the tenacity of today.
+    step('a lock is held until released')
+    # Send a rival's request directly: with current versions of tenacity, this client cannot wait for a lock.
     expect(other.put_if_not_exists(lock.key, 'rival'), False)
     rival = other.lock('lock', ttl=60)
     lock.etcd_client = follower
     expect((lock.is_acquired(), lock.release()), (True, True))
     expect((rival.acquire(), lock.is_acquired()), (True, False))
 
-    step('the dead member comes back, and knows all')
+    step('the killed member restarts and catches up')
     expect(restart(), leader_address)
-    writer.go_on(20)
+    writer.await_puts(20)
     writer.stop()
     last = other.get('count')[0]
-    wait('an answer of the member', lambda: answers(to_leader))
+    wait('a response from the member', lambda: is_reachable(to_leader))
     expect(to_leader.get('count')[0], last)
 
     step('watches have missed and repeated nothing')
@@ -168,12 +168,12 @@ def main() -> None:
 
     step('a compaction')
     connect(other_address, 'root').compact(newest)
-    refused = Watch(other, 'count', newest - 1)  # the others may not have heard of it yet
-    wait('an end of the watch', lambda: refused.error)
+    refused = Watch(other, 'count', newest - 1)  # the others may not have applied the compaction yet
+    wait('the cancellation of the watch', lambda: refused.error)
     expect((refused.events, getattr(refused.error, 'compacted_revision', None)), ([], newest))
 
 
-def answers(client: Any) -> bool:
+def is_reachable(client: Any) -> bool:
     try:
         client.get('count')
         return True

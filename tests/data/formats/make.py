@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Makes the sample of one release's files that tests/e2e/backup/formats_test.py opens with today's programs.
+"""Creates the sample of one release's files that tests/e2e/backup/formats_test.py opens with today's programs.
 
 usage: make.py BIN ARCHIVE.tar.xz
 
-BIN holds lockstepd and lockstepctl of that release. The archive gets the data folders of three nodes,
-of which the third was killed while it ran, and expected.json: what the cluster answers for each key.
+BIN holds lockstepd and lockstepctl of that release. The archive gets the data directories of three nodes,
+of which the third was killed while it ran, and expected.json: the cluster's response for each key.
 """
 
 import io
@@ -42,14 +42,14 @@ def write(cluster: Cluster, *arguments: str) -> None:
 
 
 def pack(cluster: Cluster, expected: dict, path: str) -> None:
-    def without_origin(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    def normalize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
         member.uid = member.gid = member.mtime = 0
         member.uname = member.gname = ''
-        return None if member.name.endswith('-shm') else member  # SQLite makes it anew
+        return None if member.name.endswith('-shm') else member  # SQLite recreates this file
 
     with tarfile.open(path, 'w:xz') as archive:
         for node in cluster:
-            archive.add(node.data_dir, str(node.id), filter=without_origin)
+            archive.add(node.data_dir, str(node.id), filter=normalize)
         content = json.dumps(expected, ensure_ascii=False, indent=1).encode()
         member = tarfile.TarInfo('expected.json')
         member.size = len(content)
