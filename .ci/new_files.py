@@ -23,7 +23,7 @@ from typing import Callable
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'scripts'))
 
-import allowed_skips  # noqa: E402
+from lib import allowed_skips  # noqa: E402
 import group_sources  # noqa: E402
 
 # Release 0.1. What was there is old.
@@ -126,9 +126,10 @@ def mypy(files: list[str], _: str) -> tuple[bool, str]:
     for strict in (True, False):
         chosen = [path for path in files if path.startswith('tests/') != strict]
         if chosen:
+            # A script that imports the tests' harness does not make the harness subject to the strict options.
+            options = ['--disallow-untyped-defs', '--warn-unreachable', '--follow-imports=silent'] if strict else []
             fine, told = run(['mypy', '--no-error-summary', '--check-untyped-defs', '--scripts-are-modules',
-                              *(['--disallow-untyped-defs', '--warn-unreachable'] if strict else []), *chosen],
-                             MYPYPATH=folders)
+                              *options, *chosen], MYPYPATH=folders)
             good, text = good and fine, text + told
     return good, text
 

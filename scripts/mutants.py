@@ -12,16 +12,16 @@ import re
 import runpy
 import sys
 
-from git_sources import Repository
-from mutant_format import (DIRECTORY, NAME, REQUIRED_REMARKS, Mutant, MutantError, changes_between, directory_reader,
-                           load_all, path_of, remarks_of, text_of)
-from mutant_refit import refit_all
+from lib.git_sources import Repository
+from lib.mutant_format import (DIRECTORY, NAME, REQUIRED_REMARKS, Mutant, MutantError, changes_between,
+                               directory_reader, load_all, path_of, remarks_of, text_of)
+from lib.mutant_refit import refit_all
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 
 def create(repository: Repository, source: str) -> Mutant:
-    """A mutant from a patch file, or from the uncommitted changes. An existing one keeps its remarks."""
+    """Creates a mutant from a patch file, or from the uncommitted changes. An existing one keeps its remarks."""
     name = os.path.basename(source).removesuffix('.patch')
     if not NAME.fullmatch(name):
         raise MutantError(f'{name} is not a name like E01-vote-given-twice')

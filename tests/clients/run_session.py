@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a session of a client of etcd against three nodes, and kills their leader when the session asks for it.
+"""Runs a session, a program that exercises an etcd client, against three nodes. Kills their leader on request.
 
 usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
 
@@ -7,18 +7,17 @@ usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
                 variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
   --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
 
-BIN holds lockstepd and lockstepctl. COMMAND is a program that gets one more argument: the nodes' addresses for
-clients, with commas between them. It speaks in lines:
+BIN is the directory of lockstepd and lockstepctl. COMMAND gets the nodes' comma-separated client addresses as its
+last argument, and this directory and tests/e2e in PYTHONPATH. It prints these lines, and reads the replies from stdin:
 
-  step NAME      What follows is tried under this name. It has passed when the next step begins, or when the
-                 program ends with exit code 0.
-  skip REASON    There is no such client here.
-  kill           Kills the leader with SIGKILL. The answer is its address, in a line.
-  restart        Starts it again. The answer is its address, once it follows the new leader.
-  pause          Stops the leader with SIGSTOP. The answer is its address.
-  resume         Continues it. The answer is its address, once it follows the new leader.
+  step NAME      Starts a test case. The case passes when the next step starts, or when the program exits with 0.
+  skip REASON    Reports that the client is not installed.
+  kill           Kills the leader with SIGKILL. The reply is its address.
+  restart        Restarts that member. The reply is its address, once it follows the new leader.
+  pause          Stops the leader with SIGSTOP. The reply is its address.
+  resume         Resumes that member. The reply is its address, once it follows the new leader.
 
-What it writes otherwise, or as errors, is shown if a step fails. Speaks TAP.
+All other output of COMMAND is shown if a step fails. Prints TAP.
 """
 
 import argparse
@@ -32,135 +31,111 @@ import threading
 from typing import IO
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
+E2E = os.path.join(os.path.dirname(HERE), 'e2e')
+sys.path.insert(0, E2E)
 
 import proxies  # noqa: E402
-from nodes import Nodes, describe_failure  # noqa: E402
-from secure import SecureNodes  # noqa: E402
+import secure  # noqa: E402
+from harness import Cluster, Member  # noqa: E402
 
-MEMBERS = [1, 2, 3]
-
-# Seconds that a session may take, on a busy machine too.
-PATIENCE = 240
-
-
-class Cluster:
-    """Three nodes, of which one at a time is dead or paused."""
-
-    def __init__(self, nodes: Nodes) -> None:
-        self.nodes = nodes
-        self.killed = 0
-        self.paused = 0
-        self.address = nodes.client  # by which sessions reach each node
-        self.environment = {'no_proxy': '127.0.0.1', 'SESSION_CERTIFICATES': ''}  # HTTP proxies are for elsewhere
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS)
-        nodes.put('ready', '')
-        if isinstance(nodes, SecureNodes):
-            nodes.enable_authentication()
-            self.environment['SESSION_CERTIFICATES'] = nodes.folder
-
-    def addresses(self) -> str:
-        return ','.join(self.address.values())
-
-    def kill(self) -> str:
-        self.killed = self.nodes.leader()
-        self.nodes.stop(self.killed, signal.SIGKILL)
-        return self.address[self.killed]
-
-    def restart(self) -> str:
-        self.nodes.start(self.killed, MEMBERS)
-        self.nodes.leader()
-        return self.address[self.killed]
-
-    def pause(self) -> str:
-        self.paused = self.nodes.leader()
-        self.nodes.running[self.paused].send_signal(signal.SIGSTOP)
-        return self.address[self.paused]
-
-    def resume(self) -> str:
-        self.nodes.running[self.paused].send_signal(signal.SIGCONT)
-        self.nodes.leader()
-        return self.address[self.paused]
+# The limit for a session, in seconds. It allows for a busy machine.
+TIMEOUT = 240
 
 
 class Session:
-    """A session that runs, and the TAP of it."""
+    """Runs the session's program, and reports its steps as TAP."""
 
-    def __init__(self, cluster: Cluster, command: list[str], errors: IO[bytes]) -> None:
+    def __init__(self, cluster: Cluster, options: argparse.Namespace, errors: IO[bytes]) -> None:
         self.cluster = cluster
+        self.addresses = {member: f'127.0.0.1:{member.spare_port}' if options.proxy else member.client
+                          for member in cluster}
+        self.victim: Member  # the member that was last killed or paused
+        self.killed: Member | None = None
         self.errors = errors
-        self.remarks: list[str] = []
+        self.output: list[str] = []
         self.step = ''
         self.skipped = ''
         self.count = 0
-        # In a group of its own, so that what it has started ends with it.
-        self.process = subprocess.Popen([*command, cluster.addresses()], stdin=subprocess.PIPE,
+        environment = {**os.environ, 'PYTHONPATH': f'{HERE}:{E2E}', 'no_proxy': '127.0.0.1',
+                       'SESSION_CERTIFICATES': str(cluster.directory) if options.secure else ''}
+        # The program gets its own process group, so that its children can be killed with it.
+        self.process = subprocess.Popen([*options.command, ','.join(self.addresses.values())], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, stderr=errors, text=True, start_new_session=True,
-                                        env={**os.environ, **cluster.environment})
+                                        env=environment)
 
-    def end(self) -> None:
-        # First a chance to stop what has left its group, as PostgreSQL does.
+    def control(self, command: str) -> str:
+        """Kills or pauses the leader, or restarts or resumes that member. Returns its address."""
+        is_fault = command in ('kill', 'pause')
+        if is_fault:
+            self.victim = self.cluster.leader()
+        getattr(self.victim, command)()
+        self.killed = self.victim if command == 'kill' else None
+        if not is_fault:
+            self.cluster.leader()
+        return self.addresses[self.victim]
+
+    def stop(self) -> None:
+        # SIGTERM lets the program stop children that have left its group, as PostgreSQL does.
         self.process.terminate()
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(5)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
 
-    def verdict(self, why: str = '') -> None:
-        """The step has passed, or failed for this reason."""
+    def report_step(self, failure: str = '') -> None:
+        """Prints the result of the current step, which has passed if `failure` is empty."""
         self.count += 1
-        print(f"{'not ok' if why else 'ok'} {self.count} - {self.step}", flush=True)
-        for line in why.splitlines():
+        print(f"{'not ok' if failure else 'ok'} {self.count} - {self.step}", flush=True)
+        for line in failure.splitlines():
             print(f'# {line}', flush=True)
-        self.remarks.clear()
+        self.output.clear()
 
-    def answer(self, text: str) -> None:
+    def reply(self, text: str) -> None:
         assert self.process.stdin
         try:
             self.process.stdin.write(text + '\n')
             self.process.stdin.flush()
         except BrokenPipeError:
-            pass  # its exit code tells
+            pass  # serve() reports the exit code
 
-    def follow(self) -> None:
-        """Until the session ends."""
+    def serve(self) -> None:
+        """Handles the program's lines until it exits. Raises AssertionError if it fails, or if a member has crashed."""
         assert self.process.stdout
         for line in self.process.stdout:
             word, _, rest = line.strip().partition(' ')
             if word == 'step':
                 if self.step:
-                    self.verdict()
+                    self.report_step()
                 self.step = rest
             elif word in ('kill', 'restart', 'pause', 'resume'):
-                self.answer(getattr(self.cluster, word)())
+                self.reply(self.control(word))
             elif word == 'skip':
                 self.skipped = rest
             else:
-                self.remarks.append(line.rstrip())
+                self.output.append(line.rstrip())
         code = self.process.wait()
         if code:
             self.errors.seek(0)
-            told = self.errors.read().decode(errors='replace').splitlines()
-            raise AssertionError('\n'.join([f'the session ends with {code}', *self.remarks[-20:], *told[-40:]]))
-        assert self.step or self.skipped, 'the session has tried nothing'
-        for node, process in self.cluster.nodes.running.items():
-            assert process.poll() is None, f'node {node} has ended:\n{self.cluster.nodes.log(node)[-2000:]}'
+            stderr = self.errors.read().decode(errors='replace').splitlines()
+            raise AssertionError('\n'.join([f'the session exited with {code}', *self.output[-20:], *stderr[-40:]]))
+        assert self.step or self.skipped, 'the session ran no step'
+        for member in self.cluster.others(self.killed):
+            assert member.is_running(), f'{member} has exited'
 
     def run(self) -> int:
-        """The exit code."""
-        why = ''
+        """Returns the exit code."""
+        failure = ''
         try:
-            self.follow()
+            self.serve()
         except AssertionError as error:
-            why = describe_failure(error)
-        if self.skipped and not why:
+            failure = f'{error}\n{self.cluster.log_tails()}'
+        if self.skipped and not failure:
             print(f'1..0 # SKIP {self.skipped}')
             return 0
         self.step = self.step or 'the session begins'
-        self.verdict(why)
+        self.report_step(failure)
         print(f'1..{self.count}')
-        return 1 if why else 0
+        return 1 if failure else 0
 
 
 def main() -> int:
@@ -174,21 +149,24 @@ def main() -> int:
         parser.error('there is no COMMAND')
     if options.proxy and not options.secure:
         parser.error('--proxy needs --secure')
-    # Whoever ends this program ends its nodes, too.
+    # Unwind on SIGTERM, so that the nodes are killed too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with contextlib.ExitStack() as stack:
-        nodes = stack.enter_context((SecureNodes if options.secure else Nodes)(len(MEMBERS), options.bin))
-        cluster = Cluster(nodes)
-        if options.proxy:
-            cluster.address = stack.enter_context(proxies.in_front(options.proxy, nodes))
-        session = Session(cluster, options.command, stack.enter_context(tempfile.TemporaryFile()))
-        late = threading.Timer(PATIENCE, session.end)
-        late.start()
-        stack.callback(session.end)
-        stack.callback(late.cancel)
+    with Cluster(options.bin, 3) as cluster:
+        stack = cluster.cleanup
+        if options.secure:
+            secure.configure_tls(cluster)
+        cluster.start().put('ready', '')
+        if options.secure:
+            secure.enable_authentication(cluster)
+        proxy = proxies.start(options.proxy, cluster) if options.proxy else None
+        session = Session(cluster, options, stack.enter_context(tempfile.TemporaryFile()))
+        watchdog = threading.Timer(TIMEOUT, session.stop)
+        watchdog.start()
+        stack.callback(session.stop)
+        stack.callback(watchdog.cancel)
         code = session.run()
-        if code and options.proxy:
-            for line in proxies.log(nodes).splitlines()[-30:]:
+        if code and proxy:
+            for line in proxy.err[-30:]:
                 print(f'# {options.proxy}: {line}')
     return code
 

@@ -1,12 +1,12 @@
-"""What the API server and the chart's own checks accept and refuse. Each `yield` names the step that follows."""
+"""Checks the chart's validation, and submits its objects to the API server. Each `yield` names the next step."""
 
 import json
-import subprocess
 
 import yaml  # type: ignore[import]
 
-from container import expand, run
-from release import CHART, ROOT
+from container import expand
+from harness import ROOT, run
+from release import CHART
 
 TLS = {'peerSecret': 'peer', 'serverSecret': 'server', 'clientSecret': 'client'}
 
@@ -58,7 +58,7 @@ def steps(release):
                                VALUES=json.dumps(values))
 
     def objects(values):
-        """With a pod of each template: Pod Security only warns of templates."""
+        """Renders the objects, and adds a pod for each template, since Pod Security only warns about templates."""
         rendered = render(values)
         assert rendered.returncode == 0, rendered.stderr
         found = {each['kind'] + each['metadata']['name']: each for each in yaml.safe_load_all(rendered.stdout)}
@@ -80,7 +80,7 @@ def steps(release):
     yield 'the image runs, and has the version of the chart'
     image = release.kubelet.image
     version = yaml.safe_load((ROOT / CHART / 'Chart.yaml').read_text())['appVersion']
-    printed = subprocess.check_output(['chroot', image.root, *image.entrypoint, '--version'], text=True)
+    printed = run('chroot', image.root, *image.entrypoint, '--version').stdout
     assert printed.split()[1] == version and image.user != 0, printed
     archive = release.directory / 'image.tar'
     run('tar', '-C', image.root, '-cf', archive, '.')

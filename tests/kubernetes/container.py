@@ -9,12 +9,9 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from harness import run
+
 BRIDGE = '10.244.0.1'
-
-
-def run(*command):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done
 
 
 def create_network():
@@ -89,7 +86,7 @@ class Container:
             run('ip', *command.split())
 
     def start(self, exec_script):
-        """Also writes a script that runs its arguments in the container."""
+        """Starts the container, and writes a script that runs its arguments in it."""
         script = ' && '.join(map(shlex.join, [*self.mounts, ['exec', *self.enter, *self.command]]))
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(
@@ -103,14 +100,14 @@ class Container:
         return self.process.poll()
 
     def signal(self, number):
-        """Sends it to the container's process 1, if that runs."""
+        """Sends the signal to the container's process 1, if it is running."""
         if self.process and self.exit_code() is None:
-            found = subprocess.run(['pgrep', '--parent', str(self.process.pid)], capture_output=True, check=False)
+            found = run('pgrep', '--parent', self.process.pid, code=None)
             with suppress(ProcessLookupError):
                 if found.stdout:
                     os.kill(int(found.stdout), number)
 
     def disconnect(self):
-        """From now on nothing responds at its address, not even with a reset."""
+        """Removes the network. Nothing responds at the address afterwards, not even with a reset."""
         run('ip', 'link', 'delete', self.link)
         run('ip', 'netns', 'delete', self.link)

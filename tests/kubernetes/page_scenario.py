@@ -1,10 +1,11 @@
-"""docs/operate/kubernetes.md as written, with mutual TLS and users, under load. Each `yield` names the step that follows."""
+"""Follows docs/operate/kubernetes.md with mutual TLS and users, under load. Each `yield` names the next step."""
 
 import ssl
 from contextlib import closing
 from http.client import HTTPException
 
-from load import Client, encode
+from harness import b64
+from load import Client
 from release import page, revision_of, wait
 
 
@@ -25,7 +26,7 @@ def steps(release):
         return release.sh(blocks[heading].pop(0), **variables)
 
     def verify_rolled(before):
-        """The pods have stopped cleanly, one at a time."""
+        """Asserts that the pods have stopped cleanly, one at a time."""
         assert all(pod.is_deleted and pod.exit_codes == [0] for pod in before), [pod.exit_codes for pod in before]
         assert release.fewest_ready == 2, release.fewest_ready
         release.verify(3)
@@ -47,7 +48,7 @@ def steps(release):
                   echo secret | ctl user add app && ctl role add app && ctl user grant-role app app
                   ctl role grant-permission app readwrite --prefix load/ && ctl auth enable''')
     try:
-        load.connect(release.pods()[0].container.ip, 30).call('kv/range', key=encode('load/'))
+        load.connect(release.pods()[0].container.ip, 30).call('kv/range', key=b64('load/'))
         raise AssertionError('a read needs no user')
     except HTTPException as error:
         assert 'user name is empty' in str(error), error

@@ -1,12 +1,12 @@
-"""Which source files of the product the simulator runs. tests/repo/layers_test.py keeps them deterministic."""
+"""Decides which product sources the simulator runs. tests/repo/layers_test.py keeps them deterministic."""
 
 import os
 import re
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 PRODUCT = ('core', 'storage', 'net', 'server')
-NOT_SIMULATED = ('core/tools/', 'net/shell/', 'server/shell/', 'server/tools/')
+NOT_SIMULATED = ('core/base/parsing.', 'net/shell/', 'server/shell/', 'server/tools/')
 SIMULATED_TOOLS = ('server/tools/ctl/import/', 'server/tools/ctl/doctor/')
 
 
@@ -28,6 +28,6 @@ def directory_of(path: str) -> str:
 
 
 def code_lines(path: str) -> int:
-    """Lines that are neither empty nor only a comment."""
+    """Counts the lines that are neither empty nor only a comment."""
     with open(os.path.join(ROOT, path), encoding='utf-8') as file:
         return sum(1 for line in file if not re.match(r'\s*(//|$)', line))
