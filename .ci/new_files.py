@@ -2,9 +2,9 @@
 """Linters for the files that were added since release 0.1. Older ones, also moved ones, keep the checks
 that they were written under.
 
-usage: .ci/new_files.py [BUILD_FOLDER]
+usage: .ci/new_files.py [BUILD_DIR]
 
-clang-tidy (.clang-tidy) for C++, shellcheck, flake8, and mypy for Python. BUILD_FOLDER (default build)
+clang-tidy (.clang-tidy) for C++, shellcheck, flake8, and mypy for Python. BUILD_DIR (default build)
 says how each C++ file is compiled: it must have been built, with the tests. The last line is
 "N passed, N failed", counted in checks. Exit code: 0 if nothing failed.
 """
@@ -24,29 +24,43 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'scripts'))
 
 from lib import allowed_skips  # noqa: E402
-import group_sources  # noqa: E402
 
-# Release 0.1. What was there is old.
+# Release 0.1. Its files are not linted.
 BASE = '3650020'
+# Release 0.3. Git recognizes a file that has changed much and then moved only from a commit in between.
+LATER_RELEASE = 'ffd9221f'
+
+FILES_IN_GROUP = 36
 
 LINE_LENGTH = '120'
 HUGE_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864'  # faster, as in scripts/build
 
 
-def run(command: list[str], folder: str = '.', **environment: str) -> tuple[bool, str]:
-    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+def run(command: list[str], directory: str = '.', **environment: str) -> tuple[bool, str]:
+    done = subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           check=False, env={**os.environ, **environment})
     return done.returncode == 0, done.stdout
+
+
+def changes(kind: str, *commits: str) -> list[str]:
+    """The fields of `git diff --name-status`: for each change of this kind, its status and then its paths."""
+    # -l0: detects renames among any number of files.
+    return subprocess.check_output(['git', 'diff', '-l0', f'--diff-filter={kind}', '--find-renames', '--name-status',
+                                    '-z', *commits], text=True).split('\0')
+
+
+def added(*commits: str) -> set[str]:
+    return set(changes('A', *commits)[1::2])
 
 
 def added_files() -> list[str] | None:
     """The files that are not in BASE under any name; None if this clone does not have BASE."""
     if not run(['git', 'cat-file', '-e', BASE + '^{commit}'])[0]:
         return None
-    # -l0: however many files there are, a moved one is found.
-    listed = subprocess.run(['git', 'diff', '-l0', '--diff-filter=A', '--find-renames', '--name-only', '-z',
-                             BASE], check=True, capture_output=True, text=True)
-    return [path for path in listed.stdout.split('\0') if path and os.path.isfile(path)]
+    added_by_then = added(BASE, LATER_RELEASE)
+    moved = changes('R', LATER_RELEASE)
+    moved_and_old = {new for old, new in zip(moved[1::3], moved[2::3]) if old not in added_by_then}
+    return sorted(path for path in added(BASE) - moved_and_old if os.path.isfile(path))
 
 
 def language(path: str) -> str:
@@ -62,20 +76,20 @@ def language(path: str) -> str:
 
 
 class Compilation:
-    """How the files of a build folder are compiled."""
+    """How the files of a build directory are compiled."""
 
-    def __init__(self, folder: str) -> None:
-        self.folder = folder
-        with open(os.path.join(folder, 'compile_commands.json'), encoding='utf-8') as file:
+    def __init__(self, directory: str) -> None:
+        self.directory = directory
+        with open(os.path.join(directory, 'compile_commands.json'), encoding='utf-8') as file:
             entries = json.load(file)
         self.of_file = {path: entry for entry in entries for path in self.sources(entry)}
 
     def sources(self, entry: dict[str, str]) -> list[str]:
         """What is compiled: one file, or those of a group that the build has made."""
         path = os.path.join(entry['directory'], entry['file'])
-        if re.search(r'(group|few)_\d+\.cc$', path) and os.path.isfile(path):
+        if re.search(r'-unity\d+\.cpp$', path):
             with open(path, encoding='utf-8') as file:
-                return re.findall(r'^#include "(.*\.cc)"$', file.read(), re.MULTILINE)
+                return [os.path.relpath(each) for each in re.findall(r'#include ?<(.*)>', file.read())]
         return [os.path.relpath(path)]
 
     def target(self, path: str) -> str:
@@ -99,38 +113,37 @@ def clang_tidy(files: list[str], build: str) -> tuple[bool, str]:
     for path in sources:
         of_target[compilation.target(path)].append(path)
 
-    reader = group_sources.Reader(ROOT)
     names = json.dumps([{'name': '/' + path} for path in files])
-    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(os.cpu_count()) as pool:
+    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(os.cpu_count()) as pool:
         commands: list[list[str]] = []
         for paths in of_target.values():
-            groups = group_sources.grouped(reader, [reader.source(path) for path in paths], len(paths))
-            for group in filter(None, groups):
-                file_name = os.path.join(folder, f'group_{len(commands)}.cc')
+            for first in range(0, len(paths), FILES_IN_GROUP):
+                group = paths[first:first + FILES_IN_GROUP]
+                file_name = os.path.join(directory, f'group_{len(commands)}.cc')
                 with open(file_name, 'w', encoding='utf-8') as file:
-                    file.write(reader.text_of(group))
+                    file.writelines(f'#include "{path}"\n' for path in group)
                 commands.append(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy',
                                  '--header-filter=.*', f'--line-filter={names}', file_name, '--',
-                                 '-I' + ROOT, *compilation.options(group[0].path)])
+                                 '-I' + ROOT, *compilation.options(group[0])])
         results = list(pool.map(lambda command: run(command, build, GLIBC_TUNABLES=HUGE_PAGES), commands))
-    told = [line.replace(ROOT + '/', '') for _, text in results for line in text.splitlines()
-            if not re.match(r'\d+ warnings? (and \d+ errors? )?(generated|treated)|Suppressed \d+', line)]
-    return all(good for good, _ in results), '\n'.join(told)
+    lines = [line.replace(ROOT + '/', '') for _, text in results for line in text.splitlines()
+             if not re.match(r'\d+ warnings? (and \d+ errors? )?(generated|treated)|Suppressed \d+', line)]
+    return all(good for good, _ in results), '\n'.join(lines)
 
 
 def mypy(files: list[str], _: str) -> tuple[bool, str]:
     """Tests need no annotations; what they have must be right."""
     # Scripts import their neighbours.
-    folders = ':'.join(sorted({os.path.dirname(path) or '.' for path in files} | {'scripts', 'tests/e2e'}))
+    directories = ':'.join(sorted({os.path.dirname(path) or '.' for path in files} | {'scripts', 'tests/e2e'}))
     good, text = True, ''
     for strict in (True, False):
         chosen = [path for path in files if path.startswith('tests/') != strict]
         if chosen:
             # A script that imports the tests' harness does not make the harness subject to the strict options.
             options = ['--disallow-untyped-defs', '--warn-unreachable', '--follow-imports=silent'] if strict else []
-            fine, told = run(['mypy', '--no-error-summary', '--check-untyped-defs', '--scripts-are-modules',
-                              *options, *chosen], MYPYPATH=folders)
-            good, text = good and fine, text + told
+            fine, output = run(['mypy', '--no-error-summary', '--check-untyped-defs', '--scripts-are-modules',
+                                *options, *chosen], MYPYPATH=directories)
+            good, text = good and fine, text + output
     return good, text
 
 
@@ -153,7 +166,7 @@ def main() -> int:
     os.chdir(ROOT)
     files = added_files()
     if files is None:
-        print(f'This clone lacks the commit {BASE}, so that new files cannot be told from old ones: nothing is '
+        print(f'This clone lacks the commit {BASE}, so that new files cannot be identified: nothing is '
               'checked. A clone with its whole history can do it.')
         return skip(len(CHECKS))
     passed = failed = 0

@@ -11,12 +11,12 @@ import subprocess
 import sys
 import tempfile
 
-from new_files import BASE, ROOT, added_files, skip
+from new_files import BASE, LATER_RELEASE, ROOT, added_files, skip
 
 COPIED = ('.ci/new_files.py', '.clang-tidy', 'scripts/lib/__init__.py', 'scripts/lib/allowed_skips.py',
-          'scripts/group_sources.py', 'tests/allowed_skips.toml')
+          'tests/allowed_skips.toml')
 
-# File, what it holds, and what the linter must say of it.
+# File, what it holds, and what the linter must report.
 PLANTED = (
     ('scripts/planted', '#!/bin/bash\ncd "$1"\nrm -f data\n', 'SC2164'),
     ('scripts/planted.py', 'import os\n', 'F401'),
@@ -31,8 +31,8 @@ PLANTED = (
 )
 
 
-def git(folder: str, *words: str) -> None:
-    subprocess.run(['git', '-C', folder, '-c', 'advice.detachedHead=false', *words], check=True)
+def git(directory: str, *words: str) -> None:
+    subprocess.run(['git', '-C', directory, '-c', 'advice.detachedHead=false', *words], check=True)
 
 
 def check(clone: str, build: str) -> tuple[int, str]:
@@ -60,9 +60,9 @@ def compiled(clone: str, build: str, *paths: str) -> None:
         for path in paths]))
 
 
-def try_all(folder: str) -> dict[str, bool]:
+def try_all(directory: str) -> dict[str, bool]:
     """What was tried, and whether it is as it should be."""
-    clone, build, shallow = (os.path.join(folder, name) for name in ('clone', 'build', 'shallow'))
+    clone, build, shallow = (os.path.join(directory, name) for name in ('clone', 'build', 'shallow'))
     os.mkdir(build)
     git(ROOT, 'clone', '-q', '--shared', '--no-checkout', ROOT, clone)
     git(clone, 'checkout', '-q', BASE)
@@ -74,6 +74,9 @@ def try_all(folder: str) -> dict[str, bool]:
         old = file.read()
     write(clone, 'scripts/count_tests.py', old + 'import os\n')
     git(clone, 'mv', 'scripts/count_tests.py', 'scripts/count_cases.py')
+    # An old file that had been mostly rewritten before it moved.
+    git(clone, 'checkout', '-q', LATER_RELEASE, 'core/kv/store.cc')
+    git(clone, 'mv', 'core/kv/store.cc', 'core/moved.cc')
     code, text = check(clone, build)
     tried['moved files are old'] = (code, text) == (0, '0 passed, 0 failed\n')
 
@@ -103,8 +106,8 @@ def main() -> int:
     if added_files() is None:
         print(f'This clone lacks the commit {BASE}, which the test begins with.')
         return skip(1)
-    with tempfile.TemporaryDirectory() as folder:
-        tried = try_all(folder)
+    with tempfile.TemporaryDirectory() as directory:
+        tried = try_all(directory)
     for name, good in tried.items():
         print('ok    ' if good else 'FAILED', name)
     failed = list(tried.values()).count(False)
