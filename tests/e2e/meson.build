@@ -1,10 +1,6 @@
 e2e_workload = executable('workload', 'workload.cc', include_directories : root_inc,
   dependencies : [net_dep, node_files_dep, sim_check_dep, threads_dep, unoptimized_dep])
 
-# The Python that runs Meson has Debian's modules.
-debian_python = import('python').find_installation()
-pytest_args = ['-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_root()]
-
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {
   'api' : ['backpressure', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits', 'large data',
@@ -36,7 +32,8 @@ foreach directory, names : python_tests
     source = files(directory / options.get('file', name.underscorify() + '_test.py'))
     test(name, debian_python, args : [pytest_args, source],
       protocol : 'tap', suite : name in under_asan ? ['asan'] : [], timeout : options.get('timeout', 600),
-      priority : options.get('priority', 1), depends : [lockstepd, lockstepctl, e2e_workload, options.get('depends', [])])
+      priority : options.get('priority', 1),
+      depends : [lockstepd, lockstepctl, name in under_asan ? [] : e2e_workload, options.get('depends', [])])
   endforeach
 endforeach
 

@@ -1,18 +1,12 @@
-#!/usr/bin/env python3
-"""Checks the manual: links, anchors, paths named in other files, reachability, sizes and log events. Speaks TAP."""
+"""Checks the manual: links, anchors, paths named in other files, reachability, sizes and log events."""
 
 import collections
-import functools
-import os
 import pathlib
 import re
-import sys
-import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, os.path.join(ROOT, 'tests', 'e2e'))
+import pytest
 
-from nodes import run_tests  # noqa: E402
+from harness import ROOT
 
 PAGE_BYTES_MAX = 16 * 1024
 GENERATED = re.compile(r'^<!-- Generated ', re.MULTILINE)
@@ -109,24 +103,14 @@ CHECKS = {
 }
 
 
-def expect(check, root, expected):
-    found = check(root)
-    assert found == expected, '\n'.join(['found:', *found])
+@pytest.mark.parametrize('check', CHECKS)
+def test_manual_is_free_of(check):
+    assert check(ROOT) == []
 
 
-def main():
-    with tempfile.TemporaryDirectory() as directory:
-        planted = pathlib.Path(directory).resolve()
-        for name, text in PLANTED.items():
-            (planted / name).parent.mkdir(parents=True, exist_ok=True)
-            (planted / name).write_text(text)
-        tests = {}
-        for check, expected in CHECKS.items():
-            what = check.__name__.replace('_', ' ')
-            tests[f'no {what}'] = functools.partial(expect, check, ROOT, [])
-            tests[f'finds planted {what}'] = functools.partial(expect, check, planted, expected)
-        return run_tests(tests)
-
-
-if __name__ == '__main__':
-    sys.exit(main())
+@pytest.mark.parametrize('check', CHECKS)
+def test_finds_planted(check, tmp_path):
+    for name, text in PLANTED.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert check(tmp_path) == CHECKS[check]

@@ -88,9 +88,10 @@ def test_examples_build_with_a_subproject(directory):
     project = shutil.copytree(ROOT / 'docs/examples', directory / 'with-subproject')
     configure_with_subproject(project, PAGE)
     output_of('ninja', '-C', 'build', 'ledger.p/ledger_ledger.cc.o', cwd=project)
-    # A group of generated sources, and one of handwritten ones.
-    for library in ('net/libnet_proto.a.p/meson-generated_.._few_0', 'core/libcore.a.p/meson-generated_.._group_0'):
-        output_of('ninja', '-C', 'build', f'subprojects/lockstep/{library}.cc.o', cwd=project)
+    # A generated source, and a unity group.
+    for name in ('net/libnet_proto.a.p/meson-generated_.._proto_health.pb.cc',
+                 'net/libnet_api.a.p/meson-generated_net_api-unity0.cpp'):
+        output_of('ninja', '-C', 'build', f'subprojects/lockstep/{name}.o', cwd=project)
     links = output_of('ninja', '-C', 'build', '-t', 'commands', 'ledger', 'ledger-sim', cwd=project)
     assert 'libsim_cli.a' in links and 'libnode_main.a' in links
 

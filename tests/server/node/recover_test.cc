@@ -164,7 +164,7 @@ TEST_F(RecoverTest, FailsWhileANodeIsRunning) {
 }
 
 // Root may run the recovery for a service that runs as another user.
-TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
+TEST_F(RecoverTest, PreservesOwnerAndMode) {
   if (geteuid() != 0) {
     GTEST_SKIP() << "only root can change a file's owner";
   }
