@@ -20,7 +20,7 @@ namespace lockstep::server {
 struct NodeEndings {
   std::function<void(bool is_corruption)> on_disk_failure = [](bool) {};
   std::function<void(std::string why)> on_expelled = [](const std::string&) {};
-  // Its data is wrong: to be kept with MarkDiverged() (server/node/membership/repair.h) before it is
+  // Its data is wrong: to be kept with MarkDiverged() (server/node/datadir/divergence.h) before it is
   // started again.
   std::function<void(std::string why)> on_diverged = [](const std::string&) {};
 };
