@@ -1,4 +1,4 @@
-// Names of earlier releases, as aliases for programs that use the installed headers.
+// The names that types had in earlier releases, as aliases for programs that use the installed headers.
 
 #ifndef LOCKSTEP_CORE_RELEASED_NAMES_H_
 #define LOCKSTEP_CORE_RELEASED_NAMES_H_

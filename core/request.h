@@ -113,7 +113,8 @@ struct Reply {
   RequestId id;
   std::variant<kv::CommandResult, ReadResult, Refusal, MembershipChanged, LeadershipTransferred>
       result;
-  bool is_counted = false;  // Replica::ResponseTaken() must follow
+  // If true, the reply counts against the memory budget of reads, and Replica::ResponseTaken() must follow.
+  bool is_counted = false;
 };
 
 }  // namespace lockstep

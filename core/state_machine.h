@@ -1,4 +1,5 @@
 // A state machine of your own, which Lockstep replicates in the simulator and on real nodes (docs/develop/library.md).
+// It saves its data as rows: pairs of a key and a value.
 
 #ifndef LOCKSTEP_CORE_STATE_MACHINE_H_
 #define LOCKSTEP_CORE_STATE_MACHINE_H_

@@ -1,4 +1,5 @@
-// The interface between a replica and its storage: the state loaded at startup, and the operations on state.db.
+// The interface between a replica and its storage: the state loaded at startup, and the operations on state.db. The
+// data consists of rows (stored records).
 
 #ifndef LOCKSTEP_CORE_STORED_STATE_H_
 #define LOCKSTEP_CORE_STORED_STATE_H_
@@ -12,7 +13,7 @@
 
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
-#include "core/released_names.h"
+#include "core/released_names.h"  // aliases for the former names of these types
 #include "core/types.h"
 
 namespace lockstep {
@@ -24,10 +25,10 @@ class Machine;
 // The log and the data that a node loaded at startup. Both are default-constructed for a node that never ran.
 struct StoredState {
   raft::DurableState log;
-  kv::Image image;
+  kv::Image image;  // the data of the last checkpoint
   // If set, the rows are already loaded here, and `image` omits them to save memory. Replica::Start() moves from it.
   std::shared_ptr<kv::Machine> machine;
-  raft::ReceivedParts received;
+  raft::ReceivedParts received;  // the stored chunks of an incomplete snapshot
   // The last entry that the previous process applied, if it stopped cleanly and recorded that.
   std::optional<raft::LogPosition> applied_at_stop = {};
 };
@@ -53,8 +54,8 @@ using StateWrite = std::variant<Checkpoint, ReceivedPart, DiscardParts>;
 // Values to read from the current data in state.db. Report them with Replica::ValuesRead(). Loads may complete in any
 // order relative to each other and to writes.
 struct ValuesWanted {
-  std::uint64_t owner = 0;          // opaque to the caller
-  std::vector<std::uint64_t> rows;  // ascending
+  std::uint64_t owner = 0;  // identifies the replica's waiting task; storage returns it as is
+  std::vector<std::uint64_t> rows;  // row IDs, ascending
 };
 struct ValuesLoaded {
   ValuesWanted wanted;

@@ -33,7 +33,7 @@ using Index = Ordinal<struct IndexTag>;        // log position; the first entry 
 using Revision = Ordinal<struct RevisionTag>;  // of the data; 1 before the first write, as in etcd
 using SessionId = Ordinal<struct SessionIdTag>;  // 0 is "no session"
 using LeaseId = Ordinal<struct LeaseIdTag>;      // given by clients or drawn; 0 is "no lease"
-using WriteId = Ordinal<struct WriteIdTag>;      // of one node's writes to log.db; the first is 1
+using WriteId = Ordinal<struct WriteIdTag>;      // of one node's log writes; the first is 1
 using CheckpointId =
     Ordinal<struct CheckpointIdTag>;             // of one node's writes to state.db; the first is 1
 using RequestId = Ordinal<struct RequestIdTag>;  // given by the driver, unique while a node runs

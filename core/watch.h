@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "core/kv/types.h"
-#include "core/released_names.h"
+#include "core/released_names.h"  // aliases for the former names of these types
 #include "core/types.h"
 
 namespace lockstep {
 
-using WatchStreamId = Ordinal<struct WatchStreamIdTag>;  // set by the driver; unique per process
+using WatchStreamId = Ordinal<struct WatchStreamIdTag>;  // set by the server; unique per process
 using WatchId = std::int64_t;                            // unique on a stream
 
 struct CreateWatch {
@@ -86,6 +86,7 @@ struct WatchProgress {
 
 struct WatchResponse {
   WatchStreamId stream;
+  // The body of the response.
   std::variant<WatchCreated, WatchRefused, WatchEvents, WatchCanceled, WatchProgress> said;
   std::uint64_t bytes = 0;  // approximate size; pass it to Replica::WatchTaken() after delivery
 };

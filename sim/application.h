@@ -1,4 +1,6 @@
-// The interfaces for testing your own code in the simulator: a workload and its invariants (docs/develop/library.md).
+// The interfaces for testing your own code in the simulator: a workload and its invariants (docs/develop/library.md). A
+// plan lists the settings, faults and client operations of one simulated run. Shrinking reduces a failing plan while it
+// still fails.
 
 #ifndef LOCKSTEP_SIM_APPLICATION_H_
 #define LOCKSTEP_SIM_APPLICATION_H_

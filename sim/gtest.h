@@ -20,7 +20,8 @@ inline testing::AssertionResult AsAssertion(const std::optional<std::string>& fa
                              : testing::AssertionSuccess();
 }
 
-// Runs the seeds of `options`. On failure, the message contains the shrunk plan.
+// Runs the seeds of `options`. On failure, the message contains the plan (the run's settings, faults and operations),
+// reduced to what the failure needs.
 inline testing::AssertionResult Survives(const Application& application,
                                          const ChaosOptions& options = {}) {
   return AsAssertion(FindFailure(application, options));

@@ -2,7 +2,7 @@
 //
 // The index must be intact. It has every key with its revisions and its value's digest, and all leases, users and
 // roles, so none of these is ever guessed or dropped. The state machine gets a placeholder for a corrupt value, and
-// no version that holds one is kept.
+// no version that holds one is kept. A row is one stored record of the replicated state.
 
 #ifndef LOCKSTEP_STORAGE_SALVAGE_H_
 #define LOCKSTEP_STORAGE_SALVAGE_H_
@@ -47,7 +47,7 @@ class Salvage {
   // `machine` was loaded from `state`. Both must outlive this.
   Salvage(kv::Machine* machine, StateStore* state) : machine_(*machine), state_(*state) {}
 
-  // Verifies all values; to be called first. DataLoss if a current row of a hosted state machine is corrupt: its
+  // Verifies all values; to be called first. DataLoss if a current row of a user-defined state machine is corrupt: its
   // rows make sense only together.
   absl::Status FindCorruptValues();
 

@@ -1,5 +1,6 @@
-// Implements Disk on a NodeStore: the Raft log in log.db-entries, and the data in state.db. A derived class measures
-// the free space, because the disk may be real or simulated.
+// Implements Disk, a replica's storage interface, on a node's files: the Raft log in log.db-entries, and the data in
+// state.db. A derived class measures the free space, because the disk may be real or simulated. A "part" is a snapshot
+// chunk.
 
 #ifndef LOCKSTEP_STORAGE_STORE_DISK_H_
 #define LOCKSTEP_STORAGE_STORE_DISK_H_
@@ -21,9 +22,10 @@ class StoreDisk : public Disk {
   absl::Status Save(const std::vector<raft::Write>& writes) final;
   absl::Status Store(const kv::Delta& delta) final;
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part) final;
-  absl::Status ForgetParts() final;
+  absl::Status ForgetParts() final;  // deletes the chunks received so far
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
-  absl::Status CloseView() final;
+  absl::Status CloseView() final;  // ends the read transaction of ReadPart()
+  // `rows` are IDs of versions of keys. `loader` is the index of the calling thread among those that load values.
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader) final;
   absl::Status Maintain(const Maintenance& maintenance) final;
@@ -42,7 +44,7 @@ class StoreDisk : public Disk {
   StateStore& StateToWrite();
 
   NodeStore& store_;
-  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these two cache StateSpace
+  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these two are for WithState()
   std::atomic<std::uint64_t> pending_bytes_ = 0;
 };
 

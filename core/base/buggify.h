@@ -8,12 +8,12 @@
 
 namespace lockstep {
 
-// Each is a bit of a plan's setting `buggify`, so new ones come last.
+// Each is a bit of the simulator's setting `buggify`, so new ones come last.
 enum class BuggifyPoint : std::uint8_t {
   kStepDown,         // a leader steps down, as without a quorum
   kShortestTimeout,  // an election timer gets its least value, so that votes split
   kOneEntry,         // an append carries one entry
-  kPauseApplying,    // committed entries wait for the next step
+  kPauseApplying,    // committed entries are applied later
   kEarlyCheckpoint,  // a checkpoint begins before it is due
   kEmptyCache,       // all values that are stored leave the cache
   kQueueRequest,     // a request waits, although there is capacity

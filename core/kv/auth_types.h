@@ -1,4 +1,5 @@
-// Authentication, permissions and alarms as plain data (docs/reference/auth.md).
+// Authentication, permissions and alarms as plain data (docs/reference/auth.md). Cluster time is the timestamp of log
+// entries.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_TYPES_H_
 #define LOCKSTEP_CORE_KV_AUTH_TYPES_H_
@@ -35,7 +36,7 @@ struct Credentials {
   friend bool operator==(const Credentials&, const Credentials&) = default;
 };
 
-// Access to a key range, encoded as in KeyRange. The enum values are etcd's.
+// Access to the keys in [key, end), in etcd's encoding. The enum values are etcd's.
 struct Permission {
   enum class Type : std::uint8_t { kRead = 0, kWrite, kReadWrite };
   std::string key = {};
@@ -102,7 +103,7 @@ struct AuthChanged {
   friend bool operator==(const AuthChanged&, const AuthChanged&) = default;
 };
 struct TokenIssued {
-  Index token;
+  Index token;  // the index of its LogIn entry
   Revision revision;
   friend bool operator==(const TokenIssued&, const TokenIssued&) = default;
 };

@@ -1,4 +1,5 @@
-// Limits on sessions, on the replies that they keep for retries, and on memory segments.
+// Limits on sessions, on the replies that they keep for retries, and on memory segments. A session numbers a client's
+// commands, so that each is executed only once.
 
 #ifndef LOCKSTEP_CORE_KV_BOUNDS_H_
 #define LOCKSTEP_CORE_KV_BOUNDS_H_
@@ -22,6 +23,7 @@ inline constexpr std::size_t kSessionsMax = 10'000;
 // the least recently used. A session that was used within its grace period stays, because its client may be about to
 // send a first write or a retry.
 inline constexpr std::size_t kSessionsEndedAtOnce = kSessionsMax / 100;
+// The grace periods of the two kinds.
 inline constexpr Duration kUnwrittenSessionSpared = Seconds(1);
 inline constexpr Duration kIdleSessionSpared = Seconds(10);
 

@@ -1,5 +1,6 @@
-// The replicated state as rows. Checkpoints, snapshots, files and recovery treat rows as opaque. Only core/kv
-// interprets them (core/kv/format/tables.h), so that a new kind of data changes nothing elsewhere.
+// The replicated state as rows: one record for each session, lease, user, version of a key and so on. Checkpoints,
+// snapshots, files and recovery treat rows as opaque. Only core/kv interprets them (core/kv/format/tables.h), so that a
+// new kind of data changes nothing elsewhere.
 
 #ifndef LOCKSTEP_CORE_KV_ROWS_H_
 #define LOCKSTEP_CORE_KV_ROWS_H_
@@ -39,14 +40,14 @@ using NextRow = std::function<const RowView*()>;
 
 // A whole state.
 struct Image {
-  Summary summary;
+  Summary summary;                // the state's applied index and term, time, revision and digest
   raft::MembershipAt membership;  // in force at summary.applied_index
   std::vector<Row> rows;          // by ID, ascending
 
   friend bool operator==(const Image&, const Image&) = default;
 };
 
-// The changes since the previous checkpoint or delta.
+// The changes since the previous checkpoint or delta. `summary` describes the state after them.
 struct Delta {
   Summary summary;
   raft::MembershipAt membership;       // after the changes

@@ -26,6 +26,7 @@ class HeldMessages {
   // Appends to `to` the messages that waited for writes up to `persisted`. Drops those from terms before `current`.
   void Release(WriteId persisted, Term current, std::vector<Message>& to);
 
+  // Writes the state for the model checker.
   void Serialize(WriteId persisted, StateSink& sink) const;
 
  private:

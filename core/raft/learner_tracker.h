@@ -36,10 +36,10 @@ class LearnerTracker {
 
  private:
   struct CatchUp {
-    Index target;
+    Index target;                       // the leader's last index when the round began
     std::uint64_t heartbeat_round = 0;  // must be acknowledged before the catch-up round ends
     Instant since;
-    std::uint64_t fast_rounds = 0;  // consecutive
+    std::uint64_t fast_rounds = 0;  // consecutive rounds of at most an election timeout
   };
 
   std::map<NodeId, CatchUp> learners_;

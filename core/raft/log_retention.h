@@ -1,8 +1,8 @@
 // Decides how far the Raft log is compacted after a checkpoint of the state machine.
 //
-// Of the entries that the checkpoint covers, the log keeps the last entries_retained, up to entries_retained_bytes;
-// those that a live follower lacks; and those that follow a snapshot in flight. While it saves space, it keeps only
-// those of the first group that a live follower lacks.
+// The log keeps three groups of checkpointed entries: the last Config::entries_retained, up to entries_retained_bytes;
+// those that a live follower lacks; and those that follow a snapshot in flight. While disk space is short, it keeps
+// only those of the first group that a live follower lacks.
 
 #ifndef LOCKSTEP_CORE_RAFT_LOG_RETENTION_H_
 #define LOCKSTEP_CORE_RAFT_LOG_RETENTION_H_

@@ -227,7 +227,7 @@ struct Message {
   friend bool operator==(const Message&, const Message&) = default;
 };
 
-// To store in log.db, all of it or nothing. Applied in the order of its fields.
+// To store in log.db-entries, all of it or nothing. Applied in the order of its fields.
 struct Write {
   WriteId id;  // consecutive
   std::optional<HardState> hard_state;
@@ -259,7 +259,7 @@ struct PartWanted {
   std::uint64_t bytes_max = 0;  // about; at least one row
 };
 
-// What log.db holds.
+// What log.db-entries holds.
 struct DurableState {
   HardState hard_state;
   LogPosition base;            // the position before the first entry

@@ -53,6 +53,7 @@ class SnapshotReceiver {
   // Discards the received chunks. Returns false if there are none.
   bool Discard();
 
+  // Writes the state for the model checker.
   void Serialize(Term current, StateSink& sink) const;
 
  private:

@@ -23,7 +23,7 @@ class SnapshotView {
 
   // All functions below require is_open(), except bytes_sent() and Serialize().
 
-  std::uint64_t number() const { return view_->number; }
+  std::uint64_t number() const { return view_->number; }  // distinguishes successive views
   // The snapshot's last included entry, known once a chunk has been read.
   const std::optional<LogPosition>& position() const { return view_->position; }
   // The entries after this index must stay in the log.

@@ -28,7 +28,7 @@ class SnapshotWindow {
 
   struct Chunk {
     std::uint64_t offset = 0;
-    std::uint64_t next = 0;
+    std::uint64_t next = 0;  // the offset of the following chunk; 0 after the last
     std::uint64_t bytes = 0;
     Instant sent;
     std::size_t in_flight = 0;  // chunks in flight when it was sent, including itself
@@ -56,6 +56,7 @@ class SnapshotWindow {
   // Treats all chunks in flight as lost, and shrinks the window to one.
   void Clear();
 
+  // Writes the state for the model checker.
   void Serialize(Duration target, Instant now, StateSink& sink) const;
 
  private:

@@ -38,7 +38,8 @@ class Checkpoints {
   // Returns a checkpoint of `machine` if one is due and can start. One is always due if the disk `is_short` of space,
   // since deletes free nothing until then. Otherwise collects changes in batches, to avoid one long pause later.
   std::optional<Checkpoint> Begin(kv::Machine& machine, bool is_short);
-  // Collects the changed key rows if there are at least `rows_max`, even in the middle of an entry.
+  // Collects the changed key rows (one for each version of a key) if there are at least `rows_max`, even in the middle
+  // of an entry.
   void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max);
 
   // Records that a checkpoint is durable. Returns false if `id` is not in flight.
@@ -52,7 +53,8 @@ class Checkpoints {
   // Records that state.db holds a snapshot up to `applied`, which supersedes any checkpoint in flight.
   void Installed(Index applied);
 
-  // The last entry and the last key row that state.db durably holds.
+  // state.db durably holds the entries up to stored(), and the versions of keys whose row IDs are at most stored_row().
+  // Row IDs grow in write order.
   Index stored() const { return stored_; }
   std::uint64_t stored_row() const { return stored_row_; }
   bool is_requested() const { return requested_; }
@@ -68,7 +70,7 @@ class Checkpoints {
     CheckpointId id;
     Index index;
     std::uint64_t bytes = 0;  // applied since the previous checkpoint
-    std::uint64_t row = 0;
+    std::uint64_t row = 0;    // stored_row() once this checkpoint is durable
   };
 
   void CollectDelta(kv::Machine& machine);

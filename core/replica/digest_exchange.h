@@ -49,7 +49,7 @@ class DigestExchange {
   Term reports_term_;         // the term in which followers reported
   raft::StateDigest agreed_;  // the quorum's digest, which this leader sends
   Index disputed_;
-  Index idle_at_;
+  Index idle_at_;  // the applied index, unchanged since idle_since_
   Instant idle_since_;
 };
 

@@ -1,4 +1,5 @@
-// Message filters for the components of a replica that read messages outside raft::Node.
+// Message filters for the components of a replica that read messages outside raft::Node. An origin is a cluster's UUID,
+// or 0 if it has none yet.
 
 #ifndef LOCKSTEP_CORE_REPLICA_ENVELOPE_H_
 #define LOCKSTEP_CORE_REPLICA_ENVELOPE_H_

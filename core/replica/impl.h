@@ -1,4 +1,6 @@
-// The implementation of Replica (core/replica.h).
+// The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state. A
+// slice is a budget of work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in
+// flight began. `rules` is the cluster version.
 
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
@@ -135,6 +137,7 @@ class Replica::Impl {
     Proceed();
   }
 
+  // Whether the request may be waiting for something other than this node's own work.
   bool MayBeStuck(RequestId id) const {
     const bool is_load_stalled =
         applier_.is_loading() &&
@@ -207,6 +210,7 @@ class Replica::Impl {
     return machine_.auth().is_enabled() || replay_.MayEnableAuth(machine_, node_.log());
   }
 
+  // Handles a measurement of free disk space.
   void DiskHas(const DiskSpace& space, Instant now) {
     const bool was_short = reserve_.is_short();
     const bool log_was_short = reserve_.log_is_short();
@@ -371,7 +375,7 @@ class Replica::Impl {
   // Proposes the held forwarded commands, or refuses them if this node no longer leads.
   void ReleaseForwards();
   void Apply();
-  // `awaited` is Watches::AwaitedRevision().
+  // `awaited` is the lowest revision for which a watch is loading values.
   bool MayApply(std::optional<Revision> awaited) const;
   // Returns true if this program can apply the entry, and no watch or read needs data that the entry would remove.
   bool MayStart(const raft::Entry& entry);
@@ -437,8 +441,8 @@ class Replica::Impl {
   Instant blocks_writes_since_ = Instant::Never();
   Instant has_backlog_since_ = Instant::Never();
 
-  std::optional<std::string> cannot_apply_;
-  std::optional<std::string> diverged_;  // the reason, once this replica has diverged
+  std::optional<std::string> cannot_apply_;  // why this program cannot apply the log or the data
+  std::optional<std::string> diverged_;      // the reason, once this replica has diverged
   bool reported_divergence_ = false;
 
   Effects effects_;

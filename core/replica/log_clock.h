@@ -16,7 +16,7 @@ namespace lockstep {
 
 class LogClock {
  public:
-  // Returns when the next tick is due, or Never().
+  // Returns when the next tick is due, or Instant::Never().
   Instant NextTick(const raft::Node& node, kv::Machine& machine);
 
   // Records a tick. Ticks for expiries are at least a second apart, so that sessions that expire together share one.

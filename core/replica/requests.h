@@ -35,7 +35,7 @@ struct AwaitsEntry {
 // A membership change completes once its entry is applied and no joint configuration is in force.
 struct AwaitsMembership {
   raft::LogPosition position;
-  Incarnation added;  // identifies the node to add; 0 if there is none
+  Incarnation added;  // the data directory ID of the node to add; 0 if there is none
 };
 
 // A read is served once its read index is known and applied (core/replica/waiting_reads.h).
@@ -44,10 +44,10 @@ struct AwaitsRead {
   ReadPath path = ReadPath::kQuorum;  // once the index is known
   bool waits_for_leader = false;
   kv::Credentials credentials = {};
-  std::uint64_t client = 0;
-  Instant running_deadline = {};
-  bool is_started = false;     // its index is applied
-  bool was_preempted = false;  // an entry forced the read to restart
+  std::uint64_t client = 0;       // identifies the connection
+  Instant running_deadline = {};  // extends the deadline once the read has started
+  bool is_started = false;        // its index is applied
+  bool was_preempted = false;     // an entry forced the read to restart
   // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };
@@ -74,7 +74,8 @@ class Requests {
   std::size_t size() const { return pending_.size() + commands_; }
   std::size_t reads() const;
 
-  // Queues the reply, and removes the request if it was accepted.
+  // Queues the reply, and removes the request if it was accepted. With `is_counted`, the reply counts against the
+  // memory budget of reads until it is delivered.
   void Respond(RequestId id, decltype(Reply::result) result, bool is_counted = false);
   void Refuse(RequestId id, RefusalKind kind, std::string text);
   void RefuseNotLeader(RequestId id, NodeId leader);
@@ -108,6 +109,7 @@ class Requests {
 
   std::vector<Reply> TakeReplies() { return std::exchange(replies_, {}); }
 
+  // The element count of the lookup structures.
   std::size_t index_size() const {
     return deadlines_.size() + waiters_.size() + await_leaving_joint_.size();
   }

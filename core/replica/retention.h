@@ -44,8 +44,8 @@ class Retention {
   Duration age_;
   std::uint64_t bytes_;
   std::uint64_t index_bytes_;
-  std::uint64_t revisions_;
-  Duration count_interval_;
+  std::uint64_t revisions_;  // the number of revisions to keep; 0: unlimited
+  Duration count_interval_;  // how often that limit is applied
   std::optional<Instant> counted_at_;
   // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;

@@ -1,4 +1,5 @@
-// A slice is the budget for one kind of work between two calls of TakeEffects(). It bounds the delay of heartbeats.
+// A slice is the budget for one kind of work between two calls of Replica::TakeEffects(). It bounds the delay of
+// heartbeats. A unit is about the time to visit one key.
 
 #ifndef LOCKSTEP_CORE_REPLICA_SLICE_H_
 #define LOCKSTEP_CORE_REPLICA_SLICE_H_

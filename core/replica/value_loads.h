@@ -18,7 +18,7 @@ namespace lockstep {
 
 class ValueLoads {
  public:
-  // A kv::Work whose loads in flight are ignored once it is destroyed.
+  // The context of a task that may pause for values. Its loads in flight are ignored once it is destroyed.
   class Work : public kv::Work {
    public:
     // `loads` must outlive this. `read` is the request that it serves, if any.
@@ -41,6 +41,7 @@ class ValueLoads {
 
   // Delivers the values to their task. Returns the ID of the read that they are for, if any.
   std::optional<RequestId> Loaded(const ValuesLoaded& loaded);
+  // Returns the new loads, for storage to perform.
   std::vector<ValuesWanted> TakeWanted() { return std::exchange(wanted_, {}); }
 
   // While a snapshot replaces the data in state.db, loads may miss rows of the previous data.

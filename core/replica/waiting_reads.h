@@ -2,7 +2,8 @@
 //
 // A read of keys sees the revision at which it starts, however long it takes, and entries are applied meanwhile. An
 // entry that removes data that a read needs preempts the read: a compaction past its revision, or any entry if the data
-// is not versioned. The read then restarts, and the next such entry waits for it.
+// is not versioned. The read then restarts, and the next such entry waits for it. A slice is a budget of work, after
+// which Raft gets a turn.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
@@ -28,8 +29,8 @@ namespace lockstep {
 
 class WaitingReads {
  public:
-  // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` is that of
-  // ReplicaConfig. `loads` must outlive this.
+  // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` limits the memory of a
+  // very large read plus that of the key index; 0 means unlimited. `loads` must outlive this.
   WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
                const kv::Work::Limits& limits, ReadBudget budget, ValueLoads* loads);
   WaitingReads(const WaitingReads&) = delete;
@@ -57,6 +58,7 @@ class WaitingReads {
   void ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests);
   // Returns true if ServeReady() would make progress in the next slice.
   bool HasWork(const kv::Machine& machine) const;
+  // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
 
   bool has_running() const { return !running_.empty(); }

@@ -52,6 +52,7 @@ class Watches {
   void Proceed(const kv::Machine& machine, Instant now);
   // Returns true while a fan-out is paused. No entry may be applied meanwhile.
   bool is_fanning_out() const { return fan_out_ != nullptr; }
+  // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
   // Must be called after a snapshot has replaced the machine.
   void Installed(const kv::Machine& machine);
@@ -133,7 +134,7 @@ class Watches {
   std::unique_ptr<Job> fan_out_;
   std::unique_ptr<Job> catch_up_;  // serves one unsynced watch
   std::vector<WatchStreamId> awaiting_progress_;
-  std::uint64_t large_bytes_ = 0;               // see WatchLimits::large_bytes_max
+  std::uint64_t large_bytes_ = 0;               // undelivered bytes of large responses
   std::vector<std::uint64_t> awaiting_memory_;  // watches that wait for large_bytes_ to fall
   std::set<std::uint64_t> awaiting_values_;     // by number
   std::map<WatchStreamId, Stream> streams_;

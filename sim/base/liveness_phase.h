@@ -24,7 +24,7 @@ class LivenessPhase {
     }
   }
 
-  // REQUIRES: `nodes` is not empty.
+  // Sets the nodes that clients call. REQUIRES: `nodes` is not empty.
   void SetTargets(std::vector<NodeId> nodes) { targets_ = std::move(nodes); }
   const std::vector<NodeId>& targets() const { return targets_; }
   bool IsTarget(NodeId node) const {

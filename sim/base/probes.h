@@ -11,7 +11,19 @@
 
 namespace lockstep::sim {
 
-// Plans refer to probes by name.
+// Each line has an enumerator and the probe's name. The names never change, because plans (the files that describe
+// runs) refer to them. Terms:
+//   operation           a client's read or write with all its attempts
+//   script              a simulated client's routine that sends requests and checks the responses
+//   library             the C++ client library
+//   step                one round of a replica's loop: it handles inputs, and does a bounded amount of work
+//   view                the read transaction from which a leader sends a snapshot
+//   given up            the node never runs under its ID again: its files are lost or corrupt, or it was removed
+//   first release       release 0.1
+//   bootstrap proposal  the initial members, as one new machine proposes them; decided once all have accepted
+//   beside backups      nodes that have all lost their volumes find backups, and refuse to start an empty cluster
+//   buggify point       a place where the simulator forces a legal but rare code path
+//   liveness phase      the time after the faults, in which a healthy quorum must serve every request
 // clang-format off
 #define LOCKSTEP_PROBES(PROBE) \
   PROBE(kElectionStarted, "election started") \
@@ -138,7 +150,7 @@ namespace lockstep::sim {
   PROBE(kEntryPaused, "step ended in the middle of an entry") \
   PROBE(kReadDuringEntry, "read answered in the middle of an entry") \
   PROBE(kReadOutlastedWrite, "keys written while a read ran") \
-  PROBE(kTriedAlone, "node was a cluster by itself before") \
+  PROBE(kRanAsSingleNodeCluster, "node was a cluster by itself before") \
   PROBE(kOtherClusterMet, "member of another cluster found out") \
   PROBE(kUpgraded, "node of the first release upgraded") \
   PROBE(kFilesLifted, "files of the first release found") \

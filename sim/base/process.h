@@ -1,5 +1,5 @@
 // A simulated process: the net::Environment of the code that runs in it. Its tasks are coroutines, which the scheduler
-// resumes one at a time. Code outside a task, such as a port's handlers, must not block.
+// resumes one at a time. Code outside a task, such as RPC handlers, must not block.
 
 #ifndef LOCKSTEP_SIM_BASE_PROCESS_H_
 #define LOCKSTEP_SIM_BASE_PROCESS_H_

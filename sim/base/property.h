@@ -1,4 +1,8 @@
-// The registry of the properties that the simulator checks. docs/simulator/plans.md lists them.
+// The registry of the properties that the simulator checks. docs/simulator/plans.md lists them. A plan lists the
+// settings, faults and client operations of one simulated run. In the liveness phase, after the faults, a healthy
+// quorum must serve every request. In a step, a replica handles inputs, and its effects (messages, writes, replies) are
+// carried out. A slice is a budget of work, after which Raft gets a turn. A drill tests an operator procedure on
+// private machines. A hosted state machine is one that a user of the library defines.
 
 #ifndef LOCKSTEP_SIM_BASE_PROPERTY_H_
 #define LOCKSTEP_SIM_BASE_PROPERTY_H_
@@ -8,7 +12,7 @@
 namespace lockstep::sim {
 
 struct PropertyRow {
-  std::string_view id;  // in verdicts; it never changes. Empty for a heading
+  std::string_view id;  // in failure reports; it never changes. Empty for a heading
   std::string_view statement;
   std::string_view limits = {};  // the settings of a plan that it checks
 };

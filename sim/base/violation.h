@@ -27,9 +27,9 @@ struct Evidence {
     kStarted,    // the last start of `node`, and its last crash
     kSent,       // the last message that `node` sent
     kResponded,  // the last response of `node`, and its request
-    kOperation,  // the operation at position `operation` of the history
+    kOperation,  // the operation at position `operation` of the clients' history
     kCall,       // the call with the number `operation` (TraceRecorder::NextCall), and its end
-    kNote,       // the note with the number `operation`
+    kNote,       // the free-text trace event with the number `operation`
     kRevision,   // the committed entry that made the revision `operation`
     kExecuted,   // the effect of the committed entry at `index` on the data
     kWatch,  // the creation and the last two responses of `watch` on stream `operation` of `node`

@@ -1,5 +1,6 @@
 // A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge, which
-// tracks the committed log and the reference model, sees each step before the checkers do.
+// tracks the committed log and the reference model, sees each step before the checkers do. In a step, a replica handles
+// inputs, and its effects (messages, writes, replies) are carried out.
 
 #ifndef LOCKSTEP_SIM_CHECK_CHECKER_H_
 #define LOCKSTEP_SIM_CHECK_CHECKER_H_
@@ -35,7 +36,7 @@ class Checker : public NodeListener {
 
  protected:
   const Reference& reference() const { return judge_.reference(); }
-  // Whether the plan may let a slow checkpoint stall a follower's log.
+  // Whether the run's settings may let a slow checkpoint stall a follower's log.
   bool MayReachBacklog() const {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
   }
@@ -48,7 +49,7 @@ class Checker : public NodeListener {
   const Judge& judge_;
 };
 
-// All checkers of a world.
+// All checkers of a run.
 class Checkers {
  public:
   // REQUIRES: the nodes have not started; all that `context` refers to outlives this.

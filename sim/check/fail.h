@@ -1,4 +1,4 @@
-// Helpers that build the text and the evidence of a Violation.
+// Helpers that build the text and the evidence of a Violation, the exception for a broken property.
 
 #ifndef LOCKSTEP_SIM_CHECK_FAIL_H_
 #define LOCKSTEP_SIM_CHECK_FAIL_H_
@@ -13,7 +13,7 @@
 
 namespace lockstep::sim {
 
-// Evidence::Kind documents each of these.
+// Each identifies a trace event for the report to highlight: when::Led(node, term) is that node's election.
 namespace when {
 using enum Evidence::Kind;
 inline Evidence Led(NodeId node, Term term) { return {kLed, node, term}; }

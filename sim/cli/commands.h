@@ -1,5 +1,6 @@
 // The commands of lockstep-sim and of the simulators built for applications. Every int result is an ExitCode
-// (sim/hunt/hunt.h). `program` is the name by which the user invoked this executable.
+// (sim/hunt/hunt.h). `program` is the name by which the user invoked this executable. A plan lists the settings, faults
+// and client operations of one simulated run. Shrinking reduces a failing plan while it still fails.
 
 #ifndef LOCKSTEP_SIM_CLI_COMMANDS_H_
 #define LOCKSTEP_SIM_CLI_COMMANDS_H_
@@ -29,8 +30,8 @@ struct UsageError : std::runtime_error {
 
 struct PlanSource {
   std::optional<std::uint64_t> seed;  // exactly one of `seed` and `file` is set
-  std::optional<std::string> file;    // sim/plan/format/text.h
-  Budget budget = Budget::kWithin;    // applies only to `seed`
+  std::optional<std::string> file;    // the path of a plan
+  Budget budget = Budget::kWithin;    // for `seed`: whether faults stay within the fault model
   const Application* application = nullptr;
 };
 // Throws UsageError if the file cannot be read or parsed.
@@ -40,11 +41,11 @@ struct RunCommand {
   PlanSource plan;
   bool trace = false;
   bool show_plan = false;
-  bool double_check = false;
+  bool double_check = false;                // runs the plan twice, and compares the runs
   std::optional<std::string> history_file;  // output path of the client history
   std::optional<std::string> trace_json;    // file for the trace as JSON lines; "-" is stdout
   std::optional<std::string> html;          // output path of the HTML report
-  std::optional<std::uint64_t> stop_at;
+  std::optional<std::uint64_t> stop_at;     // the trace event at which to stop for a debugger
 };
 // Runs one plan, and prints its summary and verdict.
 int Run(const RunCommand& command, const std::string& program);
@@ -70,6 +71,7 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program);
 
 namespace explore {
 
+// An exhaustive search of Raft's states. A scope is a named starting state with bounds.
 struct ExploreCommand {
   std::vector<std::string> scopes;  // empty: all
   bool list = false;                // prints the scopes and their bounds

@@ -1,4 +1,5 @@
-// Implements `run --stop-at`: stops the process for a debugger, in the call stack that emits a trace event.
+// Implements `run --stop-at`: stops the process for a debugger, in the call stack that emits a trace event. `story` is
+// the namespace of trace events.
 
 #ifndef LOCKSTEP_SIM_CLI_STOP_AT_H_
 #define LOCKSTEP_SIM_CLI_STOP_AT_H_

@@ -1,4 +1,5 @@
-// The names on a simulated disk, and which of them would survive a power cut (disk.h, THE MODEL 3).
+// The names on a simulated disk, and which of them would survive a power cut: each directory keeps a prefix of its
+// changes since its last sync. A rename is atomic, and is a change of both directories.
 //
 // A path's components are separated by '/'. Empty components and "." are ignored, so that "a", "/a" and "//a" are
 // the same file, and "" and "/" are the root.
@@ -47,14 +48,15 @@ struct Inode {
 
   std::map<std::string, std::shared_ptr<Inode>, std::less<>> entries;  // only for a directory
 
-  FileImage image;
+  FileImage image;  // a file's contents
   // The bytes written since the last sync, and those covered by the last sync and by the sync before it.
   ByteSpan unsynced;
   ByteSpan last_synced;
   ByteSpan earlier_synced;
 
-  std::weak_ptr<Sharing> sharing;  // alive while the file is open
-  bool is_locked = false;          // by FileHandle::TryLock()
+  // The lock and WAL index that the SQLite connections to this file share. Alive while the file is open.
+  std::weak_ptr<Sharing> sharing;
+  bool is_locked = false;  // by FileHandle::TryLock()
 };
 
 // Returns "a/b" for "a/b/c", and "" for "c".

@@ -1,4 +1,4 @@
-// bbolt databases in memory, for drills and tests.
+// bbolt databases in memory, for unit tests and drills (simulated operator procedures).
 
 #ifndef LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_
 #define LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_

@@ -56,6 +56,7 @@ class DeployedNode final : private Machine::Owner {
   Disk& disk() { return machine_.disk; }
   server::FileSystem& files() { return machine_.files; }
   bool has_replica() const { return machine_.serves(); }
+  // Whether the node refuses clients because another cluster expects a member at its address.
   bool is_claimed() const { return has_replica() && directory().is_claimed(); }
   // Returns why a process last exited without being killed; nullopt if none has since Start().
   const std::optional<server::StartFailure>& last_exit() const { return last_exit_; }
@@ -67,7 +68,7 @@ class DeployedNode final : private Machine::Owner {
   struct Link {
     DeployedNode* to = nullptr;
     std::uint64_t process = 0;  // its machine's restart_count() when the link was opened
-    bool is_member = false;     // `to` has the expected incarnation
+    bool is_member = false;     // `to` has the expected data directory ID
 
     bool is_open() const { return to->machine_.restart_count() == process; }
   };
@@ -98,6 +99,7 @@ class Deployment {
   static constexpr char kDataDirectory[] = "/data";
   static constexpr char kRootPassword[] = "usual";
 
+  // With `verifies_peers`, members have peer certificates.
   Deployment(const Random& random, bool verifies_peers);
   ~Deployment();
   Deployment(const Deployment&) = delete;

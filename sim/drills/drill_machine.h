@@ -52,6 +52,7 @@ inline constexpr server::FileOwner kServiceUser{.user = 1000, .group = 1000};
 // Returns the flags of node `id` in a cluster with a static member list.
 server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster_name, NodeId id);
 
+// Returns a function that turns an error text into a Violation of `property`.
 DrillFailure FailureOf(Property property);
 // For a drill on a copy of the disk of `node`. The text begins with "`situation` of node N, ".
 DrillFailure FailureOf(Property property, const char* situation, NodeId node);
@@ -157,7 +158,7 @@ class DrillMachine : private net::Environment {
   Vfs vfs_;
   SimFileSystem files_;
   std::int64_t seconds_ = 0;
-  std::optional<std::uint64_t> errors_when_armed_;
+  std::optional<std::uint64_t> errors_when_armed_;  // the disk's error count before an injection
   bool was_interrupted_ = false;
   std::string refusal_;
   bool reached_databases_ = false;

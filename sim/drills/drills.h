@@ -1,5 +1,6 @@
 // A drill is a self-contained test of an operator procedure, such as a restore. It runs on private machines and does
-// not affect the simulated cluster. Every function throws Violation if a check fails.
+// not affect the simulated cluster. Every function throws Violation if a check fails. The Judge tracks what the cluster
+// has committed.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILLS_H_
 #define LOCKSTEP_SIM_DRILLS_DRILLS_H_
@@ -24,7 +25,8 @@ namespace lockstep::sim {
 // are deleted neither too early nor too late.
 void RunBackupRotationDrill(Random random);
 
-// Stops and restarts a copy of `node`. Returns whether the start used a clean-stop record. REQUIRES: node.running().
+// Stops and restarts a copy of `node`. Returns whether the start used the applied index that the stop recorded.
+// REQUIRES: node.running().
 bool RunCleanStopDrill(const SimNode& node, const Judge& judge, Random random);
 
 // Starts corrupted copies of `node`. Returns false if its files are already unusable. REQUIRES: node.running().

@@ -1,7 +1,7 @@
 // One node of the small world: the shipped raft::Node, a plain disk, and the writes on their way
 // from one to the other. Copying a Member copies the node with everything that it has.
 //
-// The disk holds what log.db and state.db hold. A write handed out by the node waits until a step
+// The disk holds what the log and state.db hold. A write handed out by the node waits until a step
 // makes it durable, in order; a crash forgets the node and the writes that wait, but for those that
 // the step says had reached the disk unnoticed. The data is how far the log is applied: what
 // entries mean to the store does not concern consensus.

@@ -1,5 +1,6 @@
-// The fault injector. Begins and ends faults as their rows in faults.h specify, crashes nodes, and restarts them as a
-// supervisor would.
+// The fault injector. Begins and ends faults as the table in faults.h specifies, crashes nodes, and restarts them as a
+// supervisor would. A plan lists the settings, faults and client operations of one simulated run. The Judge tracks what
+// the cluster has committed. `story` is the namespace of trace events.
 
 #ifndef LOCKSTEP_SIM_FAULTS_NEMESIS_H_
 #define LOCKSTEP_SIM_FAULTS_NEMESIS_H_
@@ -40,8 +41,8 @@ struct Targets {
   const Plan& plan;
   Nodes& nodes;
   Network& network;
-  Clients& clients;
-  Users& users;
+  Clients& clients;  // send single requests
+  Users& users;      // run multi-request workloads
   Operator& operators;
   const Judge& judge;
   Scheduler& scheduler;
@@ -96,14 +97,15 @@ class Nemesis {
   // Does nothing if the fault has already ended.
   void End(std::size_t number);
 
-  // Handles kFaultEnd, kFaultTurn and kRestart events.
+  // Handles kFaultEnd, kFaultTurn (a fault's tick) and kRestart events.
   void Handle(const Event& event);
 
   // Crashes the nodes that lost power or exited during the last event, and upgrades those that a leader reports as
   // outdated. Must be called after each event.
   void ApplyPendingCrashes();
 
-  // Ends all faults except the lasting ones, makes links and disks reliable, and starts every node that can start.
+  // Ends all faults except the lasting ones (kForever), makes links and disks reliable, and starts every node that can
+  // start.
   void Heal();
   // Returns the faults that Heal() left in place.
   const LastingFaults& lasting() const { return lasting_; }

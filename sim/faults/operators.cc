@@ -77,7 +77,7 @@ std::vector<FaultRow> OperatorFaults() {
        .group = true,
        .only_in_scenarios = true,
        .begin = SubmitToOperator},
-      {.kind = FaultKind::kTriedAlone,
+      {.kind = FaultKind::kRunStandalone,
        .name = "tried-alone",
        .help = "The node was a single-node cluster with `writes` writes, and starts here with that "
                "data. Its disk is emptied when the fault ends.",

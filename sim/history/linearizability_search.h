@@ -1,4 +1,5 @@
-// Searches for a linearization of one Problem, depth first and without recursion.
+// Searches for a linearization of one Problem (the operations on a group of connected keys), depth first and without
+// recursion.
 //
 // Required operations must be ordered before they return; the next one to return is the demand. A configuration
 // consists of the turn (the number of demands met), the in-flight and unknown operations that are already ordered, and
@@ -8,9 +9,8 @@
 //       required one: any other order can swap them.
 //   (3) A configuration is skipped if an earlier one differs at most in having used fewer unknown operations.
 //   (4) Only in-flight operations that can affect the demand are tried: the demand, those that enable it, and those
-// that
-//       conflict with these. Any order can be rearranged to begin with one of them (Valmari, "Stubborn sets for reduced
-//       state space generation", 1991), so independent keys are not interleaved in every way.
+//       that conflict with these. Any order can be rearranged to begin with one of them (Valmari, "Stubborn sets for
+//       reduced state space generation", 1991), so independent keys are not interleaved in every way.
 //   (5) A configuration is abandoned when it overwrites a value that a required operation still needs and that no
 //       operation can write again.
 

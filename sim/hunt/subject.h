@@ -1,4 +1,5 @@
-// Helpers for the system under test: the store itself (a null application), or a user's application.
+// Helpers for the system under test: the store itself (a null application), or a user's application. A plan lists the
+// settings, faults and client operations of one simulated run.
 
 #ifndef LOCKSTEP_SIM_HUNT_SUBJECT_H_
 #define LOCKSTEP_SIM_HUNT_SUBJECT_H_
@@ -24,7 +25,7 @@ std::string VersionOf(const Application* application);
 // Returns "seed 17" or "seed 17 --beyond".
 std::string NameOf(const PlanOrigin& origin);
 
-// `command` replays the plan.
+// Returns the seed and version that a report cites. `command` replays the plan.
 Provenance ProvenanceOf(const Plan& plan, std::string command);
 
 // On failure, returns nullopt and sets `error` to the file name and the cause.

@@ -1,5 +1,5 @@
 // Simulates server::Driver: the inbox and the threads around the ReplicaLoop. It reports each step to the machine's
-// listeners.
+// listeners. In a step, a replica handles inputs, and its effects (messages, writes, replies) are carried out.
 
 #ifndef LOCKSTEP_SIM_MACHINE_DRIVER_H_
 #define LOCKSTEP_SIM_MACHINE_DRIVER_H_
@@ -20,7 +20,8 @@ namespace lockstep::sim {
 
 class SimDriver final : public server::ReplicaLoop {
  public:
-  // `thread_switch` is the time from a port's thread to the core thread. `machine` must outlive this.
+  // `thread_switch` is the time from a network thread to the core thread, which runs the replica. `machine` must
+  // outlive this.
   SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
             const server::AdmissionLimits& limits, Duration thread_switch);
 
@@ -39,7 +40,8 @@ class SimDriver final : public server::ReplicaLoop {
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
-  using Dispatcher::counted_responses;
+  using Dispatcher::counted_responses;  // undelivered responses to large reads
+  // Whether a log write is in progress, or not yet reported to the replica.
   bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
   std::size_t loads_in_flight() const { return loads_in_flight_; }
   // Returns the next unfinished write to state.db, or null.

@@ -1,4 +1,4 @@
-// The server::Launcher of a simulated process: its clock, disk, calls and bootstrap port.
+// Gives the server's startup code a simulated clock, disk, RPC transport and bootstrap port.
 
 #ifndef LOCKSTEP_SIM_MACHINE_LAUNCHER_H_
 #define LOCKSTEP_SIM_MACHINE_LAUNCHER_H_
@@ -33,7 +33,7 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
   }
 
  private:
-  // Passes warnings and errors to the machine's listeners. Some events are probes.
+  // Passes warnings and errors to the machine's listeners. Counts some events for coverage.
   void SetNode(NodeId) override {}
   void SetContext(Term, Role) override {}
   void Write(server::LogLevel level, std::string_view event,

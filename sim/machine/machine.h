@@ -46,7 +46,7 @@ struct MachineContext {
   Scheduler& scheduler;
   Network& network;
   Trace& trace;
-  ProbeCounts& probes;
+  ProbeCounts& probes;  // coverage counters
   FaultFreePeriod& fault_free;
   RpcNetwork& calls;
 };
@@ -76,14 +76,14 @@ class Latency {
   Duration CpuTime(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
-  // Returns the delay from a port's thread to the core thread, or back. No switch overtakes an earlier one.
+  // Returns the delay from a network thread to the replica's thread, or back. No switch overtakes an earlier one.
   Duration ThreadSwitchDelay(Duration during_faults);
   // The time at which the disk completes its queued work.
   SimTime busy_until() const { return busy_until_; }
   void DropQueuedWork() { busy_until_ = {}; }
 
   void SlowDown(Duration by) { slower_ = slower_ + by; }
-  // No operation that begins before `until` ends before it.
+  // No operation that begins before `until` ends before it. StallState() affects only writes to state.db.
   void StallDisk(SimTime until) { stalled_until_ = std::max(stalled_until_, until); }
   void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
   // From now on the disk is fast unless a fault slows it down, and work takes no time.
@@ -100,7 +100,7 @@ class Latency {
   SimTime stalled_until_;
   SimTime state_stalled_until_;
   SimTime busy_until_;
-  SimTime switched_;
+  SimTime switched_;  // when the last thread switch arrives
   bool is_perfect_ = false;
 };
 
@@ -110,7 +110,7 @@ class Machine {
   class Owner {
    public:
     virtual ~Owner() = default;
-    // Implements server::Launcher::StartNode(). On success it must have called Serve().
+    // Opens the node's files and starts its replica. On success it must have called Serve().
     virtual std::optional<server::StartFailure> StartNode(const server::Settings& settings) = 0;
     // Called before a starting process contacts other machines. It may block.
     virtual void BeforeFirstCall() {}
@@ -132,7 +132,8 @@ class Machine {
 
   // Creates a process without tasks. REQUIRES: !has_process().
   void StartProcess();
-  // Lets the process run `replica` on `store`, and serve clients and peers after services().Listen().
+  // Lets the process run `replica` on `store`, and serve clients and peers after services().Listen(). With
+  // `keeps_member_file`, it keeps the member list in its data directory up to date.
   void Serve(const server::Settings& settings, Replica replica, storage::NodeStore store,
              const ServiceLimits& limits, bool keeps_member_file);
   // Unwinds the process's tasks and closes its files. REQUIRES: disk.Crash() or disk.KillProcess() was called.
@@ -143,7 +144,7 @@ class Machine {
   // To be called after `clock` has changed.
   void ClockChanged();
   void StepWallClock(Duration by);
-  // Called by the driver.
+  // Called when the replica's configuration changes.
   void SetMembership(const raft::Membership& membership);
 
   bool has_process() const { return process_ != nullptr; }

@@ -157,7 +157,7 @@ void SimNode::RunStandalone(std::uint64_t writes) {
   has_started_ = true;
   has_foreign_identity_ = true;
   Notify(&NodeListener::IdentityChanged);
-  world_.probes.Count(Probe::kTriedAlone);
+  world_.probes.Count(Probe::kRanAsSingleNodeCluster);
 }
 
 void SimNode::DiscardStandaloneRun() {

@@ -1,5 +1,5 @@
 // A member of the simulated cluster. It runs on a Machine, starts as lockstepd does, and exchanges Raft's messages
-// through the Network by node ID.
+// through the Network by node ID. A spare is a machine that is not an initial member.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_H_
@@ -54,7 +54,7 @@ class SimNode final : private Machine::Owner {
   bool crash_is_due() const { return machine_.must_stop(); }
   // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
   bool exits_voluntarily() const { return exits_voluntarily_; }
-  // Whether the node still emulates that release. REQUIRES: running().
+  // Whether the node still emulates release 0.1, or 0.2. REQUIRES: running().
   bool RunsFirstRelease() const;
   bool RunsRelease02() const;
 
@@ -216,9 +216,9 @@ class SimNode final : private Machine::Owner {
   bool has_altered_data_ = false;
   std::uint64_t cut_in_start_ = 0;
   std::optional<DiskFault> fault_in_start_;
-  std::unique_ptr<net::Monitor> repair_turn_;
-  SimDriver* driver_ = nullptr;  // null unless the machine serves
-  Machine machine_;              // last: its tasks use the other members
+  std::unique_ptr<net::Monitor> repair_turn_;  // a repair waits here for AllowRejoin()
+  SimDriver* driver_ = nullptr;                // null unless the machine serves
+  Machine machine_;                            // last: its tasks use the other members
 };
 
 }  // namespace lockstep::sim

@@ -1,5 +1,6 @@
 // The callbacks through which a simulated node reports its events to the trace recorder, the checkers and the coverage
-// probes. A listener cannot change the node.
+// probes. A listener cannot change the node. In a step, a replica handles inputs, and its effects (messages, writes,
+// replies) are carried out.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
@@ -72,11 +73,11 @@ class NodeListener {
   virtual void Paused(const SimNode&) {}
   virtual void Resumed(const SimNode&) {}
   virtual void ClockChanged(const SimNode&) {}
-  // SimNode::has_foreign_identity() has changed.
+  // The node has begun or ceased to use a member's ID without being that member.
   virtual void IdentityChanged(const SimNode&) {}
-  // SimNode::has_altered_data() may have changed.
+  // A fault may have corrupted the node's data in memory, or that corruption may have ended.
   virtual void DataAltered(const SimNode&) {}
-  // The files of SimNode::RunStandalone() are about to be wiped.
+  // The files from the node's run as a single-node cluster are about to be wiped.
   virtual void StandaloneRunEnds(const SimNode&) {}
   virtual void DiskEmptied(const SimNode&) {}
   // The process logs a warning or an error.

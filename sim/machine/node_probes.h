@@ -1,4 +1,4 @@
-// Counts the coverage probes that one node reaches.
+// Counts the coverage probes that one node reaches. A probe counts how often a rare state is reached.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
@@ -48,7 +48,7 @@ class NodeProbes : public NodeListener {
   void CountMembershipChange(const raft::Node& node);
 
   ProbeCounts& counts_;
-  raft::MembershipAt membership_before_;  // before the current step
+  raft::MembershipAt membership_before_;  // before the current inputs
   bool has_stored_chunks_ = false;        // by the current process
   PartWanted last_read_;                  // by the current process
   std::uint64_t failed_syncs_ = 0;        // the disk's count at the last exit for a disk error

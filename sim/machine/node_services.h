@@ -1,5 +1,5 @@
 // The services of a simulated process that has a replica: the same server::Services as in lockstepd, behind two
-// RpcPorts, and the replica's driver.
+// ports (for peers and for clients), and the driver, which runs the replica.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
@@ -30,13 +30,14 @@ namespace lockstep::sim {
 struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
+  // The flow-control window of a call.
   std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   Duration thread_switch = Latency::kPerfectThreadSwitch;  // until the faults end
-  Duration hash_time = {};
+  Duration hash_time = {};                                 // to hash one password
   bool uses_jwt = false;
-  bool verifies_peers = false;
+  bool verifies_peers = false;  // members have peer certificates
 };
-// Scales times to the plan's election timeout. With Settings::tiny_thresholds, sizes are tiny at random.
+// Scales times to the run's election timeout. With Settings::tiny_thresholds, sizes are tiny at random.
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
 
 class NodeServices final : private server::PeerLinks, private server::RequestMetrics {

@@ -38,7 +38,7 @@ inline constexpr char kNoCertificate[] = "-";
 
 enum class CallStage : std::uint8_t { kArrived, kResponded, kLost };
 
-// The source of calls: one of the plan's clients, a machine, or else an operator.
+// The source of calls: a simulated client (by index), a machine, or else an operator.
 struct Caller {
   std::optional<std::size_t> client = {};
   NodeId machine = {};
@@ -112,9 +112,9 @@ struct RpcConnection {
   bool has_left_client = false;  // the first frame was sent
 
   // The client's end.
-  net::Monitor* reader = nullptr;  // null once the client has left
+  net::Monitor* reader = nullptr;  // wakes the task that awaits responses; null once it has left
   std::deque<std::string> responses;
-  std::optional<net::CallStatus> end;
+  std::optional<net::CallStatus> end;  // set once the call has ended
 };
 
 // The client transport of one process. Only that process's tasks may use it.

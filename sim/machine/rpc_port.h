@@ -27,7 +27,7 @@ class RpcPort final : public server::rpc::CallReturn {
     NodeId machine;
     std::string address;
     server::rpc::Methods methods;
-    std::function<void()> after_turn = [] {};
+    std::function<void()> after_turn = [] {};  // called after a request was passed to its method
     // The flow-control window: a service waits once a client has this many unread bytes.
     std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   };
@@ -47,12 +47,13 @@ class RpcPort final : public server::rpc::CallReturn {
   std::string FindWaitingCall(bool requires_leader) const;
   // The Range calls that a service still works on although their clients have left.
   std::set<std::uint64_t> AbandonedReads() const;
-  // The last time that a Range of a stalled client, which sets no deadline, timed out.
+  // The last time that a Range of a stalled client, which reads no response and sets no deadline, timed out.
   SimTime last_timeout() const { return last_timeout_; }
 
-  // Resets all connections, and destroys their exchanges. No new call arrives.
+  // Resets all connections, and destroys their stream handlers. No new call arrives.
   void Close();
 
+  // Takes back a unary call that a service has completed, and sends its response.
   void Return(std::unique_ptr<server::rpc::Call> call) override;
 
  private:

@@ -1,4 +1,5 @@
-// The settings that lockstepd would get from its flags on each machine of a plan.
+// The settings that lockstepd would get from its flags on each simulated machine. A spare is a machine that is not an
+// initial member.
 
 #ifndef LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_
 #define LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_
@@ -36,7 +37,7 @@ server::Settings AddedMemberSettings(const Settings& settings, NodeId id,
 // Updates `server` as an operator would when the peer port moves to `peer`.
 void SetPeerAddress(const server::Address& peer, server::Settings* server);
 
-// The ID of the plan's cluster.
+// The ID of the simulated cluster.
 ClusterId ClusterOf(const Settings& settings);
 
 }  // namespace lockstep::sim

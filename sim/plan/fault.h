@@ -1,4 +1,5 @@
-// A fault in a plan: its kind, start time, target, duration and magnitude.
+// A fault in a plan: its kind, start time, target, duration and magnitude. A plan lists the settings, faults and client
+// operations of one simulated run. A probe counts how often a rare state is reached.
 
 #ifndef LOCKSTEP_SIM_PLAN_FAULT_H_
 #define LOCKSTEP_SIM_PLAN_FAULT_H_
@@ -12,14 +13,14 @@
 
 namespace lockstep::sim {
 
-inline constexpr std::int64_t kHour = 3'600'000'000;  // in microseconds
-inline constexpr std::int64_t kMany = 1'000'000'000'000;
+inline constexpr std::int64_t kHour = 3'600'000'000;      // in microseconds
+inline constexpr std::int64_t kMany = 1'000'000'000'000;  // effectively unlimited
 
-// Each kind is described by its row in sim/faults. Seeds and trace hashes depend on the values: append new kinds.
+// docs/simulator/plans.md describes each kind. Seeds and trace hashes depend on the values: append new kinds.
 enum class FaultKind : std::uint8_t {
   kCrash = 1,
-  kCrashInStorage,
-  kCrashInWrite,
+  kCrashInStorage,  // at the nth change of the disk
+  kCrashInWrite,    // around a log write
   kCrashAll,
   kPause,
   kPartition,
@@ -35,9 +36,9 @@ enum class FaultKind : std::uint8_t {
   kSlowDisk,
   kCheckpoint,
   kCrashInStart,
-  kCrashInState,
+  kCrashInState,  // during a write to state.db
   kFlapLink,
-  kClog,
+  kClog,  // a node's messages are held back
   kCutSnapshot,
   kClockStepBack,
   kDiskError,
@@ -45,10 +46,10 @@ enum class FaultKind : std::uint8_t {
   kSyncError,
   kDiskFull,
   kDiskStall,
-  kReadRot,
-  kPageRot,
+  kReadRot,  // a read returns a flipped bit
+  kPageRot,  // likewise, in a SQLite page
   kBitRot,
-  kLyingDisk,
+  kLyingDisk,  // syncs do nothing
   kWipe,
   kClientPause,
   kClientCut,
@@ -60,31 +61,31 @@ enum class FaultKind : std::uint8_t {
   kLeave,
   kDemote,
   kPromote,
-  kTransfer,
-  kPrefer,
-  kReshape,
+  kTransfer,  // of leadership
+  kPrefer,    // changes a member's priority
+  kReshape,   // changes the set of voters in one step
   kStartAnew,
-  kDiskShort,
+  kDiskShort,  // little free space
   kAlterMemory,
   kRecover,
   kNarrowLink,
-  kTriedAlone,
+  kRunStandalone,  // the node was a single-node cluster before
   kWriteBackError,
   kGarbageSector,
   kZeroedSector,
   kTruncatedFile,
   kRestore,
-  kReplaceMember,
+  kReplaceMember,  // replaces etcd's member/ directory
   kCleanStop,
-  kMove,
-  kForeignLog,
+  kMove,        // to another peer port
+  kForeignLog,  // log.db of another installation
   kStop,
   kRevertDisk,
   kCorruptCopy,
   kRotateBackups,
   kLoseVolume,
   kVolumeAccidents,
-  kAnonymousReplay,
+  kAnonymousReplay,  // calls without credentials during log replay
   kStateStall,
   kWallClockStep,
   kClientWallClockStep,
@@ -94,7 +95,8 @@ enum class FaultKind : std::uint8_t {
 // As Fault::node: the leader with the highest term at the moment when the fault begins.
 inline constexpr std::uint64_t kCurrentLeader = 0;
 
-// As Fault::lasts: the fault does not end with the others, but after the liveness phase (sim/faults/faults.h).
+// As Fault::lasts: the fault does not end with the others, but after the liveness phase, in which a healthy quorum must
+// serve every request.
 inline constexpr Duration kForever = Microseconds(1000 * kHour);
 
 // Each kind uses some of the fields (FaultRow).
@@ -105,7 +107,7 @@ struct Fault {
   std::uint64_t peer = 0;   // node ID
   std::uint64_t group = 0;  // bit (id - 1) is set for each node in it
   Duration lasts{};
-  std::int64_t amount = 0;
+  std::int64_t amount = 0;   // its unit depends on the kind
   std::uint64_t client = 0;  // from 0
   // If set, the fault begins when this probe first fires after `at`. With `targets_trigger_node`, its target is
   // the node that fired the probe instead of `node`.

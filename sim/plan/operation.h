@@ -1,4 +1,5 @@
-// A client operation in a plan: its time, client, action and keys.
+// A client operation in a plan: its time, client, action and keys. A plan lists the settings, faults and client
+// operations of one simulated run.
 
 #ifndef LOCKSTEP_SIM_PLAN_OPERATION_H_
 #define LOCKSTEP_SIM_PLAN_OPERATION_H_
@@ -13,7 +14,8 @@
 
 namespace lockstep::sim {
 
-// Each action is described by its row in sim/workload. Seeds depend on the values: append new actions.
+// docs/simulator/plans.md describes each action. "Library" is the C++ client library. Seeds depend on the values:
+// append new actions.
 enum class ClientAction : std::uint8_t {
   kGet = 1,
   kPut,
@@ -21,7 +23,7 @@ enum class ClientAction : std::uint8_t {
   kPutIfAbsent,
   kCompareAndSet,
   kTransaction,
-  kTransfer,
+  kTransfer,  // writes several keys if the first is unchanged
   kRange,
   kDeleteRange,
   kPutOnLease,
@@ -43,7 +45,7 @@ enum class ClientAction : std::uint8_t {
   kEtcdObserve,
   kEtcdInspect,
   kEtcdSnapshot,
-  kInspect,
+  kInspect,  // reads leases or sessions, or runs a read-only transaction
   kLibraryWrite,
   kLibraryPages,
   kLibraryWatch,
@@ -56,8 +58,8 @@ enum class ClientAction : std::uint8_t {
   kAlarm,
   kApplication,
   kDoctor,
-  kRevokeAny,
-  kDeleteAny,
+  kRevokeAny,  // a lease of any client
+  kDeleteAny,  // a key of any workload
   kStalledClient,
   kIdleKeepAlive,
 };
@@ -68,7 +70,7 @@ struct PlannedOperation {
   std::uint64_t client = 0;  // from 0
   ClientAction action = ClientAction::kGet;
   std::vector<std::uint64_t> keys{};  // from 0
-  // Used by kGet and kRange, as in lockstep::Read.
+  // Used by kGet and kRange. `max_age` bounds the staleness of a bounded read.
   Consistency consistency = Consistency::kLinearizable;
   Duration max_age{};
   // Used by kApplication: the name of the action, and the seed of its random choices.

@@ -1,5 +1,6 @@
 // A plan describes one run: the cluster, its settings, and every fault and client operation with its time. It is
-// generated from a seed (sim/plan/generate) or parsed (sim/plan/format), and executed by a World.
+// generated from a seed (sim/plan/generate) or parsed (sim/plan/format), and executed by a World. A script is a
+// simulated client's routine that sends requests and checks the responses.
 
 #ifndef LOCKSTEP_SIM_PLAN_PLAN_H_
 #define LOCKSTEP_SIM_PLAN_PLAN_H_
@@ -110,16 +111,16 @@ struct Settings {
   // NetworkSettings.
   std::int64_t delay_min_us = 200;
   std::int64_t delay_spread_us = 2'000;
-  std::int64_t tail_permille = 0;
+  std::int64_t tail_permille = 0;  // share of messages with a long delay
   std::int64_t delay_tail_us = 0;
   std::int64_t loss_permille = 0;
   std::int64_t duplicate_permille = 0;
   std::int64_t in_order = 0;             // 0 or 1
   std::int64_t cut_loses_in_flight = 1;  // 0 or 1
-  std::int64_t codec_permille = 0;
-  std::int64_t mangle_permille = 0;
-  std::int64_t stray_permille = 0;
-  std::int64_t late_copy_permille = 0;
+  std::int64_t codec_permille = 0;       // share of messages that are encoded and decoded
+  std::int64_t mangle_permille = 0;      // share of those whose bytes are corrupted
+  std::int64_t stray_permille = 0;       // share of messages that are misdelivered
+  std::int64_t late_copy_permille = 0;   // share of messages that are duplicated much later
   std::int64_t late_copy_us = 0;
   std::int64_t link_bytes_per_second = 0;  // 0: unlimited
   std::int64_t link_queue_bytes = 1 << 20;

@@ -1,4 +1,5 @@
-// Builds the trace events for the execution of committed entries and for watches. TraceRecorder records them.
+// Builds the trace events for the execution of committed entries and for watches. TraceRecorder records them. `story`
+// is the namespace of trace events. The Reference is a model that executes the committed log.
 
 #ifndef LOCKSTEP_SIM_REPORT_DATA_TRACE_H_
 #define LOCKSTEP_SIM_REPORT_DATA_TRACE_H_

@@ -1,4 +1,5 @@
-// Finds the first event in which two runs of one plan differ.
+// Finds the first event in which two simulated runs with the same input differ. `story` is the namespace of trace
+// events.
 
 #ifndef LOCKSTEP_SIM_REPORT_DIFFERENCE_H_
 #define LOCKSTEP_SIM_REPORT_DIFFERENCE_H_

@@ -1,5 +1,6 @@
 // Records the actions of nodes, the network and clients as trace events. Recording never affects the run. Frequent
-// callbacks return early while tracing is off.
+// callbacks return early while tracing is off. `story` is the namespace of trace events. The verdict, the last event,
+// says whether the run passed.
 
 #ifndef LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
 #define LOCKSTEP_SIM_REPORT_TRACE_RECORDER_H_
@@ -81,6 +82,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   // ---- Messages, each with a number of its own
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
+  // The message reaches `target`, to which it was not addressed.
   void Straying(const raft::Message& message, std::uint64_t number, NodeId target) override;
   void Duplicated(const raft::Message& message, std::uint64_t number) override;
   void Lost(const raft::Message& message, std::uint64_t number, const char* why) override;
@@ -108,6 +110,7 @@ class TraceRecorder : public NodeListener, public NetworkListener {
   // ---- The end of the faults, and of the run
 
   void Healed() { Record({.kind = Kind::kHeal, .text = "faults end, except lasting ones"}); }
+  // These two record the verdict.
   void Clean();
   void Violated(const std::string& property, const std::string& text,
                 const std::vector<Evidence>& evidence);

@@ -28,7 +28,7 @@ enum class Kind : std::uint8_t {
   // ---- What a node is and notices: node
   kState,   // state, term; told when any of it has changed
   kNotice,  // what: Name(raft::Event::Kind); term, and peer and index if they mean something
-  // ---- What a node hands out to be stored in log.db: node, number: the write
+  // ---- What a node hands out to be stored in its log: node, number: the write
   kVote,     // term, peer: its vote
   kReset,    // index, base_term: the log is empty and begins after this position
   kAppend,   // index: of the first entry; entries: they replace all from there on

@@ -1,4 +1,5 @@
-// Records the source of a run, so that the reader of a report can replay it.
+// Records the source of a run, so that the reader of a report can replay it. A plan lists the settings, faults and
+// client operations of one simulated run. Shrinking reduces a failing plan while it still fails.
 
 #ifndef LOCKSTEP_SIM_TRACE_PROVENANCE_H_
 #define LOCKSTEP_SIM_TRACE_PROVENANCE_H_

@@ -1,5 +1,7 @@
 // The table of client actions. Each row gives the name, the number of keys, and how to build the request and record the
-// response. To add an action, add a ClientAction, a row in its workload's file, and code in sim/plan/generate.
+// response. To add an action, add a ClientAction, a row in its workload's file, and code in sim/plan/generate. A plan
+// lists the settings, faults and client operations of one simulated run. The history is the record of operations that
+// is checked for linearizability.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_
 #define LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_
@@ -51,7 +53,7 @@ struct ResponseContext {
   history::Operation& record;
 };
 
-class User;
+class User;  // a simulated caller of the gRPC APIs
 
 // The request of an action that is not part of the history: a native transaction, or any other call. A client with
 // a session sends a call of kEtcdTxn that writes in that session.
@@ -81,7 +83,7 @@ struct ActionRow {
   StoreRequest (*make_unrecorded)(User& user) = nullptr;
   // Alternatively, a script sends its own requests and checks the responses.
   void (*script)(User& user) = nullptr;
-  bool lasts = false;  // the script runs until the liveness phase has ended
+  bool lasts = false;  // the script runs until the final progress checks have ended
 
   bool is_single_request() const { return make_request != nullptr || make_unrecorded != nullptr; }
   bool is_script() const { return !is_single_request() && !lasts; }

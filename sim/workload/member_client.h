@@ -1,6 +1,6 @@
 // Sends an operator's requests to lockstep.v1.Cluster and etcd's Cluster service, and checks the responses
 // (sim/check/membership/member_responses.h). Each function blocks, and retries at one running machine after another
-// until it gets a definite response or `should_retry()` is false.
+// until it gets a definite response or `should_retry()` is false. The Judge tracks what the cluster has committed.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
@@ -48,10 +48,11 @@ class MemberClient {
   void SetPeerUrl(NodeId id, const std::string& peer_address);
   // Sends one MemberAdd or MemberUpdate whose URLs no cluster may accept.
   void SendBadUrls(NodeId id);
-  // Makes the members in `group` voters and the others learners, in one step. No RPC can express that, so the change
-  // goes directly to a node's dispatcher.
+  // Makes the members in `group` (bit id - 1 for each) voters and the others learners, in one step. No RPC can express
+  // that, so the change goes directly to a node's dispatcher.
   void Reshape(std::uint64_t group);
 
+  // Sleeps for a quarter of an election timeout.
   void Pause();
 
  private:

@@ -2,7 +2,8 @@
 // concurrently with the workload. It also runs the cluster's name server.
 //
 // Tasks run one at a time, so that spare machines get their IDs in order. A task times out, unless it adds or moves a
-// machine: that may already have taken effect.
+// machine: that may already have taken effect. A spare is a machine that is not an initial member. The Judge tracks
+// what the cluster has committed.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
 #define LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
@@ -38,14 +39,14 @@ class Operator final : public NodeListener {
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
 
-  // Queues a task. `node` is its target, or 0. `group` is a bit set, as in Fault.
+  // Queues a task. `node` is its target, or 0. `group` has bit (id - 1) set for each of its nodes.
   void Submit(FaultKind kind, NodeId node, std::uint64_t group);
 
-  // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that cannot is replaced
-  // by that machine. This continues after Heal().
+  // Called when a node can never run under its ID again. With Settings::repair, a node that repairs itself gets the
+  // next spare machine's ID, and one that cannot is replaced by that machine. This continues after Heal().
   void GivenUp(const SimNode& node) override;
 
-  // Cancels all tasks except repairs and an addition or move in progress.
+  // Called when the faults end. Cancels all tasks except repairs and an addition or move in progress.
   void Heal();
   // Sets the priority of one member back to 0, unless a task is in progress. REQUIRES: Heal() was called.
   void ClearPriority();

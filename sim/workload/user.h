@@ -1,5 +1,7 @@
-// A user of the cluster's gRPC APIs. It runs one script as a task of its client's process: it sends requests to the
-// real services, and checks each response against the committed data. A script must set its own deadlines.
+// A user of the cluster's gRPC APIs. It runs one script (a workload routine) as a task of its client's process: it
+// sends requests to the real services, and checks each response against the committed data. A script must set its own
+// deadlines. A plan lists the settings, faults and client operations of one simulated run. The Judge tracks what the
+// cluster has committed. In the liveness phase, after the faults, a healthy quorum must serve every request.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USER_H_
 #define LOCKSTEP_SIM_WORKLOAD_USER_H_
@@ -42,7 +44,7 @@ struct UserWorld {
   ProbeCounts& probes;
   story::TraceRecorder& recorder;
   std::uint64_t users = 0;  // number created so far
-  // Callbacks for Users::DescribeLateWatch(), by User::number.
+  // By User::number: each describes a watch that lacks an event up to the revision, or returns "".
   std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
 
   std::vector<LeaseId> leases = {};                   // granted to scripts
@@ -63,6 +65,7 @@ struct CallStart {
   bool has_latest_version = false;  // the latest cluster version was committed
 };
 
+// A completed call.
 template <class Response>
 struct Called {
   CallStart start;

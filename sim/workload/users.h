@@ -1,4 +1,5 @@
-// Runs the workload scripts. Each client of the plan has a process, in which each script runs as a User (user.h).
+// Runs the workload scripts. Each simulated client has a process, in which each script runs as a User (user.h). A
+// script is a simulated client's routine that sends requests and checks the responses.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USERS_H_
 #define LOCKSTEP_SIM_WORKLOAD_USERS_H_

@@ -41,7 +41,7 @@ std::uint64_t CrashesOf(const Nodes& nodes) {
 // Whether a bootstrap, a join or a move may be in progress when the faults end. Each may need any machine.
 bool MayNeedAllMachines(const Plan& plan) {
   using enum FaultKind;
-  return plan.settings.bootstrap != kBootstrapStatic || HasFault(plan, kTriedAlone) ||
+  return plan.settings.bootstrap != kBootstrapStatic || HasFault(plan, kRunStandalone) ||
          HasFault(plan, kMove) ||
          (plan.settings.spares != 0 && (HasFault(plan, kJoin) || HasFault(plan, kReplace)));
 }

@@ -1,5 +1,5 @@
 // Notifies nodes that a peer refuses connections, as lockstepd's transport does after the peer's process has exited.
-// With the setting fast_failover 2, it also sends false reports about healthy peers.
+// Settings::fast_failover selects the mode: 0 is off, 1 sends true reports, and 2 adds false ones about healthy peers.
 
 #ifndef LOCKSTEP_SIM_WORLD_REFUSED_CONNECTIONS_H_
 #define LOCKSTEP_SIM_WORLD_REFUSED_CONNECTIONS_H_
@@ -29,7 +29,9 @@ class RefusedConnections final : public NodeListener {
         scheduler_(scheduler),
         random_(random) {}
 
+  // Called when a process exits. Schedules the reports to its peers.
   void Stops(const SimNode& node, bool power_cut) override;
+  // Called after `node` has processed `message`. May schedule a false report about the sender.
   void MessageDone(const SimNode& node, const raft::Message& message) override;
 
  private:

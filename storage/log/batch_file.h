@@ -45,11 +45,12 @@
 
 namespace lockstep::storage {
 
-// Not thread-safe. Errors are DataLoss and those of storage/file/raw_file.h. A failed write makes the object unusable.
+// Not thread-safe. Errors are DataLoss and I/O errors. `vfs` names a SQLite VFS. A failed write makes the object
+// unusable.
 class BatchFile {
  public:
-  // Creates or truncates the file, which becomes durable with the first batch. Open() must be given the same `owner`,
-  // or it reports corruption.
+  // Creates or truncates the file, which becomes durable with the first batch. `owner` seeds the checksums: Open() must
+  // be given the same, or it reports corruption.
   static absl::StatusOr<BatchFile> Create(const std::string& path, const std::string& vfs,
                                           std::uint64_t owner);
   // Scans the file without changing it. Returns DataLoss if it is missing or corrupt, or a live batch is incomplete.

@@ -14,6 +14,7 @@
 
 namespace lockstep::storage {
 
+// Returns the contents of a link file.
 std::string LogLinkTo(const std::vector<std::string>& targets);
 
 // Returns the targets of the link at `path`, or none if the file is missing or is not a link.

@@ -1,4 +1,5 @@
-// The current format of log.db, and the validation of stored entries that all log formats share.
+// The current format of log.db, which identifies the log's owner, and the validation of stored entries that all log
+// formats share.
 
 #ifndef LOCKSTEP_STORAGE_LOG_LOG_TABLES_H_
 #define LOCKSTEP_STORAGE_LOG_LOG_TABLES_H_

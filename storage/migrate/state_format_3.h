@@ -13,7 +13,7 @@
 //     content         BLOB     as in the current format
 //     checksum        INTEGER  of both
 //   key_value_b, session_b
-//                     the second side, with the same columns
+//                     the same columns; one set has the data, the other an incoming snapshot
 //   summary           has key_count and session_count for row_count, received_keys and
 //                     received_sessions for received_rows
 
@@ -35,7 +35,7 @@ inline constexpr std::uint64_t kStateApplicationId = 0x4c4b7374;  // "LKst", of 
 
 const Format& StateFormat3();
 
-// `connection` must outlive the result.
+// Returns a reader of the file's rows. `connection` must outlive the result.
 absl::StatusOr<OlderState> OpenState3(const Connection& connection);
 
 // Converts the current tables to format 3, in the open transaction. Returns FailedPrecondition if the state uses

@@ -1,5 +1,6 @@
 // Iterates over a consistent view of state.db while the node keeps writing. SQLite's write-ahead log grows for as long
-// as the reader exists.
+// as the reader exists. A row is one stored record of the replicated state. The summary has the state's applied index,
+// revision and digest.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_
 #define LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_
@@ -27,7 +28,7 @@ class StateReader {
 
   const kv::Summary& summary() const { return stored_.summary; }
 
-  // Positions the reader before the first row whose ID is greater than `after`.
+  // Positions the reader before the first row whose ID is greater than `after`. By default, rows include their values.
   void Start(std::uint64_t after, Values values = Values::kJoined) {
     rows_ = RowReader(*connection_, stored_.side, values);
     rows_.Start(after);

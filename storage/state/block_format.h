@@ -1,7 +1,8 @@
-// Stores the rows of state.db in blocks. Values are compressed, and kept apart from the index, so that a
-// start need not read them. A row without its value is called a head.
+// Stores the rows (records of the replicated state) of state.db in blocks. Values are compressed, and kept apart from
+// the index, so that a start need not read them. A row without its value is called a head.
 //
-// LAYOUT of each side (set of tables; storage/state/state_tables.h). Numbers within blobs are little-endian.
+// LAYOUT of each side (a set of tables, _a or _b: one has the data, the other an incoming snapshot). Numbers within
+// blobs are little-endian.
 //   index_a         one row per block
 //     id              INTEGER  primary key: the ID of the block's first row, with its highest bit flipped, since
 //                              SQLite's integers are signed

@@ -1,4 +1,5 @@
-// Merges the deltas of a checkpoint, which the core collects in several steps.
+// Merges the deltas of a checkpoint, which the core collects in several steps. A delta lists the rows (stored records)
+// that were added, changed and removed.
 
 #ifndef LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_
 #define LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_

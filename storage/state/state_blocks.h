@@ -1,5 +1,5 @@
-// Writes the rows of state.db in blocks (storage/state/block_format.h). The cost of a checkpoint is proportional to its
-// changes: new rows fill new blocks, and deleting a row sets one bit.
+// Writes the rows (records of the replicated state) of state.db in blocks (storage/state/block_format.h). The cost of a
+// checkpoint is proportional to its changes: new rows fill new blocks, and deleting a row sets one bit.
 //
 // INVARIANTS
 //   (1) The rows of a block have lower IDs than those of the next block.
@@ -45,7 +45,7 @@ struct StateBlock {
     bool is_deleted = false;
   };
 
-  void Add(const RowView& head);
+  void Add(const RowView& head);  // `head` is a row without its value
   void MarkDeleted(Row& row);
 
   std::vector<Row> rows;  // by ID, ascending

@@ -1,5 +1,5 @@
 // Turns a replica's effects on state.db into jobs that run sequentially. The server and the simulator share this code,
-// so both run the jobs in the same order.
+// so both run the jobs in the same order. A "part" is a snapshot chunk.
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_
@@ -32,16 +32,17 @@ struct PartRead {
   raft::PartWanted wanted;
   raft::SnapshotPart part;
 };
-struct Maintained {};
+struct Maintained {};  // a step of scrubbing and freeing space is complete
 // The result of a job for the replica. A CheckpointId means that the checkpoint is stored.
 using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained>;
 
 // Runs one job, and consumes the deltas of a checkpoint. An error is fatal for the node.
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);
 
-// Loads values, and may run concurrently with the jobs. An error is fatal for the node.
+// Loads values, and may run concurrently with the jobs. `loader` is the index of the calling thread among those that
+// load values; each has its own connection. An error is fatal for the node.
 absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader);
-// The error with which a node stops for Effects::has_lost_value.
+// The error with which a node stops when a load finds that state.db lacks a value that it must have.
 absl::Status LostValueError();
 
 // Delivers the result of a job to the replica.

@@ -1,4 +1,6 @@
-// Reads the rows of one side (set of tables) of state.db in ID order (storage/state/block_format.h).
+// Reads the rows of one side (set of tables) of state.db in ID order (storage/state/block_format.h). A row is one
+// stored record of the replicated state. The summary is the file's metadata, such as the applied index and the row
+// count.
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_
@@ -66,6 +68,7 @@ struct StoredRows {
   std::vector<kv::Row> rows;
   StateBlockMap blocks;
 };
+// Returns DataLoss unless the side has exactly `count` rows.
 absl::StatusOr<StoredRows> ReadRows(const Connection& connection, Side side, std::uint64_t count);
 
 // Returns DataLoss unless `found` equals `count`, the number of rows in the summary.

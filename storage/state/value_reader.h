@@ -19,7 +19,7 @@ class ValueReader {
   // `connection` must outlive this.
   explicit ValueReader(const Connection& connection);
 
-  // Returns the values of `rows`, whose IDs must ascend. The value of a missing row is empty.
+  // Returns the values of `rows` (stored versions of keys), whose IDs must ascend. The value of a missing row is empty.
   absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
 
  private:
@@ -27,6 +27,7 @@ class ValueReader {
 
   const Connection& connection_;
   Statement select_side_;
+  // The file has two sets of tables, called sides; select_side_ finds the one that holds the data.
   BlockCursor a_;
   BlockCursor b_;
 };

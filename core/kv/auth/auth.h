@@ -1,4 +1,6 @@
 // Users, roles, simple tokens and alarms, with etcd's semantics. core/kv/auth/authorize.h checks requests against them.
+// A simple token is a random string, as opposed to a JWT. A row is one stored record of the replicated state. A delta
+// holds the changed rows for the next checkpoint.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_H_
@@ -38,7 +40,8 @@ struct Principal {
 
 class Auth {
  public:
-  // Loads stored rows. Returns nullopt and sets `error` if they are inconsistent with each other or with `summary`.
+  // Loads stored rows. Returns nullopt and sets `error` if they are inconsistent with each other or with `summary`, the
+  // state's applied index and time.
   static std::optional<Auth> FromRows(const Summary& summary, const AuthRows& rows,
                                       std::string* error);
 

@@ -1,5 +1,5 @@
-// The stored rows of users, roles, tokens and alarms (core/kv/format/tables.h). A row's `number` is the index of the
-// log entry that created it.
+// The rows (stored records) of users, roles, tokens and alarms (core/kv/format/tables.h). A row's `number` is the index
+// of the log entry that created it.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
@@ -42,7 +42,7 @@ struct RoleRow {
 struct TokenRow {
   Index number;
   std::string user;
-  std::string digest;
+  std::string digest;  // the token's hash
   Duration time_to_live;
   ClusterTime renewed;
   friend bool operator==(const TokenRow&, const TokenRow&) = default;

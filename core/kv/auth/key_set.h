@@ -17,7 +17,8 @@ class KeySet {
   KeySet() = default;
   explicit KeySet(const std::vector<KeyRange>& ranges);
 
-  // Returns true if the set contains the whole range, encoded as in KeyRange. For an empty range it checks only `key`.
+  // Returns true if the set contains the whole range [key, end), in etcd's encoding. For an empty range it checks only
+  // `key`.
   bool Covers(std::string_view key, std::string_view end) const;
 
  private:

@@ -58,6 +58,7 @@ struct TransactionView {
   const Bytes* source = nullptr;
 };
 
+// A command for the user-defined state machine named `machine`.
 struct InvocationView {
   std::string_view machine;
   std::string_view input;
@@ -66,7 +67,7 @@ struct InvocationView {
 struct TransactView {
   SessionId session;
   std::uint64_t sequence = 0;
-  std::uint64_t acknowledged = 0;
+  std::uint64_t acknowledged = 0;  // the client has the replies up to this sequence number
   TransactionView transaction;
   std::optional<InvocationView> invocation = {};
 };
@@ -74,9 +75,10 @@ struct TransactView {
 using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease,
                                  RevokeLease, RenewLease, AuthChange, LogIn, RenewToken, SetAlarm>;
 
-// Like DecodeCommand() (core/kv/codec.h), but without copying: `bytes` must outlive `view`. Returns false, and leaves
+// Decodes a log entry's command without copying: `bytes` must outlive `view`. Returns false, and leaves
 // `view` unspecified, if the bytes are malformed.
 bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials = nullptr);
+// Returns the lowest cluster version that can decode the command.
 std::uint32_t VersionOf(const CommandView& command);
 
 // Returns true if any branch can change a key. A command that cannot is safe to execute again.

@@ -1,5 +1,5 @@
 // Separates the row of a key from its value, and joins them again. Storage keeps the two apart, so that a start
-// reads the index without the values.
+// reads the index without the values. A row is one stored record of the replicated state.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_
 #define LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_
@@ -13,7 +13,7 @@
 namespace lockstep::kv {
 
 struct SplitRow {
-  RowView head;
+  RowView head;            // the row without its value
   std::string_view value;  // has head.value_bytes bytes
 };
 

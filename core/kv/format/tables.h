@@ -1,14 +1,14 @@
-// The row IDs and row contents of each table of the state. Both are formats on disk and
+// The IDs and contents of the rows (stored records) of each table of the state. Both are formats on disk and
 // between nodes.
 //
 // IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
-// second) above 16 bits of `sub`. Later puts have higher IDs, so
+// second) above 16 bits of `sub`, the change's position in that revision. Later puts have higher IDs, so
 // that a checkpoint appends. For all other tables the bit is 1; 7 bits of Table and 56 bits of
 // number follow.
 //
 // CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
 // much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
-// in the order of changes. From raft::kRulesWithLargeRevisions on.
+// in the order of changes. This needs the cluster version raft::kRulesWithLargeRevisions.
 //
 // CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent, and
 // those of core/kv/auth/auth_rows.h.
@@ -99,7 +99,7 @@ std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error);
 std::optional<Contents> ReadOtherRows(std::span<const Row> rows, std::string* error);
 std::vector<Row> ToRows(const Contents& contents);
 
-// Encodes `contents` as an image, and computes the summary's digest.
+// Encodes `contents` as a whole state. `summary` gives its applied index and revision; the digest is computed.
 Image MakeImage(Summary summary, raft::MembershipAt membership, const Contents& contents);
 
 }  // namespace lockstep::kv

@@ -1,8 +1,9 @@
-// Runs a StateMachine (core/state_machine.h) on the store.
+// Runs a user-defined StateMachine (core/state_machine.h) on the store.
 //
-// Its rows are keys, and a command's changes are one revision. So checkpoints, snapshots, digests, backups, watches and
-// the quota need not know of it. The instance is only a cache of the rows: it is loaded when it is first needed, and
-// discarded whenever it may differ from them.
+// Its rows (the records that it saves) are keys, and a command's changes are one revision. So checkpoints, snapshots,
+// digests, backups, watches and the quota need not know of it. The instance is only a cache of the rows: it is loaded
+// when it is first needed, and discarded whenever it may differ from them. A Task is a coroutine that pauses when its
+// Work, a budget, runs out or values must be loaded.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_
@@ -32,7 +33,8 @@ class HostedMachine {
   // Whether either branch puts or deletes a row.
   bool IsWrittenBy(const TransactionView& transaction) const;
 
-  // Both return an InvocationResult(). REQUIRES: a type is set; no entry is applied while the task is paused.
+  // Both return the response, or the reason for a failure, as a get of the empty key. REQUIRES: a type is set; no entry
+  // is applied while the task is paused.
   Task<TransactionResult> Apply(std::string_view command, Store& store, Work& work);
   Task<TransactionResult> Query(std::string_view query, const Store& store, Work& work) const;
 

@@ -1,6 +1,6 @@
-// The marker key records which user-defined state machine owns rows in a store. It is written with the first row, so
-// snapshots and backups carry it. A program without that state machine must not serve the store, because it would let
-// clients change the rows.
+// The marker key records which user-defined state machine owns rows (the keys that hold its data) in a store. It is
+// written with the first row, so snapshots and backups carry it. A program without that state machine must not serve
+// the store, because it would let clients change the rows.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_MACHINE_MARKER_H_
 #define LOCKSTEP_CORE_KV_MACHINE_MACHINE_MARKER_H_

@@ -1,4 +1,5 @@
-// Builds the initial state of a recovered cluster from the data of the old one.
+// Builds the initial state of a recovered cluster from the data of the old one. An Image is a whole state, as rows
+// (stored records).
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_

@@ -1,8 +1,9 @@
 // The MVCC index: all keys, with every version that is not compacted.
 //
-// Each put and each delete adds a version. Compact() sets the oldest readable revision, and Sweep() erases older
-// versions incrementally. Its progress depends only on the calls, so replicas that apply the same log hold the same
-// versions.
+// Each put and each delete adds a version, which is stored as a row. Its ID is its revision and its position in that
+// revision; a very large position carries into the revision's bits. A delta holds the changed rows for a checkpoint.
+// Compact() sets the oldest readable revision, and Sweep() erases older versions incrementally. Its progress depends
+// only on the calls, so replicas that apply the same log hold the same versions.
 //
 // Until KeepHistory() is called, as in old cluster versions, a put erases the previous version immediately and a delete
 // leaves no tombstone.
@@ -41,8 +42,8 @@ class History {
   History& operator=(const History&) = delete;
   ~History();
 
-  // Loads the key rows that `next` yields in ID order. `kept` is the history row, if any, and `rows` estimates the row
-  // count. Returns nullopt and sets `error` if the rows are not a valid store at `revision`.
+  // Loads the key rows that `next` yields in ID order. `kept` is the stored compaction state, if any, and `rows`
+  // estimates the row count. Returns nullopt and sets `error` if the rows are not a valid store at `revision`.
   static std::optional<History> FromRows(Revision revision, const std::optional<HistoryRow>& kept,
                                          std::size_t rows, const NextRow& next, std::string* error);
 
@@ -203,6 +204,7 @@ class History {
   std::uint64_t NextSweepStart() const;
   // No row of this revision or an earlier one has a higher ID.
   std::uint64_t LastIdOf(Revision revision) const;
+  // Adds a stored row. Returns an error message, or null.
   const char* Load(const KeyRowView& row, const RowView& stored, Revision revision,
                    std::vector<std::pair<Key*, bool>>& keys);
 
@@ -211,11 +213,11 @@ class History {
   std::size_t key_bytes_ = 0;
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;
-  absl::btree_set<Shortcut> shortcuts_;  // the versions with is_shortcut()
+  absl::btree_set<Shortcut> shortcuts_;  // every kVersionsPerShortcut-th version of each key
 
   bool keeps_history_ = false;
   Revision compacted_;
-  std::uint64_t sweep_ = 0;      // HistoryRow::sweep
+  std::uint64_t sweep_ = 0;      // the row ID at which Sweep() resumes; 0 if it is done
   Version* sweep_at_ = nullptr;  // the version at sweep_, if it was looked up
   // The key creations and deletions after compacted_, in order. CountPast() undoes them.
   std::deque<const Version*> count_changes_;
@@ -227,7 +229,7 @@ class History {
   std::uint64_t past_bytes_ = 0;
   std::uint64_t erased_bytes_ = 0;
   std::uint64_t last_carry_ = 0;    // the highest ID that a row with a carry has ever had
-  std::uint64_t erased_carry_ = 0;  // HistoryRow::erased_carry
+  std::uint64_t erased_carry_ = 0;  // the highest ID of an erased row with a carry
 
   std::uint64_t digest_ = 0;
   std::uint64_t delta_id_ = 0;          // rows up to this id are stored by earlier deltas

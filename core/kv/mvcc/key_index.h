@@ -1,4 +1,4 @@
-// A hash table from keys to rows, which avoids the cache miss per level of a tree lookup.
+// A hash table from keys to rows (any objects that have a key), which avoids the cache miss per level of a tree lookup.
 //
 // It grows by one bucket at a time (linear hashing, Litwin 1980), so that no put takes long. Full buckets overflow into
 // an ordered map, so that chosen collisions cannot make it slow. It has no iterator, so the hash order affects no

@@ -1,4 +1,4 @@
-// The nodes of a KeyTree. A node holds up to 64 sorted keys, and a search reads only one of them.
+// The nodes of KeyTree, a B+ tree. A node holds up to 64 sorted keys, and a search reads only one of them.
 //
 // A binary search would miss the CPU cache at each step, more so with long common prefixes such as /registry/pods/.
 // Instead a node stores the first bit in which each key differs from its predecessor (the bit tree of Ferguson, 1992).
@@ -133,7 +133,7 @@ struct KeyNode {
   }
 };
 
-// The number of entries in a subtree or range, and how many of them are live.
+// The number of entries in a subtree or range, and how many of them are live (not deleted).
 struct KeyCounts {
   KeyCounts& operator+=(const KeyCounts& other) {
     entries += other.entries;

@@ -1,4 +1,5 @@
-// Executes a range read, with its filters, sort order and limit.
+// Executes a range read, with its filters, sort order and limit. A Task is a coroutine that pauses when its Work, a
+// budget, runs out or values must be loaded.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
 #define LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
@@ -20,8 +21,8 @@ struct Selection {
   // In the order of the response. Unlike its versions, a key does not move while the task pauses.
   std::vector<const Key*> keys;
   std::uint64_t bytes = 0;  // of the keys and values in the response
-  std::uint64_t count = 0;  // RangeResult::count
-  bool more = false;
+  std::uint64_t count = 0;  // the keys in the range, regardless of the limit
+  bool more = false;        // the limit has cut off keys
 };
 
 // Both read at the range's revision, or at that of `work` if the range has none. REQUIRES: the revision is readable.

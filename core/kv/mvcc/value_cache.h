@@ -15,7 +15,7 @@
 
 namespace lockstep::kv {
 
-class Version;
+class Version;  // a key's state after one put or delete; stored as one row
 
 struct CachedValue {
   Version* owner = nullptr;  // null once the version is erased
@@ -54,8 +54,8 @@ class ValueCache {
   std::deque<CachedValue> unstored_;
   std::deque<CachedValue> stored_;
   std::uint64_t stored_id_ = 0;
-  std::uint64_t bytes_ = 0;  // of stored_
-  std::uint64_t absent_ = 0;
+  std::uint64_t bytes_ = 0;   // of stored_
+  std::uint64_t absent_ = 0;  // the number of values that are only on disk
 };
 
 }  // namespace lockstep::kv

@@ -1,4 +1,5 @@
-// Describes watches and their events, for the trace and for the texts of violations.
+// Describes watches and their events, for the trace and for the texts of violations. Evidence identifies a trace event
+// for the report to highlight.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_
 #define LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_

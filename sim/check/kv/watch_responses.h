@@ -39,7 +39,7 @@ class WatchResponseChecker {
     Revision sent;              // all changes up to this revision were sent
     Revision reported;          // the revision of the last event or progress notification
     bool is_compacted = false;  // canceled by a compaction
-    bool keeps_up = false;
+    bool keeps_up = false;      // no compaction may cancel it
   };
   struct Stream {
     std::deque<CreateWatch> creating;

@@ -55,6 +55,7 @@ enum class EtcdError : std::uint8_t {
 // The lock and election services report every error with the code UNKNOWN: `has_code` is false then.
 // An error with the wrong code is kOther.
 EtcdError Classify(const net::CallStatus& status, bool has_code = true);
+// Whether the error leaves no doubt about the request's outcome.
 bool IsCertain(EtcdError error);
 
 mvccpb::KeyValue ToProto(const kv::KeyValue& key_value);

@@ -1,5 +1,6 @@
 // Checks that replicas' data and responses equal the result of executing each committed command exactly once, and that
-// a command reported as "certainly not done" is never executed.
+// a command reported as "certainly not done" is never executed. The Reference is a model that executes the committed
+// log.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
@@ -24,6 +25,7 @@ namespace lockstep::sim {
 class ExactlyOnce {
  public:
   void SetBounds(const kv::Bounds& bounds) { reference_.SetBounds(bounds); }
+  // Sets the user-defined state machine, or null.
   void Host(const StateMachineType* type) { reference_.Host(type); }
 
   // Executes the new entries of `canonical`, committed at `now`, in the reference model.

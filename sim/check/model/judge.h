@@ -68,7 +68,7 @@ class Judge {
 
   // ---- One input, in this order; each part may be missing
 
-  // The node has handed out a write to log.db.
+  // The node has handed out a write to its log.
   void Wrote(NodeId node, const raft::Write& write);
   // The input is handled, and its effects are taken.
   void Stepped(NodeId node, const Replica& replica);
@@ -130,7 +130,7 @@ class Judge {
  private:
   struct Node {
     LogShadow memory;                      // what the running node has
-    LogShadow durable;                     // what its log.db has
+    LogShadow durable;                     // the log on its disk
     std::vector<raft::Write> storing_log;  // in the transaction under way
     kv::Summary state;                     // what its state.db has
     std::optional<kv::Summary> storing_state;

@@ -24,7 +24,7 @@ namespace lockstep::sim {
 class ModelStore {
  public:
   struct Change {
-    kv::RowId id;
+    kv::RowId id;  // the revision, and the change's position in it
     std::string key;
     std::optional<kv::KeyValue> key_value;  // nullopt for a delete
   };

@@ -31,7 +31,7 @@ class Reference {
     store_.SetReplyBytesMax(bounds.reply_bytes_max);
   }
 
-  // Sets the hosted state machine, or null. To be called before the first entry.
+  // Sets the user-defined state machine, or null. To be called before the first entry.
   void Host(const StateMachineType* type) {
     if (type != nullptr) {
       machine_.emplace(*type);
@@ -116,7 +116,7 @@ class Reference {
   std::vector<Revision> revisions_{Revision{1}};  // after each entry, by index
   std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index
   std::map<std::pair<SessionId, std::uint64_t>, Execution> executed_;
-  std::map<std::string, std::vector<Index>> by_command_;  // by IdentityOf()
+  std::map<std::string, std::vector<Index>> by_command_;  // for EntriesWith()
 };
 
 }  // namespace lockstep::sim

@@ -1,4 +1,5 @@
-// Raft's safety properties over a whole run. The Judge and the exhaustive exploration both use them.
+// Raft's safety properties over a whole run. Simulated runs and the exhaustive exploration both use them. A LogShadow
+// is the checker's copy of one node's log; the CanonicalLog has all entries that were committed anywhere.
 
 #ifndef LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_
 #define LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_

@@ -1,4 +1,5 @@
-// Generates the reference of the plan format from the tables that define it.
+// Generates the reference of the plan format from the tables that define it. A plan lists the settings, faults and
+// client operations of one simulated run.
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_

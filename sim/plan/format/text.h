@@ -1,4 +1,5 @@
-// Plans as text that people can read, edit and commit (docs/simulator/plans.md).
+// Plans as text that people can read, edit and commit (docs/simulator/plans.md). A plan lists the settings, faults and
+// client operations of one simulated run.
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_

@@ -1,4 +1,4 @@
-// Checks that a plan can be run.
+// Checks that a plan (the settings, faults and client operations of a simulation) can be run.
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_VALIDATE_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_VALIDATE_H_

@@ -1,5 +1,6 @@
 // A plan under construction, and the steps that draw.cc applies to generate it from a seed. The steps leave faults and
-// operations unsorted.
+// operations unsorted. A plan lists the settings, faults and client operations of one simulated run. In the liveness
+// phase, after the faults, a healthy quorum must serve every request.
 
 #ifndef LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
 #define LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
@@ -23,9 +24,9 @@ enum Stream : std::uint64_t {
   kOperations,
   kStalledLeaders,
   kVictims,
-  kLastLoss,
+  kNodeLossBeforeHealing,
   kFirstStarts,
-  kAbsence,
+  kLongIsolation,
   kOperators,
   kReads,
   kLeaderLeases,
@@ -34,8 +35,8 @@ enum Stream : std::uint64_t {
   kLastingFaults,
   kOwnLimits,
   kUpgrade,
-  kTrials,
-  kOvertaken,
+  kStandaloneRuns,
+  kOvertakenLeaders,
   kStore,
   kServices = 70,
   kScripts,
@@ -50,7 +51,7 @@ enum Stream : std::uint64_t {
   kApplication,
   kDensity,
   kLivenessLoad,
-  kOutsiders,
+  kFaultyMinority,
   kBuggify,
   kInterference,
   kStalls,

@@ -469,7 +469,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
     AdaptToApplication(*application, parent.Child(kApplication), plan);
   } else if (!plan.is_benchmark) {
     AddCounters(parent.Child(kApplication), plan);
-    KeepMinorityFaulty(parent.Child(kOutsiders), plan);
+    KeepMinorityFaulty(parent.Child(kFaultyMinority), plan);
   }
   SortByTime(plan.faults);
   SortByTime(plan.operations);

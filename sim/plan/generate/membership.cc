@@ -102,7 +102,7 @@ void DrawMembership(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   DisturbJoins(random.Child(kJoins), plan);
   // A machine that ran standalone must stay intact.
-  const bool runs_standalone = HasFault(plan, FaultKind::kTriedAlone);
+  const bool runs_standalone = HasFault(plan, FaultKind::kRunStandalone);
   if (!runs_standalone) {
     CauseRepairs(random.Child(kRepairs), plan);
   }

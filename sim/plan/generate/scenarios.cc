@@ -144,7 +144,7 @@ void AddStandaloneRuns(Random random, Draft& plan) {
       return RowOf(fault.kind).corrupts_files && fault.node == node;
     });
     const std::int64_t trial_us = settings.election_timeout_us * Pick(random, {1, 4, 10, 20});
-    plan.Add(kTriedAlone, 0, node, trial_us).amount = Pick(random, {0, 1, 5, 50});
+    plan.Add(kRunStandalone, 0, node, trial_us).amount = Pick(random, {0, 1, 5, 50});
     if (random.Chance(1, 2)) {
       // The others bootstrap before they reach this node.
       plan.Add(kIsolate, 0, node, trial_us * 3 / 4);
@@ -423,18 +423,18 @@ void ShrinkBounds(Random random, Draft& plan) {
 void AddScenarios(const Random& seed, Draft& plan) {
   StallSomeIsolatedLeaders(seed.Child(kStalledLeaders), plan);
   CrashInStartsAfterFailedSyncs(seed.Child(kCutsAfterFailedSyncs), plan);
-  LoseNodeBeforeHealing(seed.Child(kLastLoss), plan);
+  LoseNodeBeforeHealing(seed.Child(kNodeLossBeforeHealing), plan);
   CrashInFirstStarts(seed.Child(kFirstStarts), plan);
-  AddLongIsolation(seed.Child(kAbsence), plan);
+  AddLongIsolation(seed.Child(kLongIsolation), plan);
   IsolateOldReleaseAtBootstrap(seed.Child(kUpgrade).Child(1), plan);
-  AddStandaloneRuns(seed.Child(kTrials), plan);
+  AddStandaloneRuns(seed.Child(kStandaloneRuns), plan);
   if (plan.is_benchmark) {
     return StressLeaderLeases(seed.Child(kLeaderLeases), plan);
   }
-  RemoveMemberDuringSnapshot(seed.Child(kAbsence).Child(0), plan);
+  RemoveMemberDuringSnapshot(seed.Child(kLongIsolation).Child(0), plan);
   DrawMembership(seed.Child(kMembership), plan);
   StressLeaderLeases(seed.Child(kLeaderLeases), plan);
-  OvertakeLeaders(seed.Child(kOvertaken), plan);
+  OvertakeLeaders(seed.Child(kOvertakenLeaders), plan);
   AddLongPartialPartitions(seed.Child(kLastingFaults), plan);
   SlowDownAllDisks(seed.Child(kLastingFaults).Child(2), plan);
   AddUsers(seed.Child(kUsers), plan);

@@ -1,4 +1,5 @@
-// Runs the actions of an Application (sim/application.h), owns their clients, and checks its invariants.
+// Runs the actions of an Application (a user's code under test, sim/application.h), owns their clients, and checks its
+// invariants.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_
@@ -23,7 +24,7 @@ namespace lockstep::sim {
 // Failures are thrown as Violation.
 class ApplicationRun {
  public:
-  // REQUIRES: the plan has an application, and all arguments outlive this.
+  // REQUIRES: the run has an application, and all arguments outlive this.
   ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace);
 
   // Must be called from a task of `process`.
@@ -31,7 +32,7 @@ class ApplicationRun {
   // Reports that the client's process was killed. The process must outlive this: the workload may still refer to it.
   void Killed(std::size_t client);
 
-  // Must be called after each event.
+  // Checks new revisions and timeouts. Must be called after each event.
   void Check();
   void CheckEnd();
 

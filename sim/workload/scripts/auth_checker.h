@@ -1,4 +1,5 @@
-// Holds a user's credentials, and checks responses against the permissions that were committed during each call.
+// Holds a user's credentials, and checks responses against the permissions that were committed during each call. A User
+// is a simulated caller of the APIs.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
@@ -17,7 +18,7 @@ namespace lockstep::sim {
 
 inline constexpr Property kPermissionsHold = "permissions";
 
-// These pick from a few names and keys, so that scripts conflict.
+// These pick from a few names and keys, so that callers conflict. With `may_be_open`, a range may be unbounded.
 std::string DrawUserName(User& user);
 std::string DrawRoleName(User& user);
 std::string DrawPassword(User& user);

@@ -1,5 +1,5 @@
-// The workload scripts, one for each action in sim/workload/api.cc. A script sends random requests as `user`, and
-// throws Violation if a response is wrong.
+// The workload scripts, one for each action in sim/workload/api.cc. A script sends random requests as `user`, a
+// simulated caller, and throws Violation if a response is wrong.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_SCRIPTS_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_SCRIPTS_H_
@@ -66,7 +66,7 @@ pb::DeleteRangeRequest DrawDelete(User& user, bool may_be_open);
 pb::RangeRequest DrawRange(User& user);
 // `depth` limits the nesting of transactions.
 pb::TxnRequest DrawTxn(User& user, bool writes, int depth);
-// `kind` is "lock" or "election".
+// Returns the name of a lock or election, whose waiters' keys form a queue. `kind` is "lock" or "election".
 std::string QueueName(const User& user, const char* kind);
 // Returns the oldest key in the queue. Its owner holds the lock or is the leader.
 std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,

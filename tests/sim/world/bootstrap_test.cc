@@ -35,7 +35,7 @@ Plan PlanUnderLoad() {
 TEST(BootstrapTest, StandaloneNodeJoinsOnlyAfterItsDiskIsWiped) {
   for (const std::int64_t writes : {0, 5}) {
     Plan plan = PlanUnderLoad();
-    plan.faults.push_back({.kind = FaultKind::kTriedAlone,
+    plan.faults.push_back({.kind = FaultKind::kRunStandalone,
                            .node = 2,
                            .lasts = Milliseconds(3'000),
                            .amount = writes});
@@ -56,8 +56,10 @@ TEST(BootstrapTest, StandaloneNodeJoinsOnlyAfterItsDiskIsWiped) {
 TEST(BootstrapTest, StandaloneNodesAreSeparateClusters) {
   Plan plan = PlanUnderLoad();
   for (const std::uint64_t node : {1, 2, 3}) {
-    plan.faults.push_back(
-        {.kind = FaultKind::kTriedAlone, .node = node, .lasts = Milliseconds(2'000), .amount = 3});
+    plan.faults.push_back({.kind = FaultKind::kRunStandalone,
+                           .node = node,
+                           .lasts = Milliseconds(2'000),
+                           .amount = 3});
   }
   Trace trace;
   World world(plan, trace);
