@@ -25,10 +25,10 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
       marks_.pop_front();
     }
   }
-  if (!counted_at_) {
-    counted_at_ = now;
-  } else if (revisions_ != 0 && now - *counted_at_ >= count_interval_) {
-    counted_at_ = now;
+  if (!last_revision_check_) {
+    last_revision_check_ = now;
+  } else if (revisions_ != 0 && now - *last_revision_check_ >= revision_check_interval_) {
+    last_revision_check_ = now;
     const std::uint64_t newest = machine.revision().value;
     expired_ = std::max(expired_, Revision{newest - std::min(newest, revisions_)});
   }

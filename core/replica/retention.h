@@ -23,7 +23,7 @@ class Retention {
         bytes_(config.history_bytes),
         index_bytes_(config.index_bytes_max),
         revisions_(config.history_revisions),
-        count_interval_(config.history_revisions_interval) {}
+        revision_check_interval_(config.history_revisions_interval) {}
 
   // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
   // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
@@ -44,9 +44,9 @@ class Retention {
   Duration age_;
   std::uint64_t bytes_;
   std::uint64_t index_bytes_;
-  std::uint64_t revisions_;  // the number of revisions to keep; 0: unlimited
-  Duration count_interval_;  // how often that limit is applied
-  std::optional<Instant> counted_at_;
+  std::uint64_t revisions_;           // the number of revisions to keep; 0: unlimited
+  Duration revision_check_interval_;  // how often that limit is applied
+  std::optional<Instant> last_revision_check_;
   // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;
   Revision expired_;   // by age or count; it stays due until a leader has compacted it

@@ -41,16 +41,16 @@ namespace lockstep::sim {
   PROBE(kSnapshotInstalled, "snapshot installed") \
   PROBE(kSnapshotResumed, "snapshot resumed") \
   PROBE(kSnapshotResumedAfterRestart, "snapshot resumed after a restart") \
-  PROBE(kSnapshotViewShared, "view of a snapshot shared") \
+  PROBE(kSnapshotSharedByFollowers, "view of a snapshot shared") \
   PROBE(kSnapshotReplaced, "snapshot replaced by a newer one") \
   PROBE(kCheckpointStored, "checkpoint stored") \
   PROBE(kOlderTermEntryCommitted, "older term entry committed") \
   PROBE(kMessageLost, "message lost") \
   PROBE(kMessageDuplicated, "message duplicated") \
-  PROBE(kMessageCopiedLate, "message copied late") \
+  PROBE(kMessageDuplicatedLate, "message copied late") \
   PROBE(kStrayMessageDelivered, "message of another node or cluster delivered") \
   PROBE(kMessageOvertaken, "message overtaken") \
-  PROBE(kMessageCut, "message cut") \
+  PROBE(kMessageLostOnCutLink, "message cut") \
   PROBE(kMessageFromEarlierTermDelivered, "message from earlier term delivered") \
   PROBE(kMessageThroughCodec, "message through codec") \
   PROBE(kMangledMessageRefused, "mangled message refused") \
@@ -76,12 +76,12 @@ namespace lockstep::sim {
   PROBE(kGroupCommitOfSeveralWrites, "group commit of several writes") \
   PROBE(kReadDuringLeaderChange, "read during leader change") \
   PROBE(kReadServed, "read served") \
-  PROBE(kRetryAnsweredFromSavedReply, "retry answered from saved reply") \
+  PROBE(kRetryServedFromSavedReply, "retry answered from saved reply") \
   PROBE(kRequestRefusedNotLeader, "request refused not leader") \
   PROBE(kRequestRefusedOverloaded, "request refused overloaded") \
-  PROBE(kRequestDropped, "request dropped") \
-  PROBE(kRequestUnknown, "request unknown") \
-  PROBE(kOperationUnknown, "operation unknown") \
+  PROBE(kRequestEntryOverwritten, "request dropped") \
+  PROBE(kAttemptOutcomeUnknown, "request unknown") \
+  PROBE(kOperationOutcomeUnknown, "operation unknown") \
   PROBE(kSessionOpened, "session opened") \
   PROBE(kSessionExpired, "session expired") \
   PROBE(kTransactionConditionFailed, "transaction condition failed") \
@@ -90,16 +90,16 @@ namespace lockstep::sim {
   PROBE(kNodeCrashedInStart, "node crashed in start") \
   PROBE(kNodeShutDown, "node shut down") \
   PROBE(kSnapshotLost, "snapshot lost with its connection") \
-  PROBE(kMessageClogged, "message clogged") \
+  PROBE(kMessageHeldByLink, "message clogged") \
   PROBE(kLinkFlapped, "link flapped") \
   PROBE(kClockSteppedBack, "clock stepped back") \
   PROBE(kNodeStoppedByIoError, "node stopped by io error") \
   PROBE(kNodeStoppedByFailedSync, "node stopped by failed sync") \
   PROBE(kNodeStoppedByFullDisk, "node stopped by full disk") \
-  PROBE(kNodeStoppedByDamage, "node stopped by damage") \
+  PROBE(kNodeStoppedByCorruption, "node stopped by damage") \
   PROBE(kFilesRefused, "damaged or missing files refused") \
-  PROBE(kFullDiskRefusedAgain, "start on a full disk failed") \
-  PROBE(kNodeGivenUp, "node given up") \
+  PROBE(kStartFailedOnFullDisk, "start on a full disk failed") \
+  PROBE(kNodeIdRetired, "node given up") \
   PROBE(kBitRotted, "bit rotted") \
   PROBE(kDiskStalled, "disk stalled") \
   PROBE(kClientPaused, "client paused") \
@@ -113,8 +113,8 @@ namespace lockstep::sim {
   PROBE(kMembershipChangeRefused, "membership change refused for now") \
   PROBE(kMembershipChangeInvalid, "membership change refused as invalid") \
   PROBE(kLearnerPromoted, "learner promoted") \
-  PROBE(kNodeExpelled, "node expelled") \
-  PROBE(kStartedAnew, "disk lost, and the node started anew") \
+  PROBE(kNodeLearnedOfRemoval, "node expelled") \
+  PROBE(kStartedFreshUnderOldId, "disk lost, and the node started anew") \
   PROBE(kLeaderRemoved, "leader removed") \
   PROBE(kJointConfigurationOfEarlierTerm, "joint configuration of an earlier term left") \
   PROBE(kMembershipTruncated, "membership truncated") \
@@ -127,8 +127,8 @@ namespace lockstep::sim {
   PROBE(kLeaseReadWithoutLease, "read by lease answered without one") \
   PROBE(kLeaseVoidedByTransfer, "read by lease after a transfer has voided it") \
   PROBE(kLeaseReadStaleByClocks, "read by lease stale, since a clock breaks the bound") \
-  PROBE(kBoundedReadAtOnce, "read of bounded staleness answered at once") \
-  PROBE(kBoundedReadAsked, "read of bounded staleness had to ask") \
+  PROBE(kBoundedReadServedLocally, "read of bounded staleness answered at once") \
+  PROBE(kBoundedReadNeededReadIndex, "read of bounded staleness had to ask") \
   PROBE(kBoundedReadTooOldByClocks, "read of bounded staleness too old, since a clock breaks the bound") \
   PROBE(kSerializableReadServed, "serializable read of the latest data") \
   PROBE(kSerializableReadOfThePast, "serializable read of the past") \
@@ -146,20 +146,20 @@ namespace lockstep::sim {
   PROBE(kCleanStopUsed, "start with a clean-stop record") \
   PROBE(kValuesLoaded, "values loaded from disk") \
   PROBE(kLoadMissed, "load overtaken by a compaction or a snapshot") \
-  PROBE(kApplyAwaitedValues, "entry waited for values again") \
-  PROBE(kEntryPaused, "step ended in the middle of an entry") \
+  PROBE(kStillApplyingAfterValueLoad, "entry waited for values again") \
+  PROBE(kApplyPausedMidEntry, "step ended in the middle of an entry") \
   PROBE(kReadDuringEntry, "read answered in the middle of an entry") \
   PROBE(kReadOutlastedWrite, "keys written while a read ran") \
   PROBE(kRanAsSingleNodeCluster, "node was a cluster by itself before") \
-  PROBE(kOtherClusterMet, "member of another cluster found out") \
+  PROBE(kForeignNodeDetected, "member of another cluster found out") \
   PROBE(kUpgraded, "node of the first release upgraded") \
-  PROBE(kFilesLifted, "files of the first release found") \
+  PROBE(kOldFormatFilesFound, "files of the first release found") \
   PROBE(kMessageRefusedByQueue, "message refused by the queue of a narrow link") \
-  PROBE(kSenderToldOfLoss, "sender told that messages were lost") \
+  PROBE(kSenderNotifiedOfLoss, "sender told that messages were lost") \
   PROBE(kSessionClosed, "session closed by its client") \
   PROBE(kVersionProposed, "cluster version proposed") \
   PROBE(kMembershipProposed, "configuration proposed") \
-  PROBE(kSnapshotPartSent, "part of a snapshot sent") \
+  PROBE(kSnapshotChunkSent, "part of a snapshot sent") \
   PROBE(kFaultTriggered, "fault triggered by a probe") \
   PROBE(kRequestBeyondLimits, "request beyond the limits of a node") \
   PROBE(kSessionBoundReached, "bound of sessions reached") \
@@ -170,17 +170,17 @@ namespace lockstep::sim {
   PROBE(kReadOfTheFuture, "read of a future revision refused") \
   PROBE(kLeaseExpired, "lease of a client expired") \
   PROBE(kCommandForwarded, "command answered by a member that does not lead") \
-  PROBE(kWatchTold, "watch told of changes") \
-  PROBE(kWatchToldOfMuch, "watch told of a hundred changes at once") \
+  PROBE(kWatchGotEvents, "watch told of changes") \
+  PROBE(kWatchGotManyEvents, "watch told of a hundred changes at once") \
   PROBE(kWatchResumed, "watch resumed elsewhere") \
   PROBE(kWatchOfCompacted, "watch ended because its history is compacted") \
-  PROBE(kWatchTellsProgress, "watch told of its progress") \
-  PROBE(kWatchProgressAsked, "progress of a stream of watches told when asked") \
+  PROBE(kWatchGotProgress, "watch told of its progress") \
+  PROBE(kWatchProgressRequested, "progress of a stream of watches told when asked") \
   PROBE(kLeaseEndedWithin10Ms, "lease ended within 10 ms of its time") \
   PROBE(kLeaseEndedWithin100Ms, "lease ended 10 to 100 ms after its time") \
   PROBE(kLeaseEndedWithinASecond, "lease ended 100 ms to a second after its time") \
   PROBE(kLeaseEndedLater, "lease ended more than a second after its time") \
-  PROBE(kNodeCrashedWhileForgetting, "node crashed while it forgot compacted history") \
+  PROBE(kNodeCrashedWhileCompacting, "node crashed while it forgot compacted history") \
   PROBE(kEtcdRequestExecuted, "etcd request executed") \
   PROBE(kEtcdRequestRefused, "etcd request refused as invalid or inapplicable") \
   PROBE(kRangeStreamedInChunks, "range streamed in several chunks") \
@@ -198,7 +198,7 @@ namespace lockstep::sim {
   PROBE(kRepairBegun, "repair begun") \
   PROBE(kCrashedBeforeJoined, "node crashed while it waited to join") \
   PROBE(kMembershipChangedAsEtcd, "membership changed through the etcd api") \
-  PROBE(kMachineMoved, "machine moved") \
+  PROBE(kPeerPortChanged, "machine moved") \
   PROBE(kLibraryWriteRetried, "library write done after a lost response") \
   PROBE(kLibraryReadSeveralPages, "library read several pages") \
   PROBE(kLibraryWatchResumed, "library watch resumed") \
@@ -225,7 +225,7 @@ namespace lockstep::sim {
   PROBE(kBuggified, "rare path taken at a buggify point") \
   PROBE(kWallClockStepped, "wall clock stepped") \
   PROBE(kLivenessPhaseBegan, "liveness phase") \
-  PROBE(kLivenessPhaseBesideFaults, "liveness phase beside lasting faults")
+  PROBE(kLivenessPhaseWithLastingFaults, "liveness phase beside lasting faults")
 // clang-format on
 
 #define LOCKSTEP_PROBE_ENUMERATOR(enumerator, name) enumerator,

@@ -55,8 +55,8 @@ std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
   }
   const bool has_lasting =
       std::ranges::any_of(plan.faults, [](const Fault& fault) { return fault.lasts == kForever; });
-  return probes.Of(Probe::kLivenessPhaseBegan) == 0          ? "not checked: no quorum was left"
-         : probes.Of(Probe::kLivenessPhaseBesideFaults) != 0 ? "checked beside lasting faults"
+  return probes.Of(Probe::kLivenessPhaseBegan) == 0 ? "not checked: no quorum was left"
+         : probes.Of(Probe::kLivenessPhaseWithLastingFaults) != 0 ? "checked beside lasting faults"
          : has_lasting
              ? "checked without the lasting faults (docs/simulator/model.md says when they end)"
              : "checked";

@@ -354,7 +354,7 @@ std::vector<FaultRow> DiskFaults() {
        .harms_node = true,
        .corrupts_files = true,
        .begin = [](ActiveFault& active) { active.Crash(&SimNode::Wipe); }},
-      {.kind = FaultKind::kStartAnew,
+      {.kind = FaultKind::kWipeAndStartFresh,
        .name = "start-anew",
        .help = "A wipe, after which the node is started as a new one under its old ID. It waits "
                "until all others know the member's files.",

@@ -413,7 +413,7 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
                           [this, values = *std::move(loaded)]() mutable {
                             Deliver(std::move(values));
                             if (replica().is_applying()) {
-                              machine_.world.probes.Count(Probe::kApplyAwaitedValues);
+                              machine_.world.probes.Count(Probe::kStillApplyingAfterValueLoad);
                             }
                           });
 }

@@ -101,7 +101,7 @@ void Network::Send(raft::Message message) {
   ++sent_;
   Link& link = LinkOf(message.from, message.to);
   if (link.cuts > 0) {
-    return Lose(message, sent_, Probe::kMessageCut, "is cut off");
+    return Lose(message, sent_, Probe::kMessageLostOnCutLink, "is cut off");
   }
   if (!snapshot_loss_.empty() && std::holds_alternative<raft::InstallSnapshot>(message.body)) {
     if (const auto found = snapshot_loss_.find(message.from); found != snapshot_loss_.end()) {
@@ -138,7 +138,7 @@ void Network::Send(raft::Message message) {
 
 // No node waits for this duplicate, so its delay may exceed all other delays.
 void Network::CopyLate(Link& link, const raft::Message& message) {
-  probes_.Count(Probe::kMessageCopiedLate);
+  probes_.Count(Probe::kMessageDuplicatedLate);
   if (listener_ != nullptr) {
     listener_->Duplicated(message, sent_);
   }
@@ -211,7 +211,7 @@ void Network::Transmit(Link& link, const raft::Message& message, std::uint64_t n
       return Lose(message, number, Probe::kMessageLost, "finds the clogged link full");
     }
     link.held.push_back({message, number});
-    probes_.Count(Probe::kMessageClogged);
+    probes_.Count(Probe::kMessageHeldByLink);
     return;
   }
   SimTime leaves = scheduler_.now();
@@ -288,7 +288,7 @@ std::optional<Network::Loss> Network::NoticedLoss(const Event& event) {
   if (!settings_.tells_losses || !(refused || lost)) {
     return std::nullopt;
   }
-  probes_.Count(Probe::kSenderToldOfLoss);
+  probes_.Count(Probe::kSenderNotifiedOfLoss);
   return loss;
 }
 
@@ -310,7 +310,7 @@ std::optional<raft::Message> Network::Take(const Event& event) {
   free_slots_.push_back(event.payload);
   const raft::Message& message = arrived.message;
   if (settings_.cut_loses_in_flight && IsCut(message.from, message.to)) {
-    Lose(message, arrived.number, Probe::kMessageCut, "is cut off on its way");
+    Lose(message, arrived.number, Probe::kMessageLostOnCutLink, "is cut off on its way");
     return std::nullopt;
   }
   ++delivered_;

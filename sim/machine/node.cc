@@ -124,7 +124,7 @@ void SimNode::WipeAndStartFresh() {
   disk_is_gone_ = false;
   has_foreign_identity_ = true;
   Notify(&NodeListener::IdentityChanged);
-  world_.probes.Count(Probe::kStartedAnew);
+  world_.probes.Count(Probe::kStartedFreshUnderOldId);
 }
 
 void SimNode::RunStandalone(std::uint64_t writes) {
@@ -247,7 +247,7 @@ void SimNode::DowngradeFiles() {
       storage::LowerNodeFiles(*std::move(files),
                               BeganWithRelease02() ? storage::Release::k02 : storage::Release::k01)
           .ok()) {
-    world_.probes.Count(Probe::kFilesLifted);
+    world_.probes.Count(Probe::kOldFormatFilesFound);
     Notify(&NodeListener::FilesDowngraded);
   }
 }

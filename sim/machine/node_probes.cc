@@ -22,7 +22,7 @@ constexpr std::pair<raft::Event::Kind, Probe> kEventProbes[] = {
     {raft::Event::Kind::kSnapshotInstalled, Probe::kSnapshotInstalled},
     {raft::Event::Kind::kSnapshotRejected, Probe::kSnapshotRejected},
     {raft::Event::Kind::kCheckpointStored, Probe::kCheckpointStored},
-    {raft::Event::Kind::kOtherCluster, Probe::kOtherClusterMet},
+    {raft::Event::Kind::kOtherCluster, Probe::kForeignNodeDetected},
     {raft::Event::Kind::kShortOfSpace, Probe::kNodeShortOfSpace},
 };
 
@@ -45,7 +45,7 @@ void NodeProbes::StartFailed(const SimNode& node, const absl::Status& status, bo
   } else if (!node.disk().has_failed()) {
     counts_.Count(Probe::kFilesRefused);
   } else if (absl::IsResourceExhausted(status)) {
-    counts_.Count(Probe::kFullDiskRefusedAgain);
+    counts_.Count(Probe::kStartFailedOnFullDisk);
   }
 }
 
@@ -53,7 +53,7 @@ void NodeProbes::Stops(const SimNode& node, bool) {
   counts_.Count(Probe::kNodeCrashed);
   CountIf(node.running() && node.replica().node().role() == Role::kLeader, Probe::kLeaderCrashed);
   CountIf(node.running() && node.replica().machine().store().history().is_sweeping(),
-          Probe::kNodeCrashedWhileForgetting);
+          Probe::kNodeCrashedWhileCompacting);
   CountIf(node.has_process() && !node.running() && !node.crash_is_due() && !node.paused(),
           Probe::kCrashedBeforeJoined);
   CountIf(node.disk().crashed(), Probe::kNodeCrashedBetweenStorageOperations);
@@ -69,7 +69,7 @@ void NodeProbes::Stops(const SimNode& node, bool) {
   last_read_ = {};
 }
 
-void NodeProbes::GivenUp(const SimNode&) { counts_.Count(Probe::kNodeGivenUp); }
+void NodeProbes::GivenUp(const SimNode&) { counts_.Count(Probe::kNodeIdRetired); }
 
 void NodeProbes::Paused(const SimNode&) { counts_.Count(Probe::kNodePaused); }
 
@@ -95,7 +95,7 @@ void NodeProbes::RequestArrives(const SimNode& node, const Request& request) {
 
 void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
   const kv::Machine& machine = node.replica().machine();
-  CountIf(machine.is_applying(), Probe::kEntryPaused);
+  CountIf(machine.is_applying(), Probe::kApplyPausedMidEntry);
   for (const Reply& reply : effects.replies) {
     const auto* read = std::get_if<ReadResult>(&reply.result);
     CountIf(read != nullptr && machine.is_applying(), Probe::kReadDuringEntry);
@@ -150,7 +150,7 @@ void NodeProbes::Sends(const SimNode&, const raft::Message& message, std::uint64
   } else if (const auto* append = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     CountIf(!append->success, Probe::kAppendRefused);
   } else if (std::holds_alternative<raft::InstallSnapshot>(message.body)) {
-    counts_.Count(Probe::kSnapshotPartSent);
+    counts_.Count(Probe::kSnapshotChunkSent);
   }
 }
 
@@ -164,7 +164,7 @@ void NodeProbes::Diverged(const SimNode& node, const std::string&) {
   CountIf(!node.crash_is_due(), Probe::kDivergenceFound);
 }
 
-void NodeProbes::Removed(const SimNode&) { counts_.Count(Probe::kNodeExpelled); }
+void NodeProbes::Removed(const SimNode&) { counts_.Count(Probe::kNodeLearnedOfRemoval); }
 
 void NodeProbes::LogWriteQueued(const SimNode&, std::span<const raft::Write> writes) {
   CountIf(writes.size() > 1, Probe::kGroupCommitOfSeveralWrites);
@@ -179,14 +179,14 @@ void NodeProbes::StoresState(const SimNode&, const StateWork& work) {
 
 void NodeProbes::ChunkRead(const SimNode&, const PartWanted& chunk) {
   CountIf(chunk.view == last_read_.view && chunk.peer != last_read_.peer,
-          Probe::kSnapshotViewShared);
+          Probe::kSnapshotSharedByFollowers);
   last_read_ = chunk;
 }
 
 void NodeProbes::StopsBecause(const SimNode& node, const absl::Status& status) {
   const std::uint64_t failed_syncs = node.disk().counters().failed_syncs;
   if (absl::IsDataLoss(status)) {
-    counts_.Count(Probe::kNodeStoppedByDamage);
+    counts_.Count(Probe::kNodeStoppedByCorruption);
   } else if (absl::IsResourceExhausted(status)) {
     counts_.Count(Probe::kNodeStoppedByFullDisk);
   } else if (failed_syncs > failed_syncs_) {

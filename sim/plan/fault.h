@@ -64,7 +64,7 @@ enum class FaultKind : std::uint8_t {
   kTransfer,  // of leadership
   kPrefer,    // changes a member's priority
   kReshape,   // changes the set of voters in one step
-  kStartAnew,
+  kWipeAndStartFresh,
   kDiskShort,  // little free space
   kAlterMemory,
   kRecover,

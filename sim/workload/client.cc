@@ -144,7 +144,7 @@ void Clients::End(Client& client, const Task& task, bool has_succeeded) {
     history::Operation& record = history_.operations[*task.record];
     record.outcome = outcome;
     if (outcome == Outcome::kUnknown) {
-      world_.probes.Count(Probe::kOperationUnknown);
+      world_.probes.Count(Probe::kOperationOutcomeUnknown);
     } else {
       record.returned_at = now().ns;
       client.free_history_ids.push_back(record.client);
@@ -412,7 +412,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
       return true;
     case net::ErrorKind::kUnknown:
     case net::ErrorKind::kDeadline:
-      world_.probes.Count(Probe::kRequestUnknown);
+      world_.probes.Count(Probe::kAttemptOutcomeUnknown);
       [[fallthrough]];
     case net::ErrorKind::kShuttingDown:
     case net::ErrorKind::kUnreachable:
@@ -425,7 +425,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
       }
       return true;
     case net::ErrorKind::kDropped:
-      world_.probes.Count(Probe::kRequestDropped);
+      world_.probes.Count(Probe::kRequestEntryOverwritten);
       return true;
     case net::ErrorKind::kNoSpace:
       world_.probes.Count(Probe::kRefusedForSpace);

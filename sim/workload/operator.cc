@@ -187,7 +187,7 @@ void Operator::Move(SimNode& machine) {
     return;
   }
   has_moved_ = true;
-  world_.probes.Count(Probe::kMachineMoved);
+  world_.probes.Count(Probe::kPeerPortChanged);
   machine.MovePeerPort();
   if (!machine.flags().etcd.has_value()) {
     return;  // its address keeper corrects the member list

@@ -187,7 +187,7 @@ void World::CheckProgress() {
   liveness_.Begin(now(), /*is_strict=*/!MayCompactTooEarly(plan_.settings));
   probes_.Count(Probe::kLivenessPhaseBegan);
   if (!nemesis_.lasting().empty()) {
-    probes_.Count(Probe::kLivenessPhaseBesideFaults);
+    probes_.Count(Probe::kLivenessPhaseWithLastingFaults);
   }
   operation_delay_ = std::max(now() - plan_.operations[next_operation_].at, Duration());
   ScheduleNextOperation();

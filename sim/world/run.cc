@@ -87,7 +87,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   result.operations = world.clients().counts();
   result.probes = world.probes();
   const Reference& reference = world.judge().reference();
-  result.probes.counts[static_cast<std::size_t>(Probe::kRetryAnsweredFromSavedReply)] +=
+  result.probes.counts[static_cast<std::size_t>(Probe::kRetryServedFromSavedReply)] +=
       reference.replays();
   for (const FaultKind kind : world.faults_begun()) {
     ++result.faults.at(static_cast<std::size_t>(kind));

@@ -150,13 +150,13 @@ class ReadChecker : public Checker {
       count(result.path == ReadPath::kQuorum ? Probe::kReadServed : Probe::kReadForwarded);
       if (level == Consistency::kLease || level == Consistency::kBoundedStaleness) {
         count(level == Consistency::kLease ? Probe::kLeaseReadWithoutLease
-                                           : Probe::kBoundedReadAsked);
+                                           : Probe::kBoundedReadNeededReadIndex);
       }
       return pending.committed;
     }
     if (level == Consistency::kBoundedStaleness) {
       count(result.revision < pending.committed_at_age ? Probe::kBoundedReadTooOldByClocks
-                                                       : Probe::kBoundedReadAtOnce);
+                                                       : Probe::kBoundedReadServedLocally);
       return judge_.clocks().AgesHold(node.id()) ? pending.committed_at_age : Revision();
     }
     if (level != Consistency::kSerializable) {

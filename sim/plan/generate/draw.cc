@@ -229,8 +229,8 @@ class FaultDraw {
     }
     if (row.corrupts_files) {
       // A majority that restarts empty would form a separate cluster, undetectably.
-      fault.node = victims_[random_.Below(kind == FaultKind::kStartAnew ? Minority(settings_)
-                                                                        : victims_.size())];
+      fault.node = victims_[random_.Below(
+          kind == FaultKind::kWipeAndStartFresh ? Minority(settings_) : victims_.size())];
     }
     if (row.client) {
       fault.client = random_.Below(static_cast<std::uint64_t>(settings_.clients));
@@ -309,7 +309,7 @@ bool IsPossible(FaultKind kind, const Settings& settings, const std::vector<std:
                 Budget budget) {
   const FaultRow& row = RowOf(kind);
   if (row.only_in_scenarios || (row.corrupts_files && victims.empty()) ||
-      (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
+      (kind == FaultKind::kWipeAndStartFresh && Minority(settings) == 0) ||
       (kind == FaultKind::kStateStall &&
        settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches the default
       (row.is_beyond_model && budget == Budget::kWithin)) {
@@ -364,7 +364,7 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   using enum Probe;
   static constexpr Probe kShortStates[] = {
       kElectionStarted,    kLeaderElected,   kVersionProposed,
-      kMembershipProposed, kLearnerPromoted, kSnapshotPartSent,
+      kMembershipProposed, kLearnerPromoted, kSnapshotChunkSent,
       kSnapshotInstalled,  kLogTruncated,    kGroupCommitOfSeveralWrites,
       kNodeShortOfSpace};
   static constexpr FaultKind kSudden[] = {FaultKind::kCrash, FaultKind::kCrashInWrite,

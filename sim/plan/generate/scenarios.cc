@@ -186,7 +186,7 @@ void RemoveMemberDuringSnapshot(Random random, Draft& plan) {
   plan.Add(kIsolate, leaves_us, node, away_us);
   for (const FaultKind kind : {kPause, kLeave}) {
     plan.Add(kind, leaves_us + away_us, node, settings.snapshot_timeout_us).trigger =
-        Probe::kSnapshotPartSent;
+        Probe::kSnapshotChunkSent;
   }
 }
 

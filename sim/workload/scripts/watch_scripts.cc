@@ -235,7 +235,7 @@ class WatchStream {
       return;
     }
     if (response.watch_id() == -1) {
-      user_.world.probes.Count(Probe::kWatchProgressAsked);
+      user_.world.probes.Count(Probe::kWatchProgressRequested);
       progress_ = user_.CheckHeader(start_, response.header(), false);
       for (auto& [id, watch] : watches_) {
         CheckProgress(watch, response);
@@ -261,7 +261,7 @@ class WatchStream {
                     response);
       watches_.erase(found);
     } else if (response.events().empty()) {
-      user_.world.probes.Count(Probe::kWatchTellsProgress);
+      user_.world.probes.Count(Probe::kWatchGotProgress);
       CheckProgress(watch, response);
     } else {
       CheckEvents(watch, response);
@@ -318,7 +318,8 @@ class WatchStream {
       return;
     }
     const std::vector<mvccpb::Event> events = std::exchange(watch.fragments, {});
-    user_.world.probes.Count(events.size() >= 100 ? Probe::kWatchToldOfMuch : Probe::kWatchTold);
+    user_.world.probes.Count(events.size() >= 100 ? Probe::kWatchGotManyEvents
+                                                  : Probe::kWatchGotEvents);
     const std::vector<mvccpb::Event> expected = EventsDue(watch, revision);
     const auto matches = [this](const mvccpb::Event& event, mvccpb::Event model) {
       if (!event.has_prev_kv() &&

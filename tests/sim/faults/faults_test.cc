@@ -87,7 +87,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kPause, Probe::kNodePaused},
       {FaultKind::kPartition, Probe::kMinorityCutOff},
       {FaultKind::kOneWay, Probe::kOneWayCut},
-      {FaultKind::kIsolate, Probe::kMessageCut},
+      {FaultKind::kIsolate, Probe::kMessageLostOnCutLink},
       {FaultKind::kLoss, Probe::kMessageLost},
       {FaultKind::kClockJump, Probe::kClockJumped},
       {FaultKind::kClockStall, Probe::kClockStalled},
@@ -95,12 +95,12 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kCrashInStart, Probe::kNodeCrashedInStart},
       {FaultKind::kCrashInState, Probe::kNodeCrashedBetweenStorageOperations},
       {FaultKind::kFlapLink, Probe::kLinkFlapped},
-      {FaultKind::kClog, Probe::kMessageClogged},
+      {FaultKind::kClog, Probe::kMessageHeldByLink},
       {FaultKind::kClockStepBack, Probe::kClockSteppedBack},
       {FaultKind::kDiskError, Probe::kNodeStoppedByIoError},
       {FaultKind::kReadError, Probe::kNodeStoppedByIoError},
-      {FaultKind::kReadRot, Probe::kNodeStoppedByDamage},
-      {FaultKind::kPageRot, Probe::kNodeStoppedByDamage},
+      {FaultKind::kReadRot, Probe::kNodeStoppedByCorruption},
+      {FaultKind::kPageRot, Probe::kNodeStoppedByCorruption},
       {FaultKind::kSyncError, Probe::kNodeStoppedByFailedSync},
       {FaultKind::kDiskFull, Probe::kNodeStoppedByFullDisk},
       {FaultKind::kDiskStall, Probe::kDiskStalled},
@@ -108,12 +108,12 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kBitRot, Probe::kBitRotted},
       {FaultKind::kGarbagePage, Probe::kBitRotted},
       {FaultKind::kWriteBackError, Probe::kNodeStoppedByIoError},
-      {FaultKind::kGarbageSector, Probe::kNodeStoppedByDamage},
-      {FaultKind::kZeroedSector, Probe::kNodeStoppedByDamage},
-      {FaultKind::kTruncatedFile, Probe::kNodeStoppedByDamage},
-      {FaultKind::kWipe, Probe::kNodeGivenUp},
+      {FaultKind::kGarbageSector, Probe::kNodeStoppedByCorruption},
+      {FaultKind::kZeroedSector, Probe::kNodeStoppedByCorruption},
+      {FaultKind::kTruncatedFile, Probe::kNodeStoppedByCorruption},
+      {FaultKind::kWipe, Probe::kNodeIdRetired},
       {FaultKind::kRevertDisk, Probe::kDiskReverted},
-      {FaultKind::kStartAnew, Probe::kNodeExpelled},
+      {FaultKind::kWipeAndStartFresh, Probe::kNodeLearnedOfRemoval},
       {FaultKind::kAlterMemory, Probe::kMemoryAltered},
       {FaultKind::kRecover, Probe::kRecovered},
       {FaultKind::kRestore, Probe::kRestored},
@@ -212,7 +212,7 @@ TEST(FaultsTest, ANodeWhoseFilesAreDamagedStopsAndTheOthersGoOn) {
     const RunResult result = RunPlan(plan);
     EXPECT_FALSE(result.failure.has_value())
         << place << ": " << result.failure->property << ": " << result.failure->text;
-    given_up += result.probes.Of(Probe::kNodeGivenUp) > 0 ? 1 : 0;
+    given_up += result.probes.Of(Probe::kNodeIdRetired) > 0 ? 1 : 0;
   }
   EXPECT_GT(given_up, 5);
 }
@@ -253,7 +253,7 @@ TEST(FaultsTest, WithoutAMajorityTheClusterStandsStill) {
   }
   const RunResult result = RunPlan(plan);
   EXPECT_FALSE(result.failure.has_value()) << result.failure->text;
-  EXPECT_EQ(result.probes.Of(Probe::kNodeGivenUp), 3U);
+  EXPECT_EQ(result.probes.Of(Probe::kNodeIdRetired), 3U);
   EXPECT_LT(result.operations.ok, 120U);
   EXPECT_GT(result.operations.unknown, 0U);
 }

@@ -81,7 +81,7 @@ TEST_F(NetworkTest, SomeMessagesComeOnceMoreMuchLater) {
   SendMany(network, kA, kB, 1000);
   EXPECT_NEAR(static_cast<double>(Deliver(network).size()), 1000 * 1.1, 50);
   EXPECT_GT(scheduler_.now(), SimTime{} + Seconds(50));
-  EXPECT_NEAR(static_cast<double>(probes_.Of(Probe::kMessageCopiedLate)), 100, 50);
+  EXPECT_NEAR(static_cast<double>(probes_.Of(Probe::kMessageDuplicatedLate)), 100, 50);
 }
 
 TEST_F(NetworkTest, ACutIsOneWayAndNests) {
@@ -120,7 +120,7 @@ TEST_F(NetworkTest, AClogHoldsBackWhatIsSentUntilAllClogsEnd) {
   scheduler_.IdleUntil(scheduler_.now() + Seconds(9));
   network.Unclog(kA, kB);
   EXPECT_EQ(Deliver(network).size(), 3u);
-  EXPECT_EQ(probes_.Of(Probe::kMessageClogged), 3u);
+  EXPECT_EQ(probes_.Of(Probe::kMessageHeldByLink), 3u);
 }
 
 TEST_F(NetworkTest, ASnapshotCanBeLostWithItsConnection) {

@@ -98,7 +98,7 @@ TEST(PlanTest, WithinTheFaultModelAMajorityKeepsItsFiles) {
       if (fault.kind == FaultKind::kGarbageSector || fault.kind == FaultKind::kZeroedSector ||
           fault.kind == FaultKind::kTruncatedFile || fault.kind == FaultKind::kBitRot ||
           fault.kind == FaultKind::kReadRot || fault.kind == FaultKind::kPageRot ||
-          fault.kind == FaultKind::kWipe || fault.kind == FaultKind::kStartAnew ||
+          fault.kind == FaultKind::kWipe || fault.kind == FaultKind::kWipeAndStartFresh ||
           fault.kind == FaultKind::kAlterMemory || fault.kind == FaultKind::kGarbagePage) {
         damaged.insert(fault.node);
         EXPECT_NE(fault.node, kCurrentLeader);

@@ -155,10 +155,10 @@ TEST_P(StoryTest, EachOperationBeginsAndEndsWithItsOutcome) {
 TEST_P(StoryTest, FaultsAndRareStatesAreTold) {
   const ProbeCounts& probes = world_.probes();
   // A node that is given up has crashed before, which is told too.
-  EXPECT_EQ(Count(Kind::kCrash), probes.Of(Probe::kNodeCrashed) + probes.Of(Probe::kNodeGivenUp));
+  EXPECT_EQ(Count(Kind::kCrash), probes.Of(Probe::kNodeCrashed) + probes.Of(Probe::kNodeIdRetired));
   EXPECT_EQ(Count(Kind::kPause), probes.Of(Probe::kNodePaused));
   EXPECT_EQ(Count(Kind::kDuplicate),
-            probes.Of(Probe::kMessageDuplicated) + probes.Of(Probe::kMessageCopiedLate));
+            probes.Of(Probe::kMessageDuplicated) + probes.Of(Probe::kMessageDuplicatedLate));
   // A node whose power goes while it opens its files has not started.
   EXPECT_GE(Count(Kind::kStart), world_.node_count());
   EXPECT_LE(Count(Kind::kStart), world_.node_count() + probes.Of(Probe::kNodeCrashed));

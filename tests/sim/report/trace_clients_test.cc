@@ -93,8 +93,8 @@ TEST_F(ClientEventsTest, EachRevisionAndEachExpiryIsAnEvent) {
 }
 
 TEST_F(ClientEventsTest, TheRequestsAndResponsesOfWatchesAreEvents) {
-  EXPECT_GT(world_.probes().Of(Probe::kWatchTold), 0U);
-  EXPECT_GE(All(Kind::kWatch, "events").size(), world_.probes().Of(Probe::kWatchTold));
+  EXPECT_GT(world_.probes().Of(Probe::kWatchGotEvents), 0U);
+  EXPECT_GE(All(Kind::kWatch, "events").size(), world_.probes().Of(Probe::kWatchGotEvents));
   for (const char* what : {"create", "created", "close"}) {
     EXPECT_FALSE(All(Kind::kWatch, what).empty()) << what;
   }

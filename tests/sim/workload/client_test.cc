@@ -82,7 +82,7 @@ TEST(ClientTest, CommandsOfASessionOvertakeEachOther) {
   EXPECT_EQ(result.operations.ok + result.operations.failed + result.operations.unknown, 600u);
   EXPECT_EQ(PeakConcurrency(history), 16u);
   EXPECT_GT(result.probes.Of(Probe::kCommandOvertaken), 50u);
-  EXPECT_GT(result.probes.Of(Probe::kRetryAnsweredFromSavedReply), 5u);
+  EXPECT_GT(result.probes.Of(Probe::kRetryServedFromSavedReply), 5u);
   EXPECT_GT(result.probes.Of(Probe::kSessionClosed), 0u);
   EXPECT_TRUE(history::ValidateHistory(history).ok());
 }

@@ -45,7 +45,7 @@ TEST(BootstrapTest, StandaloneNodeJoinsOnlyAfterItsDiskIsWiped) {
     world.RunUntil(SimTime{} + Milliseconds(2'900));
     EXPECT_TRUE(world.node(NodeId{2}).ran_standalone());
     EXPECT_EQ(world.node(NodeId{2}).replica().node().leader(), NodeId{2}) << "it serves its data";
-    EXPECT_GT(world.probes().Of(Probe::kOtherClusterMet), 0U);
+    EXPECT_GT(world.probes().Of(Probe::kForeignNodeDetected), 0U);
     world.Run(std::nullopt);
     EXPECT_FALSE(world.node(NodeId{2}).has_foreign_identity());
     EXPECT_EQ(world.node(NodeId{2}).replica().machine().applied_index(),

@@ -142,7 +142,7 @@ TEST_F(LivenessPhaseTest, AQuorumServesBesideEachKindOfLastingFault) {
                        .group = std::uint64_t{1} << (node - 1),
                        .lasts = kForever}};
       ASSERT_EQ(Run(), "") << Describe(plan_.faults.front());
-      EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U)
+      EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseWithLastingFaults), 1U)
           << Describe(plan_.faults.front());
     }
   }
@@ -155,7 +155,7 @@ TEST_F(LivenessPhaseTest, LastingFaultsOfAMajorityEndBeforeThePhase) {
   }
   ASSERT_EQ(Run(), "");
   EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBegan), 1U);
-  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 0U);
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseWithLastingFaults), 0U);
 }
 
 TEST_F(LivenessPhaseTest, LastingFaultsReturnAfterAJoin) {
@@ -166,7 +166,7 @@ TEST_F(LivenessPhaseTest, LastingFaultsReturnAfterAJoin) {
       {.at = SimTime{} + Seconds(3), .kind = FaultKind::kCrash, .node = 3, .lasts = kForever},
       {.at = SimTime{} + Milliseconds(3990), .kind = FaultKind::kJoin}};
   ASSERT_EQ(Run(), "");
-  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseWithLastingFaults), 1U);
 }
 
 TEST_F(LivenessPhaseTest, AnIdleLeaderWithAStalledDiskIsReplacedBeforeThePhase) {
@@ -175,7 +175,7 @@ TEST_F(LivenessPhaseTest, AnIdleLeaderWithAStalledDiskIsReplacedBeforeThePhase) 
                    .node = kCurrentLeader,
                    .lasts = kForever}};
   ASSERT_EQ(Run(), "");
-  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseWithLastingFaults), 1U);
 }
 
 TEST_F(LivenessPhaseTest, AnIdleLeaderThatNeedsAStalledFollowerIsReplacedBeforeThePhase) {
@@ -187,7 +187,7 @@ TEST_F(LivenessPhaseTest, AnIdleLeaderThatNeedsAStalledFollowerIsReplacedBeforeT
                   {.at = at, .kind = FaultKind::kCutLink, .node = 5, .peer = 2, .lasts = kForever},
                   {.at = at, .kind = FaultKind::kDiskStall, .node = 4, .lasts = kForever}};
   ASSERT_EQ(Run(), "");
-  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseWithLastingFaults), 1U);
 }
 
 TEST_F(LivenessPhaseTest, APriorityDoesNotMoveLeadershipInThePhase) {
