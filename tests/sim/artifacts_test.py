@@ -87,19 +87,4 @@ def test_run_reports_whether_it_checked_liveness(sim, plan):
 
 def test_malformed_count_gets_a_short_error(sim):
     output = sim('hunt', '--seeds', '1,000', code=2)
-    assert "--seeds: expected a positive number, not '1,000'" in output, output
-
-
-def main():
-    with tempfile.TemporaryDirectory() as directory:
-        plan = os.path.join(directory, "it's a.plan")
-        with open(plan, 'w', encoding='utf-8') as file:
-            file.write(re.findall(r'^```plan\n(.*?)^```', sim('plan-format'), re.DOTALL | re.MULTILINE)[0])
-        tests = (the_reference_page_is_current_and_has_every_setting,
-                 a_run_names_its_origin_its_version_and_a_command_that_repeats_it,
-                 a_run_stops_at_an_event_and_continues, an_event_that_never_comes_is_an_error,
-                 a_run_says_whether_it_checked_liveness, a_malformed_count_is_named_briefly)
-        return run_tests({test.__name__.replace('_', ' '): functools.partial(test, plan) for test in tests})
-
-
-sys.exit(main())
+    assert "--seeds: expected a positive number, not '1,000'" in output
