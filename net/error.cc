@@ -1,190 +1,214 @@
 #include "net/error.h"
 
-#include <utility>
+#include <algorithm>
+#include <span>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/assert.h"
 #include "core/kv/machine/sessions.h"
+#include "net/reason.h"
 
 namespace lockstep::net {
 namespace {
 
-Error Certain(ErrorKind kind, std::string text) {
-  return {.kind = kind, .certain = true, .text = std::move(text)};
+struct ReasonRow {
+  Reason reason;
+  absl::StatusCode etcd_code;
+  std::string_view etcd_text;            // if empty, the detail
+  ErrorKind kind = ErrorKind::kInvalid;  // determines the native code (status.cc)
+  ErrorCause cause = ErrorCause::kUnspecified;
+  std::string_view native_text = {};  // if empty, the detail
+};
+
+// If rows have the same etcd text, a client assumes the first.
+std::span<const ReasonRow> ReasonTable() {
+  using Cause = ErrorCause;
+  using Code = absl::StatusCode;
+  using Kind = ErrorKind;
+  using enum kv::CommandError;
+  static constexpr ReasonRow kRows[] = {
+      {Reason::kNoLeader, Code::kUnavailable, "no leader", Kind::kNotLeader},
+      {Reason::kLeaderChanged, Code::kUnavailable, "leader changed", Kind::kNotLeader},
+      {Reason::kMemberUnavailable, Code::kUnavailable, "", Kind::kNotLeader},
+      {Reason::kDropped, Code::kUnavailable, "leader changed", Kind::kDropped},
+      {Reason::kOverloaded, Code::kResourceExhausted, "too many requests", Kind::kOverloaded},
+      {Reason::kQueueFull, Code::kResourceExhausted, "too many requests", Kind::kOverloaded,
+       Cause::kUnspecified, "too many requests are queued (queued-requests-max)"},
+      {Reason::kInvalid, Code::kInvalidArgument, ""},
+      {Reason::kRequestTooLarge, Code::kInvalidArgument, "request is too large", Kind::kInvalid,
+       Cause::kRequestTooLarge},
+      {Reason::kTooManyOperations, Code::kInvalidArgument, "too many operations in txn request",
+       Kind::kInvalid, Cause::kRequestTooLarge},
+      {Reason::kResponseTooLarge, Code::kResourceExhausted, "the answer is too large",
+       Kind::kInvalid, Cause::kResponseTooLarge},
+      {Reason::kReadInterrupted, Code::kUnavailable,
+       "a compaction interrupted this large read: repeat it", Kind::kOverloaded},
+      {Reason::kNotReady, Code::kFailedPrecondition, "not capable", Kind::kNotReady},
+      {Reason::kLearner, Code::kFailedPrecondition, "rpc not supported for learner",
+       Kind::kNotReady},
+      {Reason::kNoSpace, Code::kResourceExhausted, "mvcc: database space exceeded", Kind::kNoSpace},
+      {Reason::kTimedOut, Code::kUnavailable, "request timed out", Kind::kUnknown},
+      {Reason::kStoppedInFlight, Code::kUnavailable, "server stopped", Kind::kUnknown,
+       Cause::kUnspecified, "the node stopped before the outcome was known"},
+      {Reason::kStopping, Code::kUnavailable, "server stopped", Kind::kShuttingDown,
+       Cause::kUnspecified, "the node is stopping"},
+      {ReasonOf(kUndecodable), Code::kFailedPrecondition, "not capable", Kind::kUndecodable,
+       Cause::kUnspecified, "this node's release cannot decode the command: upgrade it"},
+      {ReasonOf(kReplyTooLarge), Code::kResourceExhausted,
+       "the answer is too large: ask for less (a transaction returns at most $BYTES bytes)",
+       Kind::kInvalid, Cause::kResponseTooLarge,
+       "the response would be too large: its keys and values are limited to $BYTES bytes"},
+      {ReasonOf(kCompacted), Code::kOutOfRange, "mvcc: required revision has been compacted",
+       Kind::kInvalid, Cause::kCompacted, "the revision has been compacted"},
+      {ReasonOf(kFutureRevision), Code::kOutOfRange, "mvcc: required revision is a future revision",
+       Kind::kInvalid, Cause::kFutureRevision, "the revision is a future revision"},
+      {ReasonOf(kLeaseNotFound), Code::kNotFound, "requested lease not found", Kind::kInvalid,
+       Cause::kLeaseNotFound, "there is no such lease"},
+      {ReasonOf(kLeaseExists), Code::kFailedPrecondition, "lease already exists", Kind::kInvalid,
+       Cause::kLeaseExists, "there is a lease with this id"},
+      {ReasonOf(kKeyNotFound), Code::kInvalidArgument, "key not found", Kind::kInvalid,
+       Cause::kKeyNotFound, "there is no such key"},
+      {ReasonOf(kNoSpaceAlarm), Code::kResourceExhausted, "mvcc: database space exceeded",
+       Kind::kNoSpace, Cause::kUnspecified,
+       "a NOSPACE alarm is active: only deletes and reads are served"},
+      {ReasonOf(kCorruptAlarm), Code::kDataLoss, "corrupt cluster", Kind::kInvalid,
+       Cause::kUnspecified, "a CORRUPT alarm is active: only reads are served"},
+      {ReasonOf(kNoCredentials), Code::kInvalidArgument, "user name is empty", Kind::kInvalid,
+       Cause::kUnauthenticated,
+       "user name is empty: authentication is enabled, and the request has no user"},
+      {ReasonOf(kInvalidToken), Code::kUnauthenticated, "invalid auth token", Kind::kNotReady,
+       Cause::kUnauthenticated},
+      {ReasonOf(kOldAuthRevision), Code::kInvalidArgument, "revision of auth store is old",
+       Kind::kNotReady, Cause::kUnauthenticated},
+      {ReasonOf(kPermissionDenied), Code::kPermissionDenied, "permission denied", Kind::kInvalid,
+       Cause::kPermissionDenied},
+      {ReasonOf(kAuthNotEnabled), Code::kFailedPrecondition, "authentication is not enabled",
+       Kind::kInvalid, Cause::kAuthNotEnabled},
+      {ReasonOf(kAuthFailed), Code::kInvalidArgument,
+       "authentication failed, invalid user ID or password", Kind::kInvalid,
+       Cause::kUnauthenticated},
+      {ReasonOf(kUserNameEmpty), Code::kInvalidArgument, "user name is empty"},
+      {ReasonOf(kUserExists), Code::kFailedPrecondition, "user name already exists"},
+      {ReasonOf(kUserNotFound), Code::kFailedPrecondition, "user name not found"},
+      {ReasonOf(kRoleNameEmpty), Code::kInvalidArgument, "role name is empty"},
+      {ReasonOf(kRoleExists), Code::kFailedPrecondition, "role name already exists"},
+      {ReasonOf(kRoleNotFound), Code::kFailedPrecondition, "role name not found"},
+      {ReasonOf(kRoleNotGranted), Code::kFailedPrecondition, "role is not granted to the user"},
+      {ReasonOf(kPermissionNotGranted), Code::kFailedPrecondition,
+       "permission is not granted to the role"},
+      {ReasonOf(kRootUserMissing), Code::kFailedPrecondition, "root user does not exist"},
+      {ReasonOf(kRootRoleMissing), Code::kFailedPrecondition, "root user does not have root role"},
+      {ReasonOf(kInvalidAuthChange), Code::kInvalidArgument, "invalid auth management"},
+      // etcd's API has no sessions.
+      {ReasonOf(kUnknownSession), Code::kInternal, "", Kind::kUnknownSession, Cause::kUnspecified,
+       "the session has expired or was never opened"},
+      {ReasonOf(kAcknowledged), Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
+       "the client has already acknowledged the response to this sequence number"},
+      {ReasonOf(kReplyForgotten), Code::kInternal, "", Kind::kAcknowledged, Cause::kUnspecified,
+       "the command was executed by an earlier attempt, and its response is no longer kept"},
+      {ReasonOf(kTooManyUnacknowledged), Code::kInternal, "", Kind::kTooManyUnacknowledged,
+       Cause::kUnspecified, "the session has too many unacknowledged responses"},
+      {ReasonOf(kTooManySessions), Code::kInternal, "", Kind::kTooManySessions, Cause::kUnspecified,
+       "too many sessions: the limit is $SESSIONS, and all are in use; see 'lockstepctl session "
+       "list'"},
+  };
+  return kRows;
+}
+
+const ReasonRow& RowOf(Reason reason) {
+  const std::span<const ReasonRow> rows = ReasonTable();
+  const auto row = std::ranges::find(rows, reason, &ReasonRow::reason);
+  CORE_ASSERT(row != rows.end());
+  return *row;
+}
+
+// Returns a row's text with its limits filled in, or `detail` if the text is empty.
+std::string ExpandText(std::string_view text, std::string_view detail) {
+  return text.empty() ? std::string(detail)
+                      : absl::StrReplaceAll(std::string(text),
+                                            {{"$SESSIONS", absl::StrCat(kv::kSessionsMax)},
+                                             {"$BYTES", absl::StrCat(kv::kReplyBytesMax)}});
 }
 
 }  // namespace
 
-std::string_view Name(ErrorKind kind) {
-  switch (kind) {
-    case ErrorKind::kNotLeader:
-      return "not-leader";
-    case ErrorKind::kOverloaded:
-      return "overloaded";
-    case ErrorKind::kInvalid:
-      return "invalid";
-    case ErrorKind::kDropped:
-      return "dropped";
-    case ErrorKind::kUnknown:
-      return "unknown";
-    case ErrorKind::kNotReady:
-      return "not-ready";
-    case ErrorKind::kNoSpace:
-      return "no-space";
-    case ErrorKind::kUnknownSession:
-      return "unknown-session";
-    case ErrorKind::kAcknowledged:
-      return "acknowledged";
-    case ErrorKind::kTooManyUnacknowledged:
-      return "too-many-unacknowledged";
-    case ErrorKind::kTooManySessions:
-      return "too-many-sessions";
-    case ErrorKind::kUndecodable:
-      return "undecodable";
-    case ErrorKind::kShuttingDown:
-      return "shutting-down";
-    case ErrorKind::kUnreachable:
-      return "unreachable";
-    case ErrorKind::kDeadline:
-      return "deadline";
-    case ErrorKind::kClosed:
-      return "closed";
+Reason ReasonOf(const Refusal& refusal) {
+  switch (refusal.kind) {
+    case RefusalKind::kNotLeader:
+      if (refusal.is_state_unconfirmed || refusal.is_disk_stalled) {
+        return Reason::kMemberUnavailable;
+      }
+      return refusal.leader == NodeId() ? Reason::kNoLeader : Reason::kLeaderChanged;
+    case RefusalKind::kOverloaded:
+      return Reason::kOverloaded;
+    case RefusalKind::kInvalid:
+      return refusal.is_response_too_large ? Reason::kResponseTooLarge : Reason::kInvalid;
+    case RefusalKind::kDropped:
+      return Reason::kDropped;
+    case RefusalKind::kUnknown:
+      return Reason::kTimedOut;
+    case RefusalKind::kNotReady:
+      return Reason::kNotReady;
+    case RefusalKind::kNoSpace:
+      return Reason::kNoSpace;
   }
   CORE_ASSERT(false);
+}
+
+Error NativeError(Reason reason, std::string_view detail) {
+  const ReasonRow& row = RowOf(reason);
+  return {.kind = row.kind,
+          .certain = row.kind != ErrorKind::kUnknown,
+          .text = ExpandText(row.native_text, detail),
+          .cause = row.cause};
+}
+
+absl::Status EtcdError(Reason reason, std::string_view detail) {
+  const ReasonRow& row = RowOf(reason);
+  std::string text = kEtcdErrorPrefix + ExpandText(row.etcd_text, detail);
+  if (reason == Reason::kResponseTooLarge) {
+    absl::StrAppend(&text, ": ask for less (", std::string(detail), ")");
+  }
+  return {row.etcd_code, text};
+}
+
+std::optional<Error> ParseEtcdError(std::string_view text) {
+  if (text.starts_with("the answer would have")) {  // release 0.2
+    return NativeError(Reason::kResponseTooLarge, text);
+  }
+  for (const ReasonRow& row : ReasonTable()) {
+    if (!row.etcd_text.empty() && text.starts_with(row.etcd_text)) {
+      // "server stopped" has several reasons, so the text of one would mislead.
+      return row.kind == ErrorKind::kUnknown ? UnknownError(text) : NativeError(row.reason, text);
+    }
+  }
+  return std::nullopt;
 }
 
 Error FromRefusal(const Refusal& refusal, std::string_view leader_address) {
-  switch (refusal.kind) {
-    case RefusalKind::kNotLeader: {
-      Error error = Certain(ErrorKind::kNotLeader, refusal.text);
-      error.leader = refusal.leader;
-      error.leader_address = leader_address;
-      return error;
-    }
-    case RefusalKind::kOverloaded:
-      return Certain(ErrorKind::kOverloaded, refusal.text);
-    case RefusalKind::kInvalid:
-      return InvalidError(refusal.text, refusal.is_response_too_large
-                                            ? ErrorCause::kResponseTooLarge
-                                            : ErrorCause::kUnspecified);
-    case RefusalKind::kDropped:
-      return Certain(ErrorKind::kDropped, refusal.text);
-    case RefusalKind::kUnknown:
-      return UnknownError(refusal.text);
-    case RefusalKind::kNotReady:
-      return Certain(ErrorKind::kNotReady, refusal.text);
-    case RefusalKind::kNoSpace:
-      return Certain(ErrorKind::kNoSpace, refusal.text);
+  Error error = NativeError(ReasonOf(refusal), refusal.text);
+  if (error.kind == ErrorKind::kNotLeader) {
+    error.leader = refusal.leader;
+    error.leader_address = leader_address;
   }
-  CORE_ASSERT(false);
+  return error;
 }
 
 Error FromCommandError(kv::CommandError error) {
-  switch (error) {
-    case kv::CommandError::kUnknownSession:
-      return Certain(ErrorKind::kUnknownSession, "the session has expired or was never opened");
-    case kv::CommandError::kAcknowledged:
-      return Certain(ErrorKind::kAcknowledged,
-                     "the client has already acknowledged the response to this sequence number");
-    case kv::CommandError::kTooManyUnacknowledged:
-      return Certain(ErrorKind::kTooManyUnacknowledged,
-                     "the session has too many unacknowledged responses");
-    case kv::CommandError::kTooManySessions:
-      return Certain(ErrorKind::kTooManySessions,
-                     absl::StrCat("too many sessions: the limit is ", kv::kSessionsMax,
-                                  ", and all are in use; see 'lockstepctl session list'"));
-    case kv::CommandError::kUndecodable:
-      return Certain(ErrorKind::kUndecodable,
-                     "this node's release cannot decode the command: upgrade it");
-    case kv::CommandError::kReplyForgotten:
-      // A client that hears this had sent the command before, and does not know what came of it.
-      return Certain(
-          ErrorKind::kAcknowledged,
-          "the command was executed by an earlier attempt, and its response is no longer kept");
-    case kv::CommandError::kReplyTooLarge:
-      return InvalidError(
-          absl::StrCat("the response would be too large: its keys and values are limited to ",
-                       kv::kReplyBytesMax, " bytes"),
-          ErrorCause::kResponseTooLarge);
-    case kv::CommandError::kCompacted:
-      return InvalidError("the revision has been compacted", ErrorCause::kCompacted);
-    case kv::CommandError::kFutureRevision:
-      return InvalidError("the revision is a future revision", ErrorCause::kFutureRevision);
-    case kv::CommandError::kLeaseNotFound:
-      return InvalidError("there is no such lease", ErrorCause::kLeaseNotFound);
-    case kv::CommandError::kLeaseExists:
-      return InvalidError("there is a lease with this id", ErrorCause::kLeaseExists);
-    case kv::CommandError::kKeyNotFound:
-      return InvalidError("there is no such key", ErrorCause::kKeyNotFound);
-    case kv::CommandError::kNoSpaceAlarm:
-      return Certain(ErrorKind::kNoSpace,
-                     "a NOSPACE alarm is active: only deletes and reads are served");
-    case kv::CommandError::kCorruptAlarm:
-      return InvalidError("a CORRUPT alarm is active: only reads are served");
-    case kv::CommandError::kNoCredentials:
-      return InvalidError(
-          "user name is empty: authentication is enabled, and the request has no user",
-          ErrorCause::kUnauthenticated);
-    case kv::CommandError::kInvalidToken:
-    case kv::CommandError::kOldAuthRevision:
-      return {.kind = ErrorKind::kNotReady,
-              .certain = true,
-              .text = std::string(AuthErrorText(error)),
-              .cause = ErrorCause::kUnauthenticated};
-    case kv::CommandError::kAuthFailed:
-      return InvalidError(AuthErrorText(error), ErrorCause::kUnauthenticated);
-    case kv::CommandError::kPermissionDenied:
-      return InvalidError(AuthErrorText(error), ErrorCause::kPermissionDenied);
-    case kv::CommandError::kAuthNotEnabled:
-      return InvalidError(AuthErrorText(error), ErrorCause::kAuthNotEnabled);
-    default:
-      return InvalidError(AuthErrorText(error));
-  }
+  return NativeError(ReasonOf(error), AuthErrorText(error));
 }
 
 std::string_view AuthErrorText(kv::CommandError error) {
-  using enum kv::CommandError;
-  static constexpr std::pair<kv::CommandError, std::string_view> kTexts[] = {
-      {kNoSpaceAlarm, "mvcc: database space exceeded"},
-      {kCorruptAlarm, "corrupt cluster"},
-      {kNoCredentials, "user name is empty"},
-      {kInvalidToken, "invalid auth token"},
-      {kOldAuthRevision, "revision of auth store is old"},
-      {kPermissionDenied, "permission denied"},
-      {kAuthNotEnabled, "authentication is not enabled"},
-      {kAuthFailed, "authentication failed, invalid user ID or password"},
-      {kUserNameEmpty, "user name is empty"},
-      {kUserExists, "user name already exists"},
-      {kUserNotFound, "user name not found"},
-      {kRoleNameEmpty, "role name is empty"},
-      {kRoleExists, "role name already exists"},
-      {kRoleNotFound, "role name not found"},
-      {kRoleNotGranted, "role is not granted to the user"},
-      {kPermissionNotGranted, "permission is not granted to the role"},
-      {kRootUserMissing, "root user does not exist"},
-      {kRootRoleMissing, "root user does not have root role"},
-      {kInvalidAuthChange, "invalid auth management"},
-  };
-  for (const auto& [known, text] : kTexts) {
-    if (known == error) {
-      return text;
-    }
-  }
-  return {};
+  return error >= kv::CommandError::kNoSpaceAlarm ? RowOf(ReasonOf(error)).etcd_text : "";
 }
 
 Error InvalidError(std::string_view text, ErrorCause cause) {
   return {.kind = ErrorKind::kInvalid, .certain = true, .text = std::string(text), .cause = cause};
 }
 
-Error OverloadedError(std::string_view text) {
-  return Certain(ErrorKind::kOverloaded, std::string(text));
-}
-
-Error ShuttingDownError() { return Certain(ErrorKind::kShuttingDown, "the node is stopping"); }
-
-Error UnknownError(std::string_view text) {
-  return {.kind = ErrorKind::kUnknown, .certain = false, .text = std::string(text)};
-}
+Error OverloadedError(std::string_view text) { return NativeError(Reason::kOverloaded, text); }
+Error ShuttingDownError() { return NativeError(Reason::kStopping); }
+Error UnknownError(std::string_view text) { return NativeError(Reason::kTimedOut, text); }
 
 }  // namespace lockstep::net

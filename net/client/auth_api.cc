@@ -17,7 +17,14 @@ Outcome<Response> CallAuth(Caller& caller, const std::string& name, Idempotency 
                            const CallOptions& options) {
   const std::string path = "/etcdserverpb.Auth/" + name;
   Caller::Call call(caller, options, Caller::Route::kAnyMember);
-  return caller.Invoke<Response>(call, {path, idempotency}, request);
+  Outcome<Response> outcome = caller.Invoke<Response>(call, {path, idempotency}, request);
+  // A member without the Auth service is retried until the deadline. The timeout keeps that cause.
+  if (std::optional<Error> error = outcome.error();
+      error && call.last_cause() == ErrorCause::kUnimplemented) {
+    error->cause = ErrorCause::kUnimplemented;
+    return *error;
+  }
+  return outcome;
 }
 
 }  // namespace

@@ -115,6 +115,7 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     if (closed_ || (call.cancelled_ && call.cancelled_())) {
       return end(CheckInterrupted(call).value_or(*error));
     }
+    call.last_cause_ = error->cause;
     call.last_error_ =
         absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
     if (error->kind == ErrorKind::kNotLeader || IsTemporary(error->kind)) {

@@ -55,6 +55,8 @@ class Caller {
 
     // Whether the next attempt should ask a follower to forward the request.
     bool forwards() const { return forwards_; }
+    // The cause of the last failed attempt.
+    ErrorCause last_cause() const { return last_cause_; }
     // Exempts the call from calls_in_flight_max.
     void SkipQueue() { needs_slot_ = false; }
 
@@ -70,6 +72,7 @@ class Caller {
     bool redirected_ = false;  // since the last pause
     bool needs_slot_ = true;
     bool has_slot_ = false;
+    ErrorCause last_cause_ = ErrorCause::kUnspecified;
     // These two are used in the error message.
     std::string last_error_;
     std::string leaderless_;  // the member that refused last, if it knew no leader

@@ -5,15 +5,14 @@
 #define LOCKSTEP_STORAGE_SQLITE_INVALID_HEADER_H_
 
 #include "absl/status/status.h"
-#include "absl/strings/match.h"
 
 namespace lockstep::storage {
 
-// The message suffix that identifies the error, whose status code is not unique.
-inline constexpr char kInvalidHeader[] = ": not a Lockstep database, or its header is corrupt";
+// The status payload that identifies the error, whose code is not unique.
+inline constexpr char kInvalidHeader[] = "lockstep/invalid-header";
 
 inline bool IsInvalidHeader(const absl::Status& status) {
-  return absl::IsFailedPrecondition(status) && absl::EndsWith(status.message(), kInvalidHeader);
+  return status.GetPayload(kInvalidHeader).has_value();
 }
 
 }  // namespace lockstep::storage

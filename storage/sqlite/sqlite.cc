@@ -51,7 +51,7 @@ std::string Explain(int code) {
     case SQLITE_LOCKED:
       return ": in use by another process or connection: stop the other process, or check data-dir";
     case SQLITE_NOTADB:
-      return kInvalidHeader;
+      return ": not a Lockstep database, or its header is corrupt";
     default:
       return "";
   }
@@ -61,11 +61,15 @@ absl::Status MakeError(sqlite3* database, int code, const std::string& path,
                        std::string_view doing) {
   const int system_error = database == nullptr ? 0 : sqlite3_system_errno(database);
   const char* text = database == nullptr ? sqlite3_errstr(code) : sqlite3_errmsg(database);
-  return absl::Status(
+  absl::Status error(
       CodeOf(code, system_error),
       absl::StrFormat("%s: %s: %s (SQLite %d%s)%s", path, doing, text, code,
                       system_error == 0 ? "" : absl::StrFormat(", %s", std::strerror(system_error)),
                       Explain(code)));
+  if ((code & 0xff) == SQLITE_NOTADB) {
+    error.SetPayload(kInvalidHeader, {});
+  }
+  return error;
 }
 
 }  // namespace

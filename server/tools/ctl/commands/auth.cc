@@ -60,11 +60,11 @@ std::optional<net::Error> SendAuthChange(const kv::AuthChange& change,
 }
 
 Printed PrintAuthFailure(net::Error error, bool json) {
-  // A leader of this release or of release 0.2 returns these errors during a rolling upgrade.
+  // During a rolling upgrade, the leader returns etcd's text, or the second one if it runs release 0.2.
   if (absl::StrContains(error.text, "not capable") ||
       absl::StrContains(error.text, "it is no command")) {
     error.text += "; users and roles need release 0.3 on all members: finish the upgrade first";
-  } else if (absl::StrContains(error.text, "runs an earlier release")) {
+  } else if (error.cause == net::ErrorCause::kUnimplemented) {
     error.text += "; users and roles need release 0.3: if a member is older, finish the upgrade";
   }
   return PrintIncomplete(error, /*had_effect=*/false, json);
