@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "server/node/etcd/errors.h"
-#include "server/node/native/call.h"
 
 namespace lockstep::server {
 namespace {
@@ -17,49 +16,11 @@ constexpr char kClaimed[] =
     "this node belongs to a second cluster at the address of another cluster's member, and does "
     "not serve clients: run 'lockstepctl doctor'";
 
-bool IsDiagnostic(std::string_view path) {
-  return path == "/lockstep.v1.Cluster/Status" || path == "/lockstep.v1.Cluster/Members" ||
-         path.starts_with("/grpc.health.v1.Health/");
-}
+absl::Status DiskStalled() { return etcd::Error(Reason::kMemberUnavailable, kDiskStalled); }
 
 }  // namespace
 
-enum class AccessGuard::Need : std::uint8_t {
-  kNothing,     // the method is public, or the replica checks its requests
-  kKnownToken,  // the replica checks, but cannot wait until a new token is applied
-  kUser,
-  kRoot,
-};
-
-// A method that is not listed requires root.
-AccessGuard::Need AccessGuard::NeedOf(std::string_view path) {
-  static constexpr std::pair<std::string_view, Need> kPrefixes[] = {
-      {"/etcdserverpb.KV/", Need::kNothing},
-      {"/lockstep.v1.Kv/", Need::kNothing},
-      {"/etcdserverpb.Lease/", Need::kNothing},
-      {"/etcdserverpb.Watch/", Need::kKnownToken},
-      {"/v3lockpb.Lock/", Need::kNothing},
-      {"/v3electionpb.Election/", Need::kNothing},
-      {"/grpc.health.v1.Health/", Need::kNothing},
-      // These are checked before the password is hashed.
-      {"/etcdserverpb.Auth/UserAdd", Need::kRoot},
-      {"/etcdserverpb.Auth/UserChangePassword", Need::kRoot},
-      {"/etcdserverpb.Auth/", Need::kNothing},
-      {"/etcdserverpb.Maintenance/Status", Need::kUser},
-      {"/etcdserverpb.Maintenance/Alarm", Need::kUser},
-      {"/etcdserverpb.Cluster/MemberList", Need::kUser},
-      {"/lockstep.v1.Cluster/Status", Need::kUser},
-      {"/lockstep.v1.Cluster/Members", Need::kUser},
-  };
-  for (const auto& [prefix, need] : kPrefixes) {
-    if (path.starts_with(prefix)) {
-      return need;
-    }
-  }
-  return Need::kRoot;
-}
-
-// Buffers a stream's messages until the replica has authorized the call.
+// Buffers a stream's messages until the replica has authorized the call, and lets the guard end the stream.
 class AccessGuard::GuardedStream final : public rpc::Exchange {
  public:
   GuardedStream(AccessGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> inner)
@@ -82,7 +43,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
     } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
       messages_.push_back(std::move(message));
     } else {
-      Refuse(etcd::TooManyRequests());
+      Refuse(etcd::Error(Reason::kOverloaded));
     }
   }
   void OnHalfClosed() override {
@@ -109,8 +70,11 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   }
   void Refuse(const absl::Status& error) {
     inner_.reset();
-    client_.Finish(etcd::ToStatus(error));
+    client_.Finish(ToStatus(error));
   }
+
+  bool requires_leader = false;
+  bool needs_entries = false;
 
  private:
   AccessGuard& guard_;
@@ -124,21 +88,21 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
 };
 
 // A token is checked even if authentication seems disabled: this member may not have applied AuthEnable yet.
-bool AccessGuard::NeedsAuthorization(Need need, const kv::Credentials& credentials) const {
+bool AccessGuard::NeedsAuthorization(Access access, const kv::Credentials& credentials) const {
   using Proof = kv::Credentials::Proof;
-  return need != Need::kNothing &&
+  return access != Access::kAny &&
          (credentials.proof == Proof::kToken || credentials.proof == Proof::kJwt ||
-          (need != Need::kKnownToken && node_.dispatcher->auth_is_enabled()));
+          (access != Access::kKnownToken && node_.dispatcher->auth_is_enabled()));
 }
 
-void AccessGuard::Authorize(Need need, kv::Credentials credentials, Instant deadline,
+void AccessGuard::Authorize(Access access, kv::Credentials credentials, Instant deadline,
                             std::function<void(const ReplyResult&)> next) {
   using Kind = kv::AuthQuery::Kind;
   node_.dispatcher->Submit(
       {.body = Read{.keys = {},
                     .consistency = Consistency::kSerializable,
-                    .auth = kv::AuthQuery{need == Need::kRoot ? Kind::kRequireRoot
-                                                              : Kind::kRequireUser}},
+                    .auth = kv::AuthQuery{access == Access::kRoot ? Kind::kRequireRoot
+                                                                  : Kind::kRequireUser}},
        .deadline = std::min(deadline, node_.Now() + node_.thresholds.request_timeout),
        .done =
            [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
@@ -148,38 +112,58 @@ void AccessGuard::Authorize(Need need, kv::Credentials credentials, Instant dead
        .credentials = std::move(credentials)});
 }
 
-std::optional<rpc::Status> AccessGuard::RefusalForClaim(std::string_view path) const {
-  if (!node_.directory->is_claimed() || IsDiagnostic(path)) {
-    return std::nullopt;
+std::optional<rpc::Status> AccessGuard::RefusalOf(Api api, int flags, bool requires_leader) const {
+  if (requires_leader && !node_.dispatcher->has_leader()) {
+    return ToStatus(etcd::Error(Reason::kNoLeader));
   }
-  return path.starts_with("/lockstep.")
-             ? StatusOf({.kind = net::ErrorKind::kNotLeader, .certain = true, .text = kClaimed})
-             : etcd::ToStatus(absl::UnavailableError(kClaimed));
+  if ((flags & rpc::kNeedsEntries) != 0 && is_stalled_) {
+    return ToStatus(DiskStalled());
+  }
+  if ((flags & rpc::kDiagnostic) == 0 && node_.directory->is_claimed()) {
+    return api == Api::kNative ? ToStatus(net::NativeError(Reason::kMemberUnavailable, kClaimed))
+                               : ToStatus(absl::UnavailableError(kClaimed));
+  }
+  return std::nullopt;
 }
 
 void AccessGuard::EndStreams() {
   streams_.ForEach([](GuardedStream& stream) { stream.Refuse(absl::UnavailableError(kClaimed)); });
 }
 
-void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
-  method.serve = [this, path, need = NeedOf(path), is_native = path.starts_with("/lockstep."),
+void AccessGuard::OnLeaderLost() {
+  streams_.ForEach([](GuardedStream& stream) {
+    if (stream.requires_leader) {
+      stream.Refuse(etcd::Error(Reason::kNoLeader));
+    }
+  });
+}
+
+void AccessGuard::SetStalled(bool is_stalled) {
+  is_stalled_ = is_stalled;
+  streams_.ForEach([is_stalled](GuardedStream& stream) {
+    if (is_stalled && stream.needs_entries) {
+      stream.Refuse(DiskStalled());
+    }
+  });
+}
+
+void AccessGuard::GuardUnary(Api api, bool checks_leader, rpc::Method& method) {
+  method.serve = [this, api, checks_leader, access = method.access, flags = method.flags,
                   serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
-    if (const std::optional<rpc::Status> refusal = RefusalForClaim(path)) {
+    const bool requires_leader = checks_leader && call->metadata.requires_leader;
+    if (const std::optional<rpc::Status> refusal = RefusalOf(api, flags, requires_leader)) {
       return rpc::Refuse(std::move(call), *refusal);
     }
     call->credentials = authenticator_.Resolve(call->metadata);
-    if (!NeedsAuthorization(need, call->credentials)) {
+    if (!NeedsAuthorization(access, call->credentials)) {
       serve(std::move(call));
       return;
     }
     const auto waiting = std::make_shared<std::unique_ptr<rpc::Call>>(std::move(call));
-    Authorize(need, (*waiting)->credentials, (*waiting)->deadline,
-              [this, is_native, serve, waiting](const ReplyResult& reply) {
-                if (const std::optional<net::Error> error =
-                        is_native ? ErrorOf(node_, reply) : std::nullopt) {
-                  rpc::Refuse(std::move(*waiting), StatusOf(*error));
-                } else if (const std::optional<absl::Status> status = etcd::ErrorOf(reply)) {
-                  rpc::Refuse(std::move(*waiting), etcd::ToStatus(*status));
+    Authorize(access, (*waiting)->credentials, (*waiting)->deadline,
+              [this, api, serve, waiting](const ReplyResult& reply) {
+                if (const std::optional<rpc::Status> error = ErrorOf(reply, api, node_)) {
+                  rpc::Refuse(std::move(*waiting), *error);
                 } else {
                   serve(std::move(*waiting));
                 }
@@ -187,10 +171,12 @@ void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
   };
 }
 
-void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
-  method.open = [this, path, need = NeedOf(path), open = std::move(method.open)](
-                    rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-    if (const std::optional<rpc::Status> refusal = RefusalForClaim(path)) {
+void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) {
+  method.open =
+      [this, api, checks_leader, access = method.access, flags = method.flags,
+       open = std::move(method.open)](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+    const bool requires_leader = checks_leader && client->Header("hasleader") == "true";
+    if (const std::optional<rpc::Status> refusal = RefusalOf(api, flags, requires_leader)) {
       client->Finish(*refusal);
       return nullptr;
     }
@@ -199,24 +185,26 @@ void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
     };
     std::unique_ptr<rpc::Exchange> inner = open(client);
     kv::Credentials credentials = client->credentials();
-    if (inner == nullptr || IsDiagnostic(path)) {
+    if (inner == nullptr || (flags & rpc::kDiagnostic) != 0) {
       return inner;
     }
     auto stream = std::make_unique<GuardedStream>(this, client, std::move(inner));
-    if (!NeedsAuthorization(need, credentials)) {
+    stream->requires_leader = requires_leader;
+    stream->needs_entries = (flags & rpc::kNeedsEntries) != 0;
+    if (!NeedsAuthorization(access, credentials)) {
       stream->Release();
       return stream;
     }
-    Authorize(need, std::move(credentials), Instant::Never(),
-              [this, need, id = stream->id()](const ReplyResult& reply) {
+    Authorize(access, std::move(credentials), Instant::Never(),
+              [this, access, id = stream->id()](const ReplyResult& reply) {
                 GuardedStream* const open_stream = streams_.Find(id);
                 if (open_stream == nullptr) {
                   return;
                 }
                 // A watch is denied in a response, as its client expects.
                 const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
-                if (const std::optional<absl::Status> error = etcd::ErrorOf(reply);
-                    error && !(need == Need::kKnownToken && has_verdict)) {
+                if (const std::optional<absl::Status> error = ErrorOf(reply);
+                    error && !(access == Access::kKnownToken && has_verdict)) {
                   open_stream->Refuse(*error);
                 } else {
                   open_stream->Release();
@@ -226,13 +214,13 @@ void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
   };
 }
 
-void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run) {
+void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader) {
   run_ = std::move(run);
   for (auto& [path, method] : *methods) {
     if (method.open == nullptr) {
-      GuardUnary(path, method);
+      GuardUnary(ApiOf(path), checks_leader, method);
     } else {
-      GuardStream(path, method);
+      GuardStream(ApiOf(path), checks_leader, method);
     }
   }
 }
@@ -242,7 +230,8 @@ void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
     method.serve = [this, path = path,
                     serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
       // A new node must join the cluster that claims this address, not this node's.
-      if (const std::optional<rpc::Status> refusal = RefusalForClaim(path);
+      if (const std::optional<rpc::Status> refusal =
+              RefusalOf(Api::kNative, /*flags=*/0, /*requires_leader=*/false);
           refusal && path == "/lockstep.v1.Cluster/JoinCluster") {
         return rpc::Refuse(std::move(call), *refusal);
       }

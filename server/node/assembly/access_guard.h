@@ -2,6 +2,9 @@
 // method that submits no request, the guard has the replica authorize the call first.
 //
 // While another cluster claims the node's address (server/node/membership/identity.h), only diagnostics are served.
+//
+// The guard also sends etcd's clients to another member: those that require a leader (Go's WithRequireLeader()) while
+// this member has none, and those whose streams need new entries while its disk is stalled.
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
@@ -9,13 +12,11 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <string>
-#include <string_view>
 
 #include "server/node/auth/authenticator.h"
 #include "server/node/etcd/streams.h"
 #include "server/node/rpc/call.h"
-#include "server/node/runtime/service_context.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server {
 
@@ -25,32 +26,35 @@ class AccessGuard {
   // `node` must outlive this.
   explicit AccessGuard(const ServiceContext* node) : node_(*node), authenticator_(node) {}
 
-  // `run` queues a task for the port's thread.
-  void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run);
+  // `run` queues a task for the port's thread. Only with `checks_leader` can a call require a leader.
+  void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader = false);
   // A caller with a verified certificate is a member. Others need root's token for a change.
   void GuardPeerPort(rpc::Methods* methods);
   // Ends the client port's streams, for a node whose address has been claimed.
   void EndStreams();
+  // Ends the streams that require a leader. Called after a long time without one.
+  void OnLeaderLost();
+  // While stalled, streams with rpc::kNeedsEntries are ended and refused.
+  void SetStalled(bool is_stalled);
 
  private:
   class GuardedStream;
-  enum class Need : std::uint8_t;
 
-  static Need NeedOf(std::string_view path);
-  bool NeedsAuthorization(Need need, const kv::Credentials& credentials) const;
+  bool NeedsAuthorization(Access access, const kv::Credentials& credentials) const;
   // Calls `next` on the port's thread with the replica's verdict.
-  void Authorize(Need need, kv::Credentials credentials, Instant deadline,
+  void Authorize(Access access, kv::Credentials credentials, Instant deadline,
                  std::function<void(const ReplyResult&)> next);
-  // Returns a refusal if the node's address is claimed and `path` is not a diagnostic method.
-  std::optional<rpc::Status> RefusalForClaim(std::string_view path) const;
-  void GuardUnary(const std::string& path, rpc::Method& method);
-  void GuardStream(const std::string& path, rpc::Method& method);
+  // Returns a refusal if this member cannot serve a method with `flags` now.
+  std::optional<rpc::Status> RefusalOf(Api api, int flags, bool requires_leader) const;
+  void GuardUnary(Api api, bool checks_leader, rpc::Method& method);
+  void GuardStream(Api api, bool checks_leader, rpc::Method& method);
 
   const ServiceContext& node_;
   Authenticator authenticator_;
   etcd::RunOnPort run_;
   etcd::OpenStreams<GuardedStream> streams_;
   std::uint64_t last_stream_ = 0;
+  bool is_stalled_ = false;
 };
 
 }  // namespace lockstep::server

@@ -13,7 +13,6 @@
 #include "server/node/backup/backup_scheduler.h"
 #include "server/node/base/event_log.h"
 #include "server/node/etcd/call.h"
-#include "server/node/etcd/leader_guard.h"
 #include "server/node/etcd/lease_service.h"
 #include "server/node/etcd/member_changes.h"
 #include "server/node/etcd/multi_step_call.h"
@@ -22,7 +21,6 @@
 #include "server/node/etcd/watch_service.h"
 #include "server/node/membership/address_keeper.h"
 #include "server/node/membership/claim_monitor.h"
-#include "server/node/native/kv_service.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/health.h"
 #include "server/node/runtime/health_monitor.h"
@@ -42,7 +40,7 @@ class Services {
   rpc::Methods EtcdMethods();
   rpc::Methods NativeMethods();
   // Submits the buffered requests. The client port calls this after each batch of calls.
-  void FlushRequests();
+  void FlushRequests() { batcher_.Flush(); }
 
   // Whether authentication is enabled, as far as this member knows. Thread-safe.
   bool requires_credentials() const { return context_.dispatcher->auth_is_enabled(); }
@@ -73,16 +71,14 @@ class Services {
   const etcd::RunOnPort run_;
 
   BackupScheduler backups_;
-  KvService kv_;
   rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
-  etcd::Batcher batcher_;
+  Batcher batcher_;
   etcd::LeaseService leases_;
   etcd::WatchService watches_;
   etcd::MultiStepCalls calls_;
   etcd::SnapshotService snapshots_;
   etcd::MemberChanges member_changes_;
   PasswordQueue passwords_;
-  etcd::LeaderGuard leader_guard_;
   AccessGuard client_guard_;
   AccessGuard peer_guard_;
 

@@ -5,12 +5,11 @@
 
 #include "server/node/auth/password_queue.h"
 #include "server/node/etcd/call.h"
-#include "server/node/rpc/call.h"
 
 namespace lockstep::server::etcd {
 
-// `batcher` and `passwords` must outlive the methods.
-void AddAuth(Batcher* batcher, PasswordQueue* passwords, rpc::Methods* methods);
+// `passwords` must outlive the methods.
+RpcTable AuthRpcs(PasswordQueue* passwords);
 
 }  // namespace lockstep::server::etcd
 

@@ -10,24 +10,6 @@
 
 namespace lockstep::server::etcd {
 
-void EtcdCall::Succeed(const google::protobuf::MessageLite& response,
-                       std::unique_ptr<rpc::MessageTail> rest) {
-  SetMessage(response, std::move(rest));
-  Count();
-}
-
-void EtcdCall::Fail(const absl::Status& error) {
-  status = ToStatus(error);
-  Count();
-}
-
-void EtcdCall::ContinueWith(rpc::Continuation exchange) {
-  continuation = std::move(exchange);
-  Count();
-}
-
-void EtcdCall::Count() { node->metrics->CountRequest(method, status.code, node->Now() - began); }
-
 void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header) {
   header->set_cluster_id(node.settings->cluster_id().value);
   header->set_member_id(node.settings->node_id.value);
@@ -66,27 +48,27 @@ bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* reque
   return request->ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
 }
 
-absl::Status MalformedRequest() {
-  return {absl::StatusCode::kInternal, "invalid request message for this method"};
-}
-
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
   const std::size_t max = node.settings->core.limits.request_bytes_max;
   if (bytes > max + kRequestOverheadBytes) {
     return rpc::MessageTooLarge(bytes, max + kRequestOverheadBytes);
   }
-  return bytes > max ? Invalid("request is too large") : absl::OkStatus();
+  return bytes > max ? Error(Reason::kRequestTooLarge) : absl::OkStatus();
 }
 
-void Batcher::Submit(Dispatcher::ClientRequest request) {
-  request.forwards = true;
-  batch_.push_back(std::move(request));
-}
-
-void Batcher::Flush() {
-  if (!batch_.empty()) {
-    context_.dispatcher->Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
+absl::Status Submit(CallPtr& call, RequestBody&& body, Responder responder) {
+  if (Read* const read = std::get_if<Read>(&body)) {
+    read->is_buffered = !call->has_flow_control;
   }
+  SubmitCall(call,
+             {.body = std::move(body),
+              .deadline = call->deadline,
+              .done = nullptr,
+              .forwards = true,
+              .waits_for_leader = call->metadata.waits_for_leader(),
+              .stuck_timeout = call->node.thresholds.request_timeout},
+             std::move(responder));
+  return absl::OkStatus();
 }
 
 }  // namespace lockstep::server::etcd

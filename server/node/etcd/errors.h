@@ -3,36 +3,33 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
 
-#include <optional>
+#include <string>
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "server/node/rpc/call.h"
-#include "server/node/runtime/dispatcher.h"
+#include "net/reason.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server::etcd {
 
-// Returns an error whose message is "etcdserver: " followed by `text`.
-absl::Status Error(absl::StatusCode code, std::string_view text);
-absl::Status Invalid(std::string_view text);
-absl::Status Compacted();
-// `limit` says which limit the response exceeds.
-absl::Status ResponseTooLarge(std::string_view limit);
-absl::Status NoLeader();
-absl::Status NoKey();
-absl::Status TooManyRequests();
-absl::Status ServerStopped();
-absl::Status RequestTimedOut();
-absl::Status NotLeader();
+// These return an error from the table that both APIs share (net/reason.h).
+inline absl::Status Error(Reason reason, std::string_view detail = {}) {
+  return net::EtcdError(reason, detail);
+}
+inline absl::Status Error(kv::CommandError error) { return Error(net::ReasonOf(error)); }
+inline absl::Status Invalid(std::string_view text) { return Error(Reason::kInvalid, text); }
 
-// Whether a status that came over the wire was made by Error(), and not by a transport.
-bool IsServerError(const absl::Status& status);
-
-rpc::Status ToStatus(const absl::Status& error);
-
-absl::Status ErrorOf(kv::CommandError error);
-// Returns the error in `reply`, or nullopt on success.
-std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
+// Returns an error that only etcd's API has. Its message is "etcdserver: " followed by `text`.
+inline absl::Status Error(absl::StatusCode code, std::string_view text) {
+  return {code, net::kEtcdErrorPrefix + std::string(text)};
+}
+inline absl::Status NoKey() { return Error(Reason::kInvalid, "key is not provided"); }
+inline absl::Status NotLeader() {
+  return Error(absl::StatusCode::kFailedPrecondition, "not leader");
+}
+inline absl::Status MalformedRequest() {
+  return absl::InternalError("invalid request message for this method");
+}
 
 }  // namespace lockstep::server::etcd
 

@@ -125,14 +125,14 @@ absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int oper
     case pb::RequestOp::REQUEST_NOT_SET:
       break;
   }
-  return Invalid("key not found");
+  return Error(kv::CommandError::kKeyNotFound);
 }
 
 absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operations_max) {
   const int longest =
       std::max({request->compare_size(), request->success_size(), request->failure_size()});
   if (longest > operations_max) {
-    return Invalid("too many operations in txn request");
+    return Error(Reason::kTooManyOperations);
   }
   kv::Transaction transaction;
   for (pb::Compare& compare : *request->mutable_compare()) {

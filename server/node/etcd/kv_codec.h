@@ -45,6 +45,7 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(
 // transactions, every put returns one.
 class PrevKvFilter {
  public:
+  PrevKvFilter() = default;
   explicit PrevKvFilter(const pb::TxnRequest& request) {
     for (const bool succeeds : {true, false}) {
       const auto& branch = succeeds ? request.success() : request.failure();
@@ -55,6 +56,8 @@ class PrevKvFilter {
       }
     }
   }
+
+  bool keeps_any() const { return !puts_.empty(); }
 
   void Apply(pb::TxnResponse* response) const {
     for (int i = 0; i < response->responses_size(); ++i) {

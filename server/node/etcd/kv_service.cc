@@ -1,14 +1,19 @@
 #include "server/node/etcd/kv_service.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "core/assert.h"
 #include "core/kv/command/requests.h"
+#include "net/kv_codec.h"
+#include "net/status.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
-#include "server/node/etcd/large_range.h"
+#include "server/node/etcd/scans.h"
+#include "server/node/native/kv_service.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
@@ -22,7 +27,7 @@ kv::TransactionResult& TransactionOf(ReplyResult& reply) {
   if (auto* read = std::get_if<ReadResult>(&reply)) {
     return read->transaction;
   }
-  return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
+  return ResultOf<kv::TransactionResult>(reply);
 }
 
 // Returns the result of a transaction's only operation.
@@ -43,46 +48,50 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
   return RequestBody(std::move(transact));
 }
 
-absl::StatusOr<Batcher::Prepared<pb::RangeResponse>> PrepareRange(const pb::RangeRequest& request,
-                                                                  MultiStepCalls* calls) {
+std::size_t PieceBytes(const UnaryCall& call) { return call.node.thresholds.encoded_piece_bytes; }
+
+absl::Status ServeRange(CallPtr& call, const pb::RangeRequest& request, MultiStepCalls* calls) {
   LOCKSTEP_ASSIGN_OR_RETURN(kv::Range range, Decode(request));
   Read read{
       .keys = {}, .consistency = ConsistencyOf(request.serializable()), .range = std::move(range)};
-  rpc::Continuation if_too_large = LargeRangeOf(read, calls);
-  return Batcher::Prepared<pb::RangeResponse>{
-      .body = std::move(read),
-      .encode = nullptr,
-      .encode_with_tail =
-          [](ReplyResult& reply, std::size_t piece_bytes, pb::RangeResponse*) {
-            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range), piece_bytes);
-          },
-      .if_too_large = std::move(if_too_large)};
+  const auto respond = RespondWith<pb::RangeResponse>([](UnaryCall& done, pb::RangeResponse*) {
+    return EncodeInPieces(std::move(std::get<ReadResult>(*done.reply).range), PieceBytes(done));
+  });
+  if (!call->has_flow_control || !CanScan(*read.range)) {
+    return Submit(call, std::move(read), respond);
+  }
+  Responder respond_or_scan = [respond, read, calls,
+                               credentials = call->credentials](UnaryCall& done) {
+    const auto* const refusal = std::get_if<Refusal>(&*done.reply);
+    if (refusal == nullptr || !refusal->is_response_too_large) {
+      return respond(done);
+    }
+    done.credentials = credentials;
+    done.continuation = LargeRangeOf(read, calls);
+    done.End({});
+  };
+  read.memory_bytes_max = call->node.thresholds.streamed_range_bytes;
+  return Submit(call, std::move(read), std::move(respond_or_scan));
 }
 
-absl::StatusOr<Batcher::Prepared<pb::DeleteRangeResponse>> PrepareDeleteRange(
-    const pb::DeleteRangeRequest& request) {
+absl::Status ServeDeleteRange(CallPtr& call, const pb::DeleteRangeRequest& request) {
   LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body, AsTransaction(Decode(request)));
-  return Batcher::Prepared<pb::DeleteRangeResponse>{
-      .body = std::move(body),
-      .encode = nullptr,
-      .encode_with_tail = [](ReplyResult& reply, std::size_t piece_bytes,
-                             pb::DeleteRangeResponse* response) {
-        return EncodeInPieces(std::move(OnlyResult<kv::DeleteRangeResult>(reply)), piece_bytes,
-                              response);
-      }};
+  const auto encode = [](UnaryCall& done, pb::DeleteRangeResponse* response) {
+    return EncodeInPieces(std::move(OnlyResult<kv::DeleteRangeResult>(*done.reply)),
+                          PieceBytes(done), response);
+  };
+  return Submit(call, std::move(body), RespondWith<pb::DeleteRangeResponse>(encode));
 }
 
 // At cluster version 1 every put returns the previous value. A client gets it only on request.
-absl::StatusOr<Batcher::Prepared<pb::PutResponse>> PreparePut(pb::PutRequest request) {
-  const bool wants_previous = request.prev_kv();
+absl::Status ServePut(CallPtr& call, pb::PutRequest&& request) {
+  const auto encode = [prev_kv = request.prev_kv()](UnaryCall& done, pb::PutResponse* response) {
+    if (prev_kv) {
+      Encode(OnlyResult<kv::PutResult>(*done.reply), response);
+    }
+  };
   LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body, AsTransaction(Decode(std::move(request))));
-  return Batcher::Prepared<pb::PutResponse>{
-      .body = std::move(body),
-      .encode = [wants_previous](ReplyResult& reply, pb::PutResponse* response) {
-        if (wants_previous) {
-          Encode(OnlyResult<kv::PutResult>(reply), response);
-        }
-      }};
+  return Submit(call, std::move(body), RespondWith<pb::PutResponse>(encode));
 }
 
 bool IsSerializable(const google::protobuf::RepeatedPtrField<pb::RequestOp>& operations) {
@@ -118,45 +127,114 @@ absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest request, const Limits& lim
                           .transaction = std::move(transaction)});
 }
 
-absl::StatusOr<RequestBody> PrepareCompact(pb::CompactionRequest request) {
+absl::Status ServeTxn(CallPtr& call, pb::TxnRequest&& request) {
+  auto encode = [filter = PrevKvFilter(request)](UnaryCall& done, pb::TxnResponse* response) {
+    return EncodeInPieces(
+        std::move(TransactionOf(*done.reply)), PieceBytes(done),
+        [&filter](pb::TxnResponse* txn) { filter.Apply(txn); }, response);
+  };
+  LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body,
+                            PrepareTxn(std::move(request), call->node.settings->core.limits));
+  return Submit(call, std::move(body), RespondWith<pb::TxnResponse>(std::move(encode)));
+}
+
+absl::Status ServeCompact(CallPtr& call, const pb::CompactionRequest& request) {
   if (request.revision() < 0) {
-    return Compacted();
+    return Error(kv::CommandError::kCompacted);
   }
-  return RequestBody(kv::Compact{{static_cast<std::uint64_t>(request.revision())}});
+  return Submit(call, kv::Compact{{static_cast<std::uint64_t>(request.revision())}},
+                RespondWith<pb::CompactionResponse>());
+}
+
+// Returns false for the saved result of a native method, which a client gets if it reuses a sequence number.
+bool IsOfEtcdApi(const kv::TransactionResult& result) {
+  return std::none_of(result.results.begin(), result.results.end(),
+                      [](const kv::OperationResult& one) {
+                        return std::holds_alternative<kv::GetResult>(one) ||
+                               std::holds_alternative<kv::DeleteResult>(one);
+                      });
+}
+
+void RespondToExecute(const PrevKvFilter& filter, UnaryCall& call) {
+  if (call.FailIfRefused()) {
+    return;
+  }
+  const kv::TransactionResult& result = TransactionOf(*call.reply);
+  if (!IsOfEtcdApi(result)) {
+    return call.Fail(SequenceReusedError());
+  }
+  v1::ExecuteResponse response;
+  {
+    pb::TxnResponse txn;
+    FillHeader(call.node, result.revision, txn.mutable_header());
+    Encode(result, &txn);
+    filter.Apply(&txn);
+    response.set_txn(txn.SerializeAsString());
+  }
+  call.Succeed(response);
+}
+
+absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node,
+                                           Responder* responder) {
+  v1::ExecuteRequest request;
+  if (!request.ParseFromString(bytes)) {
+    return absl::InvalidArgumentError(MalformedRequest().message());
+  }
+  LOCKSTEP_RETURN_IF_ERROR(net::CheckSession(request.session()));
+  LOCKSTEP_RETURN_IF_ERROR(CheckSize(request.txn().size(), node));
+  pb::TxnRequest txn;
+  if (!ParseRequest(request.txn(), &txn)) {
+    return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
+  }
+  if (PrevKvFilter filter(txn); filter.keeps_any()) {
+    *responder = std::bind_front(&RespondToExecute, std::move(filter));
+  } else {  // a responder without state needs no allocation
+    *responder = [](UnaryCall& done) { RespondToExecute({}, done); };
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      kv::Transaction transaction,
+      Decode(std::move(txn),
+             static_cast<int>(node.settings->core.limits.transaction_operations_max)));
+  return kv::Transact{.session = {request.session().id()},
+                      .sequence = request.session().sequence(),
+                      .acknowledged = request.session().acknowledged(),
+                      .transaction = std::move(transaction)};
+}
+
+absl::Status ServeExecute(CallPtr& call) {
+  if (call->request.empty()) {  // a client's probe for this method
+    ReturnCall(call, [](UnaryCall& done) { done.SetMessage(v1::ExecuteResponse()); });
+    return absl::OkStatus();
+  }
+  Responder responder;
+  absl::StatusOr<kv::Transact> command =
+      DecodeExecute(std::exchange(call->request, {}), call->node, &responder);
+  if (command.ok()) {
+    SubmitCall(call,
+               {.body = *std::move(command),
+                .deadline = call->ReplyDeadline(),
+                .done = nullptr,
+                .forwards = true},
+               std::move(responder));
+  } else {
+    const absl::Status& error = command.status();
+    call->End(ToStatus(net::ErrorOfEtcd({error.code(), std::string(error.message())})));
+    ReturnCall(call, nullptr);
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods) {
-  rpc::Methods& all = *methods;
-  all["/etcdserverpb.KV/Range"] = batcher->Unary<pb::RangeRequest, pb::RangeResponse>(
-      Method::kRange,
-      [calls](const pb::RangeRequest& request) { return PrepareRange(request, calls); });
-  all["/etcdserverpb.KV/Put"] =
-      batcher->Unary<pb::PutRequest, pb::PutResponse>(Method::kPut, PreparePut);
-  all["/etcdserverpb.KV/DeleteRange"] =
-      batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(Method::kDeleteRange,
-                                                                      PrepareDeleteRange);
-  all["/etcdserverpb.KV/Txn"] = batcher->Unary<pb::TxnRequest, pb::TxnResponse>(
-      Method::kTxn,
-      [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Prepared<pb::TxnResponse>> {
-        PrevKvFilter filter(request);
-        LOCKSTEP_ASSIGN_OR_RETURN(
-            RequestBody body,
-            PrepareTxn(std::move(request), batcher->context().settings->core.limits));
-        return Batcher::Prepared<pb::TxnResponse>{
-            .body = std::move(body),
-            .encode = nullptr,
-            .encode_with_tail = [filter = std::move(filter)](ReplyResult& reply,
-                                                             std::size_t piece_bytes,
-                                                             pb::TxnResponse* response) {
-              return EncodeInPieces(
-                  std::move(TransactionOf(reply)), piece_bytes,
-                  [&filter](pb::TxnResponse* txn) { filter.Apply(txn); }, response);
-            }};
-      });
-  all["/etcdserverpb.KV/Compact"] = batcher->Unary<pb::CompactionRequest, pb::CompactionResponse>(
-      Method::kCompact, PrepareCompact, [](ReplyResult&, pb::CompactionResponse*) {});
+RpcTable KvRpcs(MultiStepCalls* calls) {
+  return {
+      {"/etcdserverpb.KV/Range", Access::kAny, "Range", Unary(&ServeRange, calls)},
+      {"/etcdserverpb.KV/Put", Access::kAny, "Put", Unary(&ServePut)},
+      {"/etcdserverpb.KV/DeleteRange", Access::kAny, "DeleteRange", Unary(&ServeDeleteRange)},
+      {"/etcdserverpb.KV/Txn", Access::kAny, "Txn", Unary(&ServeTxn)},
+      {"/etcdserverpb.KV/Compact", Access::kAny, "Compact", Unary(&ServeCompact)},
+      {"/lockstep.v1.Kv/Execute", Access::kAny, "Txn", &ServeExecute},
+  };
 }
 
 }  // namespace lockstep::server::etcd

@@ -3,13 +3,13 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_
 
-#include "server/node/etcd/call.h"
 #include "server/node/etcd/multi_step_call.h"
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `batcher` and `calls` must outlive them.
-void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods);
+// Returns the service's methods, and lockstep.v1.Kv/Execute: a transaction within a session, so that it can be retried.
+// `calls` must outlive them.
+RpcTable KvRpcs(MultiStepCalls* calls);
 
 }  // namespace lockstep::server::etcd
 

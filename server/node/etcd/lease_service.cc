@@ -27,37 +27,52 @@ std::int64_t TimeToLiveMin(const ServiceContext& node) {
   return (ns + kSecond - 1) / kSecond;
 }
 
-absl::StatusOr<Batcher::Prepared<pb::LeaseGrantResponse>> PrepareGrant(
-    const pb::LeaseGrantRequest& request, std::int64_t min) {
+absl::Status ServeGrant(CallPtr& call, const pb::LeaseGrantRequest& request, std::int64_t ttl_min) {
   if (request.ttl() > kTimeToLiveMax) {
     return Error(absl::StatusCode::kOutOfRange, "too large lease TTL");
   }
-  return Batcher::Prepared<pb::LeaseGrantResponse>{
-      kv::GrantLease{LeaseIdOf(request.id()), Seconds(std::max(request.ttl(), min))},
-      [](ReplyResult& reply, pb::LeaseGrantResponse* response) {
-        const auto& granted = std::get<kv::LeaseGranted>(std::get<kv::CommandResult>(reply));
-        response->set_id(ToInt(granted.lease));
-        response->set_ttl(SecondsOf(granted.time_to_live));
-      }};
+  const auto encode = [](UnaryCall& done, pb::LeaseGrantResponse* response) {
+    const auto& granted = ResultOf<kv::LeaseGranted>(*done.reply);
+    response->set_id(ToInt(granted.lease));
+    response->set_ttl(SecondsOf(granted.time_to_live));
+  };
+  return Submit(call,
+                kv::GrantLease{LeaseIdOf(request.id()), Seconds(std::max(request.ttl(), ttl_min))},
+                RespondWith<pb::LeaseGrantResponse>(encode));
 }
 
-absl::StatusOr<Batcher::Prepared<pb::LeaseTimeToLiveResponse>> PrepareTimeToLive(
-    const pb::LeaseTimeToLiveRequest& request) {
-  return Batcher::Prepared<pb::LeaseTimeToLiveResponse>{
-      Read{.keys = {}, .lease = LeaseIdOf(request.id()), .without_keys = !request.keys()},
-      [id = request.id()](ReplyResult& reply, pb::LeaseTimeToLiveResponse* response) {
-        const auto& read = std::get<ReadResult>(reply);
-        response->set_id(id);
-        if (read.leases.empty()) {
-          response->set_ttl(-1);
-          return;
-        }
-        const kv::LeaseInfo& lease = read.leases.front();
-        const std::uint64_t left = lease.ends.value - std::min(lease.ends, read.now).value;
-        response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
-        response->set_grantedttl(SecondsOf(lease.time_to_live));
-        response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
-      }};
+absl::Status ServeRevoke(CallPtr& call, const pb::LeaseRevokeRequest& request) {
+  return Submit(call, kv::RevokeLease{LeaseIdOf(request.id())},
+                RespondWith<pb::LeaseRevokeResponse>());
+}
+
+absl::Status ServeTimeToLive(CallPtr& call, const pb::LeaseTimeToLiveRequest& request) {
+  const auto encode = [id = request.id()](UnaryCall& done, pb::LeaseTimeToLiveResponse* response) {
+    const auto& read = std::get<ReadResult>(*done.reply);
+    response->set_id(id);
+    if (read.leases.empty()) {
+      response->set_ttl(-1);
+      return;
+    }
+    const kv::LeaseInfo& lease = read.leases.front();
+    const std::uint64_t left = lease.ends.value - std::min(lease.ends, read.now).value;
+    response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
+    response->set_grantedttl(SecondsOf(lease.time_to_live));
+    response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
+  };
+  return Submit(call,
+                Read{.keys = {}, .lease = LeaseIdOf(request.id()), .without_keys = !request.keys()},
+                RespondWith<pb::LeaseTimeToLiveResponse>(encode));
+}
+
+absl::Status ServeLeases(CallPtr& call, const pb::LeaseLeasesRequest&) {
+  const auto encode = [](UnaryCall& done, pb::LeaseLeasesResponse* response) {
+    for (const kv::LeaseInfo& lease : std::get<ReadResult>(*done.reply).leases) {
+      response->add_leases()->set_id(ToInt(lease.lease));
+    }
+  };
+  return Submit(call, Read{.keys = {}, .leases = true},
+                RespondWith<pb::LeaseLeasesResponse>(encode));
 }
 
 }  // namespace
@@ -78,7 +93,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       return;
     }
     if (waiting_.size() >= kWaitingMax) {
-      End(TooManyRequests());
+      End(Error(Reason::kOverloaded));
       return;
     }
     waiting_.push_back(request.id());
@@ -103,7 +118,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   };
 
   void RenewWaiting() {
-    const ServiceContext& node = service_.batcher_.context();
+    const ServiceContext& node = service_.node_;
     while (!has_ended_ && !waiting_.empty() &&
            in_flight_.size() < node.thresholds.renewals_in_flight) {
       in_flight_.push_back(
@@ -126,6 +141,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     service_.batcher_.Submit({.body = kv::RenewLease{LeaseIdOf(renewal.id)},
                               .deadline = renewal.deadline,
                               .done = on_reply,
+                              .forwards = true,
                               .waits_for_leader = true,
                               .credentials = client_.credentials(),
                               .client = ClientOf(client_.peer()),
@@ -138,7 +154,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     if (const auto* refusal = std::get_if<Refusal>(&reply);
         refusal != nullptr &&
         (refusal->kind == RefusalKind::kDropped || refusal->kind == RefusalKind::kUnknown) &&
-        !has_ended_ && service_.batcher_.context().Now() < renewal.deadline) {
+        !has_ended_ && service_.node_.Now() < renewal.deadline) {
       Renew(sequence);
       return;
     }
@@ -167,10 +183,10 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     response.set_id(renewal.id);
     // A missing lease is reported as TTL 0, not as an error.
     if (!error) {
-      const auto& renewed = std::get<kv::LeaseRenewed>(std::get<kv::CommandResult>(*renewal.reply));
+      const auto& renewed = ResultOf<kv::LeaseRenewed>(*renewal.reply);
       response.set_ttl(SecondsOf(renewed.time_to_live));
     }
-    const ServiceContext& node = service_.batcher_.context();
+    const ServiceContext& node = service_.node_;
     FillHeader(node, node.dispatcher->revision(), response.mutable_header());
     client_.Send(response);
   }
@@ -191,38 +207,19 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   bool has_ended_ = false;
 };
 
-void LeaseService::AddTo(rpc::Methods* methods) {
-  rpc::Methods& all = *methods;
-  const std::int64_t min = TimeToLiveMin(batcher_.context());
-  all["/etcdserverpb.Lease/LeaseGrant"] =
-      batcher_.Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse>(
-          Method::kLeaseGrant,
-          [min](const pb::LeaseGrantRequest& request) { return PrepareGrant(request, min); });
-  all["/etcdserverpb.Lease/LeaseRevoke"] =
-      batcher_.Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse>(
-          Method::kLeaseRevoke,
-          [](pb::LeaseRevokeRequest request) -> absl::StatusOr<RequestBody> {
-            return RequestBody(kv::RevokeLease{LeaseIdOf(request.id())});
-          },
-          [](ReplyResult&, pb::LeaseRevokeResponse*) {});
-  all["/etcdserverpb.Lease/LeaseTimeToLive"] =
-      batcher_.Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse>(
-          Method::kLeaseTimeToLive, PrepareTimeToLive);
-  all["/etcdserverpb.Lease/LeaseLeases"] =
-      batcher_.Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse>(
-          Method::kLeases,
-          [](pb::LeaseLeasesRequest) -> absl::StatusOr<RequestBody> {
-            return RequestBody(Read{.keys = {}, .leases = true});
-          },
-          [](ReplyResult& reply, pb::LeaseLeasesResponse* response) {
-            for (const kv::LeaseInfo& lease : std::get<ReadResult>(reply).leases) {
-              response->add_leases()->set_id(ToInt(lease.lease));
-            }
-          });
-  all["/etcdserverpb.Lease/LeaseKeepAlive"] = {
-      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-        return std::make_unique<KeepAlive>(this, client);
-      }};
+RpcTable LeaseService::Rpcs() {
+  return {
+      {"/etcdserverpb.Lease/LeaseGrant", Access::kAny, "LeaseGrant",
+       Unary(&ServeGrant, TimeToLiveMin(node_))},
+      {"/etcdserverpb.Lease/LeaseRevoke", Access::kAny, "LeaseRevoke", Unary(&ServeRevoke)},
+      {"/etcdserverpb.Lease/LeaseTimeToLive", Access::kAny, "LeaseTimeToLive",
+       Unary(&ServeTimeToLive)},
+      {"/etcdserverpb.Lease/LeaseLeases", Access::kAny, "Leases", Unary(&ServeLeases)},
+      // A late renewal is harmless, and on a stalled member its lease would expire before it times out.
+      {"/etcdserverpb.Lease/LeaseKeepAlive", Access::kAny,
+       [this](rpc::Client* client) { return std::make_unique<KeepAlive>(this, client); },
+       rpc::kNeedsEntries},
+  };
 }
 
 }  // namespace lockstep::server::etcd

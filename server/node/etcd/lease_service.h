@@ -13,14 +13,16 @@ namespace lockstep::server::etcd {
 // Used only on the port's thread.
 class LeaseService {
  public:
-  // `batcher` must outlive the service. `run` is not used before the first call.
-  LeaseService(Batcher* batcher, RunOnPort run) : batcher_(*batcher), run_(std::move(run)) {}
+  // `node` and `batcher` must outlive the service. `run` is not used before the first call.
+  LeaseService(const ServiceContext* node, Batcher* batcher, RunOnPort run)
+      : node_(*node), batcher_(*batcher), run_(std::move(run)) {}
 
-  void AddTo(rpc::Methods* methods);
+  RpcTable Rpcs();
 
  private:
   class KeepAlive;
 
+  const ServiceContext& node_;
   Batcher& batcher_;
   RunOnPort run_;
   OpenStreams<KeepAlive> streams_;

@@ -82,23 +82,20 @@ absl::Status FillResponse(const ServiceContext&, const lockstep::Status& status,
 }
 
 // As in etcd, an unknown action or type needs root too, and does nothing.
-absl::StatusOr<Batcher::Prepared<pb::AlarmResponse>> PrepareAlarmChange(
-    const pb::AlarmRequest& request) {
+absl::Status ChangeAlarm(CallPtr& call, const pb::AlarmRequest& request) {
   if (!pb::AlarmRequest::AlarmAction_IsValid(request.action()) ||
       (request.alarm() != pb::NOSPACE && request.alarm() != pb::CORRUPT)) {
-    return Batcher::Prepared<pb::AlarmResponse>{
-        Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
-        [](ReplyResult&, pb::AlarmResponse*) {}};
+    return Submit(call, Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
+                  RespondWith<pb::AlarmResponse>());
   }
   const kv::SetAlarm set{{{request.memberid()}, static_cast<kv::Alarm::Type>(request.alarm())},
                          request.action() == pb::AlarmRequest::ACTIVATE};
-  return Batcher::Prepared<pb::AlarmResponse>{
-      set, [set](ReplyResult& reply, pb::AlarmResponse* response) {
-        if (set.is_active ||
-            std::get<kv::AlarmSet>(std::get<kv::CommandResult>(reply)).was_active) {
-          AddAlarm(set.alarm, response);
-        }
-      }};
+  const auto encode = [set](UnaryCall& done, pb::AlarmResponse* response) {
+    if (set.is_active || ResultOf<kv::AlarmSet>(*done.reply).was_active) {
+      AddAlarm(set.alarm, response);
+    }
+  };
+  return Submit(call, set, RespondWith<pb::AlarmResponse>(encode));
 }
 
 // Defragment does nothing, because free pages are reused.
@@ -164,105 +161,64 @@ std::optional<absl::Status> MoveLeaderError(const ReplyResult& reply) {
     return BadTransferee();
   }
   if (refusal != nullptr && refusal->kind == RefusalKind::kNotReady) {
-    return RequestTimedOut();  // it may work later
+    return Error(Reason::kTimedOut);  // it may work later
   }
   return ErrorOf(reply);
 }
 
-// A call whose response is built from the replica's status.
-template <class Request, class Response>
-class MaintenanceCall final : public EtcdCall {
- public:
-  bool is_slow() const override { return true; }  // may access the file system
-
-  void Complete() override {
-    if (status.code != absl::StatusCode::kOk) {
-      return;  // the request was malformed
-    }
-    if (!replica_status) {
-      Fail(ServerStopped());
-      return;
-    }
-    Response response;
-    FillHeader(*node, replica_status->summary.revision, response.mutable_header());
-    const absl::Status filled = FillResponse(*node, *replica_status, parsed, &response);
-    if (filled.ok()) {
-      Succeed(response);
-    } else {
-      Fail(filled);
-    }
+absl::Status ServeMoveLeader(CallPtr& call, const pb::MoveLeaderRequest& request) {
+  if (request.targetid() == 0) {
+    return BadTransferee();  // the replica would choose one
   }
-
-  Request parsed;
-
-  std::optional<lockstep::Status> replica_status;
-};
-
-template <class Request, class Response>
-rpc::Method MaintenanceMethod(const ServiceContext* node, Method method) {
-  using Kind = MaintenanceCall<Request, Response>;
-  return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
-    call->node = node;
-    call->method = method;
-    if (!call->parsed.ParseFromString(call->request)) {
-      call->Fail(MalformedRequest());
-      rpc::Call::Return(std::move(call));
-      return;
-    }
-    // An operator who has freed disk space sees the effect without waiting for the next poll.
-    node->dispatcher->PollDiskSpace();
-    node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
-      std::unique_ptr<Kind> served(waiting);
-      if (status != nullptr) {
-        served->replica_status = *status;
-      }
-      rpc::Call::Return(std::move(served));
-    });
+  return Submit(call, TransferLeadership{{request.targetid()}}, [](UnaryCall& done) {
+    const std::optional<absl::Status> error = MoveLeaderError(*done.reply);
+    error ? done.Fail(*error) : done.Succeed(pb::MoveLeaderResponse());
   });
 }
 
-// Changing an alarm goes through the log. Listing alarms needs no leader.
-rpc::Method AlarmMethod(Batcher* batcher) {
-  const rpc::Method list =
-      MaintenanceMethod<pb::AlarmRequest, pb::AlarmResponse>(&batcher->context(), Method::kStatus);
-  const rpc::Method change =
-      batcher->Unary<pb::AlarmRequest, pb::AlarmResponse>(Method::kAlarm, PrepareAlarmChange);
-  return rpc::Unary<rpc::Call>([list, change](std::unique_ptr<rpc::Call> call) {
-    pb::AlarmRequest request;
-    const rpc::Method& chosen =
-        request.ParseFromString(call->request) && request.action() != pb::AlarmRequest::GET ? change
-                                                                                            : list;
-    std::unique_ptr<rpc::Call> own = chosen.make();
-    own->TakeRequestOf(*call);
-    chosen.serve(std::move(own));
+// Handles a method whose response FillResponse() builds from the replica's status.
+template <class Request, class Response>
+absl::Status ServeFromStatus(CallPtr& call) {
+  Request request;
+  if (!request.ParseFromString(std::exchange(call->request, {}))) {
+    return MalformedRequest();
+  }
+  // An operator who has freed disk space sees the effect without waiting for the next poll.
+  call->node.dispatcher->PollDiskSpace();
+  RespondFromStatus(call, [request](UnaryCall& done, const lockstep::Status& status) {
+    Response response;
+    FillHeader(done.node, status.summary.revision, response.mutable_header());
+    const absl::Status filled = FillResponse(done.node, status, request, &response);
+    filled.ok() ? done.Succeed(response) : done.Fail(filled);
   });
+  return absl::OkStatus();
+}
+
+// Changing an alarm goes through the log. Listing alarms needs no leader, and is served like Status.
+absl::Status ServeAlarm(CallPtr& call) {
+  pb::AlarmRequest request;
+  if (request.ParseFromString(call->request) && request.action() != pb::AlarmRequest::GET) {
+    return Unary(&ChangeAlarm)(call);
+  }
+  call->metric = "Status";
+  call->has_slow_method = true;
+  return ServeFromStatus<pb::AlarmRequest, pb::AlarmResponse>(call);
 }
 
 }  // namespace
 
-void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
-  const ServiceContext* const node = &batcher->context();
-  rpc::Methods& all = *methods;
-  all["/etcdserverpb.Maintenance/Status"] =
-      MaintenanceMethod<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Maintenance/Alarm"] = AlarmMethod(batcher);
-  all["/etcdserverpb.Maintenance/Defragment"] =
-      MaintenanceMethod<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Maintenance/Downgrade"] =
-      MaintenanceMethod<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Maintenance/MoveLeader"] =
-      batcher->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
-          Method::kTransferLeadership,
-          [](const pb::MoveLeaderRequest& request)
-              -> absl::StatusOr<Batcher::Prepared<pb::MoveLeaderResponse>> {
-            if (request.targetid() == 0) {
-              return BadTransferee();  // the replica would choose one
-            }
-            return Batcher::Prepared<pb::MoveLeaderResponse>{
-                TransferLeadership{{request.targetid()}},
-                [](ReplyResult&, pb::MoveLeaderResponse* response) { response->clear_header(); },
-                &MoveLeaderError};
-          });
+RpcTable MaintenanceRpcs() {
+  return {
+      {"/etcdserverpb.Maintenance/Status", Access::kUser, "Status",
+       &ServeFromStatus<pb::StatusRequest, pb::StatusResponse>, rpc::kSlow},
+      {"/etcdserverpb.Maintenance/Defragment", Access::kRoot, "Status",
+       &ServeFromStatus<pb::DefragmentRequest, pb::DefragmentResponse>, rpc::kSlow},
+      {"/etcdserverpb.Maintenance/Downgrade", Access::kRoot, "Status",
+       &ServeFromStatus<pb::DowngradeRequest, pb::DowngradeResponse>, rpc::kSlow},
+      {"/etcdserverpb.Maintenance/Alarm", Access::kUser, "Alarm", &ServeAlarm},
+      {"/etcdserverpb.Maintenance/MoveLeader", Access::kRoot, "TransferLeadership",
+       Unary(&ServeMoveLeader)},
+  };
 }
 
 }  // namespace lockstep::server::etcd

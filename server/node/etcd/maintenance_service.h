@@ -7,8 +7,7 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the methods. `batcher` must outlive them.
-void AddMaintenance(Batcher* batcher, rpc::Methods* methods);
+RpcTable MaintenanceRpcs();
 
 }  // namespace lockstep::server::etcd
 

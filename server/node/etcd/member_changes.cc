@@ -21,7 +21,7 @@ constexpr Duration kStatusTimeout = Seconds(1);
 }  // namespace
 
 void MemberChanges::Submit(MemberChange change) {
-  absl::Status refusal = ServerStopped();
+  absl::Status refusal = Error(Reason::kStopping);
   {
     const net::MonitorLock lock(*monitor_);
     if (!stop_ && waiting_.size() < kQueuedChangesMax) {
@@ -37,7 +37,7 @@ void MemberChanges::Submit(MemberChange change) {
       return;
     }
     if (!stop_) {
-      refusal = TooManyRequests();
+      refusal = Error(Reason::kOverloaded);
     }
   }
   change.done(refusal);
@@ -64,14 +64,14 @@ std::optional<MemberChange> MemberChanges::Next() {
 }
 
 Outcome MemberChanges::Execute(const MemberChange& change) {
-  absl::Status last_error = RequestTimedOut();
+  absl::Status last_error = Error(Reason::kTimedOut);
   while (true) {
     if (std::optional<Outcome> outcome = Try(change, &last_error)) {
       return *std::move(outcome);
     }
     const net::MonitorLock lock(*monitor_);
     if (monitor_->Await(node_.Now() + kRetryInterval, [this] { return stop_; })) {
-      return ServerStopped();
+      return Error(Reason::kStopping);
     }
     if (node_.Now() >= change.deadline) {
       return last_error;
@@ -96,7 +96,7 @@ std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Stat
     return NotLeader();
   }
   if (status->leader == NodeId()) {
-    *last_error = NoLeader();
+    *last_error = Error(Reason::kNoLeader);
     return std::nullopt;
   }
   return Forward(change, status->leader, last_error);
@@ -123,7 +123,7 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   }
   switch (refusal->kind) {
     case RefusalKind::kNotLeader:
-      *last_error = NoLeader();
+      *last_error = Error(Reason::kNoLeader);
       return std::nullopt;
     case RefusalKind::kNotReady:
       if (!change.waits_until_ready) {
@@ -144,7 +144,7 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
                                               absl::Status* last_error) {
   const std::string address = node_.directory->PeerAddressOf(leader);
   if (address.empty()) {
-    *last_error = NoLeader();
+    *last_error = Error(Reason::kNoLeader);
     return std::nullopt;
   }
   const auto stopped = [this] {
@@ -152,7 +152,7 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
     return stop_;
   };
   if (stopped()) {
-    return ServerStopped();
+    return Error(Reason::kStopping);
   }
   if (node_.Now() >= change.deadline) {
     return *last_error;
@@ -166,7 +166,7 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
   }
   net::CallParameters call{.deadline = change.deadline, .cancelled = stopped};
   if (!std::holds_alternative<ReadResult>(checked) || !AddMemberToken(node_, &call)) {
-    *last_error = NoLeader();
+    *last_error = Error(Reason::kNoLeader);
     return std::nullopt;
   }
   net::CallResult result = node_.peer_transport->Call(address, change.method, change.request, call);
@@ -175,13 +175,14 @@ std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId
   }
   const absl::Status error(result.status.code, result.status.text);
   if (!result.status.was_sent || error == NotLeader()) {
-    *last_error = NoLeader();
+    *last_error = Error(Reason::kNoLeader);
     return std::nullopt;  // the leader is gone, or is another member: nothing was changed
   }
   // Without a response the change may have been made, and a retry could make it twice.
-  return IsServerError(error) ? error
-                              : Error(StatusCode::kUnavailable,
-                                      "request timed out, possibly due to connection lost");
+  return result.status.text.starts_with(net::kEtcdErrorPrefix)
+             ? error
+             : Error(StatusCode::kUnavailable,
+                     "request timed out, possibly due to connection lost");
 }
 
 }  // namespace lockstep::server::etcd

@@ -53,8 +53,6 @@ class MemberChanges {
   MemberChanges(const MemberChanges&) = delete;
   MemberChanges& operator=(const MemberChanges&) = delete;
 
-  const ServiceContext& node() const { return node_; }
-
   // Queues a change, or fails it if the queue is full. Thread-safe.
   void Submit(MemberChange change);
 

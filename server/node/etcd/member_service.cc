@@ -1,6 +1,7 @@
 #include "server/node/etcd/member_service.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -59,89 +60,51 @@ void EncodeMembers(const ServiceContext& node, const Membership& membership,
   }
 }
 
-// A call whose response lists the members.
-class MembersCall : public EtcdCall {
- public:
-  bool is_slow() const override { return true; }  // rare, and must not delay key-value calls
-
-  absl::StatusOr<Membership> members = absl::UnknownError("");
-  std::optional<LeaderReply> leader_reply;  // if set, replaces `members`
-};
-
 template <class Response>
-class MembersCallOf final : public MembersCall {
- public:
-  void Complete() override {
-    Response response;
-    if (leader_reply && !response.ParseFromString(leader_reply->message)) {
-      members = Error(StatusCode::kInternal, "malformed response from the leader");
-    } else if (!leader_reply && members.ok()) {
-      EncodeMembers(*node, *members, response.mutable_members());
-      if constexpr (std::is_same_v<Response, pb::MemberAddResponse>) {
-        // IDs only grow, so the new member is the last.
-        *response.mutable_member() = *response.members().rbegin();
-      }
-    }
-    if (!members.ok()) {
-      Fail(members.status());
-      return;
-    }
-    FillHeader(*node, {}, response.mutable_header());
-    Succeed(response);
+void RespondWithMembers(const MemberChange::Outcome& outcome, UnaryCall& call) {
+  if (const auto* error = std::get_if<absl::Status>(&outcome)) {
+    return call.Fail(*error);
   }
-};
-
-void ReturnMembers(std::unique_ptr<MembersCall> call, absl::StatusOr<Membership> members) {
-  call->members = std::move(members);
-  rpc::Call::Return(std::move(call));
+  Response response;
+  if (const auto* members = std::get_if<Membership>(&outcome)) {
+    EncodeMembers(call.node, *members, response.mutable_members());
+    if constexpr (std::is_same_v<Response, pb::MemberAddResponse>) {
+      // IDs only grow, so the new member is the last.
+      *response.mutable_member() = *response.members().rbegin();
+    }
+  } else if (!response.ParseFromString(std::get<LeaderReply>(outcome).message)) {
+    return call.Fail(Error(StatusCode::kInternal, "malformed response from the leader"));
+  }
+  FillHeader(call.node, {}, response.mutable_header());
+  call.Succeed(response);
 }
 
-// Calls `use` with this node's view of the membership, on the core thread. `use` must not block.
-template <class Use>
-void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
-  Dispatcher* const dispatcher = call->node->dispatcher;
-  dispatcher->GetStatus(
-      [waiting = call.release(), use = std::move(use)](const lockstep::Status* status) {
-        std::unique_ptr<MembersCall> found(waiting);
-        if (status == nullptr) {
-          ReturnMembers(std::move(found), ServerStopped());
-        } else {
-          use(std::move(found), status->membership.membership);
-        }
-      });
-}
-
-// Submits `body`, and calls `next` with the call and the reply, on the core thread.
-template <class Next>
-void SubmitForCall(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
-  Dispatcher* const dispatcher = call->node->dispatcher;
-  const Instant deadline = call->ReplyDeadline();
-  kv::Credentials credentials = call->credentials;
-  dispatcher->Submit(std::move(body), std::move(credentials), deadline,
-                     [waiting = call.release(), next = std::move(next)](
-                         ReplyResult reply, const ResponseBudget::Hold&) {
-                       next(std::unique_ptr<MembersCall>(waiting), std::move(reply));
-                     });
-}
-
-void ListMembers(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& request) {
-  const auto respond = [](std::unique_ptr<MembersCall> pending, const Membership& members) {
-    ReturnMembers(std::move(pending), members);
+absl::Status ServeMemberList(CallPtr& call) {
+  pb::MemberListRequest request;
+  if (!request.ParseFromString(call->request)) {
+    return MalformedRequest();
+  }
+  const auto respond = [](UnaryCall& done, const lockstep::Status& status) {
+    RespondWithMembers<pb::MemberListResponse>(status.membership.membership, done);
   };
   if (!request.linearizable()) {
-    WithMembers(std::move(call), respond);
-    return;
+    RespondFromStatus(call, respond);
+    return absl::OkStatus();
   }
   // After a linearizable read, this node has every change that was committed before.
-  SubmitForCall(std::move(call),
-                Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
-                [respond](std::unique_ptr<MembersCall> pending, const ReplyResult& reply) {
-                  if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-                    ReturnMembers(std::move(pending), *error);
-                  } else {
-                    WithMembers(std::move(pending), respond);
-                  }
-                });
+  UnaryCall* const waiting = call.release();
+  waiting->node.dispatcher->Submit(
+      Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
+      waiting->credentials, waiting->ReplyDeadline(),
+      [waiting, respond](const ReplyResult& reply, const ResponseBudget::Hold&) {
+        CallPtr served(waiting);
+        if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+          ReturnCall(served, [error](UnaryCall& done) { done.Fail(*error); });
+        } else {
+          RespondFromStatus(served, respond);
+        }
+      });
+  return absl::OkStatus();
 }
 
 // ---- Changes
@@ -244,81 +207,52 @@ Plan PlanOf(const ServiceContext&, const Membership& members,
                          : Refused("can only promote a learner member");
 }
 
-template <class Request, class Response, class Serve>
-rpc::Method MembersMethod(const ServiceContext* node, Method method, Serve serve) {
-  using Kind = MembersCallOf<Response>;
-  return rpc::Unary<Kind>([node, method, serve](std::unique_ptr<Kind> call) {
-    call->node = node;
-    call->method = method;
+// Returns the row of a method that changes the membership.
+template <class Request, class Response>
+Rpc MemberChangeRpc(const char* path, Method metric, MemberChanges* changes, bool is_forwarded) {
+  const auto handle = [=](CallPtr& call) {
     Request request;
-    if (request.ParseFromString(call->request)) {
-      serve(std::move(call), request);
-    } else {
-      ReturnMembers(std::move(call), MalformedRequest());
+    if (!request.ParseFromString(call->request)) {
+      return MalformedRequest();
     }
-  });
+    MemberChange change;
+    change.plan = [context = &call->node, request](const Membership& members) {
+      return PlanOf(*context, members, request);
+    };
+    change.deadline = call->ReplyDeadline();
+    change.waits_until_ready = !std::is_same_v<Request, pb::MemberPromoteRequest>;
+    change.credentials = call->credentials;
+    change.method = path;
+    change.request = call->request;
+    change.is_forwarded = is_forwarded;
+    change.done = [waiting =
+                       std::make_shared<CallPtr>(std::move(call))](MemberChange::Outcome outcome) {
+      ReturnCall(*waiting, std::bind_front(&RespondWithMembers<Response>, std::move(outcome)));
+    };
+    changes->Submit(std::move(change));
+    return absl::OkStatus();
+  };
+  return {path, Access::kRoot, metric, handle, rpc::kSlow};
 }
-
-// Registers the methods that change the membership.
-struct ChangeRegistrar {
-  MemberChanges* changes;
-  bool for_peers;
-  rpc::Methods* methods;
-
-  template <class Request, class Response>
-  void Add(const char* name, Method method) const {
-    const ServiceContext* const node = &changes->node();
-    const std::string path = absl::StrCat("/etcdserverpb.Cluster/", name);
-    (*methods)[path] = MembersMethod<Request, Response>(
-        node, method,
-        [path, changes = changes, is_forwarded = for_peers](std::unique_ptr<MembersCall> call,
-                                                            const Request& request) {
-          MemberChange change;
-          change.plan = [context = call->node, request](const Membership& members) {
-            return PlanOf(*context, members, request);
-          };
-          change.deadline = call->ReplyDeadline();
-          change.waits_until_ready = !std::is_same_v<Request, pb::MemberPromoteRequest>;
-          change.credentials = call->credentials;
-          change.method = path;
-          change.request = call->request;
-          change.is_forwarded = is_forwarded;
-          change.done = [waiting = std::make_shared<std::unique_ptr<MembersCall>>(std::move(call))](
-                            MemberChange::Outcome outcome) {
-            std::unique_ptr<MembersCall> served = std::move(*waiting);
-            if (auto* error = std::get_if<absl::Status>(&outcome)) {
-              served->members = std::move(*error);
-            } else if (auto* members = std::get_if<Membership>(&outcome)) {
-              served->members = std::move(*members);
-            } else {
-              served->members = Membership();
-              served->leader_reply = std::get<LeaderReply>(std::move(outcome));
-            }
-            rpc::Call::Return(std::move(served));
-          };
-          changes->Submit(std::move(change));
-        });
-  }
-};
 
 }  // namespace
 
-void AddMemberChanges(MemberChanges* changes, bool for_peers, rpc::Methods* methods) {
-  const ChangeRegistrar registrar{changes, for_peers, methods};
-  registrar.Add<pb::MemberAddRequest, pb::MemberAddResponse>("MemberAdd", Method::kJoinCluster);
-  registrar.Add<pb::MemberRemoveRequest, pb::MemberRemoveResponse>("MemberRemove",
-                                                                   Method::kLeaveCluster);
-  registrar.Add<pb::MemberUpdateRequest, pb::MemberUpdateResponse>("MemberUpdate",
-                                                                   Method::kUpdateMember);
-  registrar.Add<pb::MemberPromoteRequest, pb::MemberPromoteResponse>("MemberPromote",
-                                                                     Method::kPromote);
-}
-
-void AddMember(MemberChanges* changes, rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.Cluster/MemberList"] =
-      MembersMethod<pb::MemberListRequest, pb::MemberListResponse>(&changes->node(),
-                                                                   Method::kMembers, &ListMembers);
-  AddMemberChanges(changes, /*for_peers=*/false, methods);
+RpcTable MemberRpcs(MemberChanges* changes, bool for_peers) {
+  RpcTable table = {
+      MemberChangeRpc<pb::MemberAddRequest, pb::MemberAddResponse>(
+          "/etcdserverpb.Cluster/MemberAdd", "JoinCluster", changes, for_peers),
+      MemberChangeRpc<pb::MemberRemoveRequest, pb::MemberRemoveResponse>(
+          "/etcdserverpb.Cluster/MemberRemove", "LeaveCluster", changes, for_peers),
+      MemberChangeRpc<pb::MemberUpdateRequest, pb::MemberUpdateResponse>(
+          "/etcdserverpb.Cluster/MemberUpdate", "UpdateMember", changes, for_peers),
+      MemberChangeRpc<pb::MemberPromoteRequest, pb::MemberPromoteResponse>(
+          "/etcdserverpb.Cluster/MemberPromote", "Promote", changes, for_peers),
+  };
+  if (!for_peers) {
+    table.push_back({"/etcdserverpb.Cluster/MemberList", Access::kUser, "Members", &ServeMemberList,
+                     rpc::kSlow});
+  }
+  return table;
 }
 
 }  // namespace lockstep::server::etcd

@@ -4,16 +4,13 @@
 #define LOCKSTEP_SERVER_NODE_ETCD_MEMBER_SERVICE_H_
 
 #include "server/node/etcd/member_changes.h"
-#include "server/node/rpc/call.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `changes` must outlive them.
-void AddMember(MemberChanges* changes, rpc::Methods* methods);
-
-// Adds only the methods that change the membership. With `for_peers`, they serve requests that other members have
-// forwarded, and do not forward them again.
-void AddMemberChanges(MemberChanges* changes, bool for_peers, rpc::Methods* methods);
+// Returns the service's methods. With `for_peers`, returns only those that change the membership: they serve requests
+// that other members have forwarded, and do not forward them again. `changes` must outlive the methods.
+RpcTable MemberRpcs(MemberChanges* changes, bool for_peers);
 
 }  // namespace lockstep::server::etcd
 

@@ -25,7 +25,7 @@ void MultiStepCalls::SubmitDetached(RequestBody body) {
 }
 
 void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
-                                      std::function<void(const ReplyResult&)> next) {
+                                      ReplyHandler next) {
   Submit(std::move(body), std::move(credentials), /*client=*/1,
          [this, next = std::move(next)](ReplyResult reply, const ResponseBudget::Hold&) {
            run_([next, reply = std::move(reply)] { next(reply); });
@@ -45,33 +45,40 @@ void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::
                                .stuck_timeout = context_.thresholds.request_timeout});
 }
 
-MultiStepCall::MultiStepCall(MultiStepCalls* calls, rpc::Client* client)
-    : calls_(*calls), client_(*client), id_(calls->context_.dispatcher->NewWatchStream()) {
+MultiStepCall::MultiStepCall(MultiStepCalls* calls, rpc::Client* client, Handler handler,
+                             Codes codes)
+    : calls_(*calls),
+      client_(*client),
+      id_(calls->context_.dispatcher->NewWatchStream()),
+      handler_(std::move(handler)),
+      codes_(codes) {
   calls_.open_.Add(id_.value, this);
 }
 
 MultiStepCall::~MultiStepCall() {
+  task_ = Task<absl::Status>();  // destroys the handler's locals, which may use the call
   calls_.open_.Remove(id_.value);
-  if (has_watched_) {
+  if (watch_ != 0) {
     node().dispatcher->EndWatch(id_);
   }
 }
 
 void MultiStepCall::OnMessage(std::string message) {
   if (std::exchange(has_begun_, true)) {
-    Fail({absl::StatusCode::kUnimplemented,
-          "this method takes one request message, but received more"});
+    End({absl::StatusCode::kUnimplemented,
+         "this method takes one request message, but received more"});
   } else if (const absl::Status size = CheckSize(message.size(), node()); !size.ok()) {
-    Fail(size);
+    End(size);
   } else {
-    Start(message);
+    task_ = handler_(*this, message);
+    EndIfReturned();
   }
 }
 
 void MultiStepCall::OnHalfClosed() {
   if (!has_begun_) {
-    Fail({absl::StatusCode::kUnimplemented,
-          "this method takes one request message, but received none"});
+    End({absl::StatusCode::kUnimplemented,
+         "this method takes one request message, but received none"});
   }
 }
 
@@ -79,61 +86,63 @@ void MultiStepCall::OnWritable() {
   if (const std::uint64_t taken = std::exchange(unacknowledged_bytes_, 0); taken > 0) {
     node().dispatcher->WatchTaken(id_, taken);
   }
-  if (!has_ended_) {
-    OnClientWritable();
+  Resume(awaits_writable_);
+}
+
+Task<> MultiStepCall::AwaitWritable() {
+  while (!IsWritable()) {
+    co_await Suspend(&awaits_writable_);
   }
+  co_return {};
 }
 
-void MultiStepCall::Submit(RequestBody body, Next next, Next if_ended) {
-  TrySubmit(
-      std::move(body),
-      [this, next = std::move(next)](const ReplyResult& reply) {
-        if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-          Fail(*error);
-        } else {
-          next(reply);
-        }
-      },
-      std::move(if_ended));
-}
-
-void MultiStepCall::SubmitRead(Read read, Next next) {
-  // Retries are rare, because each attempt waits for a leader. With a stalled disk it would not wait.
-  constexpr int kRetriesMax = 100;
-  RequestBody body = read;
-  TrySubmit(std::move(body),
-            [this, read = std::move(read), next = std::move(next)](const ReplyResult& reply) {
-              const auto* const refusal = std::get_if<Refusal>(&reply);
-              if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader &&
-                  !refusal->is_disk_stalled && read_retries_ < kRetriesMax) {
-                ++read_retries_;
-                SubmitRead(read, next);
-              } else if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-                Fail(*error);
-              } else {
-                next(reply);
-              }
-            });
-}
-
-void MultiStepCall::TrySubmit(RequestBody body, Next next, Next if_ended) {
-  const auto on_reply = [calls = &calls_, id = id_, next = std::move(next),
-                         if_ended = std::move(if_ended)](const ReplyResult& reply) {
-    const MultiStepCall* const call = calls->open_.Find(id.value);
+Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandler* if_ended) {
+  const auto on_reply = [calls = &calls_, id = id_,
+                         orphaned = if_ended == nullptr ? nullptr : *if_ended](ReplyResult& reply) {
+    MultiStepCall* const call = calls->open_.Find(id.value);
     if (call != nullptr && !call->has_ended_) {
-      next(reply);
-    } else if (if_ended != nullptr) {
-      if_ended(reply);
+      call->reply_ = &reply;
+      call->Resume(call->awaits_reply_);
+    } else if (orphaned != nullptr) {
+      orphaned(reply);
     }
   };
   calls_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
                 [calls = &calls_, on_reply](ReplyResult reply, ResponseBudget::Hold hold) {
                   // std::function requires copyable captures.
                   calls->run_([on_reply, reply = std::move(reply),
-                               held = std::make_shared<ResponseBudget::Hold>(std::move(hold))] {
-                    on_reply(reply);
-                  });
+                               held = std::make_shared<ResponseBudget::Hold>(
+                                   std::move(hold))]() mutable { on_reply(reply); });
                 });
+  co_await Suspend(&awaits_reply_);
+  co_return std::move(*reply_);
+}
+
+Task<ReplyResult> MultiStepCall::Submit(RequestBody&& body, const ReplyHandler* if_ended) {
+  ReplyResult reply = co_await TrySubmit(std::move(body), if_ended);
+  const std::optional<absl::Status> error = ErrorOf(reply);
+  if (error) {
+    co_await Abort(*error);
+  }
+  co_return reply;
+}
+
+Task<ReadResult> MultiStepCall::SubmitRead(const Read& read) {
+  // Retries are rare, because each attempt waits for a leader. With a stalled disk it would not wait.
+  constexpr int kRetriesMax = 100;
+  while (true) {
+    RequestBody body = read;
+    ReplyResult reply = co_await TrySubmit(std::move(body));
+    const std::optional<absl::Status> error = ErrorOf(reply);
+    if (!error) {
+      co_return std::get<ReadResult>(std::move(reply));
+    }
+    const auto* const refusal = std::get_if<Refusal>(&reply);
+    if (refusal == nullptr || refusal->kind != RefusalKind::kNotLeader ||
+        refusal->is_disk_stalled || ++read_retries_ > kRetriesMax) {
+      co_await Abort(*error);
+    }
+  }
 }
 
 const kv::Credentials& MultiStepCall::RefreshCredentials() {
@@ -143,84 +152,78 @@ const kv::Credentials& MultiStepCall::RefreshCredentials() {
   return credentials_;
 }
 
-void MultiStepCall::OutliveToken(std::function<void()> next) {
+Task<> MultiStepCall::OutliveToken() {
   using Proof = kv::Credentials::Proof;
   if (std::exchange(outlives_token_, true) ||
       (credentials_.proof != Proof::kToken && credentials_.proof != Proof::kJwt)) {
-    next();
-    return;
+    co_return {};
   }
-  SubmitRead({.keys = {},
-              .consistency = Consistency::kSerializable,
-              .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
-             [this, next = std::move(next)](const ReplyResult& reply) {
-               // Without authentication a token proves nothing.
-               if (const kv::AuthInfo& auth = std::get<ReadResult>(reply).auth; auth.is_enabled) {
-                 credentials_ = {Proof::kCertificate, auth.names.front()};
-               }
-               next();
-             });
+  const Read query{.keys = {},
+                   .consistency = Consistency::kSerializable,
+                   .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}};
+  const ReadResult read = co_await SubmitRead(query);
+  // Without authentication a token proves nothing.
+  if (read.auth.is_enabled) {
+    credentials_ = {Proof::kCertificate, read.auth.names.front()};
+  }
+  co_return {};
 }
 
-void MultiStepCall::Watch(CreateWatch create, EventCallback on_events) {
-  has_watched_ = true;
-  on_events_ = std::move(on_events);
+void MultiStepCall::Watch(CreateWatch create) {
   create.id = ++watch_;
   create.credentials = RefreshCredentials();
   node().dispatcher->Watch(id_, std::move(create), &calls_);
 }
 
-void MultiStepCall::StopWatching() {
-  if (std::exchange(on_events_, nullptr) != nullptr) {
-    node().dispatcher->Watch(id_, CancelWatch{watch_}, &calls_);
-  }
+Task<const WatchEvents*> MultiStepCall::NextEvents() {
+  co_await Suspend(&awaits_events_);
+  co_return events_;
 }
+
+void MultiStepCall::StopWatching() { node().dispatcher->Watch(id_, CancelWatch{watch_}, &calls_); }
 
 void MultiStepCall::OnWatchResponse(const WatchResponse& response) {
   unacknowledged_bytes_ += response.bytes;
-  // Responses for earlier watches are ignored. The callback is copied, because it may call StopWatching().
-  if (const EventCallback on_events = has_ended_ ? nullptr : on_events_) {
-    const auto* const events = std::get_if<WatchEvents>(&response.said);
-    const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
-    if (events != nullptr && events->id == watch_) {
-      on_events(events);
-    } else if (canceled != nullptr && canceled->id == watch_) {
-      on_events(nullptr);
-    } else if (const auto* const refused = std::get_if<WatchRefused>(&response.said)) {
-      Fail(refused->reason == WatchRefused::Reason::kDenied
-               ? ErrorOf(refused->denial)
-               : absl::UnknownError("the keys cannot be watched"));
-    }
+  events_ = std::get_if<WatchEvents>(&response.said);
+  const auto* const canceled = std::get_if<WatchCanceled>(&response.said);
+  const auto* const refused = std::get_if<WatchRefused>(&response.said);
+  // Responses for earlier watches are ignored.
+  if ((events_ != nullptr && events_->id == watch_) ||
+      (canceled != nullptr && canceled->id == watch_)) {
+    Resume(awaits_events_);
+  } else if (refused != nullptr && awaits_events_) {
+    End(refused->reason == WatchRefused::Reason::kDenied
+            ? Error(refused->denial)
+            : absl::UnknownError("the keys cannot be watched"));
   }
   if (IsWritable()) {
     OnWritable();
   }
 }
 
-void MultiStepCall::Succeed(const google::protobuf::MessageLite& response) {
-  if (!std::exchange(has_ended_, true)) {
-    client_.Send(response);
-    client_.Finish({});
+void MultiStepCall::Resume(std::coroutine_handle<>& handle) {
+  if (handle && !has_ended_) {
+    std::exchange(handle, nullptr).resume();
+    EndIfReturned();
   }
 }
 
-void MultiStepCall::Succeed() {
-  if (!std::exchange(has_ended_, true)) {
-    client_.Finish({});
+void MultiStepCall::EndIfReturned() {
+  if (task_.is_done()) {
+    End(task_.Take());
   }
 }
 
-void MultiStepCall::Fail(const absl::Status& error) {
-  if (!std::exchange(has_ended_, true)) {
-    BeforeFailure();
-    client_.Finish(StatusOf(error));
-  }
+std::suspend_always MultiStepCall::Abort(const absl::Status& error) {
+  End(error);
+  return {};
 }
 
-rpc::Status MultiStepCall::StatusOf(const absl::Status& error) const { return ToStatus(error); }
-
-rpc::Status ConcurrencyCall::StatusOf(const absl::Status& error) const {
-  return {.code = absl::StatusCode::kUnknown, .text = std::string(error.message())};
+void MultiStepCall::End(const absl::Status& status) {
+  if (!std::exchange(has_ended_, true)) {
+    const bool keeps_code = status.ok() || codes_ == Codes::kExact;
+    client_.Finish(ToStatus(keeps_code ? status : absl::UnknownError(status.message())));
+  }
 }
 
 }  // namespace lockstep::server::etcd

@@ -1,11 +1,13 @@
-// Calls that need several requests to the replica, and may watch keys in between: locks, elections and scans. Steps are
-// chained by callbacks, so a waiting call holds no thread.
+// Calls that need several requests to the replica, and may watch keys in between: locks, elections and scans. Their
+// handlers are coroutines on the port's thread, so a waiting call holds no thread.
+//
+// When a call ends, its handler is not resumed, and is destroyed where it is suspended. Cleanup therefore belongs in
+// the destructors of locals. GCC 12 restricts how `co_await` may be written: see core/kv/mvcc/task.h.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MULTI_STEP_CALL_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MULTI_STEP_CALL_H_
 
-#include <google/protobuf/message_lite.h>
-
+#include <coroutine>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -14,14 +16,15 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "core/kv/mvcc/task.h"
 #include "core/watch.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/streams.h"
-#include "server/node/rpc/call.h"
-#include "server/node/runtime/dispatcher.h"
-#include "server/node/runtime/service_context.h"
 
 namespace lockstep::server::etcd {
+
+using kv::Task;
+using ReplyHandler = std::function<void(const ReplyResult&)>;
 
 class MultiStepCall;
 
@@ -35,8 +38,7 @@ class MultiStepCalls final : public WatchSink {
   // Submits a request with the member's own permissions, independently of any call, and ignores the reply.
   void SubmitDetached(RequestBody body);
   // Submits a request with `credentials`, independently of any call. Calls `next` with the reply, even an error.
-  void SubmitDetachedAs(kv::Credentials credentials, RequestBody body,
-                        std::function<void(const ReplyResult&)> next);
+  void SubmitDetachedAs(kv::Credentials credentials, RequestBody body, ReplyHandler next);
 
   void Deliver(std::vector<WatchResponse> responses) override;
 
@@ -51,65 +53,72 @@ class MultiStepCalls final : public WatchSink {
   OpenStreams<MultiStepCall> open_;
 };
 
-// A call with one request message. It is destroyed when either side ends it, and its remaining steps do not run.
-class MultiStepCall : public rpc::Exchange {
+// A call with one request message. It is destroyed after either side has ended it.
+class MultiStepCall final : public rpc::Exchange {
  public:
+  // Sends the responses through client(), and returns the call's status. `request` is valid until it first suspends.
+  using Handler = std::function<Task<absl::Status>(MultiStepCall&, const std::string& request)>;
+  // In etcd, Lock and Election are clients of the other services, so all their errors have the code UNKNOWN.
+  enum class Codes : std::uint8_t { kExact, kUnknown };
+
   // `calls` and `client` must outlive the call.
-  MultiStepCall(MultiStepCalls* calls, rpc::Client* client);
+  MultiStepCall(MultiStepCalls* calls, rpc::Client* client, Handler handler, Codes codes);
   ~MultiStepCall() override;
 
-  void OnMessage(std::string message) final;
-  void OnHalfClosed() final;
-  void OnWritable() final;
-
- protected:
-  using Next = std::function<void(const ReplyResult&)>;
-  // Receives events, or null if the watch was canceled and events may have been missed.
-  using EventCallback = std::function<void(const WatchEvents*)>;
-
-  virtual void Start(const std::string& request) = 0;
-  // Converts an error to the status that the client receives.
-  virtual rpc::Status StatusOf(const absl::Status& error) const;
-
-  // Called once, before a failed call ends.
-  virtual void BeforeFailure() {}
+  void OnMessage(std::string message) override;
+  void OnHalfClosed() override;
+  void OnWritable() override;
 
   rpc::Client& client() const { return client_; }
   MultiStepCalls& calls() const { return calls_; }
   const ServiceContext& node() const { return calls_.context_; }
 
-  // Submits `body`, and calls `next` on success. An error fails the call. If the call has ended before the reply,
-  // `if_ended` gets the result or the error instead, and must not use the call.
-  void Submit(RequestBody body, Next next, Next if_ended = nullptr);
+  // Submits `body`, and returns the reply, which may be an error. If the call ends before the reply, a copy of
+  // `if_ended` gets it instead, and must not use the call.
+  Task<ReplyResult> TrySubmit(RequestBody&& body, const ReplyHandler* if_ended = nullptr);
+  // Like TrySubmit(), but aborts the call on an error.
+  Task<ReplyResult> Submit(RequestBody&& body, const ReplyHandler* if_ended = nullptr);
   // Like Submit(), but retries the read after a leader change.
-  void SubmitRead(Read read, Next next);
-  // Like Submit(), but also passes errors to `next`.
-  void TrySubmit(RequestBody body, Next next, Next if_ended = nullptr);
+  Task<ReadResult> SubmitRead(const Read& read);
+  // Fails the call. `co_await` on the result never returns.
+  [[nodiscard]] std::suspend_always Abort(const absl::Status& error);
 
   const kv::Credentials& RefreshCredentials();
-  // Lets the call outlive its token, as a watch does: later steps have the permissions of the token's user. Then calls
-  // `next`. REQUIRES: the last step has succeeded, so the token was valid.
-  void OutliveToken(std::function<void()> next);
+  // Lets the call outlive its token, as a watch does: later steps have the permissions of the token's user.
+  // REQUIRES: the last step has succeeded, so the token was valid.
+  Task<> OutliveToken();
 
-  // Calls `on_events` for the changes from revision `create.start` on, until StopWatching().
-  // REQUIRES: no watch is active; the range is not empty; `create.start` is not 0.
-  void Watch(CreateWatch create, EventCallback on_events);
+  // Watches from revision `create.start` on. Until StopWatching(), the handler may await only NextEvents().
+  // REQUIRES: the range is not empty; `create.start` is not 0.
+  void Watch(CreateWatch create);
+  // Returns events that are valid until the next suspension, or null if the watch was canceled.
+  Task<const WatchEvents*> NextEvents();
   void StopWatching();
 
-  // Sends one message of a streaming response.
-  void Send(const google::protobuf::MessageLite& message) { client_.Send(message); }
-  // Whether the send buffer has capacity. If not, OnClientWritable() is called once it has.
-  bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
-  virtual void OnClientWritable() {}
-  // These end the call, unless it has already ended.
-  void Succeed(const google::protobuf::MessageLite& response);
-  void Succeed();  // the response was sent through client()
-  void Fail(const absl::Status& error);
+  // Fills the header of `response`, and sends it.
+  template <class Response>
+  void Send(Response response, Revision revision) {
+    FillHeader(node(), revision, response.mutable_header());
+    client_.Send(response);
+  }
+  // Waits until the send buffer has capacity.
+  Task<> AwaitWritable();
 
  private:
   friend class MultiStepCalls;
 
+  // Suspends the handler until Resume() is called with `handle`.
+  struct Suspend : std::suspend_always {
+    explicit Suspend(std::coroutine_handle<>* to) : handle(to) {}
+    void await_suspend(std::coroutine_handle<> waiter) const { *handle = waiter; }
+    std::coroutine_handle<>* handle;
+  };
+
+  void Resume(std::coroutine_handle<>& handle);
+  void EndIfReturned();
+  void End(const absl::Status& status);
   void OnWatchResponse(const WatchResponse& response);
+  bool IsWritable() const { return client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes; }
 
   MultiStepCalls& calls_;
   rpc::Client& client_;
@@ -118,62 +127,35 @@ class MultiStepCall : public rpc::Exchange {
   bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
   bool has_ended_ = false;
-  bool has_watched_ = false;
-  WatchId watch_ = 0;        // the latest watch
-  EventCallback on_events_;  // null if no watch is active
+  WatchId watch_ = 0;  // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;
   int read_retries_ = 0;
+
+  const Handler handler_;
+  const Codes codes_;
+  Task<absl::Status> task_;
+  // At most one of these is set.
+  std::coroutine_handle<> awaits_reply_;
+  std::coroutine_handle<> awaits_events_;
+  std::coroutine_handle<> awaits_writable_;
+  // These pass a result to the handler during Resume().
+  ReplyResult* reply_ = nullptr;
+  const WatchEvents* events_ = nullptr;
 };
 
-// A call of the Lock or Election service. In etcd these are clients of the other services, so their errors have the
-// usual text but the code UNKNOWN.
-class ConcurrencyCall : public MultiStepCall {
- public:
-  using MultiStepCall::MultiStepCall;
-
- protected:
-  rpc::Status StatusOf(const absl::Status& error) const override;
-};
-
-// Returns a method that constructs a `Kind`, a subclass of MultiStepCall, for each call.
-template <class Kind>
-rpc::Method MethodOf(MultiStepCalls* calls) {
-  return {.open = [calls](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-    return std::make_unique<Kind>(calls, client);
-  }};
-}
-
-// A call with a single request to the replica. `Kind` has two functions:
-//   static absl::StatusOr<RequestBody> Prepare(const Request&);
-//   static absl::Status FillResponse(const ReplyResult&, Response*);  // all but the header
-template <class Request, class Response, class Kind>
-class SingleStepCall final : public ConcurrencyCall {
- public:
-  using ConcurrencyCall::ConcurrencyCall;
-
- private:
-  void Start(const std::string& bytes) override {
+// Returns a stream handler that parses the request, and runs the coroutine `handle`. `calls` must outlive it.
+template <class Request>
+StreamHandler MultiStep(MultiStepCalls* calls,
+                        Task<absl::Status> (*handle)(MultiStepCall&, Request),
+                        MultiStepCall::Codes codes = MultiStepCall::Codes::kExact) {
+  const auto start = [handle](MultiStepCall& call, const std::string& bytes) {
     Request request;
-    if (!request.ParseFromString(bytes)) {
-      Fail(MalformedRequest());
-      return;
-    }
-    absl::StatusOr<RequestBody> body = Kind::Prepare(request);
-    if (!body.ok()) {
-      Fail(body.status());
-      return;
-    }
-    MultiStepCall::Submit(*std::move(body), [this](const ReplyResult& reply) {
-      Response response;
-      FillHeader(node(), RevisionOf(reply), response.mutable_header());
-      if (const absl::Status filled = Kind::FillResponse(reply, &response); filled.ok()) {
-        Succeed(response);
-      } else {
-        Fail(filled);
-      }
-    });
-  }
-};
+    return request.ParseFromString(bytes) ? handle(call, std::move(request)) : MalformedRequest();
+  };
+  return [=](rpc::Client* client) {
+    return std::make_unique<MultiStepCall>(calls, client, start, codes);
+  };
+}
 
 }  // namespace lockstep::server::etcd
 

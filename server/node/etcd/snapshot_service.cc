@@ -203,7 +203,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
     }
     snapshot_ = service_.Begin(id_, client_.credentials());
     if (snapshot_ == nullptr) {
-      End(TooManyRequests());
+      End(Error(Reason::kOverloaded));
     }
   }
   void OnHalfClosed() override {
@@ -257,11 +257,11 @@ SnapshotService::SnapshotService(const ServiceContext* context, RunOnPort run)
 
 SnapshotService::~SnapshotService() { Stop(); }
 
-void SnapshotService::AddTo(rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.Maintenance/Snapshot"] = {
-      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-        return std::make_unique<Stream>(this, client);
-      }};
+RpcTable SnapshotService::Rpcs() {
+  return {
+      {"/etcdserverpb.Maintenance/Snapshot", Access::kRoot,
+       [this](rpc::Client* client) { return std::make_unique<Stream>(this, client); }},
+  };
 }
 
 void SnapshotService::Stop() {

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "server/node/etcd/streams.h"
-#include "server/node/rpc/call.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server::etcd {
 
@@ -25,7 +25,7 @@ class SnapshotService {
   SnapshotService(const ServiceContext* context, RunOnPort run);
   ~SnapshotService();
 
-  void AddTo(rpc::Methods* methods);
+  RpcTable Rpcs();
 
   // Cancels all tasks and waits for them, which is brief. REQUIRES: the port's thread has exited.
   void Stop();

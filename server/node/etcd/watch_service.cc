@@ -31,7 +31,7 @@ constexpr Duration kLargeResponseReadTimeout = Seconds(10);
 
 // Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(kv::CommandError denial) {
-  const absl::Status error = ErrorOf(denial);
+  const absl::Status error = Error(denial);
   const char* const code = absl::IsPermissionDenied(error)  ? "PermissionDenied"
                            : absl::IsUnauthenticated(error) ? "Unauthenticated"
                                                             : "InvalidArgument";
@@ -165,7 +165,7 @@ class WatchService::Stream final : public rpc::Exchange {
     Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
       if (pending_creates_.size() >= kPendingCreatesMax) {
-        client_.Finish(ToStatus(TooManyRequests()));
+        client_.Finish(ToStatus(Error(Reason::kOverloaded)));
         return;
       }
       pending_creates_.push_back(request.create_request().fragment());
@@ -315,11 +315,12 @@ class WatchService::Stream final : public rpc::Exchange {
   std::uint64_t unacknowledged_bytes_ = 0;
 };
 
-void WatchService::AddTo(rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.Watch/Watch"] = {
-      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-        return std::make_unique<Stream>(this, client);
-      }};
+RpcTable WatchService::Rpcs() {
+  return {
+      {"/etcdserverpb.Watch/Watch", Access::kKnownToken,
+       [this](rpc::Client* client) { return std::make_unique<Stream>(this, client); },
+       rpc::kNeedsEntries},
+  };
 }
 
 void WatchService::Deliver(std::vector<WatchResponse> responses) {

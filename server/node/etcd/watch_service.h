@@ -8,9 +8,9 @@
 
 #include "core/watch.h"
 #include "server/node/etcd/streams.h"
-#include "server/node/rpc/call.h"
 #include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server::etcd {
 
@@ -21,7 +21,7 @@ class WatchService final : public WatchSink {
   WatchService(const ServiceContext* context, RunOnPort run)
       : context_(*context), run_(std::move(run)) {}
 
-  void AddTo(rpc::Methods* methods);
+  RpcTable Rpcs();
 
   void Deliver(std::vector<WatchResponse> responses) override;
 

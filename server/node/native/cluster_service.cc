@@ -1,16 +1,15 @@
 #include "server/node/native/cluster_service.h"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "core/assert.h"
 #include "net/cluster_codec.h"
-#include "net/error.h"
-#include "server/node/native/call.h"
 #include "server/node/native/node_status.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -47,149 +46,94 @@ void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& statu
   }
 }
 
-// Operator calls are rare and may access the file system, so they must not delay key-value calls.
-class OperatorCall : public NodeCall {
- public:
-  bool is_slow() const override { return true; }
-};
-
-// A call for which the replica returns a `Result` on success.
-template <class Result, class Response>
-class AdminCall final : public OperatorCall {
- public:
-  void Complete() override {
-    if (!reply) {
-      return;  // the call failed before it was submitted
+absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
+  RespondFromStatus(call, [backups](UnaryCall& done, const Status& status) {
+    v1::StatusResponse response = DescribeNode(done.node, status);
+    if (const std::optional<BackupStatus> backup = backups->status()) {
+      EncodeClusterResponse(done.node, *backup, response.mutable_backup());
     }
-    if (const auto error = ErrorOf(*node, *reply)) {
-      Fail(*error);
-      return;
-    }
-    const auto* result = std::get_if<Result>(&*reply);
-    CORE_ASSERT(result != nullptr);
-    Response response;
-    EncodeClusterResponse(*node, *result, &response);
-    Succeed(response);
-  }
-
-  std::optional<ReplyResult> reply;
-};
-
-// A call whose response is built from the replica's status.
-template <class Response>
-class StatusCall final : public OperatorCall {
- public:
-  void Complete() override {
-    if (!replica_status) {
-      Fail(net::ShuttingDownError());
-      return;
-    }
-    Response response;
-    if constexpr (std::is_same_v<Response, v1::StatusResponse>) {
-      response = DescribeNode(*node, *replica_status);
-      if (const std::optional<BackupStatus> backup = backups->status()) {
-        EncodeClusterResponse(*node, *backup, response.mutable_backup());
-      }
-    } else {
-      EncodeClusterResponse(
-          *node, MembershipChanged{.membership = replica_status->membership, .added = {}},
-          &response);
-      response.set_leader_id(replica_status->leader.value);
-    }
-    Succeed(response);
-  }
-
-  const BackupScheduler* backups = nullptr;
-  std::optional<lockstep::Status> replica_status;
-};
-
-template <class Response>
-rpc::Method StatusMethod(const ServiceContext* node, const BackupScheduler* backups,
-                         Method method) {
-  using Kind = StatusCall<Response>;
-  return rpc::Unary<Kind>([node, backups, method](std::unique_ptr<Kind> call) {
-    call->node = node;
-    call->backups = backups;
-    call->method = method;
-    node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
-      std::unique_ptr<Kind> served(waiting);
-      if (status != nullptr) {
-        served->replica_status = *status;
-      }
-      rpc::Call::Return(std::move(served));
-    });
+    done.Succeed(response);
   });
+  return absl::OkStatus();
 }
 
-// Returns a method that converts its request with `decode`, and submits it to the replica.
-template <class Result, class Request, class Response, class Decode>
-rpc::Method AdminMethod(const ServiceContext* node, Method method, Decode decode) {
-  using Kind = AdminCall<Result, Response>;
-  return rpc::Unary<Kind>([node, method, decode](std::unique_ptr<Kind> call) {
-    call->node = node;
-    call->method = method;
-    Request request;
-    if (!request.ParseFromString(call->request)) {
-      call->Fail(net::InvalidError("the request is not a valid message for this method"));
-      rpc::Call::Return(std::move(call));
-      return;
-    }
-    auto body = decode(request);
-    if (!body.ok()) {
-      call->Fail(net::InvalidError(std::string(body.status().message())));
-      rpc::Call::Return(std::move(call));
-      return;
-    }
-    const Instant deadline = DeadlineOf(*call);
-    kv::Credentials credentials = std::move(call->credentials);
-    node->dispatcher->Submit(*std::move(body), std::move(credentials), deadline,
-                             [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold) {
-                               std::unique_ptr<Kind> served(waiting);
-                               served->reply = std::move(reply);
-                               rpc::Call::Return(std::move(served));
-                             });
+absl::Status ServeMembers(CallPtr& call) {
+  RespondFromStatus(call, [](UnaryCall& done, const Status& status) {
+    v1::MembersResponse response;
+    EncodeClusterResponse(done.node, {.membership = status.membership, .added = {}}, &response);
+    response.set_leader_id(status.leader.value);
+    done.Succeed(response);
   });
+  return absl::OkStatus();
 }
 
-template <class Request, class Response = v1::MembersResponse>
-rpc::Method ChangeMembers(const ServiceContext* node, Method method) {
-  return AdminMethod<MembershipChanged, Request, Response>(
-      node, method, [](const Request& request) { return net::DecodeChange(request); });
+auto DecodeClusterRequest(const ServiceContext&, const auto& request) {
+  return net::DecodeChange(request);
+}
+
+auto DecodeClusterRequest(const ServiceContext&, const v1::TransferLeadershipRequest& request) {
+  return net::DecodeTransfer(request);
+}
+
+absl::StatusOr<raft::MembershipChange> DecodeClusterRequest(const ServiceContext& node,
+                                                            const v1::JoinClusterRequest& request) {
+  const ClusterId cluster = node.settings->cluster_id();
+  if (ClusterId{request.cluster_id()} != cluster) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "this is cluster ", cluster.value, ", named '", node.settings->cluster_name, "', and not ",
+        request.cluster_id(), "; check cluster-name of the joining node"));
+  }
+  return net::DecodeChange(request);
+}
+
+// Handles a method for which the replica returns a `Result` on success.
+template <class Request, class Response = v1::MembersResponse, class Result = MembershipChanged>
+absl::Status ServeChange(CallPtr& call) {
+  const ServiceContext& node = call->node;
+  Request request;
+  if (!request.ParseFromString(call->request)) {
+    return absl::InvalidArgumentError("the request is not a valid message for this method");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(auto body, DecodeClusterRequest(node, request));
+  const auto respond = [](UnaryCall& done) {
+    if (!done.FailIfRefused()) {
+      Response response;
+      EncodeClusterResponse(done.node, std::get<Result>(*done.reply), &response);
+      done.Succeed(response);
+    }
+  };
+  const Instant deadline = call->ReplyDeadline();
+  kv::Credentials credentials = std::move(call->credentials);
+  node.dispatcher->Submit(std::move(body), std::move(credentials), deadline,
+                          ReturnWithReply(call, respond));
+  return absl::OkStatus();
 }
 
 }  // namespace
 
-rpc::Methods ClusterMethods(const ServiceContext* node, const BackupScheduler* backups) {
-  const auto decode_join =
-      [node](const v1::JoinClusterRequest& request) -> absl::StatusOr<raft::MembershipChange> {
-    const ClusterId cluster = node->settings->cluster_id();
-    if (ClusterId{request.cluster_id()} != cluster) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "this is cluster ", cluster.value, ", named '", node->settings->cluster_name,
-          "', and not ", request.cluster_id(), "; check cluster-name of the joining node"));
-    }
-    return net::DecodeChange(request);
+RpcTable ClusterRpcs(const BackupScheduler* backups) {
+  return {
+      {"/lockstep.v1.Cluster/Status", Access::kUser, "Status",
+       std::bind_front(&ServeStatus, backups), rpc::kSlow | rpc::kDiagnostic},
+      {"/lockstep.v1.Cluster/Members", Access::kUser, "Members", &ServeMembers,
+       rpc::kSlow | rpc::kDiagnostic},
+      {"/lockstep.v1.Cluster/JoinCluster", Access::kRoot, "JoinCluster",
+       &ServeChange<v1::JoinClusterRequest, v1::JoinClusterResponse>, rpc::kSlow},
+      {"/lockstep.v1.Cluster/LeaveCluster", Access::kRoot, "LeaveCluster",
+       &ServeChange<v1::LeaveClusterRequest>, rpc::kSlow},
+      {"/lockstep.v1.Cluster/Promote", Access::kRoot, "Promote", &ServeChange<v1::PromoteRequest>,
+       rpc::kSlow},
+      {"/lockstep.v1.Cluster/Demote", Access::kRoot, "Demote", &ServeChange<v1::DemoteRequest>,
+       rpc::kSlow},
+      {"/lockstep.v1.Cluster/Replace", Access::kRoot, "Replace", &ServeChange<v1::ReplaceRequest>,
+       rpc::kSlow},
+      {"/lockstep.v1.Cluster/UpdateMember", Access::kRoot, "UpdateMember",
+       &ServeChange<v1::UpdateMemberRequest>, rpc::kSlow},
+      {"/lockstep.v1.Cluster/TransferLeadership", Access::kRoot, "TransferLeadership",
+       &ServeChange<v1::TransferLeadershipRequest, v1::TransferLeadershipResponse,
+                    LeadershipTransferred>,
+       rpc::kSlow},
   };
-  const std::pair<const char*, rpc::Method> methods[] = {
-      {"Status", StatusMethod<v1::StatusResponse>(node, backups, Method::kStatus)},
-      {"Members", StatusMethod<v1::MembersResponse>(node, backups, Method::kMembers)},
-      {"JoinCluster",
-       AdminMethod<MembershipChanged, v1::JoinClusterRequest, v1::JoinClusterResponse>(
-           node, Method::kJoinCluster, decode_join)},
-      {"LeaveCluster", ChangeMembers<v1::LeaveClusterRequest>(node, Method::kLeaveCluster)},
-      {"Promote", ChangeMembers<v1::PromoteRequest>(node, Method::kPromote)},
-      {"Demote", ChangeMembers<v1::DemoteRequest>(node, Method::kDemote)},
-      {"Replace", ChangeMembers<v1::ReplaceRequest>(node, Method::kReplace)},
-      {"UpdateMember", ChangeMembers<v1::UpdateMemberRequest>(node, Method::kUpdateMember)},
-      {"TransferLeadership", AdminMethod<LeadershipTransferred, v1::TransferLeadershipRequest,
-                                         v1::TransferLeadershipResponse>(
-                                 node, Method::kTransferLeadership, &net::DecodeTransfer)},
-  };
-  rpc::Methods served;
-  for (const auto& [name, method] : methods) {
-    served[absl::StrCat("/lockstep.v1.Cluster/", name)] = method;
-  }
-  return served;
 }
 
 }  // namespace lockstep::server

@@ -4,13 +4,12 @@
 #define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 
 #include "server/node/backup/backup_scheduler.h"
-#include "server/node/rpc/call.h"
-#include "server/node/runtime/service_context.h"
+#include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server {
 
-// Returns the service's methods, which any thread may call. The arguments must outlive them.
-rpc::Methods ClusterMethods(const ServiceContext* context, const BackupScheduler* backups);
+// Returns the service's methods, which both ports may serve. `backups` must outlive them.
+RpcTable ClusterRpcs(const BackupScheduler* backups);
 
 }  // namespace lockstep::server
 

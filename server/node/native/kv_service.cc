@@ -1,7 +1,6 @@
 #include "server/node/native/kv_service.h"
 
 #include <algorithm>
-#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -9,13 +8,10 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "core/assert.h"
 #include "core/kv/command/requests.h"
 #include "core/request_limits.h"
-#include "net/error.h"
 #include "net/kv_codec.h"
-#include "server/node/native/call.h"
-#include "server/node/runtime/response_budget.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -56,17 +52,14 @@ bool MatchesMethod(const kv::TransactionResult& result) {
 }
 
 // Returns an error if a user's state machine threw an exception for this command or query.
-std::optional<net::Error> FailureOf(const kv::TransactionResult& result) {
+absl::Status CheckMachineOutput(const kv::TransactionResult& result) {
   const Bytes* const reason = result.succeeded ? nullptr : kv::OutputOf(result);
   if (reason == nullptr) {
-    return std::nullopt;
+    return absl::OkStatus();
   }
-  return net::InvalidError(absl::StrCat("the state machine rejected the request",
-                                        reason->empty() ? "" : ": ",
-                                        absl::CEscape(std::string(*reason))));
-}
-std::optional<net::Error> FailureOf(const ReadResult& result) {
-  return FailureOf(result.transaction);
+  return absl::InvalidArgumentError(absl::StrCat("the state machine rejected the request",
+                                                 reason->empty() ? "" : ": ",
+                                                 absl::CEscape(std::string(*reason))));
 }
 
 template <class Request>
@@ -80,127 +73,91 @@ bool WantsForwarding(const Request& request) {
   }
 }
 
-// A call for which the replica returns a `Result` on success.
-template <class Result, class Response>
-class KvCall final : public NodeCall {
- public:
-  bool is_slow() const override { return hold.bytes() >= ResponseBudget::kLarge; }
-  bool blocks_others() const override { return hold.is_contended(); }
-
-  void Complete() override {
-    if (!reply) {
-      return;  // the call failed before it was submitted
-    }
-    node->metrics->CountOperations(*reply);
-    if (const std::optional<net::Error> error = ErrorOf(*node, *reply)) {
-      Fail(*error);
-    } else if constexpr (std::is_same_v<Result, ReadResult>) {
-      const auto* read = std::get_if<ReadResult>(&*reply);
-      CORE_ASSERT(read != nullptr);
-      node->metrics->CountRead(read->path);
-      Encode(*read);
-    } else {
-      const auto* command = std::get_if<kv::CommandResult>(&*reply);
-      CORE_ASSERT(command != nullptr);
-      const auto* result = std::get_if<Result>(command);
-      CORE_ASSERT(result != nullptr);
-      Encode(*result);
-    }
-    reply.reset();  // frees the values, which may be large
-  }
-
-  std::optional<ReplyResult> reply;
-  ResponseBudget::Hold hold;  // until the client has read the response
-
- private:
-  void Encode(const Result& result) {
+template <class Response, class Result>
+absl::Status EncodeKvReply(const UnaryCall& call, Response* response) {
+  const ServiceContext& node = call.node;
+  if constexpr (std::is_same_v<Result, ReadResult>) {
+    const auto& read = std::get<ReadResult>(*call.reply);
+    node.metrics->CountRead(read.path);
+    LOCKSTEP_RETURN_IF_ERROR(CheckMachineOutput(read.transaction));
+    net::EncodeResponse(read, response);
+  } else {
+    const Result& result = ResultOf<Result>(*call.reply);
     if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
-      if (!MatchesMethod<Response>(result)) {
-        Fail(SequenceReusedError());
-        return;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(MatchesMethod<Response>(result) ? CheckMachineOutput(result)
+                                                               : SequenceReusedError());
     }
-    if constexpr (requires { FailureOf(result); }) {
-      if (const std::optional<net::Error> failure = FailureOf(result)) {
-        Fail(*failure);
-        return;
-      }
-    }
-    Response response;
-    net::EncodeResponse(result, &response);
-    v1::ResponseHeader& header = *response.mutable_header();
-    header.set_cluster_id(node->settings->cluster_id().value);
-    header.set_node_id(node->settings->node_id.value);
-    header.set_term(node->dispatcher->term().value);
-    Succeed(response);
+    net::EncodeResponse(result, response);
   }
-};
+  v1::ResponseHeader& header = *response->mutable_header();
+  header.set_cluster_id(node.settings->cluster_id().value);
+  header.set_node_id(node.settings->node_id.value);
+  header.set_term(node.dispatcher->term().value);
+  return absl::OkStatus();
+}
+
+// Handles a method that net/kv_codec.h converts, and for which the replica returns a `Result` on success.
+template <class Request, class Response, class Result = kv::TransactionResult>
+absl::Status ServeKv(CallPtr& call) {
+  Request request;
+  if (!request.ParseFromString(std::exchange(call->request, {}))) {
+    return absl::InvalidArgumentError("invalid request message for this method");
+  }
+  const bool forwards = WantsForwarding(request);
+  LOCKSTEP_ASSIGN_OR_RETURN(auto&& body, net::DecodeRequest(std::move(request)));
+  if constexpr (std::is_same_v<Result, kv::SessionOpened>) {
+    body.owner = OwnerOf(body.owner, *call->peer);
+  } else if constexpr (std::is_same_v<Result, ReadResult>) {
+    body.is_buffered = true;
+  }
+  const auto respond = [](UnaryCall& done) {
+    if (!done.FailIfRefused()) {
+      Response response;
+      const absl::Status encoded = EncodeKvReply<Response, Result>(done, &response);
+      encoded.ok() ? done.Succeed(response) : done.Fail(encoded);
+    }
+  };
+  SubmitCall(call,
+             {.body = std::move(body),
+              .deadline = call->ReplyDeadline(),
+              .done = nullptr,
+              .forwards = forwards},
+             respond);
+  return absl::OkStatus();
+}
 
 }  // namespace
 
-template <class Result, class Request, class Response>
-void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
-  using Kind = KvCall<Result, Response>;
-  (*methods)[absl::StrCat("/lockstep.v1.Kv/", name)] =
-      rpc::Unary<Kind>([this, method](std::unique_ptr<Kind> call) {
-        call->node = &context_;
-        call->method = method;
-        Request request;
-        if (!request.ParseFromString(std::exchange(call->request, {}))) {
-          call->Fail(net::InvalidError("invalid request message for this method"));
-          rpc::Call::Return(std::move(call));
-          return;
-        }
-        const bool forwards = WantsForwarding(request);
-        auto body = net::DecodeRequest(std::move(request));
-        if (!body.ok()) {
-          call->Fail(net::InvalidError(std::string(body.status().message())));
-          rpc::Call::Return(std::move(call));
-          return;
-        }
-        if constexpr (std::is_same_v<Result, kv::SessionOpened>) {
-          body->owner = OwnerOf(body->owner, *call->peer);
-        } else if constexpr (std::is_same_v<Result, ReadResult>) {
-          body->is_buffered = true;
-        }
-        batch_.push_back({.body = *std::move(body),
-                          .deadline = DeadlineOf(*call),
-                          .done = nullptr,
-                          .forwards = forwards,
-                          .credentials = std::move(call->credentials),
-                          .client = ClientOf(call->peer),
-                          .is_paced = call->has_flow_control,
-                          .cancellation = call->cancellation});
-        batch_.back().done = ReturnWithReply(std::move(call));
-      });
+absl::Status SequenceReusedError() {
+  return absl::InvalidArgumentError(
+      "session.sequence was already used for another request; use the next one");
 }
 
-void KvService::AddTo(rpc::Methods* methods) {
-  using kv::TransactionResult;
-  Add<TransactionResult, v1::PutRequest, v1::PutResponse>("Put", Method::kPut, methods);
-  Add<ReadResult, v1::GetRequest, v1::GetResponse>("Get", Method::kGet, methods);
-  Add<TransactionResult, v1::DeleteRequest, v1::DeleteResponse>("Delete", Method::kDelete, methods);
-  Add<TransactionResult, v1::PutIfAbsentRequest, v1::PutIfAbsentResponse>(
-      "PutIfAbsent", Method::kPutIfAbsent, methods);
-  Add<TransactionResult, v1::CompareAndSetRequest, v1::CompareAndSetResponse>(
-      "CompareAndSet", Method::kCompareAndSet, methods);
-  Add<TransactionResult, v1::TxnRequest, v1::TxnResponse>("Txn", Method::kTxn, methods);
-  Add<kv::SessionOpened, v1::OpenSessionRequest, v1::OpenSessionResponse>(
-      "OpenSession", Method::kOpenSession, methods);
-  Add<kv::SessionClosed, v1::CloseSessionRequest, v1::CloseSessionResponse>(
-      "CloseSession", Method::kCloseSession, methods);
-  Add<kv::Compacted, v1::AdvanceRevisionRequest, v1::AdvanceRevisionResponse>(
-      "AdvanceRevision", Method::kCompact, methods);
-  Add<ReadResult, v1::SessionsRequest, v1::SessionsResponse>("Sessions", Method::kSessions,
-                                                             methods);
-  Add<TransactionResult, v1::ApplyRequest, v1::ApplyResponse>("Apply", Method::kApply, methods);
-  Add<ReadResult, v1::QueryRequest, v1::QueryResponse>("Query", Method::kQuery, methods);
-}
-
-void KvService::Flush() {
-  if (!batch_.empty()) {
-    context_.dispatcher->Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
-  }
+RpcTable NativeKvRpcs() {
+  return {
+      {"/lockstep.v1.Kv/Put", Access::kAny, "Put", &ServeKv<v1::PutRequest, v1::PutResponse>},
+      {"/lockstep.v1.Kv/Get", Access::kAny, "Get",
+       &ServeKv<v1::GetRequest, v1::GetResponse, ReadResult>},
+      {"/lockstep.v1.Kv/Delete", Access::kAny, "Delete",
+       &ServeKv<v1::DeleteRequest, v1::DeleteResponse>},
+      {"/lockstep.v1.Kv/PutIfAbsent", Access::kAny, "PutIfAbsent",
+       &ServeKv<v1::PutIfAbsentRequest, v1::PutIfAbsentResponse>},
+      {"/lockstep.v1.Kv/CompareAndSet", Access::kAny, "CompareAndSet",
+       &ServeKv<v1::CompareAndSetRequest, v1::CompareAndSetResponse>},
+      {"/lockstep.v1.Kv/Txn", Access::kAny, "Txn", &ServeKv<v1::TxnRequest, v1::TxnResponse>},
+      {"/lockstep.v1.Kv/OpenSession", Access::kAny, "OpenSession",
+       &ServeKv<v1::OpenSessionRequest, v1::OpenSessionResponse, kv::SessionOpened>},
+      {"/lockstep.v1.Kv/CloseSession", Access::kAny, "CloseSession",
+       &ServeKv<v1::CloseSessionRequest, v1::CloseSessionResponse, kv::SessionClosed>},
+      {"/lockstep.v1.Kv/AdvanceRevision", Access::kAny, "Compact",
+       &ServeKv<v1::AdvanceRevisionRequest, v1::AdvanceRevisionResponse, kv::Compacted>},
+      {"/lockstep.v1.Kv/Sessions", Access::kAny, "Sessions",
+       &ServeKv<v1::SessionsRequest, v1::SessionsResponse, ReadResult>},
+      {"/lockstep.v1.Kv/Apply", Access::kAny, "Apply",
+       &ServeKv<v1::ApplyRequest, v1::ApplyResponse>},
+      {"/lockstep.v1.Kv/Query", Access::kAny, "Query",
+       &ServeKv<v1::QueryRequest, v1::QueryResponse, ReadResult>},
+  };
 }
 
 }  // namespace lockstep::server

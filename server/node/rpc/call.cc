@@ -25,22 +25,6 @@ void Call::ContinueMessage(std::string* to) {
   }
 }
 
-void Call::TakeRequestOf(Call& other) {
-  request = std::move(other.request);
-  peer = other.peer;
-  metadata = other.metadata;
-  credentials = other.credentials;
-  began = other.began;
-  deadline = other.deadline;
-  cancellation = other.cancellation;
-  has_flow_control = other.has_flow_control;
-  origin = other.origin;
-  request_bytes = other.request_bytes;
-  if (other.counted) {
-    counted.emplace(*std::move(other.counted));
-  }
-}
-
 void Client::BeginMessage(std::size_t bytes) {
   CORE_ASSERT(announced_bytes_ == 0);
   announced_bytes_ = bytes;
@@ -67,12 +51,9 @@ absl::Status MessageTooLarge(std::size_t bytes, std::size_t max) {
       absl::StrCat("grpc: received message larger than max (", bytes, " vs. ", max, ")"));
 }
 
-// A plain Call replaces the original, whose Complete() assumes that it was served.
 void Refuse(std::unique_ptr<Call> call, const Status& status) {
-  auto refused = std::make_unique<Call>();
-  refused->TakeRequestOf(*call);
-  refused->status = status;
-  Call::Return(std::move(refused));
+  call->status = status;
+  Call::Return(std::move(call));
 }
 
 }  // namespace lockstep::server::rpc

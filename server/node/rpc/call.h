@@ -160,9 +160,6 @@ class Call {
   std::unique_ptr<MessageTail> tail;  // the rest of the message, or null
   Continuation continuation;          // if set, replaces the three fields above
 
-  // Moves the request, origin and counter from `other`, so that this call can replace it.
-  void TakeRequestOf(Call& other);
-
   void SetMessage(const google::protobuf::MessageLite& response,
                   std::unique_ptr<MessageTail> rest = nullptr);
   // Appends the next piece of the tail to `to`, and resets `tail` after the last. REQUIRES: tail != nullptr.
@@ -245,6 +242,24 @@ class Exchange {
   virtual bool takes_more() const { return true; }
 };
 
+// What the access guard requires of a caller while authentication is enabled.
+enum class Access : std::uint8_t {
+  kAny,         // the method is public, or the replica checks its requests
+  kKnownToken,  // the replica checks, but cannot wait until a new token is applied
+  kUser,
+  kRoot,
+};
+
+enum MethodFlags : std::uint8_t {
+  // The unary method is rare and may access the file system, so its responses must not delay others.
+  kSlow = 1,
+  // The method is served even while another cluster claims the node's address.
+  kDiagnostic = 2,
+  // The stream waits for new log entries, so it is closed while the disk is stalled. A method that only writes must not
+  // have this flag: a write in flight may still take effect, and must not appear refused.
+  kNeedsEntries = 4,
+};
+
 struct Method {
   // A unary method sets `make` and `serve`. `serve` runs on the port's thread and must not block.
   std::function<std::unique_ptr<Call>()> make = nullptr;
@@ -252,6 +267,9 @@ struct Method {
   // A streaming method sets `open`, which returns null if it has refused the call with Client::Finish(). `client`
   // outlives the exchange.
   std::function<std::unique_ptr<Exchange>(Client* client)> open = nullptr;
+
+  Access access = Access::kRoot;
+  int flags = 0;  // MethodFlags
 
   // A longer request is refused at its length prefix, with grpc-go's error text. If 0, the port's limit applies.
   std::size_t message_bytes_max = 0;

@@ -69,7 +69,8 @@ void Health::SetAll(bool serving) {
 }
 
 void Health::AddTo(Methods* methods) {
-  (*methods)["/grpc.health.v1.Health/Check"] = Unary<Call>([this](std::unique_ptr<Call> call) {
+  Method& check = (*methods)["/grpc.health.v1.Health/Check"];
+  check = Unary<Call>([this](std::unique_ptr<Call> call) {
     HealthCheckRequest request;
     if (!request.ParseFromString(call->request)) {
       call->status = {.code = absl::StatusCode::kInternal, .text = "not a HealthCheckRequest"};
@@ -83,8 +84,12 @@ void Health::AddTo(Methods* methods) {
     }
     Call::Return(std::move(call));
   });
+  check.access = Access::kAny;
+  check.flags = kDiagnostic;
   (*methods)["/grpc.health.v1.Health/Watch"] = {
-      .open = [this](Client* client) { return std::make_unique<Watcher>(this, client); }};
+      .open = [this](Client* client) { return std::make_unique<Watcher>(this, client); },
+      .access = Access::kAny,
+      .flags = kDiagnostic};
 }
 
 }  // namespace lockstep::server::rpc

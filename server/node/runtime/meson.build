@@ -8,4 +8,5 @@ node_runtime_src = files(
   'request_scheduler.cc',
   'shutdown.cc',
   'sync_times.cc',
+  'unary_call.cc',
 )

@@ -3,7 +3,10 @@
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_METRICS_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_METRICS_H_
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "core/types.h"
@@ -11,37 +14,31 @@
 
 namespace lockstep::server {
 
-enum class Method : std::uint8_t {
-  kPut,
-  kGet,
-  kDelete,
-  kPutIfAbsent,
-  kCompareAndSet,
-  kTxn,
-  kOpenSession,
-  kStatus,
-  kMembers,
-  kJoinCluster,
-  kLeaveCluster,
-  kPromote,
-  kDemote,
-  kReplace,
-  kUpdateMember,
-  kTransferLeadership,
-  kCloseSession,
-  kSessions,
-  kRange,
-  kDeleteRange,
-  kCompact,
-  kLeaseGrant,
-  kLeaseRevoke,
-  kLeaseTimeToLive,
-  kLeases,
-  kAuthenticate,
-  kAuth,  // all other methods of the Auth service
-  kAlarm,
-  kApply,
-  kQuery,
+// The `method` label of the request metrics. Several RPCs may share one.
+class Method {
+ public:
+  static constexpr std::array kLabels = {
+      "Put",           "Get",          "Delete",       "PutIfAbsent",
+      "CompareAndSet", "Txn",          "OpenSession",  "Status",
+      "Members",       "JoinCluster",  "LeaveCluster", "Promote",
+      "Demote",        "Replace",      "UpdateMember", "TransferLeadership",
+      "CloseSession",  "Sessions",     "Range",        "DeleteRange",
+      "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
+      "Leases",        "Authenticate", "Auth",         "Alarm",
+      "Apply",         "Query"};
+
+  // REQUIRES: `label` is in kLabels.
+  constexpr Method(const char* label) {  // NOLINT(google-explicit-constructor)
+    while (kLabels.at(index_) != std::string_view(label)) {
+      ++index_;
+    }
+  }
+
+  std::size_t index() const { return index_; }
+  friend bool operator==(Method, Method) = default;
+
+ private:
+  std::size_t index_ = 0;
 };
 
 // Thread-safe. Does not block.

@@ -168,7 +168,7 @@ HttpResponse::Chunk ErrorLine(const rpc::Status& error) {
           .is_streamed = true};
 }
 
-HttpResponse::Chunk GatewayOverloaded() { return ErrorChunk(ToStatus(TooManyRequests())); }
+HttpResponse::Chunk GatewayOverloaded() { return ErrorChunk(ToStatus(Error(Reason::kOverloaded))); }
 
 class ErrorResponse final : public HttpResponse {
  public:

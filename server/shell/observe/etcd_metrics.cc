@@ -217,20 +217,20 @@ prometheus::MetricFamily EtcdMetrics::HandlingTimes(const std::vector<Histogram*
     const char* service;
     const char* name;
   } kRows[] = {
-      {Method::kPut, "etcdserverpb.KV", "Put"},
-      {Method::kRange, "etcdserverpb.KV", "Range"},
-      {Method::kDeleteRange, "etcdserverpb.KV", "DeleteRange"},
-      {Method::kTxn, "etcdserverpb.KV", "Txn"},
-      {Method::kCompact, "etcdserverpb.KV", "Compact"},
-      {Method::kLeaseGrant, "etcdserverpb.Lease", "LeaseGrant"},
-      {Method::kLeaseRevoke, "etcdserverpb.Lease", "LeaseRevoke"},
-      {Method::kLeaseTimeToLive, "etcdserverpb.Lease", "LeaseTimeToLive"},
-      {Method::kLeases, "etcdserverpb.Lease", "LeaseLeases"},
-      {Method::kAuthenticate, "etcdserverpb.Auth", "Authenticate"},
-      {Method::kGet, "lockstep.v1.Kv", "Get"},
-      {Method::kDelete, "lockstep.v1.Kv", "Delete"},
-      {Method::kPutIfAbsent, "lockstep.v1.Kv", "PutIfAbsent"},
-      {Method::kCompareAndSet, "lockstep.v1.Kv", "CompareAndSet"},
+      {"Put", "etcdserverpb.KV", "Put"},
+      {"Range", "etcdserverpb.KV", "Range"},
+      {"DeleteRange", "etcdserverpb.KV", "DeleteRange"},
+      {"Txn", "etcdserverpb.KV", "Txn"},
+      {"Compact", "etcdserverpb.KV", "Compact"},
+      {"LeaseGrant", "etcdserverpb.Lease", "LeaseGrant"},
+      {"LeaseRevoke", "etcdserverpb.Lease", "LeaseRevoke"},
+      {"LeaseTimeToLive", "etcdserverpb.Lease", "LeaseTimeToLive"},
+      {"Leases", "etcdserverpb.Lease", "LeaseLeases"},
+      {"Authenticate", "etcdserverpb.Auth", "Authenticate"},
+      {"Get", "lockstep.v1.Kv", "Get"},
+      {"Delete", "lockstep.v1.Kv", "Delete"},
+      {"PutIfAbsent", "lockstep.v1.Kv", "PutIfAbsent"},
+      {"CompareAndSet", "lockstep.v1.Kv", "CompareAndSet"},
   };
   prometheus::MetricFamily family;
   family.name = "grpc_server_handling_seconds";
@@ -239,8 +239,8 @@ prometheus::MetricFamily EtcdMetrics::HandlingTimes(const std::vector<Histogram*
       "APIs have is listed under etcd's service.";
   family.type = prometheus::MetricType::Histogram;
   for (const auto& [method, service, name] : kRows) {
-    prometheus::ClientMetric times = by_method[static_cast<std::size_t>(method)]->Collect();
-    if (times.histogram.sample_count != 0 || method == Method::kPut) {  // most are never called
+    prometheus::ClientMetric times = by_method[method.index()]->Collect();
+    if (times.histogram.sample_count != 0 || method == "Put") {  // most are never called
       times.label = {{"grpc_method", name}, {"grpc_service", service}, {"grpc_type", "unary"}};
       family.metric.push_back(std::move(times));
     }

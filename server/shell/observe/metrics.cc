@@ -31,16 +31,6 @@ using prometheus::MetricFamily;
 using prometheus::MetricType;
 using Labels = Scrape::Labels;
 
-constexpr std::array<const char*, 30> kMethods = {
-    "Put",           "Get",          "Delete",       "PutIfAbsent",
-    "CompareAndSet", "Txn",          "OpenSession",  "Status",
-    "Members",       "JoinCluster",  "LeaveCluster", "Promote",
-    "Demote",        "Replace",      "UpdateMember", "TransferLeadership",
-    "CloseSession",  "Sessions",     "Range",        "DeleteRange",
-    "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
-    "Leases",        "Authenticate", "Auth",         "Alarm",
-    "Apply",         "Query"};
-
 // In the order of ReadPath.
 constexpr std::array<const char*, 4> kReadPaths = {"quorum", "forwarded", "lease", "local"};
 
@@ -85,7 +75,7 @@ Histogram& OneHistogram(prometheus::Registry& registry, const char* name, const 
 class Metrics::Impl {
  public:
   Impl() {
-    for (const char* method : kMethods) {
+    for (const char* method : Method::kLabels) {
       request_times.push_back(&request_time_family.Add({{"method", method}}, TimeBuckets()));
       requests.emplace_back();
       for (const char* code : kCodes) {
@@ -104,20 +94,18 @@ class Metrics::Impl {
   Counter& SnapshotsSent(NodeId peer) { return snapshot_family.Add({{"peer", Text(peer)}}); }
 
   double Requests(Method method, absl::StatusCode code) const {
-    return requests[static_cast<std::size_t>(method)][static_cast<std::size_t>(code)]->Value();
+    return requests[method.index()][static_cast<std::size_t>(code)]->Value();
   }
   EtcdMetrics::Counted ForEtcd() const {
     EtcdMetrics::Counted counted{
         .leader_changes = leader_changes.Value(),
         .failed_proposals = 0,
-        .ranges = Requests(Method::kGet, absl::StatusCode::kOk) +
-                  Requests(Method::kRange, absl::StatusCode::kOk),
-        .leases_granted = Requests(Method::kLeaseGrant, absl::StatusCode::kOk),
-        .leases_revoked = Requests(Method::kLeaseRevoke, absl::StatusCode::kOk)};
+        .ranges = Requests("Get", absl::StatusCode::kOk) + Requests("Range", absl::StatusCode::kOk),
+        .leases_granted = Requests("LeaseGrant", absl::StatusCode::kOk),
+        .leases_revoked = Requests("LeaseRevoke", absl::StatusCode::kOk)};
     for (const Method method :
-         {Method::kPut, Method::kDelete, Method::kPutIfAbsent, Method::kCompareAndSet, Method::kTxn,
-          Method::kOpenSession, Method::kCloseSession, Method::kDeleteRange, Method::kCompact,
-          Method::kLeaseGrant, Method::kLeaseRevoke}) {
+         {"Put", "Delete", "PutIfAbsent", "CompareAndSet", "Txn", "OpenSession", "CloseSession",
+          "DeleteRange", "Compact", "LeaseGrant", "LeaseRevoke"}) {
       for (const absl::StatusCode code :
            {absl::StatusCode::kUnknown, absl::StatusCode::kDeadlineExceeded,
             absl::StatusCode::kAborted, absl::StatusCode::kUnavailable}) {
@@ -219,7 +207,7 @@ void Metrics::AddPeers(const std::vector<NodeId>& peers) {
 }
 
 void Metrics::CountRequest(Method method, absl::StatusCode code, Duration took) {
-  const std::size_t m = static_cast<std::size_t>(method);
+  const std::size_t m = method.index();
   const std::size_t c = static_cast<std::size_t>(code);
   impl_->requests[m][c < kCodes.size() ? c : 2]->Increment();
   impl_->request_times[m]->Observe(ToSeconds(took));

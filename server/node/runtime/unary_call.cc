@@ -1,0 +1,197 @@
+#include "server/node/runtime/unary_call.h"
+
+#include <algorithm>
+#include <string>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "net/status.h"
+
+namespace lockstep::server {
+namespace {
+
+// The timeout of a native call whose client has set no deadline.
+constexpr Duration kDefaultTimeout = Seconds(60);
+
+Reason ReasonOf(Unserved why) {
+  return why == Unserved::kQueueFull  ? Reason::kQueueFull
+         : why == Unserved::kStopping ? Reason::kStopping
+                                      : Reason::kStoppedInFlight;
+}
+
+const kv::CommandError* CommandErrorOf(const ReplyResult& reply) {
+  return std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply));
+}
+
+}  // namespace
+
+rpc::Status ToStatus(const net::Error& error) {
+  return {.code = error.cause == net::ErrorCause::kPermissionDenied
+                      ? absl::StatusCode::kPermissionDenied
+                  : error.cause == net::ErrorCause::kUnauthenticated
+                      ? absl::StatusCode::kUnauthenticated
+                      : net::CodeOf(error.kind),
+          .text = error.text,
+          .detail_name = net::kErrorMetadataKey,
+          .detail = net::EncodeDetail(error),
+          .is_redirect = error.kind == net::ErrorKind::kNotLeader && error.leader != NodeId()};
+}
+
+rpc::Status ToStatus(const absl::Status& error) {
+  return {.code = error.code(), .text = std::string(error.message())};
+}
+
+std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
+  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
+    return net::EtcdError(ReasonOf(*unserved));
+  }
+  if (const auto* refusal = std::get_if<Refusal>(&reply)) {
+    return net::EtcdError(net::ReasonOf(*refusal), refusal->text);
+  }
+  const kv::CommandError* const error = CommandErrorOf(reply);
+  return error == nullptr ? std::nullopt : std::optional(net::EtcdError(net::ReasonOf(*error)));
+}
+
+std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const ServiceContext& node) {
+  if (api == Api::kEtcd) {
+    const std::optional<absl::Status> error = ErrorOf(reply);
+    return error ? std::optional(ToStatus(*error)) : std::nullopt;
+  }
+  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
+    return ToStatus(net::NativeError(ReasonOf(*unserved)));
+  }
+  if (const auto* refusal = std::get_if<Refusal>(&reply)) {
+    net::Error error = net::FromRefusal(*refusal, node.directory->ClientAddressOf(refusal->leader));
+    if (error.kind == net::ErrorKind::kNotLeader && !error.leader_address.empty()) {
+      // Some clients see only the text.
+      absl::StrAppend(&error.text, ": node ", error.leader.value, " is the leader, at ",
+                      error.leader_address);
+    }
+    return ToStatus(error);
+  }
+  const kv::CommandError* const error = CommandErrorOf(reply);
+  return error == nullptr ? std::nullopt : std::optional(ToStatus(net::FromCommandError(*error)));
+}
+
+void Batcher::Flush() {
+  if (!batch_.empty()) {
+    dispatcher_.Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
+  }
+}
+
+void UnaryCall::Succeed(const google::protobuf::MessageLite& response,
+                        std::unique_ptr<rpc::MessageTail> rest) {
+  SetMessage(response, std::move(rest));
+  End({});
+}
+
+void UnaryCall::End(rpc::Status result) {
+  status = std::move(result);
+  const Instant now = node.Now();
+  // The client and the node time out at the same moment. The code must not depend on which is first.
+  if (api == Api::kNative && !status.ok() && now >= deadline) {
+    status.code = absl::StatusCode::kDeadlineExceeded;
+  }
+  node.metrics->CountRequest(metric, status.code, now - began);
+}
+
+void UnaryCall::Fail(const absl::Status& error) {
+  End(api == Api::kEtcd ? ToStatus(error)
+                        : ToStatus(net::InvalidError(std::string(error.message()))));
+}
+
+bool UnaryCall::FailIfRefused() {
+  const std::optional<rpc::Status> error = ErrorOf(*reply, api, node);
+  if (error) {
+    End(*error);
+  }
+  return error.has_value();
+}
+
+Instant UnaryCall::ReplyDeadline() const {
+  if (api == Api::kEtcd) {
+    return std::min(deadline, began + node.thresholds.request_timeout);
+  }
+  return deadline == Instant::Never() ? began + kDefaultTimeout : deadline;
+}
+
+void UnaryCall::Complete() {
+  if (reply) {
+    node.metrics->CountOperations(*reply);
+  }
+  if (responder != nullptr) {
+    responder(*this);
+  }
+  reply.reset();  // frees the values, which may be large
+}
+
+void ReturnCall(CallPtr& call, Responder responder) {
+  call->responder = std::move(responder);
+  rpc::Call::Return(std::move(call));
+}
+
+ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
+  call->responder = std::move(responder);
+  return [waiting = call.release()](ReplyResult reply, ResponseBudget::Hold hold) {
+    waiting->reply = std::move(reply);
+    waiting->hold = std::move(hold);
+    rpc::Call::Return(CallPtr(waiting));
+  };
+}
+
+void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder responder) {
+  Batcher& batcher = *call->batcher;
+  request.credentials = std::move(call->credentials);
+  request.client = ClientOf(call->peer);
+  request.is_paced = call->has_flow_control;
+  request.cancellation = call->cancellation;
+  request.done = ReturnWithReply(call, std::move(responder));
+  batcher.Submit(std::move(request));
+}
+
+void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Status&)> respond) {
+  Dispatcher& dispatcher = *call->node.dispatcher;
+  dispatcher.GetStatus(
+      [waiting = call.release(), respond = std::move(respond)](const Status* status) mutable {
+        CallPtr served(waiting);
+        if (status == nullptr) {
+          served->reply = Unserved::kStopping;
+          ReturnCall(served, &UnaryCall::FailIfRefused);
+        } else {
+          ReturnCall(served, [respond = std::move(respond), copy = *status](UnaryCall& done) {
+            respond(done, copy);
+          });
+        }
+      });
+}
+
+rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext* node,
+                       Batcher* batcher) {
+  rpc::Methods methods;
+  for (const RpcTable& table : tables) {
+    for (const Rpc& row : table) {
+      rpc::Method& method = methods[row.path] = row.method;
+      if (row.handler == nullptr) {
+        continue;
+      }
+      method.make = [node, batcher, api = ApiOf(row.path), metric = *row.metric] {
+        return std::make_unique<UnaryCall>(node, batcher, api, metric);
+      };
+      method.serve = [handler = row.handler,
+                      flags = method.flags](std::unique_ptr<rpc::Call> made) {
+        CallPtr call(static_cast<UnaryCall*>(made.release()));
+        call->has_slow_method = (flags & rpc::kSlow) != 0;
+        const absl::Status status = handler(call);
+        CORE_ASSERT(status.ok() == (call == nullptr));
+        if (!status.ok()) {
+          call->Fail(status);
+          ReturnCall(call, nullptr);
+        }
+      };
+    }
+  }
+  return methods;
+}
+
+}  // namespace lockstep::server

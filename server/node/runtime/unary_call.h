@@ -1,0 +1,135 @@
+// The path of a unary call in both APIs, and the tables in which services declare their methods.
+//
+// The handler in a method's row decodes the request on the port's thread, and submits it with a responder. The reply
+// returns the call to its port, which runs the responder to encode the response.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_UNARY_CALL_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_UNARY_CALL_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "net/reason.h"
+#include "server/node/rpc/call.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+using net::Reason;
+using rpc::Access;
+
+enum class Api : std::uint8_t { kNative, kEtcd };
+
+inline Api ApiOf(std::string_view path) {
+  return path.starts_with("/lockstep.") ? Api::kNative : Api::kEtcd;
+}
+
+// These convert an error of the native API, or of etcd's, to the status that the client receives.
+rpc::Status ToStatus(const net::Error& error);
+rpc::Status ToStatus(const absl::Status& error);
+
+// These return the error in `reply`, or nullopt on success. The first returns it in etcd's form.
+std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
+std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const ServiceContext& node);
+
+// Returns the result of a command. REQUIRES: `reply` holds a `Result`.
+template <class Result, class Reply>
+auto& ResultOf(Reply& reply) {
+  return std::get<Result>(std::get<kv::CommandResult>(reply));
+}
+
+// Submits requests to the dispatcher in batches. Used only on the client port's thread.
+class Batcher {
+ public:
+  explicit Batcher(Dispatcher* dispatcher) : dispatcher_(*dispatcher) {}
+
+  // Buffers the request until Flush().
+  void Submit(Dispatcher::ClientRequest&& request) { batch_.push_back(std::move(request)); }
+  void Flush();
+
+ private:
+  Dispatcher& dispatcher_;
+  std::vector<Dispatcher::ClientRequest> batch_;
+};
+
+class UnaryCall;
+// A function with a CallPtr& parameter takes the call and leaves the pointer null, unless it returns an error.
+using CallPtr = std::unique_ptr<UnaryCall>;
+// Ends a call that has returned to its port.
+using Responder = std::function<void(UnaryCall&)>;
+
+class UnaryCall final : public rpc::Call {
+ public:
+  UnaryCall(const ServiceContext* context, Batcher* port_batcher, Api method_api, Method label)
+      : node(*context), batcher(port_batcher), api(method_api), metric(label) {}
+
+  // These end the call, and record its metrics.
+  void Succeed(const google::protobuf::MessageLite& response,
+               std::unique_ptr<rpc::MessageTail> rest = nullptr);
+  void End(rpc::Status result);
+  // The native API reports `error` as an invalid request.
+  void Fail(const absl::Status& error);
+  // Ends the call and returns true if `reply` is an error.
+  bool FailIfRefused();
+
+  // Returns the deadline for the replica. The native API has a default, and etcd's is capped by the request timeout.
+  Instant ReplyDeadline() const;
+
+  void Complete() override;
+  bool is_slow() const override {
+    return has_slow_method || hold.bytes() >= ResponseBudget::kLarge;
+  }
+  bool blocks_others() const override { return !has_slow_method && hold.is_contended(); }
+
+  const ServiceContext& node;
+  Batcher* const batcher;  // null on the peer port
+  const Api api;
+  Method metric;
+  bool has_slow_method = false;
+  Responder responder;
+  std::optional<ReplyResult> reply;
+  ResponseBudget::Hold hold;  // until the client has read the response
+};
+
+// Returns the call to its port. Thread-safe.
+void ReturnCall(CallPtr& call, Responder responder);
+// Returns a callback that sets the call's `reply` and returns the call to its port. Call it exactly once.
+ReplyCallback ReturnWithReply(CallPtr& call, Responder responder);
+// Adds the call's credentials, flow control and cancellation to `request`, and submits it with the next batch.
+void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder responder);
+// Ends the call with `respond`, which gets the replica's status. Fails the call if the replica has stopped.
+void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Status&)> respond);
+
+// Takes the call, or returns the error to fail it with. It must not block.
+using UnaryHandler = std::function<absl::Status(CallPtr&)>;
+using StreamHandler = decltype(rpc::Method::open);
+
+// A row in a service's table of methods. `flags` is a set of rpc::MethodFlags.
+struct Rpc {
+  Rpc(const char* method_path, Access access, Method label, UnaryHandler handle, int flags = 0)
+      : path(method_path),
+        method{.access = access, .flags = flags},
+        metric(label),
+        handler(std::move(handle)) {}
+  Rpc(const char* method_path, Access access, StreamHandler open, int flags = 0)
+      : path(method_path), method{.open = std::move(open), .access = access, .flags = flags} {}
+
+  const char* path;
+  rpc::Method method;
+  std::optional<Method> metric;
+  UnaryHandler handler;
+};
+using RpcTable = std::vector<Rpc>;
+
+// Returns the methods of `tables`. `node` and `batcher` must outlive them.
+rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext* node,
+                       Batcher* batcher);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_UNARY_CALL_H_
