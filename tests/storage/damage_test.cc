@@ -73,7 +73,7 @@ kv::Image MakeImage() {
 }
 
 absl::StatusOr<raft::DurableState> ReadLog(const TemporaryFolder& folder) {
-  absl::StatusOr<LogStore> store = LogStore::Open(folder / "log.db", "", kIdentity);
+  absl::StatusOr<LogStore> store = LogStore::Open(folder / "log.db", "", kTestIdentity);
   if (!store.ok()) {
     return store.status();
   }
@@ -82,7 +82,7 @@ absl::StatusOr<raft::DurableState> ReadLog(const TemporaryFolder& folder) {
 }
 
 absl::StatusOr<kv::Image> ReadState(const TemporaryFolder& folder) {
-  absl::StatusOr<StateStore> store = StateStore::Open(folder / "state.db", "", kIdentity);
+  absl::StatusOr<StateStore> store = StateStore::Open(folder / "state.db", "", kTestIdentity);
   if (!store.ok()) {
     return store.status();
   }
@@ -165,7 +165,7 @@ TEST(DamageTest, NoByteOfTheLogCanChangeWhatIsRead) {
   std::vector<raft::DurableState> states;
   {
     Random random(1);
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     const std::vector<raft::Write> writes = {MakeWrite(1, random),
                                              MakeWrite(2, random),
@@ -192,7 +192,7 @@ TEST(DamageTest, NoByteOfTheLogCanChangeWhatIsRead) {
 TEST(DamageTest, NoByteOfTheStateCanChangeWhatIsRead) {
   const TemporaryFolder folder;
   {
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     ASSERT_TRUE(store->state().Apply(DeltaOf(MakeImage())).ok());
   }
@@ -211,7 +211,7 @@ TEST(DamageTest, WhoeverStartsOnAHeaderWithAWrongBitCanWrite) {
   Random random(1);
   const raft::Write write = MakeWrite(1, random);
   {
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     ASSERT_TRUE(store->log().Save({&write, 1}).ok());
   }
@@ -222,7 +222,7 @@ TEST(DamageTest, WhoeverStartsOnAHeaderWithAWrongBitCanWrite) {
       auto damaged = contents;
       damaged[name][bit / 8] = static_cast<char>(damaged[name][bit / 8] ^ 1 << bit % 8);
       folder.Restore(damaged);
-      auto store = NodeStore::Open(folder.path(), "", kIdentity);
+      auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
       const std::string where = name + ", bit " + std::to_string(bit);
       if (!store.ok()) {
         EXPECT_TRUE(absl::IsDataLoss(store.status())) << where << ": " << store.status();
@@ -236,12 +236,12 @@ TEST(DamageTest, WhoeverStartsOnAHeaderWithAWrongBitCanWrite) {
 
 TEST(DamageTest, TwoEmptiedDatabasesAreNoFirstStart) {
   const TemporaryFolder folder;
-  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kIdentity).ok());
+  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kTestIdentity).ok());
   auto contents = folder.Contents();
   contents["log.db"].clear();
   contents["state.db"].clear();
   folder.Restore(contents);
-  EXPECT_TRUE(absl::IsDataLoss(NodeStore::Open(folder.path(), "", kIdentity).status()));
+  EXPECT_TRUE(absl::IsDataLoss(NodeStore::Open(folder.path(), "", kTestIdentity).status()));
   EXPECT_EQ(folder.Contents(), contents);
 }
 

@@ -17,7 +17,7 @@
 
 namespace lockstep::storage {
 
-inline constexpr Identity kIdentity = {{7}, {2}};
+inline constexpr Identity kTestIdentity = {{7}, {2}};
 // SQLite treats row IDs from here on as negative.
 inline constexpr std::uint64_t kSecondHalf = std::uint64_t{1} << 63;
 

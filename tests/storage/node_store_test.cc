@@ -17,7 +17,7 @@ raft::Entry EntryWithPayload(std::uint64_t index, std::uint64_t term, const std:
 TEST(NodeStoreTest, MakesTheFilesOfANodeThatNeverRan) {
   const TemporaryFolder folder;
   for (int start = 0; start < 2; ++start) {
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     const StoredState stored = store->TakeStored();
     EXPECT_EQ(stored.log, raft::DurableState());
@@ -31,10 +31,11 @@ TEST(NodeStoreTest, TheFilesHaveThePagesThatTheyWereMadeWith) {
   for (const std::uint64_t page_bytes : {512U, 1024U, 2048U, 4096U}) {
     const TemporaryFolder folder;
     ASSERT_TRUE(
-        NodeStore::Open(folder.path(), "", kIdentity, {}, Expect::kFilesOrNone, page_bytes).ok());
+        NodeStore::Open(folder.path(), "", kTestIdentity, {}, Expect::kFilesOrNone, page_bytes)
+            .ok());
     for (const std::uint64_t asked_later : {page_bytes, kPageBytesMin, kPageBytesMax}) {
       const auto store =
-          NodeStore::Open(folder.path(), "", kIdentity, {}, Expect::kFiles, asked_later);
+          NodeStore::Open(folder.path(), "", kTestIdentity, {}, Expect::kFiles, asked_later);
       ASSERT_TRUE(store.ok()) << store.status();
     }
     auto contents = folder.Contents();
@@ -62,13 +63,13 @@ TEST(NodeStoreTest, KeepsWhatWasSavedAcrossAReopening) {
   delta.membership = SomeMembership();
   delta.added = {{2 << 16, "a key"}, {std::uint64_t{1} << 63 | 5, "a session"}};
   {
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     EXPECT_EQ(store->TakeStored().log, raft::DurableState());
     ASSERT_TRUE(store->log().Save({&write, 1}).ok());
     ASSERT_TRUE(store->state().Apply(delta).ok());
   }
-  auto store = NodeStore::Open(folder.path(), "", kIdentity);
+  auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
   ASSERT_TRUE(store.ok()) << store.status();
   const StoredState stored = store->TakeStored();
   EXPECT_EQ(stored.log.hard_state, *write.hard_state);

@@ -14,7 +14,7 @@
 namespace lockstep::storage {
 namespace {
 
-constexpr NodeId kNode = kIdentity.node;
+constexpr NodeId kNode = kTestIdentity.node;
 
 kv::KeyRow MakeKeyRow(std::uint64_t revision, const std::string& key, std::uint64_t created) {
   return {.id = {{revision}, 0},
@@ -103,8 +103,8 @@ TEST(RecoveryTest, SucceedsWithAStaleHardState) {
 // The node has installed a snapshot of term 3, and stopped before it reset its log of term 2.
 TEST(RecoveryTest, ALogThatASnapshotHasSupersededIsNotApplied) {
   const TemporaryFolder directory;
-  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kIdentity).ok());
-  auto files = LockNodeFiles(directory.path(), "", kIdentity);
+  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kTestIdentity).ok());
+  auto files = LockNodeFiles(directory.path(), "", kTestIdentity);
   ASSERT_TRUE(files.ok()) << files.status();
   files->stored.image = OldState().image;
   for (std::uint64_t index = 1; index <= 25; ++index) {
@@ -118,13 +118,13 @@ TEST(RecoveryTest, ALogThatASnapshotHasSupersededIsNotApplied) {
 
 TEST(RecoveryTest, InspectionLocksTheFilesAndChangesNothing) {
   const TemporaryFolder directory;
-  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kIdentity).ok());
+  ASSERT_TRUE(NodeStore::Open(directory.path(), "", kTestIdentity).ok());
   const auto before = directory.Contents();
   {
-    auto files = LockNodeFiles(directory.path(), "", kIdentity);
+    auto files = LockNodeFiles(directory.path(), "", kTestIdentity);
     ASSERT_TRUE(files.ok()) << files.status();
     EXPECT_TRUE(ReadLastState(&*files, directory.path()).ok());
-    EXPECT_TRUE(absl::IsUnavailable(NodeStore::Open(directory.path(), "", kIdentity).status()));
+    EXPECT_TRUE(absl::IsUnavailable(NodeStore::Open(directory.path(), "", kTestIdentity).status()));
   }
   EXPECT_EQ(directory.Contents(), before);
 }

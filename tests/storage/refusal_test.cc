@@ -22,7 +22,7 @@ absl::Status OpenAs(const TemporaryFolder& folder, const Identity& identity) {
 }
 
 void MakeNode(const TemporaryFolder& folder) {
-  auto store = NodeStore::Open(folder.path(), "", kIdentity);
+  auto store = NodeStore::Open(folder.path(), "", kTestIdentity);
   ASSERT_TRUE(store.ok()) << store.status();
   raft::Write write;
   write.id = {1};
@@ -39,7 +39,7 @@ void MakeKilledNode(const TemporaryFolder& folder) {
   MakeNode(folder);
   const TemporaryFolder live;
   live.Restore(folder.Contents());
-  auto store = NodeStore::Open(live.path(), "", kIdentity);
+  auto store = NodeStore::Open(live.path(), "", kTestIdentity);
   ASSERT_TRUE(store.ok()) << store.status();
   raft::Write write;
   write.id = {1};
@@ -90,7 +90,7 @@ class RefusalTest : public testing::TestWithParam<bool> {
 
   // What was refused had lost nothing.
   void ExpectStillUsable() {
-    auto store = NodeStore::Open(folder_.path(), "", kIdentity);
+    auto store = NodeStore::Open(folder_.path(), "", kTestIdentity);
     ASSERT_TRUE(store.ok()) << store.status();
     const std::uint64_t last = GetParam() ? 2 : 1;
     const StoredState stored = store->TakeStored();
@@ -120,18 +120,18 @@ TEST_P(RefusalTest, FindsThatOneOfTheFilesIsAnotherNodes) {
   contents.erase("state.db-wal");
   contents["state.db"] = other.Contents().at("state.db");
   folder_.Restore(contents);
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, "state.db",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, "state.db",
                 "belongs to node 3 of cluster 7, not to node 2 of cluster 7");
 }
 
 TEST_P(RefusalTest, FindsThatOneOfTheFilesIsOfAnotherLifeOfTheNode) {
   const TemporaryFolder other;
-  ASSERT_TRUE(NodeStore::Open(other.path(), "", kIdentity, {.incarnation = {5}}).ok());
+  ASSERT_TRUE(NodeStore::Open(other.path(), "", kTestIdentity, {.incarnation = {5}}).ok());
   auto contents = folder_.Contents();
   contents.erase("state.db-wal");
   contents["state.db"] = other.Contents().at("state.db");
   folder_.Restore(contents);
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "log.db",
                 "one of the two was replaced");
 }
 
@@ -146,18 +146,18 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     const auto contents = folder_.Contents();
     const std::string newer = std::to_string(known + 1);
     Execute(folder_ / name, "PRAGMA user_version = " + newer);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, name,
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, name,
                   "the header is corrupt: format 0x" + newer);
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");  // as that of another format is
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format " + newer + " is newer than " + std::to_string(known));
     folder_.Restore(contents);
     Execute(folder_ / name, "PRAGMA user_version = 1");
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format 1 is older than " + std::to_string(oldest));
     Execute(folder_ / name, "PRAGMA user_version = " + std::to_string(unreleased));
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "is that of a development version: start release 0.2");
     folder_.Restore(contents);
   }
@@ -173,7 +173,7 @@ TEST_P(RefusalTest, TheTwoFilesAreNotMixedUp) {
     contents.erase("state.db-wal");
   }
   folder_.Restore(contents);
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, "log.db",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, "log.db",
                 "not a Raft log of Lockstep");
 }
 
@@ -186,10 +186,12 @@ TEST_P(RefusalTest, ALogThatIsGoneIsNotReplacedByAnEmptyOne) {
       without_log.erase("log.db-wal");
     }
     folder_.Restore(without_log);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db", "missing or empty");
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "log.db",
+                  "missing or empty");
     without_log["log.db"] = "";
     folder_.Restore(without_log);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db", "missing or empty");
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "log.db",
+                  "missing or empty");
   }
 }
 
@@ -198,15 +200,15 @@ TEST_P(RefusalTest, EntriesThatAreGoneOrSomebodyElsesAreNotReplacedByNone) {
   auto damaged = contents;
   damaged.erase("log.db-entries");
   folder_.Restore(damaged);
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db-entries",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "log.db-entries",
                 "missing or empty");
   const TemporaryFolder other;
-  ASSERT_TRUE(NodeStore::Open(other.path(), "", kIdentity, {.incarnation = {5}}).ok());
+  ASSERT_TRUE(NodeStore::Open(other.path(), "", kTestIdentity, {.incarnation = {5}}).ok());
   for (const std::string& content :
        {std::string(2000, 'x'), other.Contents().at("log.db-entries")}) {
     damaged["log.db-entries"] = content;
     folder_.Restore(damaged);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db-entries",
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "log.db-entries",
                   "holds no batch written by this node");
   }
   folder_.Restore(contents);
@@ -222,10 +224,12 @@ TEST_P(RefusalTest, AStateThatIsGoneIsNotReplacedByAnEmptyOne) {
       without_state.erase("state.db-wal");
     }
     folder_.Restore(without_state);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "state.db", "missing or empty");
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "state.db",
+                  "missing or empty");
     without_state["state.db"] = "";
     folder_.Restore(without_state);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "state.db", "missing or empty");
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "state.db",
+                  "missing or empty");
   }
 }
 
@@ -237,7 +241,7 @@ TEST_P(RefusalTest, AnotherProgramsFileIsNotTouched) {
     contents[name] = "A text that somebody keeps here, longer than SQLite's header of 100 bytes: " +
                      std::string(1000, '.');
     folder_.Restore(contents);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "file is not a database");
   }
 }
@@ -252,7 +256,7 @@ TEST_P(RefusalTest, AnotherProgramsDatabaseIsNotTouched) {
       folder_.Restore(contents);
       Execute(folder_ / name, std::string("PRAGMA journal_mode=") + mode +
                                   "; CREATE TABLE notes(text); INSERT INTO notes VALUES('a')");
-      ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+      ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, name,
                     "application id is 0 instead of");
     }
   }
@@ -266,7 +270,7 @@ TEST_P(RefusalTest, ARollbackJournalOfAnotherProgramIsNotPlayedBack) {
                   24) +
       std::string(488, '\0');
   folder_.Restore(contents);
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, "log.db-journal",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kFailedPrecondition, "log.db-journal",
                 "unexpected rollback journal");
   contents.erase("log.db-journal");
   folder_.Restore(contents);
@@ -274,9 +278,9 @@ TEST_P(RefusalTest, ARollbackJournalOfAnotherProgramIsNotPlayedBack) {
 }
 
 TEST_P(RefusalTest, ASecondStoreInTheSameProcessIsRefused) {
-  auto store = NodeStore::Open(folder_.path(), "", kIdentity);
+  auto store = NodeStore::Open(folder_.path(), "", kTestIdentity);
   ASSERT_TRUE(store.ok()) << store.status();
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kUnavailable, "log.db",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kUnavailable, "log.db",
                 "in use by another process or connection");
 }
 
@@ -290,7 +294,7 @@ TEST_P(RefusalTest, ASecondProcessIsRefused) {
   if (child == 0) {
     char byte = 0;
     {
-      auto store = NodeStore::Open(folder_.path(), "", kIdentity);
+      auto store = NodeStore::Open(folder_.path(), "", kTestIdentity);
       byte = store.ok() ? 'y' : 'n';
       if (write(ready[1], &byte, 1) != 1 || read(done[0], &byte, 1) != 1) {
         _exit(2);
@@ -301,7 +305,7 @@ TEST_P(RefusalTest, ASecondProcessIsRefused) {
   char opened = 0;
   ASSERT_EQ(read(ready[0], &opened, 1), 1);
   EXPECT_EQ(opened, 'y');
-  ExpectRefused(folder_, kIdentity, absl::StatusCode::kUnavailable, "log.db",
+  ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kUnavailable, "log.db",
                 "in use by another process or connection");
   ASSERT_EQ(write(done[1], &opened, 1), 1);
   int status = -1;
@@ -319,7 +323,7 @@ TEST_P(RefusalTest, AStateWithAnotherSchemaIsDamaged) {
        {"CREATE TABLE more(a)", "CREATE INDEX more ON index_a(rows)", "DROP TABLE index_b",
         "ALTER TABLE index_a RENAME COLUMN rows TO others"}) {
     Execute(folder_ / "state.db", change);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "state.db",
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, "state.db",
                   "table sqlite_schema");
     folder_.Restore(contents);
   }
@@ -343,7 +347,7 @@ TEST_P(RefusalTest, NamesTheTableAndTheRowOfWrongData) {
   const auto contents = folder_.Contents();
   for (const auto& c : kCases) {
     Execute(folder_ / c.file, c.change);
-    ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, c.file, c.cause);
+    ExpectRefused(folder_, kTestIdentity, absl::StatusCode::kDataLoss, c.file, c.cause);
     folder_.Restore(contents);
   }
   ExpectStillUsable();
@@ -370,7 +374,7 @@ TEST_P(RefusalTest, FilesThatMayNotBeWrittenAreRefused) {
   }
   const AsNobody nobody;
   const auto before = folder_.Contents();
-  const absl::Status status = OpenAs(folder_, kIdentity);
+  const absl::Status status = OpenAs(folder_, kTestIdentity);
   EXPECT_FALSE(status.ok());
   EXPECT_NE(std::string(status.message()).find(folder_ / "log.db"), std::string::npos) << status;
   EXPECT_EQ(folder_.Contents(), before);
@@ -380,13 +384,13 @@ TEST(RefusalWithoutFilesTest, AFolderThatMayNotBeWrittenIsRefused) {
   const TemporaryFolder folder;
   ASSERT_EQ(chmod(folder.path().c_str(), 0555), 0);
   const AsNobody nobody;
-  ExpectRefused(folder, kIdentity, absl::StatusCode::kFailedPrecondition, "log.db",
+  ExpectRefused(folder, kTestIdentity, absl::StatusCode::kFailedPrecondition, "log.db",
                 "unable to open database file");
 }
 
 TEST(RefusalWithoutFilesTest, AFolderThatDoesNotExistIsRefused) {
   const TemporaryFolder folder;
-  const absl::Status status = NodeStore::Open(folder / "none", "", kIdentity).status();
+  const absl::Status status = NodeStore::Open(folder / "none", "", kTestIdentity).status();
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_NE(std::string(status.message()).find(folder / "none/log.db"), std::string::npos);
   EXPECT_FALSE(std::filesystem::exists(folder / "none"));
@@ -395,7 +399,7 @@ TEST(RefusalWithoutFilesTest, AFolderThatDoesNotExistIsRefused) {
 TEST(RefusalWithoutFilesTest, AFolderInPlaceOfAFileIsRefused) {
   const TemporaryFolder folder;
   std::filesystem::create_directory(folder / "log.db");
-  const absl::Status status = OpenAs(folder, kIdentity);
+  const absl::Status status = OpenAs(folder, kTestIdentity);
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition) << status;
   EXPECT_NE(std::string(status.message()).find(folder / "log.db"), std::string::npos) << status;
   EXPECT_TRUE(folder.Contents().empty());
@@ -403,7 +407,7 @@ TEST(RefusalWithoutFilesTest, AFolderInPlaceOfAFileIsRefused) {
 
 TEST(RefusalWithoutFilesTest, AnUnknownVfsIsRefused) {
   const TemporaryFolder folder;
-  const absl::Status status = NodeStore::Open(folder.path(), "no-such-vfs", kIdentity).status();
+  const absl::Status status = NodeStore::Open(folder.path(), "no-such-vfs", kTestIdentity).status();
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_NE(std::string(status.message()).find("no-such-vfs"), std::string::npos) << status;
   EXPECT_TRUE(folder.Contents().empty());

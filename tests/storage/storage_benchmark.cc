@@ -47,7 +47,7 @@ class Node {
       std::filesystem::remove_all(folder_);
       std::filesystem::create_directories(folder_);
     }
-    auto store = NodeStore::Open(folder_.string(), vfs, kIdentity);
+    auto store = NodeStore::Open(folder_.string(), vfs, kTestIdentity);
     if (!store.ok()) {
       std::fprintf(stderr, "%s\n", store.status().ToString().c_str());
       std::abort();
@@ -240,7 +240,7 @@ void Open(benchmark::State& state) {
     if (first) {
       disk.Wipe();
     }
-    auto store = NodeStore::Open("node", vfs.name(), kIdentity);
+    auto store = NodeStore::Open("node", vfs.name(), kTestIdentity);
     Check(state, store.status());
   }
 }

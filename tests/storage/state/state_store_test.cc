@@ -26,7 +26,7 @@ class StateFile {
   // What the file held, found by the opening.
   kv::Image Reopen() {
     store_.reset();
-    auto store = StateStore::Open(folder_ / "state.db", "", kIdentity);
+    auto store = StateStore::Open(folder_ / "state.db", "", kTestIdentity);
     Check(store.status());
     kv::Image image;
     if (store->is_new()) {

@@ -27,7 +27,7 @@ class StateValuesTest : public testing::Test {
   absl::Status Open(Data data) {
     store_.reset();
     absl::StatusOr<NodeStore> store = NodeStore::Open(
-        directory_.path(), "", kIdentity, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
+        directory_.path(), "", kTestIdentity, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
     if (!store.ok()) return store.status();
     store_.emplace(*std::move(store));
     return absl::OkStatus();
