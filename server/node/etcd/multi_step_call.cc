@@ -97,16 +97,17 @@ Task<> MultiStepCall::AwaitWritable() {
 }
 
 Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandler* if_ended) {
-  const auto on_reply = [calls = &calls_, id = id_,
-                         orphaned = if_ended == nullptr ? nullptr : *if_ended](ReplyResult& reply) {
-    MultiStepCall* const call = calls->open_.Find(id.value);
-    if (call != nullptr && !call->has_ended_) {
-      call->reply_ = &reply;
-      call->Resume(call->awaits_reply_);
-    } else if (orphaned != nullptr) {
-      orphaned(reply);
-    }
-  };
+  const std::function<void(ReplyResult&)> on_reply =
+      [calls = &calls_, id = id_,
+       orphaned = if_ended == nullptr ? nullptr : *if_ended](ReplyResult& reply) {
+        MultiStepCall* const call = calls->open_.Find(id.value);
+        if (call != nullptr && !call->has_ended_) {
+          call->reply_ = &reply;
+          call->Resume(call->awaits_reply_);
+        } else if (orphaned != nullptr) {
+          orphaned(reply);
+        }
+      };
   calls_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
                 [calls = &calls_, on_reply](ReplyResult reply, ResponseBudget::Hold hold) {
                   // std::function requires copyable captures.
