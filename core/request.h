@@ -37,7 +37,7 @@ struct Request {
   bool waits_for_leader = false;
   // A request of any kind gets a kv::CommandError if these credentials do not permit it.
   kv::Credentials credentials = {};
-  // Identifies the connection. If it is not 0, a large read counts against that client's share until
+  // Identifies the connection. If it is not 0, a large read counts against that client's share of memory until
   // Replica::ResponseTaken().
   std::uint64_t client = 0;
   // Replaces `deadline`, if it is later, once a read has started.
@@ -57,7 +57,7 @@ struct ReadResult {
   std::vector<std::optional<kv::KeyValue>> keys;  // in the order of the request
   ReadPath path = ReadPath::kQuorum;
   // The following fields are set only if the read requested them.
-  std::vector<kv::SessionInfo> sessions = {};  // by ID
+  std::vector<kv::SessionInfo> sessions = {};  // by ID; a session deduplicates a client's retries
   kv::RangeResult range = {};
   kv::TransactionResult transaction = {};
   std::vector<kv::LeaseInfo> leases = {};  // by expiry time, ascending

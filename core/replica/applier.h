@@ -19,12 +19,12 @@ namespace lockstep {
 
 class Applier {
  public:
-  // `loads` must outlive this.
+  // `load_bytes` is the approximate size of one load from disk. `loads` must outlive this.
   Applier(std::uint64_t slice_units, std::uint64_t load_bytes, ValueLoads* loads)
       : slice_(slice_units), load_bytes_(load_bytes), loads_(loads) {}
 
   // Starts or resumes the machine's next entry. Returns true if the entry is complete; TakeResult() must follow.
-  // REQUIRES: the entry is appliable; slice().left() > 0; !is_loading().
+  // REQUIRES: the entry is committed and durable here; slice().left() > 0; !is_loading().
   bool Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
              std::vector<kv::AuditRecord>* audit);
   std::optional<kv::CommandResult> TakeResult();

@@ -187,6 +187,7 @@ class Replica::Impl {
     Proceed();
   }
 
+  // `view` identifies the read transaction on state.db from which the chunk came.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now) {
     node_.PartRead(peer, view, std::move(part), now);
     Proceed();
@@ -286,7 +287,7 @@ class Replica::Impl {
     }
     Revision compacted;
     std::uint64_t erased_bytes = 0;
-    std::uint64_t kept_value_bytes = 0;
+    std::uint64_t kept_value_bytes = 0;  // bytes written to the state that no log entry contains
     kv::AuthRow auth;
   };
 
@@ -370,7 +371,9 @@ class Replica::Impl {
   // ---- Processing after each input (impl_apply.cc)
 
   void Proceed();
+  // Begins again the requests that waited for the applied state to be confirmed as current.
   void Resume();
+  // Releases the watches and commands that waited for the replay, a cluster version, a transfer or a checkpoint.
   void ReleaseHeld();
   // Proposes the held forwarded commands, or refuses them if this node no longer leads.
   void ReleaseForwards();
@@ -382,8 +385,10 @@ class Replica::Impl {
   // Whether applying would go on in the next slice without another input.
   bool CanApply();
   void Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
+  // Requests a step of scrubbing state.db and freeing its space, if one is due.
   void Maintain();
   void TransferIfCheckpointStalls();
+  // A tick is an empty entry that advances cluster time, by which leases expire.
   void TickIfDue(Instant now);
   void Installed(kv::Machine machine, Instant now);
   // Must be called after machine_ is loaded or replaced.
@@ -434,7 +439,7 @@ class Replica::Impl {
   Forwarding forwarding_;
   CommitNotice commit_notice_;
   Watches watches_;
-  Replay replay_;
+  Replay replay_;  // after a restart, tracks catching up with the state that was served before
   HeldCommands held_;
   // Durable, but reported to node_ only when the checkpoint in flight completes.
   std::optional<WriteId> withheld_write_;

@@ -1,4 +1,5 @@
-// After each input, a replica applies entries, serves watches and reads, and starts checkpoints.
+// After each input, a replica applies entries, serves watches and reads, and starts checkpoints. A slice is a budget of
+// work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in flight began.
 
 #include <algorithm>
 #include <optional>
@@ -64,6 +65,7 @@ void Replica::Impl::ReleaseHeld() {
   if (MayServeLocalState()) {
     watches_.Release(machine_, node_.now());
   }
+  // Commands wait for a new cluster version to be applied, for a leadership transfer, and for a checkpoint.
   if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HasBacklog()) {
     for (Request& request : held_.Release(requests_)) {
       Begin(std::move(request), node_.now());
@@ -109,12 +111,12 @@ void Replica::Impl::Apply() {
       const Index ahead = {applied().value + kv::Machine::kExpectedMax};
       while (expected < std::min(ahead, node_.appliable_index())) {
         expected = expected.Next();
-        machine_.Expect(node_.log().At(expected));
+        machine_.Expect(node_.log().At(expected));  // prefetches into the CPU cache
       }
       if (!MayStart(node_.log().At(applied().Next()))) {
         break;
       }
-      reads_.Preempt({}, requests_);
+      reads_.Preempt({}, requests_);  // restarts the reads whose data any entry may remove
       before_entry_ = ApplyMarks::Of(machine_);
     }
     if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
@@ -197,6 +199,7 @@ void Replica::Impl::Maintain() {
   }
 }
 
+// A tick is an empty entry that advances cluster time, by which leases expire.
 void Replica::Impl::TickIfDue(Instant now) {
   if (now < clock_.NextTick(node_, machine_)) {
     return;
@@ -213,6 +216,7 @@ void Replica::Impl::TickIfDue(Instant now) {
 void Replica::Impl::ConfigureMachine() {
   machine_.Configure(config_.bounds, config_.segment_bytes);
   machine_.Host(config_.state_machine);
+  // A marker key names the user-defined state machine that wrote the data. hosted() is the one in this program.
   const kv::KeyRange markers{std::string(kv::kMarkerPrefix), std::string(kv::kMarkersEnd)};
   machine_.store().history().Walk(markers, Revision(), [this](const kv::Version& marker) {
     const std::string name(marker.key->key().substr(kv::kMarkerPrefix.size()));

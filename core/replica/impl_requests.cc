@@ -1,4 +1,5 @@
-// Admits requests, and turns commands into log entries.
+// Admits requests, and turns commands into log entries. The backlog is the data applied since the checkpoint in flight
+// began. hosted() is the user-defined state machine, if any.
 
 #include <algorithm>
 #include <optional>
@@ -91,6 +92,7 @@ void Replica::Impl::Submit(Request request, Instant now) {
   Proceed();
 }
 
+// reads_.Confirm() holds a request until a linearizable read could be served. It then begins again with `is_confirmed`.
 void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
   if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
@@ -114,6 +116,7 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
       }
       return;
     }
+    // After a restart, a local read needs the log to be replayed up to the state that was served before.
     reads_.Submit(std::move(request), node_,
                   MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
                   requests_);

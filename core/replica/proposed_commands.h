@@ -1,5 +1,6 @@
 // Tracks the log positions of the session commands that this node has proposed. A retry waits for the existing entry,
-// because duplicate entries would make a slow cluster slower.
+// because duplicate entries would make a slow cluster slower. A session numbers a client's commands, so that retries
+// can be recognized.
 
 #ifndef LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_

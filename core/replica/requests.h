@@ -47,7 +47,7 @@ struct AwaitsRead {
   std::uint64_t client = 0;       // identifies the connection
   Instant running_deadline = {};  // extends the deadline once the read has started
   bool is_started = false;        // its index is applied
-  bool was_preempted = false;     // an entry forced the read to restart
+  bool was_preempted = false;     // it restarted, since an entry may have removed its data
   // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };

@@ -179,6 +179,7 @@ class Caller {
   bool is_logging_in_ ABSL_GUARDED_BY(monitor_) = false;
   bool is_looking_up_ ABSL_GUARDED_BY(monitor_) = false;
   Instant looked_up_at_ ABSL_GUARDED_BY(monitor_);
+  // endpoints_.rounds() at the last DNS lookup. A round ends when all known members have failed.
   std::uint64_t looked_up_in_round_ ABSL_GUARDED_BY(monitor_) = 0;
 };
 

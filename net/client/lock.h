@@ -23,7 +23,7 @@ struct LockOptions {
   // The maximum wait in the queue, counted from the grant of the lease. Acquire() then fails with kDeadline.
   std::optional<Duration> wait = {};
   std::string value = {};  // stored in the lock's key
-  // As in CallOptions.
+  // Acquire() gives up once this returns true.
   std::function<bool()> cancelled = nullptr;
   // Called if the lease or the key is lost during the wait, before Acquire() queues again.
   std::function<void(const Error& why)> on_requeue = nullptr;

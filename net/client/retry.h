@@ -12,7 +12,7 @@ namespace lockstep::net {
 // The effect of sending a request more than once.
 enum class Idempotency : std::uint8_t {
   kReadOnly,       // a read: its outcome is never unknown
-  kDeduplicated,   // a write in a session: the cluster executes it once, and repeats the response
+  kDeduplicated,   // a numbered write: the cluster executes it once, and repeats the response
   kIdempotent,     // a second execution changes nothing
   kNotIdempotent,  // must not be sent again once it may have been executed
 };

@@ -35,7 +35,7 @@ class SessionWriter {
     return response;
   }
 
-  // Executes a serialized transaction of etcd's API. An error that is certain and has the cause
+  // Executes a serialized transaction of etcd's API. An error that certainly had no effect and has the cause
   // kUnimplemented means that the server has no sessions for it.
   Outcome<v1::ExecuteResponse> Execute(Caller::Call& call, std::string txn);
 
@@ -44,7 +44,7 @@ class SessionWriter {
   void CloseSession();
 
  private:
-  class Ticket;
+  class Ticket;  // a write's sequence number in a session
 
   std::optional<Error> Write(Caller::Call& call, const Method& method,
                              const google::protobuf::MessageLite& request, v1::Session* stamp,

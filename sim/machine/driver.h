@@ -67,6 +67,8 @@ class SimDriver final : public server::ReplicaLoop {
     const sim::Disk& disk_;
   };
 
+  // These pass inputs to the replica's loop. `caller` would permit running it inline, and is ignored. A Control is a
+  // status or checkpoint query, a watch input, or a report of corruption.
   void Enqueue(std::vector<ClientRequest> requests, Execution caller) override;
   void Enqueue(Control control) override;
   void SwitchThreads(std::vector<Input> inputs);
@@ -86,8 +88,10 @@ class SimDriver final : public server::ReplicaLoop {
   void WriteLogGroup();
   void QueueStateJob(storage::StateJob job) override;
   void BeginStateJob();
+  // `summary` is state.db's metadata (applied index, digest) after the job, or nullopt if the job changes no data.
   void DoStateJob(const std::optional<kv::Summary>& summary);
   void LoadValues(std::vector<ValuesWanted> wanted) override;
+  // `loader` is the index of a simulated thread that reads values from state.db.
   void Load(ValuesWanted wanted, std::size_t loader);
   // Returns status.ok(). Reports an error to the machine's owner, unless the power was cut.
   bool Succeeded(const absl::Status& status, const char* what);

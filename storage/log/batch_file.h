@@ -90,8 +90,9 @@ class BatchFile {
   absl::Status Write(const std::vector<Run>& runs, std::string_view blocks) const;
   absl::Status Preallocate();
   std::string SizeBlock(std::uint64_t blocks) const;
+  // Writes the blocks after the recorded size again, since they may be only in the page cache.
   absl::Status RewriteUnrecorded() const;
-  bool MoveAnchorDown();
+  bool MoveAnchorDown();  // returns whether it moved
   absl::Status RecordSize();
   void Free(const std::vector<Run>& runs);
 

@@ -20,7 +20,7 @@ struct SplitRow {
 // A row without a value is its own head. The result points into `row` and `buffer`.
 SplitRow Split(const RowView& row, std::string* buffer);
 
-// Returns the content of the whole row, or nullopt if the value does not match the head's digest.
+// Returns the content of the whole row, or nullopt if it does not match head.digest, which covers the value too.
 std::optional<std::string> Join(const SplitRow& row);
 
 }  // namespace lockstep::kv

@@ -72,7 +72,8 @@ class History {
   std::size_t Sweep(std::size_t versions);
   bool is_sweeping() const { return sweep_ != 0; }
 
-  // ---- Reading. Returned pointers are valid until the next change or Sweep().
+  // ---- Reading. Returned pointers are valid until the next change or Sweep(). A Task is a coroutine, which pauses
+  // when it has used up the budget in its Work.
 
   // Returns the key's current version, or null if the key does not exist.
   const Version* Find(std::string_view key) const { return Find(HashedKey{key}); }
@@ -147,6 +148,7 @@ class History {
   ValueCache& cache() const { return cache_; }
   // The rows up to this ID are in the deltas that were taken, or were there at construction.
   std::uint64_t delta_id() const { return delta_id_; }
+  // Sets the size of the memory blocks in which versions are allocated.
   void SetSegmentBytes(std::size_t bytes) { versions_.SetSegmentBytes(bytes); }
   // The size of all current versions, which the quota counts. Unlike bytes(), it drops immediately on a delete, and is
   // equal on all replicas.

@@ -74,7 +74,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   }
 
   bool requires_leader = false;
-  bool needs_entries = false;
+  bool needs_entries = false;  // the stream waits for new log entries
 
  private:
   AccessGuard& guard_;
@@ -87,7 +87,8 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   bool is_released_ = false;
 };
 
-// A token is checked even if authentication seems disabled: this member may not have applied AuthEnable yet.
+// A token is checked even if authentication seems disabled: this member may not have applied AuthEnable yet. For
+// kKnownToken (watches), the check only waits until this member has applied the token.
 bool AccessGuard::NeedsAuthorization(Access access, const kv::Credentials& credentials) const {
   using Proof = kv::Credentials::Proof;
   return access != Access::kAny &&

@@ -1,5 +1,5 @@
 // All services of a running node and its background tasks, as lockstepd and the simulator both assemble
-// them. The owner provides the ports that carry the methods.
+// them. The owner provides the ports (listeners, each with a thread) that carry the methods.
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_
@@ -38,7 +38,7 @@ class Services {
 
   // These return the methods of the client port.
   rpc::Methods EtcdMethods();
-  rpc::Methods NativeMethods();
+  rpc::Methods NativeMethods();  // lockstep.v1
   // Submits the buffered requests. The client port calls this after each batch of calls.
   void FlushRequests() { batcher_.Flush(); }
 
@@ -58,7 +58,7 @@ class Services {
 
   // Shutdown calls the next three in order. This one stops the tasks, and sets the health status to NOT_SERVING.
   void StopTasks();
-  // Fails the calls that wait for the replica. REQUIRES: the core thread has stopped.
+  // Fails the calls that wait for the replica. REQUIRES: the replica has stopped.
   void ReplicaStopped() {
     member_changes_.Stop();
     passwords_.Stop();
@@ -83,8 +83,8 @@ class Services {
   AccessGuard peer_guard_;
 
   std::unique_ptr<HealthMonitor> health_monitor_;
-  std::unique_ptr<AddressKeeper> address_keeper_;
-  std::unique_ptr<ClaimMonitor> claim_monitor_;
+  std::unique_ptr<AddressKeeper> address_keeper_;  // tracks members whose addresses change
+  std::unique_ptr<ClaimMonitor> claim_monitor_;  // detects another cluster that lists this address
 };
 
 }  // namespace lockstep::server

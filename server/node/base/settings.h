@@ -97,7 +97,8 @@ struct Settings {
   std::optional<Address> listen_metrics = Address{"127.0.0.1", 7300};  // unset: not served
 
   // The core's configuration without the node's identity, which replica() adds. A server shares its disk with other
-  // programs, so it keeps a reserve.
+  // programs, so it keeps a reserve. Elections skip the full timeout when the leader is silent and refuses connections
+  // (fast_failover), and after a restart (early_election).
   ReplicaConfig core = {.raft = {.cluster = {},
                                  .id = {},
                                  .incarnation = {},

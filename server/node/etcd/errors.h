@@ -12,7 +12,7 @@
 
 namespace lockstep::server::etcd {
 
-// These return an error from the table that both APIs share (net/reason.h).
+// These return an error from the table that etcd's API shares with lockstep.v1 (net/reason.h).
 inline absl::Status Error(Reason reason, std::string_view detail = {}) {
   return net::EtcdError(reason, detail);
 }

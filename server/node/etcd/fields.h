@@ -27,7 +27,8 @@ void AppendMessageHead(int field, std::size_t length, std::string* to);
 // Returns the size of a field that holds a message of `length` bytes.
 std::size_t MessageFieldBytes(std::size_t length);
 
-// A message tail that encodes keys as the client reads them. Until then their values share the cache's memory.
+// The last fields of a response, which are encoded as the client reads them. Until then the values share memory with
+// the replica's value cache.
 class FieldsTail final : public rpc::MessageTail {
  public:
   // A piece ends with the first key beyond `piece_bytes`.

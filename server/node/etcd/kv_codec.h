@@ -21,7 +21,7 @@ namespace pb = etcdserverpb;
 absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request);
 absl::StatusOr<kv::Put> Decode(pb::PutRequest request);
 absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request);
-// `operations_max` limits the longest of the three lists. Nested transactions get the remainder.
+// `operations_max` limits the longest of compare, success and failure. Nested transactions get the remainder.
 absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max);
 
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);

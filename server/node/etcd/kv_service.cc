@@ -57,6 +57,7 @@ absl::Status ServeRange(CallPtr& call, const pb::RangeRequest& request, MultiSte
   const auto respond = RespondWith<pb::RangeResponse>([](UnaryCall& done, pb::RangeResponse*) {
     return EncodeInPieces(std::move(std::get<ReadResult>(*done.reply).range), PieceBytes(done));
   });
+  // If the range is too large for one read, a scan reads it in pages and sends them as one response.
   if (!call->has_flow_control || !CanScan(*read.range)) {
     return Submit(call, std::move(read), respond);
   }
@@ -146,7 +147,8 @@ absl::Status ServeCompact(CallPtr& call, const pb::CompactionRequest& request) {
                 RespondWith<pb::CompactionResponse>());
 }
 
-// Returns false for the saved result of a native method, which a client gets if it reuses a sequence number.
+// A session saves each write's result by sequence number, for retries. Returns false for the result of a method outside
+// etcd's API, which a client gets if it reuses a number.
 bool IsOfEtcdApi(const kv::TransactionResult& result) {
   return std::none_of(result.results.begin(), result.results.end(),
                       [](const kv::OperationResult& one) {
@@ -201,6 +203,7 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
                       .transaction = std::move(transaction)};
 }
 
+// Serves lockstep.v1.Kv/Execute: etcd's Txn within a session, so that it can be retried.
 absl::Status ServeExecute(CallPtr& call) {
   if (call->request.empty()) {  // a client's probe for this method
     ReturnCall(call, [](UnaryCall& done) { done.SetMessage(v1::ExecuteResponse()); });

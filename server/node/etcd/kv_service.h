@@ -7,7 +7,7 @@
 
 namespace lockstep::server::etcd {
 
-// Returns the service's methods, and lockstep.v1.Kv/Execute: a transaction within a session, so that it can be retried.
+// Returns the service's methods, and lockstep.v1.Kv/Execute: a transaction with a sequence number, for safe retries.
 // `calls` must outlive them.
 RpcTable KvRpcs(MultiStepCalls* calls);
 

@@ -10,7 +10,7 @@
 
 namespace lockstep::server::etcd {
 
-// Used only on the port's thread.
+// Used only on the client port's network thread.
 class LeaseService {
  public:
   // `node` and `batcher` must outlive the service. `run` is not used before the first call.

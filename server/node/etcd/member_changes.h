@@ -56,7 +56,7 @@ class MemberChanges {
   // Queues a change, or fails it if the queue is full. Thread-safe.
   void Submit(MemberChange change);
 
-  // Fails all pending and future changes. REQUIRES: the core thread has stopped, or will reply soon.
+  // Fails all pending and future changes. REQUIRES: the replica has stopped, or will reply soon.
   void Stop();
 
  private:

@@ -1,5 +1,5 @@
 // Calls that need several requests to the replica, and may watch keys in between: locks, elections and scans. Their
-// handlers are coroutines on the port's thread, so a waiting call holds no thread.
+// handlers are coroutines on the client port's network thread, so a waiting call holds no thread.
 //
 // When a call ends, its handler is not resumed, and is destroyed where it is suspended. Cleanup therefore belongs in
 // the destructors of locals. GCC 12 restricts how `co_await` may be written: see core/kv/mvcc/task.h.
@@ -127,8 +127,8 @@ class MultiStepCall final : public rpc::Exchange {
   bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
   bool has_ended_ = false;
-  WatchId watch_ = 0;  // the latest watch, or 0
-  std::uint64_t unacknowledged_bytes_ = 0;
+  WatchId watch_ = 0;                       // the latest watch, or 0
+  std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
   int read_retries_ = 0;
 
   const Handler handler_;

@@ -14,7 +14,7 @@ RpcTable ScanRpcs(MultiStepCalls* calls);
 
 // Whether `range` reads a range of keys in ascending key order.
 bool CanScan(const kv::Range& range);
-// Returns the continuation of a unary Range whose response exceeds the replica's limit for one read.
+// Returns a handler that scans and sends the response of a unary Range that exceeds the replica's limit for one read.
 // REQUIRES: CanScan(*read.range); `calls` outlives the result.
 rpc::Continuation LargeRangeOf(const Read& read, MultiStepCalls* calls);
 

@@ -18,7 +18,7 @@
 
 namespace lockstep::server::etcd {
 
-// Used only on the port's thread.
+// Used only on the client port's network thread.
 class SnapshotService {
  public:
   // `context` must outlive the service. `run` is used from the first call until Stop() returns.

@@ -1,5 +1,5 @@
-// Helpers for streaming calls. Replies arrive on the core thread and are sent on the port's network thread. A stream
-// may close in between, so callbacks look it up by ID.
+// Helpers for streaming calls. Replies arrive on the replica's thread and are sent on the port's network thread.
+// A stream may close in between, so callbacks look it up by ID.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_STREAMS_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_STREAMS_H_

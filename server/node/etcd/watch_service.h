@@ -14,7 +14,7 @@
 
 namespace lockstep::server::etcd {
 
-// Used on the port's thread, except for Deliver().
+// Used on the client port's network thread, except for Deliver().
 class WatchService final : public WatchSink {
  public:
   // `context` must outlive the service. `run` is not used before the first call.

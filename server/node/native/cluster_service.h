@@ -1,4 +1,4 @@
-// The native Cluster service: node status, membership changes and leadership transfer.
+// The lockstep.v1.Cluster service: node status, membership changes and leadership transfer.
 
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-// Returns the service's methods, which both ports may serve. `backups` must outlive them.
+// Returns the service's methods, which the client port and the peer port may serve. `backups` must outlive them.
 RpcTable ClusterRpcs(const BackupScheduler* backups);
 
 }  // namespace lockstep::server

@@ -11,14 +11,15 @@
 
 namespace lockstep::server {
 
-// Fills all fields but `backup`. It reads file sizes, so do not call it on the core thread.
+// Fills all fields but `backup`. It reads file sizes, so do not call it on the thread that runs the replica.
 v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
 
 // With a quota, the size is what the quota counts. Without one it is that of state.db, and the limit is
 // where writes would be refused. Reads file sizes.
 v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status);
 
-// Returns nullopt if authentication is disabled, or if only members can use the peer port. Reads the CA files.
+// Returns why non-members can use the peer port, or nullopt if they cannot or authentication is disabled. Reads the CA
+// files.
 std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);
 
 // Appends the members of `membership`, with the addresses that this node knows.

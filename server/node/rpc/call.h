@@ -245,7 +245,7 @@ class Exchange {
 // What the access guard requires of a caller while authentication is enabled.
 enum class Access : std::uint8_t {
   kAny,         // the method is public, or the replica checks its requests
-  kKnownToken,  // the replica checks, but cannot wait until a new token is applied
+  kKnownToken,  // as kAny, but first waits until this member has applied the caller's token
   kUser,
   kRoot,
 };
@@ -253,7 +253,7 @@ enum class Access : std::uint8_t {
 enum MethodFlags : std::uint8_t {
   // The unary method is rare and may access the file system, so its responses must not delay others.
   kSlow = 1,
-  // The method is served even while another cluster claims the node's address.
+  // The method is served even while another cluster lists the node's address as that of its own member.
   kDiagnostic = 2,
   // The stream waits for new log entries, so it is closed while the disk is stalled. A method that only writes must not
   // have this flag: a write in flight may still take effect, and must not appear refused.

@@ -11,7 +11,7 @@
 
 namespace lockstep::server::rpc {
 
-// Used only on the port's thread.
+// Used only on the network thread of the port that serves it.
 class Health {
  public:
   // `services` maps each service to whether it initially serves. The empty name means the whole server.

@@ -306,6 +306,7 @@ void Dispatcher::Respond(Reply reply) {
   ReplyResult result =
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
+  // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
   auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes);
   if (reply.is_counted) {
     hold = large_reads_.Take(bytes);
@@ -314,7 +315,7 @@ void Dispatcher::Respond(Reply reply) {
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
     responses_refused_.fetch_add(1);
     const bool is_read = std::holds_alternative<ReadResult>(result);
-    // A command has already been executed. A retry in its session gets the saved response.
+    // A command has already been executed. A retry with the same session and sequence number gets the saved response.
     done(Refusal{.kind = is_read ? RefusalKind::kOverloaded : RefusalKind::kUnknown,
                  .leader = {},
                  .text = "too many bytes of responses are in flight (answers-bytes-max)"},

@@ -97,7 +97,8 @@ class Dispatcher {
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
     // The sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
-    // On cancellation, a queued request is dropped, a read is stopped, and a lost write is no longer awaited.
+    // On cancellation, a queued request is dropped, a read is stopped, and a write is no longer awaited if it was lost
+    // on its way to the leader.
     CancelToken cancellation = {};
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
     // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
@@ -274,7 +275,7 @@ class Dispatcher {
   ResponseBudget other_responses_;
 };
 
-// Returns an ID for the connection from `peer`. It is always odd.
+// Returns an ID for the connection from `peer`. It is always odd: the scheduler uses the lowest bit to mark reads.
 std::uint64_t ClientOf(const std::string& peer);
 std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer);
 

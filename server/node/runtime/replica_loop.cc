@@ -129,6 +129,7 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const RefusedConnection& refused) { replica_.ConnectionRefused(refused.peer, now); },
           [&](const Persisted& persisted) { replica_.Persisted(persisted.id, now); },
           [&](storage::StateResult& result) {
+            // Reading a snapshot chunk and scrubbing state.db do not count as writes.
             const bool is_write_result = !std::holds_alternative<storage::PartRead>(result) &&
                                          !std::holds_alternative<storage::Maintained>(result);
             state_writes_in_flight_ -= is_write_result ? 1 : 0;
@@ -179,7 +180,7 @@ void ReplicaLoop::CarryOut(Effects& effects) {
   }
   if (effects.cannot_apply) {
     Fail(absl::UnimplementedError(*effects.cannot_apply));
-  } else if (effects.has_lost_value) {
+  } else if (effects.has_lost_value) {  // state.db lacks a value that it must have
     Fail(storage::LostValueError());
   } else if (!effects.values_wanted.empty()) {
     LoadValues(std::move(effects.values_wanted));

@@ -82,7 +82,8 @@ class ReplicaLoop : public Dispatcher {
   // The replica's clock.
   virtual Instant LocalTime() const = 0;
   // Each of these three reports its completion as an input. A StateJob is a checkpoint or snapshot operation on
-  // state.db; one that only closes a read transaction need not report.
+  // state.db; one that only closes a read transaction need not report. LoadValues() reads from state.db the keys'
+  // values that are not in memory.
   virtual void SaveLog(raft::Write write) = 0;
   virtual void QueueStateJob(storage::StateJob job) = 0;
   virtual void LoadValues(std::vector<ValuesWanted> wanted) = 0;

@@ -57,7 +57,7 @@ class RequestScheduler {
     // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
     std::optional<ResponseBudget::Hold> hold;
   };
-  // `bytes` is the response's size, or 0 if the replica has budgeted it.
+  // `bytes` is the response's size, or 0 for a large read, which counts against the replica's own memory budget.
   Finished Finish(RequestId id, std::uint64_t bytes);
   // Returns the callbacks of all requests in flight. No request may start afterwards.
   std::vector<ReplyCallback> Abandon();
@@ -95,6 +95,7 @@ class RequestScheduler {
   Cost CostOf(const ClientRequest& request, const Lane& lane) const;
   bool FitsLane(const Cost& cost, const Lane& lane) const;
   bool FitsLog(const Cost& cost) const;
+  // A quarter of the scheduler's half. The replica has the other half, for large reads.
   std::uint64_t lane_bytes_max() const { return limits_.response_bytes_max / 8; }
 
   const AdmissionLimits limits_;

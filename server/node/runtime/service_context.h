@@ -43,7 +43,7 @@ struct ServiceThresholds {
   std::size_t watch_response_bytes = 2 << 20;
   // Keys and bytes that a scan reads in one step. More would delay other requests, and many clients
   // accept no message of more than 4 MiB.
-  std::uint64_t scan_first_keys = 10;
+  std::uint64_t scan_first_keys = 10;  // in the first step; doubles up to scan_keys
   std::uint64_t scan_keys = 1024;
   std::uint64_t scan_bytes = 1 << 20;
   // A range that needs more memory is streamed. If 0, only a range that exceeds the response limit is.

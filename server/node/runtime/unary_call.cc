@@ -11,7 +11,7 @@
 namespace lockstep::server {
 namespace {
 
-// The timeout of a native call whose client has set no deadline.
+// The timeout of a call to the native API (lockstep.v1) whose client has set no deadline.
 constexpr Duration kDefaultTimeout = Seconds(60);
 
 Reason ReasonOf(Unserved why) {

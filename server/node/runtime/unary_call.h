@@ -1,4 +1,5 @@
-// The path of a unary call in both APIs, and the tables in which services declare their methods.
+// The path of a unary call in both APIs (etcd's, and the native lockstep.v1), and the tables in which services declare
+// their methods. A port is the listener and thread that carry the calls.
 //
 // The handler in a method's row decodes the request on the port's thread, and submits it with a responder. The reply
 // returns the call to its port, which runs the responder to encode the response.
@@ -89,7 +90,7 @@ class UnaryCall final : public rpc::Call {
   const ServiceContext& node;
   Batcher* const batcher;  // null on the peer port
   const Api api;
-  Method metric;
+  Method metric;  // the `method` label of the request metrics
   bool has_slow_method = false;
   Responder responder;
   std::optional<ReplyResult> reply;

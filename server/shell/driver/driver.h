@@ -12,7 +12,8 @@
 //                    └──── "write 17 is durable" ◀── log, state and load thread
 //
 // Checkpoints, which store the applied key-value state, have their own thread and file, so they never delay a commit.
-// The log thread persists all pending writes together (group commit).
+// The log thread persists all pending writes together (group commit). The load threads read from state.db the keys'
+// values that are not in memory.
 //
 // Waking a thread costs more than handling a few inputs. So while the core thread sleeps, a producer may handle its
 // inputs inline (Mailbox::TryRunInline()). "On the core thread" includes such a producer: only one runs at a time.

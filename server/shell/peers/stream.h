@@ -34,7 +34,7 @@ class PeerStream {
   // Whether the connection failed with ECONNREFUSED.
   bool was_refused() const { return was_refused_; }
   bool accepted() const { return call_.accepted(); }
-  // Returns the identity of the node that accepted the stream, if it sent one.
+  // Returns the identity of the node that accepted the stream, if it sent one in the response header that call_ keeps.
   std::optional<net::Answerer> responder() const {
     return net::ParseAnswerer(call_.wanted_header());
   }

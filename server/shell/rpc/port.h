@@ -135,7 +135,7 @@ class Port final : public CallReturn {
   bool IsAnonymous(const Connection& connection) const;
   // Updates anonymous_memory_, and closes connections beyond the budget, perhaps this one.
   void Account(Connection& connection);
-  // Reads and writes anonymous connections in turn, for as long as the others have just taken.
+  // Serves anonymous connections round-robin, for about as long as this turn has spent on all other work.
   void ServeAnonymous();
   void Tick();
   void StartDraining();

@@ -100,7 +100,6 @@ ModelMachine::Effect ModelMachine::Try(const Call& call, StateMachine& machine) 
   }
 }
 
-// Describes the first difference of `effect` from `other`.
 std::string ModelMachine::Describe(const Effect& effect, const Effect& other) {
   if (effect.response != other.response) {
     return effect.response.has_value() ? "returned " + Quoted(*effect.response) : "failed";

@@ -44,6 +44,7 @@ class ModelMachine {
   using Call = std::function<Effect(StateMachine&)>;
 
   static Effect Try(const Call& call, StateMachine& machine);
+  // Describes the first difference of `effect` from `other`.
   static std::string Describe(const Effect& effect, const Effect& other);
   // Makes the call on the instance that has applied all commands, and on a loaded one.
   Effect CallBoth(const Call& call, const std::string& what, Index index,

@@ -20,7 +20,7 @@ struct ParsedImage {
   raft::MembershipAt membership;
   std::vector<KeyRow> keys;
   std::vector<SessionRow> sessions;
-  std::optional<HistoryRow> history = {};
+  std::optional<HistoryRow> history = {};  // the compaction state, if MVCC history is kept
   std::vector<LeaseRow> leases = {};
 
   friend bool operator==(const ParsedImage&, const ParsedImage&) = default;
