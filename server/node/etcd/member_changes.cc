@@ -44,17 +44,21 @@ void MemberChanges::Submit(MemberChange change) {
 }
 
 void MemberChanges::Stop() {
+  std::unique_ptr<net::Task> task;
   {
     const net::MonitorLock lock(*monitor_);
     stop_ = true;
+    task.swap(task_);
     monitor_->NotifyAll();
   }
-  task_.reset();
+  task.reset();  // waits for the task
 }
 
 std::optional<MemberChange> MemberChanges::Next() {
   const net::MonitorLock lock(*monitor_);
-  monitor_->Await(Instant::Never(), [this] { return stop_ || !waiting_.empty(); });
+  monitor_->Await(Instant::Never(), [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
+    return stop_ || !waiting_.empty();
+  });
   if (waiting_.empty()) {
     return std::nullopt;
   }
@@ -70,7 +74,8 @@ Outcome MemberChanges::Execute(const MemberChange& change) {
       return *std::move(outcome);
     }
     const net::MonitorLock lock(*monitor_);
-    if (monitor_->Await(node_.Now() + kRetryInterval, [this] { return stop_; })) {
+    if (monitor_->Await(node_.Now() + kRetryInterval,
+                        [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; })) {
       return Error(Reason::kStopping);
     }
     if (node_.Now() >= change.deadline) {

@@ -73,9 +73,9 @@ class MemberChanges {
 
   const ServiceContext& node_;
   const std::unique_ptr<net::Monitor> monitor_;
-  std::deque<MemberChange> waiting_;  // guarded by monitor_, as all below
-  bool stop_ = false;
-  std::unique_ptr<net::Task> task_;  // started by the first change
+  std::deque<MemberChange> waiting_ ABSL_GUARDED_BY(monitor_);
+  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
+  std::unique_ptr<net::Task> task_ ABSL_GUARDED_BY(monitor_);  // started by the first change
 };
 
 }  // namespace lockstep::server::etcd

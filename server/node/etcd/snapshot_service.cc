@@ -154,7 +154,9 @@ class SnapshotService::SnapshotTask {
   // False if the stream is not writable within the poll interval.
   bool AwaitWritable() {
     const net::MonitorLock lock(*monitor_);
-    monitor_->Await(node_.Now() + kPollInterval, [this] { return is_writable_ || is_canceled_; });
+    monitor_->Await(node_.Now() + kPollInterval, [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) {
+      return is_writable_ || is_canceled_;
+    });
     return std::exchange(is_writable_, false);
   }
 
@@ -172,8 +174,8 @@ class SnapshotService::SnapshotTask {
   const std::uint64_t stream_;
   const kv::Credentials credentials_;
   const std::unique_ptr<net::Monitor> monitor_;
-  bool is_canceled_ = false;  // guarded by monitor_, as the next
-  bool is_writable_ = false;
+  bool is_canceled_ ABSL_GUARDED_BY(monitor_) = false;
+  bool is_writable_ ABSL_GUARDED_BY(monitor_) = false;
   std::atomic<bool> has_ended_ = false;
   std::unique_ptr<net::Task> task_;  // declared last, because it uses the other members
 };
