@@ -300,7 +300,7 @@ class Timeline {
     }
   }
 
-  // Draws the writes to log.db, and above them those to state.db. Writes that share a pixel are drawn once.
+  // Draws the writes to the log, and above them those to state.db. Writes that share a pixel are drawn once.
   drawDisk(g, lane, spans) {
     const ends = {log: -1, state: -1};
     for (const [{file}, left, right] of this.inView(spans)) {
