@@ -1,6 +1,7 @@
+#include "core/kv/command/requests.h"
+
 #include <gtest/gtest.h>
 
-#include "core/kv/command/requests.h"
 #include "core/kv/mvcc/store.h"
 
 namespace lockstep::kv {
