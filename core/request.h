@@ -37,8 +37,8 @@ struct Request {
   bool waits_for_leader = false;
   // A request of any kind gets a kv::CommandError if these credentials do not permit it.
   kv::Credentials credentials = {};
-  // Identifies the connection. If it is not 0, a large read counts against that client's share of memory until
-  // Replica::ResponseTaken().
+  // Identifies the connection. If it is not 0, a read that needs ReplicaConfig::large_read_bytes or more counts against
+  // that client's share of memory until Replica::ResponseTaken(). Its reply has `is_counted` set.
   std::uint64_t client = 0;
   // Replaces `deadline`, if it is later, once a read has started.
   Instant running_deadline = {};

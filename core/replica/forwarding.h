@@ -5,8 +5,8 @@
 // no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
 // With Request::waits_for_leader, a command is retried if that is safe: it was refused with kNotLeader, or it is a
-// lease renewal or a login. A leader that has stepped down still refuses the commands of its term for a while, and
-// their senders wait for that. So a leadership transfer leaves no outcome unknown.
+// lease renewal or a login. A former leader refuses the commands of its term for an election timeout, then ignores
+// them. Senders wait half as long, so a leadership transfer leaves an outcome unknown only if a reply is late or lost.
 
 #ifndef LOCKSTEP_CORE_REPLICA_FORWARDING_H_
 #define LOCKSTEP_CORE_REPLICA_FORWARDING_H_

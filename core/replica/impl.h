@@ -1,7 +1,7 @@
 // The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state. A
 // slice is a budget of work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in
-// flight began. `rules` is the cluster version.
-
+// flight began. `rules` is the cluster version. hosted() is the user-defined state machine, if any. A read of at least
+// large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at a time.
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
 
@@ -113,7 +113,7 @@ class Replica::Impl {
   }
 
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
-    node_.TimeIs(now);
+    node_.TimeIs(now);  // only records the time; Advance() also fires Raft's timers
     if (MayServeLocalState()) {
       watches_.Request(stream, request, machine_, now);
     } else {
@@ -123,7 +123,7 @@ class Replica::Impl {
 
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now) {
     node_.TimeIs(now);
-    watches_.Taken(stream, bytes);
+    watches_.Taken(stream, bytes);  // the client has received these bytes
     watches_.Proceed(machine_, now);
   }
 
@@ -157,7 +157,7 @@ class Replica::Impl {
     }
     Proceed();
   }
-
+  // If disk space for the log is short, CheckpointCovers() retains fewer entries for lagging followers.
   void CheckpointStored(CheckpointId id, Instant now) {
     node_.TimeIs(now);
     if (!checkpoints_.Stored(id)) {
@@ -202,8 +202,8 @@ class Replica::Impl {
   }
 
   void Maintained(Instant now) { next_maintenance_ = now + config_.maintenance_interval; }
-
-  void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }
+  // A lane queues one client's large gets or range reads. It is starved if it waits for memory that only others hold.
+  void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }  // the client has it, or has left
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
   bool has_starved_read() const { return reads_.budget().has_starved_lane(); }
   bool is_applying() const { return applied() < node_.appliable_index(); }
@@ -265,9 +265,9 @@ class Replica::Impl {
     sizes.forwards_seen = forwarding_.seen();
     sizes.held_forwards = forwarding_.held();
     sizes.digests = digests_.size();
-    sizes.retention_marks = retention_.size();
+    sizes.retention_marks = retention_.size();  // revision samples for MVCC auto-compaction
     sizes.watch_streams = watches_.stream_count();
-    sizes.value_sets = loads_.size();
+    sizes.value_sets = loads_.size();  // tasks that wait for values from disk
     sizes.large_reads = reads_.budget().size();
     return sizes;
   }
@@ -323,7 +323,7 @@ class Replica::Impl {
   bool BlocksWrites() const {
     return HasBacklog() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
-
+  // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
 
   // Whether this node leads, and committed entries may be missing from its applied state.

@@ -14,7 +14,7 @@
 #include "core/replica/impl.h"
 
 namespace lockstep {
-
+// reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
 void Replica::Impl::Proceed() {
   administration_.Proceed(node_.now(), node_, requests_);
   forwarding_.Proceed(node_, requests_);
@@ -100,7 +100,7 @@ void Replica::Impl::TransferIfCheckpointStalls() {
              " ms, so this node transfers leadership");
   }
 }
-
+// Key rows are MVCC versions. TakeKeyRows() collects them for the next checkpoint in batches, to avoid one long pause.
 void Replica::Impl::Apply() {
   Index expected = applied();
   const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
@@ -116,7 +116,7 @@ void Replica::Impl::Apply() {
       if (!MayStart(node_.log().At(applied().Next()))) {
         break;
       }
-      reads_.Preempt({}, requests_);  // restarts the reads whose data any entry may remove
+      reads_.Preempt({}, requests_);  // {}: restarts only non-MVCC reads, such as lease lists
       before_entry_ = ApplyMarks::Of(machine_);
     }
     if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
@@ -130,9 +130,9 @@ void Replica::Impl::Apply() {
   machine_.ForgetExpected();
   checkpoints_.TakeKeyRows(machine_, config_.slice_units);
   proposed_.EraseUpTo(applied());
-  replay_.Applied(machine_);
+  replay_.Applied(machine_);  // has a restarted node regained the state that it served before?
 }
-
+// A lagging watch scans versions_at_once versions per response. Applying stays about that close, so that it catches up.
 bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
   const bool outruns_watch =
       awaited && !machine_.is_applying() &&
@@ -153,7 +153,7 @@ bool Replica::Impl::MayStart(const raft::Entry& entry) {
   }
   const kv::CommandView* const command = machine_.CommandOf(entry);
   const auto* compact = command == nullptr ? nullptr : std::get_if<kv::Compact>(command);
-  // This holds even while all values are in memory, since that may change between the slices of a watch.
+  // Compaction waits for watches even while all values are in memory, since some may be evicted between two slices.
   if (compact != nullptr && watches_.size() > 0) {
     watches_.Proceed(machine_, node_.now());
     if (watches_.is_fanning_out() || watches_.AwaitedRevision().has_value()) {
@@ -171,7 +171,7 @@ bool Replica::Impl::CanApply() {
   machine_.ForgetExpected();
   return may_start;
 }
-
+// kept_value_bytes counts checkpoint data that is in no entry: values that puts reuse, and a user state machine's rows.
 void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
   const ApplyMarks after = ApplyMarks::Of(machine_);
   if (after.compacted != before_entry_.compacted) {

@@ -164,11 +164,11 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
   if (machine_.rules() < raft::kRulesWithAuth) {
     request.credentials = {};
   }
-  if (machine_.rules() < raft::kRulesWithOwners) {
+  if (machine_.rules() < raft::kRulesWithOwners) {  // the cluster version of release 0.1
     if (auto* open = std::get_if<kv::OpenSession>(&command)) {
-      open->owner.clear();
+      open->owner.clear();  // a label that shows operators whose session it is
     } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
-      kv::FitFirstRelease(transact->transaction);
+      kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
     }
   }
   Propose(request, command, now);
@@ -176,7 +176,7 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
 
 void Replica::Impl::Propose(const Request& request, const kv::Command& command, Instant now) {
   if (request.forwards && node_.role() != raft::Role::kLeader &&
-      machine_.rules() >= raft::kRulesWithHistory) {
+      machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
     forwarding_.Add(request, kv::EncodeCommand(command, request.credentials), requests_);
     return;
   }
@@ -263,7 +263,7 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Invocation& invocation)
   }
   return "this cluster does not run the state machine \"" + invocation.machine + "\"";
 }
-
+// A state machine keeps its data in keys, called rows. Its marker is a key that records which machine owns them.
 std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) const {
   if (command.invocation.has_value()) {
     return ConflictWithMachine(*command.invocation);

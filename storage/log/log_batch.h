@@ -8,7 +8,7 @@
 //   size            4 bytes  of the payload
 //   kind            1 byte   raft::EntryKind
 //   index, term, time
-//                   8 bytes each; time is the leader's timestamp, in nanoseconds of cluster time
+//                   8 bytes each; time is in nanoseconds from 0, and each leader continues it from its last entry
 //   payload
 // INVARIANT  An entry replaces any previous entry with the same index, in this batch or an earlier one, and
 // all entries after that one.

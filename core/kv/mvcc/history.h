@@ -1,12 +1,12 @@
 // The MVCC index: all keys, with every version that is not compacted.
 //
-// Each put and each delete adds a version, which is stored as a row. Its ID is its revision and its position in that
-// revision; a very large position carries into the revision's bits. A delta holds the changed rows for a checkpoint.
-// Compact() sets the oldest readable revision, and Sweep() erases older versions incrementally. Its progress depends
-// only on the calls, so replicas that apply the same log hold the same versions.
+// Each put and each delete adds a version, which is stored as a row with the ID (revision << 16) + position in that
+// revision. The row records its carry, position >> 16, so that the revision can be recovered; later revisions skip the
+// IDs that a carry has used. A delta holds the changed rows for a checkpoint.
 //
-// Until KeepHistory() is called, as in old cluster versions, a put erases the previous version immediately and a delete
-// leaves no tombstone.
+// Compact() sets the oldest readable revision, and Sweep() erases older versions incrementally. Its progress depends
+// only on the calls, so replicas that apply the same log hold the same versions. Until KeepHistory() is called, as in
+// old cluster versions, a put erases the previous version immediately and a delete leaves no tombstone.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
 #define LOCKSTEP_CORE_KV_MVCC_HISTORY_H_
@@ -201,14 +201,14 @@ class History {
   // REQUIRES: the key has no versions.
   void EraseKey(Key* key);
   void SweepAt(Version* version);
-  // Returns the ID below which versions need not stay in ID order.
+  // Watches, deltas and sweeps scan versions_ in ID order, but never below this ID. Defragmentation may reorder there.
   std::uint64_t MovableBefore() const;
   std::uint64_t NextSweepStart() const;
   // No row of this revision or an earlier one has a higher ID.
   std::uint64_t LastIdOf(Revision revision) const;
-  // Adds a stored row. Returns an error message, or null.
+  // Adds a stored row. Returns an error message, or null. Appends a new key to `keys`, from which tree_ is built.
   const char* Load(const KeyRowView& row, const RowView& stored, Revision revision,
-                   std::vector<std::pair<Key*, bool>>& keys);
+                   std::vector<std::pair<Key*, bool>>& keys);  // the caller sets the bool: is live
 
   Versions versions_;
   mutable ValueCache cache_;

@@ -202,7 +202,7 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
                 if (open_stream == nullptr) {
                   return;
                 }
-                // A watch is denied in a response, as its client expects.
+                // Here, a CommandResult is always a denial. A watch is denied in a response, as its client expects.
                 const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
                 if (const std::optional<absl::Status> error = ErrorOf(reply);
                     error && !(access == Access::kKnownToken && has_verdict)) {

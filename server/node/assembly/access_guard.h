@@ -28,7 +28,7 @@ class AccessGuard {
 
   // `run` queues a task for the port's thread. Only with `checks_leader` can a call require a leader.
   void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run, bool checks_leader = false);
-  // A caller with a verified certificate is a member. Others need root's token for a change.
+  // A caller with a verified certificate is a member. Others need root's token to change the membership or the leader.
   void GuardPeerPort(rpc::Methods* methods);
   // Ends the client port's streams, for a node whose address has been claimed.
   void EndStreams();

@@ -49,7 +49,7 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
 }
 
 std::size_t PieceBytes(const UnaryCall& call) { return call.node.thresholds.encoded_piece_bytes; }
-
+// `calls` runs the calls that need several requests to the replica: here, the paginated scan of a large range.
 absl::Status ServeRange(CallPtr& call, const pb::RangeRequest& request, MultiStepCalls* calls) {
   LOCKSTEP_ASSIGN_OR_RETURN(kv::Range range, Decode(request));
   Read read{
@@ -220,7 +220,7 @@ absl::Status ServeExecute(CallPtr& call) {
                 .forwards = true},
                std::move(responder));
   } else {
-    const absl::Status& error = command.status();
+    const absl::Status& error = command.status();  // in etcd's form; Execute returns native errors
     call->End(ToStatus(net::ErrorOfEtcd({error.code(), std::string(error.message())})));
     ReturnCall(call, nullptr);
   }
@@ -228,7 +228,7 @@ absl::Status ServeExecute(CallPtr& call) {
 }
 
 }  // namespace
-
+// Access::kAny skips only the access guard's check. The replica checks the permissions of each request.
 RpcTable KvRpcs(MultiStepCalls* calls) {
   return {
       {"/etcdserverpb.KV/Range", Access::kAny, "Range", Unary(&ServeRange, calls)},

@@ -113,7 +113,7 @@ ReplyResult Dispatcher::Execute(RequestBody body, kv::Credentials credentials, I
                   .done = nullptr,
                   .credentials = std::move(credentials)});
 }
-
+// A request is paced if flow control holds its sender back. That already bounds the queue, so its limits are higher.
 bool Dispatcher::Admit(ClientRequest& request) {
   if (!admitting_) {
     request.done(Unserved::kStopping, {});
@@ -370,11 +370,11 @@ void Dispatcher::AbandonInFlight() {
     done(Unserved::kOutcomeUnknown, {});
   }
 }
-
+// Sets the lowest bit because 0 means no client, whose unread responses the replica would not count.
 std::uint64_t ClientOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
 
 std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer) {
-  return peer == nullptr ? 1 : ClientOf(*peer);
+  return peer == nullptr ? 1 : ClientOf(*peer);  // 1: the node itself
 }
 
 bool HasError(const ReplyResult& reply, kv::CommandError error) {

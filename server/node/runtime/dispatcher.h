@@ -57,13 +57,13 @@ struct AdmissionLimits {
   // Requests that are queued for the core thread, or wait there for capacity. More are refused, unless they are paced:
   // their sender has flow control.
   std::uint64_t queued_requests_max = 10'000;
-  std::uint64_t queued_peer_bytes_max = 256 << 20;
+  std::uint64_t queued_peer_bytes_max = 256 << 20;  // queued Raft messages; more are dropped
   // Key and value bytes in responses that clients have not read. Half is for large reads, which wait in the replica
   // (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
   std::uint64_t response_bytes_max = 256 << 20;
   // Key and value bytes in queued requests. An empty queue admits a request of any size.
   std::uint64_t queued_request_bytes_max = 64 << 20;
-  std::uint64_t large_response_bytes = ResponseBudget::kLarge;
+  std::uint64_t large_response_bytes = ResponseBudget::kLarge;  // caps a read's reservation here
   // The replica's limits. Requests wait here, so that the replica need not refuse them.
   std::uint64_t pending_requests_max = Limits().pending_requests_max;
   std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
@@ -156,8 +156,8 @@ class Dispatcher {
   bool has_leader() const { return has_leader_; }
   // The revision that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
-  // False only if authentication is disabled in the newest state ever applied. It is updated before the reply to the
-  // change is sent.
+  // False only if authentication is disabled, and replaying the log after a restart cannot enable it. It is updated
+  // before the reply to the change is sent.
   bool auth_is_enabled() const { return auth_is_enabled_; }
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }

@@ -22,7 +22,7 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
   if (std::vector<RequestId> taken = TakeConsumedReads(); !taken.empty()) {
-    Step(TakenResponses{std::move(taken)});
+    Step(TakenResponses{std::move(taken)});  // taken, consumed: both mean read by the client
   }
   for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
     Step(CanceledRequest{id});
@@ -162,7 +162,7 @@ void ReplicaLoop::Flush() {
 }
 
 void ReplicaLoop::CarryOut(Effects& effects) {
-  Publish(replica_);
+  Publish(replica_);  // copies the term, revision and other status for other threads to read
   CompleteCheckpointQueries(replica_, LocalTime());
   if (effects.write) {
     SaveLog(*std::move(effects.write));

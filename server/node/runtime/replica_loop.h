@@ -40,12 +40,12 @@ class ReplicaLoop : public Dispatcher {
     std::vector<RequestId> ids;
   };
   struct CheckpointRequest {};
-  // Each alternative maps to one method of Replica.
+  // Each alternative maps to one method of Replica. ConsumedResponses reports the bytes that a watch's client has read.
   using ReplicaInput =
       std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
                    storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,
                    TakenResponses, WatchInput, ConsumedResponses, EndedWatch, CheckpointRequest>;
-  // An item in the core thread's inbox.
+  // An item in the core thread's inbox. A Control is a status or checkpoint query, watch input or corruption report.
   using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
 
   const Replica& replica() const { return replica_; }

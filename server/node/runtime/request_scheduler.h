@@ -57,7 +57,7 @@ class RequestScheduler {
     // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
     std::optional<ResponseBudget::Hold> hold;
   };
-  // `bytes` is the response's size, or 0 for a large read, which counts against the replica's own memory budget.
+  // `bytes` is the response's size, or 0 if a read reached large_read_bytes, so the replica charged its own budget.
   Finished Finish(RequestId id, std::uint64_t bytes);
   // Returns the callbacks of all requests in flight. No request may start afterwards.
   std::vector<ReplyCallback> Abandon();

@@ -66,7 +66,7 @@ struct Dependencies {
   std::size_t streams = 0;
 
   AnonymousPolicy anonymous = {};
-  // Limits the bytes per second of requests that are still dispatched after their credentials failed the check.
+  // Limits the bytes per second of requests with bad credentials that reach their method, to be denied and audited.
   DeniedRequestAllowance denied_requests;
   // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
   std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();

@@ -147,7 +147,7 @@ class Port final : public CallReturn {
   void RunSlowCalls();
 
   PortOptions options_;
-  Dependencies dependencies_;
+  Dependencies dependencies_;  // the methods, limits and counters that all connections share
   int epoll_ = -1;
   int wake_ = -1;
 
