@@ -12,8 +12,8 @@ endforeach
 sim_deps = [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
 # In no group: tests/repo/layers_test.py lets only the object file of run.cc read the real clock.
 sim_run_lib = static_library('sim_run', 'world/run.cc', page_template, kwargs : own, dependencies : sim_deps)
-sim_lib = static_library('sim', sim_src, link_whole : sim_run_lib, kwargs : own, dependencies : sim_deps,
-  override_options : unity)
+sim_lib = static_library('sim', sim_src, objects : sim_run_lib.extract_all_objects(recursive : false),
+  kwargs : own, dependencies : sim_deps, override_options : unity)
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
   dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep])
 

@@ -8,7 +8,8 @@ linearizability_src = files('linearizability.cc',
 # Apart: tests/repo/layers_test.py lets only these object files use hash tables.
 linearizability_lib = static_library('linearizability', linearizability_src, kwargs : own,
   dependencies : [core_dep, absl_dep], override_options : unity)
-sim_check_lib = static_library('sim_check', sim_check_src, link_whole : linearizability_lib,
+sim_check_lib = static_library('sim_check', sim_check_src,
+  objects : linearizability_lib.extract_all_objects(recursive : false),
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [core_dep, absl_dep, dependency('nlohmann_json')], override_options : unity)
 sim_check_dep = declare_dependency(link_with : sim_check_lib, include_directories : root_inc,

@@ -173,7 +173,7 @@ def test_switch_selects_one_mutant_or_none(tmp_path):
     pytest.param(False, False, 900, {}, None, id='discards a survivor of a smaller budget'),
     pytest.param(False, False, 60, {'tests': True}, None, id='discards a survivor that no test has run on'),
     pytest.param(False, True, 60, {'start_seed': 2}, None, id='discards a hunt of other seeds'),
-    pytest.param(True, True, 60, {}, 'docs/a.md', id='reuses a result after a change to the docs'),
+    pytest.param(True, True, 60, {}, 'docs/README.md', id='reuses a result after a change to the docs'),
     pytest.param(False, True, 60, {}, 'sim/a.cc', id='discards a result after a change to the simulator'),
 ])
 def test_resume(score, tmp_path, monkeypatch, reused, killed, budget, changed_options, changed_file):
