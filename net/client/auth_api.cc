@@ -20,7 +20,8 @@ Outcome<Response> CallAuth(Caller& caller, const std::string& name, Idempotency 
   Outcome<Response> outcome = caller.Invoke<Response>(call, {path, idempotency}, request);
   // A member without the Auth service is retried until the deadline. The timeout keeps that cause.
   if (std::optional<Error> error = outcome.error();
-      error && call.last_cause() == ErrorCause::kUnimplemented) {
+      error && error->kind != ErrorKind::kClosed &&
+      call.last_cause() == ErrorCause::kUnimplemented) {
     error->cause = ErrorCause::kUnimplemented;
     return *error;
   }

@@ -150,7 +150,9 @@ StreamHandler MultiStep(MultiStepCalls* calls,
                         MultiStepCall::Codes codes = MultiStepCall::Codes::kExact) {
   const auto start = [handle](MultiStepCall& call, const std::string& bytes) {
     Request request;
-    return request.ParseFromString(bytes) ? handle(call, std::move(request)) : MalformedRequest();
+    const bool is_valid = request.ParseFromString(bytes);
+    request.DiscardUnknownFields();  // the coroutine keeps the request while it waits
+    return is_valid ? handle(call, std::move(request)) : MalformedRequest();
   };
   return [=](rpc::Client* client) {
     return std::make_unique<MultiStepCall>(calls, client, start, codes);
