@@ -101,6 +101,11 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
     raft.snapshot_log_growth_max = 200;
   }
 
+  if (random.Child(20).Chance(1, 2)) {
+    config->history_revisions -= config->history_revisions / 2;
+    config->history_revisions_interval = config->history_revisions_interval / 2;
+  }
+
   raft.fast_failover &= random.Child(2).Chance(3, 4);
   raft.early_election &= random.Child(3).Chance(3, 4);
 
