@@ -234,10 +234,14 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
   const bool lacks_route =
       connections_->reaches_only_endpoints &&
       (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
+  // etcd's MemberAdd records no client address, and only a node's tasks publish one. Such a member may lead.
+  const Settings& settings = user_.settings();
+  const bool lacks_address = excuses.needs_route && settings.node_tasks == 0 &&
+                             settings.spares != 0 && settings.member_api_etcd_permille != 0;
   const bool gives_up = excuses.gives_up || (excuses.cancels && error->kind != kDeadline);
   const bool is_explained =
       (error->kind == kNoSpace && user_.MayLackSpace()) ||
-      (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
+      (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route || lacks_address);
   // Lost responses excuse the loss of a session only in a call that is long enough for it to expire.
   const Duration took = user_.world.scheduler.now() - starts.front().time;
   const bool is_healthy =
