@@ -145,6 +145,8 @@ class Step:
     def successor(self, old: Region) -> Region:
         """Returns the corresponding scope of the new tree, or raises Misfit."""
         file = whole_file(self.new, self.moved.get(old.path, old.path))
+        if file.source.words == old.source.words:
+            return Region(file.path, file.source, old.scope)
         for same in (lambda scope: scope.signature == old.scope.signature, lambda scope: scope.name == old.scope.name):
             found = list(filter(same, file.source.scopes))
             if len(found) == 1 == len(list(filter(same, old.source.scopes))):

@@ -294,3 +294,12 @@ def test_tries_a_mutant_in_an_existing_build_and_restores_it(project):
         assert text in project.script('mutation-score', '--build', 'build', '--seed', '1', '--seed', seed, 'E01',
                                       code=code)
         assert project.read('node.cc') == project.read('build/sim/lockstep-sim.cc') == INCLUDE + VOTE + APPEND
+
+
+def test_ambiguous_function_in_an_unchanged_file_needs_no_edit(project):
+    project.write('node.cc', INCLUDE + VOTE + '#if 0\n' + VOTE.split('{')[0] + '{}\n#endif\n')
+    edit = REPLACEMENT.replace(' Node::Vote', '')
+    project.write(project.mutant, REMARKS + edit)
+    project.commit()
+    project.write('node.h', HEADER + 'void Added();\n')
+    project.expect(edit)
