@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "storage/sqlite/invalid_header.h"
+#include "storage/sqlite/unexpected_format.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -67,7 +67,7 @@ absl::Status MakeError(sqlite3* database, int code, const std::string& path,
                       system_error == 0 ? "" : absl::StrFormat(", %s", std::strerror(system_error)),
                       Explain(code)));
   if ((code & 0xff) == SQLITE_NOTADB) {
-    error.SetPayload(kInvalidHeader, {});
+    error.SetPayload(kUnexpectedFormat, {});
   }
   return error;
 }
@@ -206,7 +206,11 @@ absl::StatusOr<Statement> Connection::Prepare(std::string_view sql) const {
   const int code = sqlite3_prepare_v3(database_, sql.data(), static_cast<int>(sql.size()),
                                       SQLITE_PREPARE_PERSISTENT, &statement, nullptr);
   if (code != SQLITE_OK) {
-    return Error(code, sql);
+    absl::Status error = Error(code, sql);
+    if (code == SQLITE_ERROR) {  // the statements are fixed, so the schema is not the expected one
+      error.SetPayload(kUnexpectedFormat, {});
+    }
+    return error;
   }
   return Statement(this, {}, statement);
 }

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/runtime/promise.h"
-#include "storage/sqlite/invalid_header.h"
+#include "storage/sqlite/unexpected_format.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -36,7 +36,7 @@ std::uint64_t WalBytes(const ServiceContext& node) {
 
 // Corruption stops the node, so that its next start repairs it.
 absl::Status StopIfCorrupt(const ServiceContext& node, absl::Status status) {
-  if (storage::IsInvalidHeader(status)) {
+  if (storage::IsUnexpectedFormat(status)) {
     status = absl::DataLossError(status.message());
   }
   if (absl::IsDataLoss(status)) {
