@@ -36,7 +36,7 @@ NodeId User::DrawMember() {
   }
   // Prefer members that are replaying their log, a state too brief to hit by chance.
   for (const std::unique_ptr<SimNode>& each : world.nodes) {
-    if (each->running() &&
+    if (has_faults() && each->running() &&
         each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
         OneIn(2)) {
       return each->id();

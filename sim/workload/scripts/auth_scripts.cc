@@ -408,11 +408,12 @@ void TakeGuardedLock(User& user, AuthChecker& checker) {
 // Using a simple token within its TTL must renew it.
 void KeepTokenAlive(User& user, AuthChecker& checker) {
   const CallStart start = user.Begin(user.DrawMember());
+  // A change of the user can revoke the token while the login's response is in flight.
+  const Index first = checker.Begin(start.member, /*is_local=*/false);
+  const std::uint64_t revision = user.world.judge.reference().auth().revision;
   if (!checker.LogIn("root", "usual") || checker.credentials().proof != Proof::kToken) {
     return;
   }
-  const Index first = checker.Begin(start.member, /*is_local=*/false);
-  const std::uint64_t revision = user.world.judge.reference().auth().revision;
   for (int i = 0; i < 3; ++i) {
     user.process.Sleep(user.election_timeout() * 3);
     const auto called = user.Call<pb::StatusResponse>(

@@ -107,6 +107,8 @@ class WatchStream {
       Create(create);
     }
     const LivenessPhase& liveness = user_.world.liveness;
+    const bool may_be_removed =
+        user_.settings().spares > 0 || HasFault(user_.world.plan, FaultKind::kLeave);
     while (!stream_->status().has_value() && liveness.IsTarget(start_.member) &&
            !user_.OneIn(user_.has_faults() ? 100 : 20)) {
       const Instant turn = user_.process.Now() + user_.election_timeout() / 2;
@@ -119,8 +121,8 @@ class WatchStream {
       }
       if (user_.has_faults()) {
         SendRandomRequest();
-      } else if (user_.world.judge.committed_membership().Find(start_.member) == nullptr) {
-        break;  // the client synchronizes its endpoints with the member list
+      } else if (may_be_removed && !liveness.is_active() && user_.OneIn(4)) {
+        break;  // a node that does not know of its removal never catches up
       }
     }
     if (const std::optional<net::CallStatus>& status = stream_->status()) {
