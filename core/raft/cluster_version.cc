@@ -113,4 +113,14 @@ std::optional<Membership> RecordVersionAndIncarnations(
   return known;
 }
 
+void RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims) {
+  const Membership& latest = node.membership().membership;
+  const Member* sender = latest.Find(message.from);
+  if (node.role() == Role::kLeader && sender != nullptr &&
+      (latest.rules < kRulesKnown || latest.origin == Origin() ||
+       sender->incarnation == Incarnation())) {
+    claims.ToldRules(message.from, node.current_term(), message.rules_known);
+  }
+}
+
 }  // namespace lockstep::raft

@@ -13,6 +13,8 @@
 
 #include "core/raft/log.h"
 #include "core/raft/membership.h"
+#include "core/raft/membership_claims.h"
+#include "core/raft/message.h"
 #include "core/types.h"
 
 namespace lockstep::raft {
@@ -37,6 +39,9 @@ std::optional<bool> SupportsClusterVersion(const Node& node, NodeId peer);
 // `first_heard` has the incarnation in each member's first message since `elected`.
 std::optional<Membership> RecordVersionAndIncarnations(
     const Node& node, Instant elected, const std::map<NodeId, Incarnation>& first_heard);
+
+// On a leader, records the highest version that the sender supports, as long as a decision may depend on it.
+void RecordPeerVersion(const Node& node, const Message& message, MembershipClaims& claims);
 
 }  // namespace lockstep::raft
 

@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
@@ -77,6 +78,20 @@ std::optional<Membership> LearnerTracker::NextPromotion(const Node& node, std::u
     }
   }
   return promoted;
+}
+
+std::string LearnerTracker::CheckPromotions(const Node& node,
+                                            const MembershipChange& change) const {
+  for (const auto& [id, standing] : change.standings) {
+    if (standing == Standing::kVoter && !node.membership().membership.IsVoter(id) &&
+        !IsReady(node, id)) {
+      return absl::StrCat("node ", id.value, " has not caught up: its log is at index ",
+                          node.peers().at(id).match_index().value, " of ",
+                          node.log().last_index().value,
+                          node.IsLive(id) ? "" : ", and it has not responded recently");
+    }
+  }
+  return {};
 }
 
 void LearnerTracker::Serialize(StateSink& sink) const {

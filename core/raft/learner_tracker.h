@@ -11,6 +11,7 @@
 #include <string>
 
 #include "core/raft/membership.h"
+#include "core/raft/membership_change.h"
 #include "core/raft/state_sink.h"
 #include "core/types.h"
 
@@ -27,6 +28,8 @@ class LearnerTracker {
   // Whether `learner` responds, and lacks no entry that is older than two election timeouts.
   bool IsReady(const Node& node, NodeId learner) const;
 
+  // Returns "" if all learners that `change` promotes are ready, else an error.
+  std::string CheckPromotions(const Node& node, const MembershipChange& change) const;
   // Counts finished rounds. Returns the configuration that promotes the first learner that is ready and marked for
   // automatic promotion, if there is one.
   std::optional<Membership> NextPromotion(const Node& node, std::uint64_t round);

@@ -22,7 +22,7 @@ bool HoldsOnlyNoOps(const Log& log, Index to) {
 
 }  // namespace
 
-LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotView& view) {
+LogRetention::Decision LogRetention::Decide(const Node& node, const SnapshotSender& view) {
   Index replicated = covered_;  // by all live followers that need no snapshot
   bool sends_snapshot = false;
   const bool is_leader = node.role() == Role::kLeader;

@@ -7,7 +7,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_LOG_RETENTION_H_
 #define LOCKSTEP_CORE_RAFT_LOG_RETENTION_H_
 
-#include "core/raft/snapshot_view.h"
+#include "core/raft/snapshot_sender.h"
 #include "core/types.h"
 
 namespace lockstep::raft {
@@ -30,7 +30,7 @@ class LogRetention {
     bool closes_view = false;
   };
   // `view` is the snapshot that `node` sends to followers, if it is open.
-  Decision Decide(const Node& node, const SnapshotView& view);
+  Decision Decide(const Node& node, const SnapshotSender& view);
   // Whether the last decision kept entries for a follower, and should be made again later.
   bool defers_compaction() const { return defers_compaction_; }
 

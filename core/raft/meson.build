@@ -1,8 +1,8 @@
 core_src += files('cluster_version.cc', 'learner_tracker.cc', 'log_retention.cc', 'priority_policy.cc', 'space_policy.cc',
-  'config.cc', 'durability.cc', 'forwarded_reads.cc', 'held_messages.cc', 'invariants.cc', 'log.cc', 'membership.cc',
+  'config.cc', 'durability.cc', 'forwarded_reads.cc', 'log_writer.cc', 'invariants.cc', 'log.cc', 'membership.cc',
   'membership_change.cc', 'membership_claims.cc', 'membership_history.cc', 'foreign_nodes.cc', 'node.cc',
-  'node_failover.cc', 'node_membership.cc', 'node_reads.cc',
-  'node_snapshots.cc', 'node_state.cc', 'node_transfer.cc', 'progress.cc', 'reads.cc', 'round_times.cc', 'snapshot_receiver.cc', 'snapshot_view.cc',
+  'failure_detector.cc', 'role_state.cc', 'node_membership.cc', 'node_reads.cc',
+  'node_snapshots.cc', 'node_state.cc', 'node_transfer.cc', 'progress.cc', 'reads.cc', 'round_times.cc', 'snapshot_receiver.cc', 'snapshot_sender.cc',
   'snapshot_window.cc', 'state_sink.cc', 'window.cc')
 
 membership_proto = custom_target('core_raft_membership',

@@ -27,37 +27,10 @@ ClusterTime TimeAt(const Log& log, Index index) {
 std::optional<Node> Node::Start(const Config& config, DurableState durable, AppliedState applied,
                                 Random random, Instant now, std::string* error) {
   CORE_ASSERT(Validate(config).empty());
-  if (durable.base.index > applied.position.index) {
-    *error = "the log begins after index " + std::to_string(durable.base.index.value) +
-             ", but the data only goes up to index " + std::to_string(applied.position.index.value);
-    return std::nullopt;
-  }
-  if (const Membership& membership = applied.membership.membership; !membership.members.empty()) {
-    if (std::string problem = raft::Validate(membership); !problem.empty()) {
-      *error = "invalid membership: " + problem;
-      return std::nullopt;
-    }
-  }
-  Index expected = durable.base.index.Next();
-  Term term = durable.base.term;
-  ClusterTime time;
-  for (const Entry& entry : durable.entries) {
-    if (entry.index != expected || entry.term < term || entry.time < time) {
-      *error = "the log is not in order at index " + std::to_string(expected.value);
-      return std::nullopt;
-    }
-    if (entry.kind == EntryKind::kMembership && !DecodeMembership(entry.payload.view())) {
-      *error = "the log holds an invalid membership at index " + std::to_string(entry.index.value);
-      return std::nullopt;
-    }
-    expected = expected.Next();
-    term = entry.term;
-    time = entry.time;
-  }
-  if (durable.hard_state.current_term < term) {
-    *error = "the log holds an entry of term " + std::to_string(term.value) +
-             ", but the node's stored term is " +
-             std::to_string(durable.hard_state.current_term.value);
+  if (std::string problem =
+          ValidateStoredLog(durable, applied.position.index, applied.membership.membership);
+      !problem.empty()) {
+    *error = std::move(problem);
     return std::nullopt;
   }
   return Node(config, durable, applied, random, now);
@@ -73,13 +46,12 @@ Node::Node(const Config& config, const DurableState& durable, AppliedState appli
            durable.base.index == applied.position.index ? applied.time : ClusterTime()),
       history_(applied.membership),
       forwarded_(random.Child(kBatchNumbers).Next()),
-      durability_(Index{durable.base.index.value + durable.entries.size()}),
+      writer_(Index{durable.base.index.value + durable.entries.size()}, config.held_messages_max),
       commit_index_(applied.position.index),
       role_(Follower{}),
       priorities_(now + config.election_timeout * 2),
       receiver_(applied.received),
-      retention_(applied.position.index),
-      held_(config.held_messages_max) {
+      retention_(applied.position.index) {
   for (const Entry& entry : durable.entries) {
     if (entry.kind == EntryKind::kMembership && entry.index > applied.position.index) {
       history_.Append({entry.index, *DecodeMembership(entry.payload.view())});
@@ -90,16 +62,14 @@ Node::Node(const Config& config, const DurableState& durable, AppliedState appli
     // A snapshot was installed, and the node stopped before its log followed (§5.1).
     log_.Reset(applied.position, applied.time);
     history_ = MembershipHistory(applied.membership);
-    durability_.Reset(applied.position.index);
-    pending_.reset_to = applied.position;
-    has_pending_ = true;
+    writer_.ResetTo(applied.position);
   }
   if (hard_state_.current_term < applied.position.term) {
     // The snapshot came before the term's own write. No vote of that term can have left.
     SetHardState({applied.position.term, NodeId()});
   }
   if (config_.lease_reads && current_term() != Term()) {
-    heard_ = Heard{.leader = {}, .at = now_};  // what it promised before it stopped still holds
+    detector_.HeardFrom(NodeId(), now_);  // what it promised before it stopped still holds
   }
   RestartElectionTimer();
   ExpelIfRemoved();
@@ -120,7 +90,7 @@ void Node::Advance(Instant now) {
   if (std::holds_alternative<Leader>(role_)) {
     StepDownUnlessQuorumHeard();
   }
-  if (std::holds_alternative<Leader>(role_) && DiskStalls() && BestSuccessor() != NodeId()) {
+  if (std::holds_alternative<Leader>(role_) && DiskStalls() && BestSuccessor(*this) != NodeId()) {
     Abdicate("its disk is stalled", Event::Reason::kStalledDisk);
   }
   if (auto* leader = std::get_if<Leader>(&role_)) {
@@ -209,24 +179,27 @@ void Node::Receive(const Message& message, Instant now) {
       message.body);
 }
 
+void Node::ConnectionRefused(NodeId peer, Instant now) {
+  TimeIs(now);
+  CampaignBy(detector_.ConnectionRefused(*this, peer, random_));
+}
+
 void Node::Persisted(WriteId id, Instant now) {
   TimeIs(now);
-  durability_.Persisted(id);
-  while (!storing_.empty() && storing_.front().first <= id) {
-    if (now_ >= storing_.front().second + config_.election_timeout) {
+  while (const auto write = writer_.CompleteUpTo(id)) {
+    if (now_ >= write->started + config_.election_timeout) {
       priorities_.BackOff(*this, config_.id);
     }
-    if (storing_.front().first == hard_state_write_) {
-      AllowForSlowVotes(now_ - storing_.front().second);
+    if (write->has_latest_hard_state) {
+      AllowForSlowVotes(now_ - write->started);
     }
-    storing_.pop_front();
   }
-  held_.Release(durability_.persisted(), current_term(), effects_.messages);
+  writer_.Release(current_term(), effects_.messages);
   if (std::holds_alternative<Candidate>(role_)) {
     CountVotes();  // our own may count now
   }
   if (auto* follower = std::get_if<Follower>(&role_)) {
-    const Index durable = std::min(follower->matched, durability_.index());
+    const Index durable = std::min(follower->matched, durable_index());
     if (follower->leader != NodeId() && durable > follower->acknowledged) {
       Acknowledge(*follower, durable);
     }
@@ -255,15 +228,7 @@ std::variant<LogPosition, ProposalRefusal> Node::Propose(Bytes payload, Instant 
 
 NodeEffects Node::TakeEffects() {
   Proceed();
-  if (has_pending_) {
-    last_write_ = last_write_.Next();
-    pending_.id = last_write_;
-    durability_.Started(last_write_,
-                        pending_.entries.empty() ? Index() : pending_.entries.back().index);
-    storing_.emplace_back(last_write_, now_);
-    effects_.write = Take(pending_);
-    has_pending_ = false;
-  }
+  effects_.write = writer_.TakeWrite(now_);
   effects_.deadline = NextDeadline();
   return Take(effects_);
 }
@@ -391,7 +356,8 @@ bool Node::ListensToLeader(NodeId candidate) const {
   }
   // Of whatever term, and in whatever role: leases rest on it. A leader that campaigns itself has
   // given up its own.
-  return HearsLeader() && heard_->leader != candidate;
+  const std::optional<NodeId> live = detector_.LiveLeader(*this);
+  return live && *live != candidate;
 }
 
 // ---- Roles ------------------------------------------------------------------------------------
@@ -400,10 +366,8 @@ void Node::SetHardState(HardState state) {
   CORE_ASSERT(state.current_term >= current_term());
   CORE_ASSERT(state.current_term > current_term() || voted_for() == NodeId());
   hard_state_ = state;
-  early_pre_votes_until_.reset();
-  pending_.hard_state = state;
-  has_pending_ = true;
-  hard_state_write_ = last_write_.Next();
+  detector_.CancelEarlyPreVotes();
+  writer_.SetHardState(state);
 }
 
 void Node::BecomeFollower(Term term, NodeId leader, const std::string& why, Event::Reason reason) {
@@ -438,9 +402,9 @@ Node::Follower& Node::FollowLeader(NodeId leader) {
     follower.acknowledged = {};
     Emit(Event::Kind::kLeaderChanged, leader, log_.last_index());
   }
-  heard_ = Heard{.leader = leader, .at = now_};
+  detector_.HeardFrom(leader, now_);
   blocks_election_ = false;
-  early_pre_votes_until_.reset();
+  detector_.CancelEarlyPreVotes();
   RestartElectionTimer();
   return follower;
 }
@@ -458,7 +422,7 @@ void Node::BecomePreCandidate() {
   // vote given in this term stays given.
   role_ = PreCandidate{.granted = {config_.id}, .votes = std::move(votes)};
   RestartElectionTimer();
-  ScheduleEarlyPreVote(now_ + config_.heartbeat_interval);
+  CampaignBy(detector_.NextEarlyPreVote(*this, now_ + config_.heartbeat_interval, random_));
   Emit(Event::Kind::kBecamePreCandidate, {}, log_.last_index());
   for (const auto& [id, member] : membership().membership.members) {
     if (id != config_.id && (member.voter || member.outgoing)) {
@@ -499,6 +463,7 @@ void Node::BecomeLeader() {
   blocks_election_ = false;
   election_deadline_ = Instant::Never();
   priorities_.BecameLeader(*this);
+  sender_.BecameLeader();
   TrackMembers();
   Emit(Event::Kind::kBecameLeader, config_.id, log_.last_index());
   AppendOwn(EntryKind::kNoOp, Bytes());
@@ -529,16 +494,9 @@ void Node::AllowForSlowVotes(Duration own_sync) {
 }
 
 Role Node::role() const {
-  switch (role_.index()) {
-    case 0:
-      return Role::kFollower;
-    case 1:
-      return Role::kPreCandidate;
-    case 2:
-      return Role::kCandidate;
-    default:
-      return Role::kLeader;
-  }
+  static constexpr Role kRoles[] = {Role::kFollower, Role::kPreCandidate, Role::kCandidate,
+                                    Role::kLeader};
+  return kRoles[role_.index()];
 }
 
 NodeId Node::leader() const {
@@ -611,8 +569,7 @@ Index Node::Append(const std::vector<Entry>& entries, LogPosition previous) {
       TruncateFrom(entry.index);
     }
     log_.Append(entry);
-    pending_.entries.push_back(entry);
-    has_pending_ = true;
+    writer_.Append(entry);
     if (entry.kind == EntryKind::kMembership) {
       history_.Append({entry.index, *DecodeMembership(entry.payload.view())});
       MembershipChanged();
@@ -625,10 +582,7 @@ void Node::TruncateFrom(Index index) {
   CORE_ASSERT(index > commit_index_);  // what is committed stays (Leader Completeness, §3.6.3)
   Emit(Event::Kind::kTruncatedLog, leader(), index);
   log_.TruncateFrom(index);
-  durability_.Truncated(index);
-  while (!pending_.entries.empty() && pending_.entries.back().index >= index) {
-    pending_.entries.pop_back();
-  }
+  writer_.TruncateFrom(index);
   if (history_.TruncateFrom(index)) {
     MembershipChanged();
   }
@@ -639,7 +593,7 @@ void Node::TruncateFrom(Index index) {
 void Node::Match(Follower& follower, Index matched, Index leader_commit) {
   follower.matched = std::max({follower.matched, matched, commit_index_});
   CommitTo(std::min(leader_commit, follower.matched));
-  const Index durable = std::min(follower.matched, durability_.index());
+  const Index durable = std::min(follower.matched, durable_index());
   // What is not durable yet is answered when it is. Everything else is answered at once: a
   // heartbeat or a repeated message must not wait for a disk.
   if (durable >= matched) {
@@ -675,8 +629,7 @@ void Node::AppendOwn(EntryKind kind, Bytes payload) {
               .kind = kind,
               .payload = std::move(payload)};
   leader.appended.emplace_back(entry.index, now_);
-  pending_.entries.push_back(entry);
-  has_pending_ = true;
+  writer_.Append(entry);
   log_.Append(std::move(entry));
 }
 
@@ -718,7 +671,7 @@ void Node::Handle(NodeId from, const AppendEntriesReply& reply, Term) {
 void Node::AdvanceLeaderCommit() {
   auto& leader = std::get<Leader>(role_);
   const Index index = ReachedByQuorum(membership().membership, [&](NodeId id) {
-    return id == config_.id ? durability_.index() : leader.peers.at(id).match_index();
+    return id == config_.id ? durable_index() : leader.peers.at(id).match_index();
   });
   // §3.6.2: only an entry of its own term may be committed by counting.
   if (index > commit_index_ && index >= leader.first_own_index) {
@@ -744,7 +697,7 @@ void Node::CommitTo(Index index) {
   foreign_nodes_.set_conflicting_leader({});
 }
 
-Index Node::appliable_index() const { return std::min(commit_index_, durability_.index()); }
+Index Node::appliable_index() const { return std::min(commit_index_, durable_index()); }
 
 void Node::HeartbeatAll() {
   auto& leader = std::get<Leader>(role_);
@@ -856,20 +809,10 @@ void Node::StepDownUnlessQuorumHeard() {
   }
   // Members with stalled disks still respond. A successor may reach the voters that this node does not.
   const auto& leader = std::get<Leader>(role_);
-  if (leader.appended.empty() || now_ < leader.appended.front().second +
-                                            config_.disk_stall_timeout + config_.election_timeout) {
-    return;
-  }
-  bool misses_voter = false;
-  for (const auto& [id, progress] : leader.peers) {
-    if (IsLive(id) && progress.receives_snapshot()) {
-      return;  // a successor would start it again
-    }
-    misses_voter = misses_voter || (!IsLive(id) && membership().membership.IsVoter(id));
-  }
-  const NodeId successor = BestSuccessor();
-  if (misses_voter && successor != NodeId() &&
-      leader.peers.at(successor).match_index() >= leader.appended.front().first) {
+  if (!leader.appended.empty() &&
+      now_ >=
+          leader.appended.front().second + config_.disk_stall_timeout + config_.election_timeout &&
+      SuccessorMayCommit(*this, leader.appended.front().first)) {
     Abdicate("no quorum has stored its entries within the disk stall timeout",
              Event::Reason::kNoQuorum);
   }
@@ -898,7 +841,7 @@ void Node::SendWhenDurable(NodeId to, Body body) {
   if (HardStateIsDurable()) {
     SendNow(to, current_term(), std::move(body));
   } else {
-    held_.Hold(hard_state_write_, MakeMessage(to, current_term(), std::move(body)));
+    writer_.Hold(MakeMessage(to, current_term(), std::move(body)));
   }
 }
 
@@ -908,7 +851,7 @@ Instant Node::NextDeadline() const {
     return forwarded_.under_way() ? std::min(election_deadline_, ForwardedDeadline())
                                   : election_deadline_;
   }
-  Instant deadline = leader->next_heartbeat;
+  Instant deadline = std::min(leader->next_heartbeat, sender_.NextDeadline(*this));
   if (DiskStallsAt() > now_) {
     deadline = std::min(deadline, DiskStallsAt());
   }
@@ -920,18 +863,8 @@ Instant Node::NextDeadline() const {
   }
   for (const auto& [peer, progress] : leader->peers) {
     deadline = std::min(deadline, progress.LossDeadline(config_));
-    if (progress.may_read_part()) {
-      deadline = std::min(deadline, leader->next_part);
-    }
-  }
-  if (view_.is_open()) {
-    deadline = std::min(deadline, view_.used() + config_.snapshot_kept);
   }
   return deadline;
-}
-
-Instant Node::DiskStallsAt() const {
-  return storing_.empty() ? Instant::Never() : storing_.front().second + config_.disk_stall_timeout;
 }
 
 }  // namespace lockstep::raft

@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -22,23 +21,23 @@
 
 #include "core/raft/cluster_version.h"
 #include "core/raft/config.h"
-#include "core/raft/durability.h"
+#include "core/raft/effects.h"
 #include "core/raft/event.h"
+#include "core/raft/failure_detector.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/forwarded_reads.h"
-#include "core/raft/held_messages.h"
-#include "core/raft/learner_tracker.h"
 #include "core/raft/log.h"
 #include "core/raft/log_retention.h"
+#include "core/raft/log_writer.h"
 #include "core/raft/membership_change.h"
 #include "core/raft/membership_history.h"
 #include "core/raft/message.h"
 #include "core/raft/priority_policy.h"
 #include "core/raft/progress.h"
 #include "core/raft/reads.h"
-#include "core/raft/round_times.h"
+#include "core/raft/role_state.h"
 #include "core/raft/snapshot_receiver.h"
-#include "core/raft/snapshot_view.h"
+#include "core/raft/snapshot_sender.h"
 #include "core/raft/space_policy.h"
 #include "core/raft/state_sink.h"
 #include "core/random.h"
@@ -54,41 +53,6 @@ struct AppliedState {
   MembershipAt membership;  // in force at `position`
   // Beside it: the parts of a later snapshot that are durable here. Index 0: there are none.
   ReceivedParts received;
-};
-
-// How a leader's attempt to hand leadership over ended.
-struct TransferEnded {
-  NodeId target;
-  bool moved = false;  // this node leads no more; not that `target` has won
-  bool asked = false;  // `target` was asked to campaign, and may do so yet
-  std::string why;     // if not
-};
-
-// What the owner must do; see lockstep::Effects, of which this is the part that concerns Raft.
-struct NodeEffects {
-  std::optional<Write> write;
-  std::vector<Message> messages;
-  std::vector<ReadyReads> ready_reads;
-  std::vector<RequestId> refused_reads;  // the leader changes, or does not answer
-  bool view_unused = false;              // what parts were read from is needed no more
-  std::vector<PartWanted> parts_wanted;  // each to be answered with PartRead(), in this order
-  // To make durable, in this order, then PartStored() for each; the first part of a snapshot takes
-  // the place of all parts that were stored before. With the last one, which may be the first, the
-  // snapshot is to be installed, then SnapshotInstalled(). Or PartRejected(), for either. Until the
-  // fate of the last one is told the node takes no entries and does not campaign.
-  std::vector<SnapshotPart> received_parts;
-  bool received_unused = false;  // all parts that are stored, these among them, are needed no more
-  std::optional<TransferEnded> transfer_ended;
-  // The configuration that counts from now on, committed or not, if it has changed: it names whom
-  // to talk to.
-  std::optional<MembershipAt> membership;
-  // This node is no member any more, and says why: it does nothing from now on.
-  std::optional<std::string> expelled;
-  // The leader has found that the log here lacks what this node had acknowledged, as this says: its
-  // disk has lost that, and it must not go on with these files.
-  std::optional<std::string> forgotten;
-  std::vector<Event> events;
-  Instant deadline = Instant::Never();
 };
 
 enum class ProposalRefusal : std::uint8_t {
@@ -194,13 +158,12 @@ class Node {
   void CheckpointCovers(Index index, bool save_space = false);
 
   // Reports whether this node can store more data. SpacePolicy decides what follows.
-  using Shortage = raft::Shortage;
   void SetShortage(Shortage shortage, Instant now);
 
   // Lets the only voter of a cluster campaign with the next Advance(): nobody else can lead.
   void CampaignIfAlone();
   // With Config::early_election, lets a voter that has just restarted ask for pre-votes soon.
-  void CampaignEarly();
+  void CampaignEarly() { CampaignBy(detector_.Restarted(*this, random_)); }
 
   // Lets a leader tell its commit index to each follower that it has not told yet.
   void TellCommitIndex();
@@ -228,7 +191,7 @@ class Node {
   Term current_term() const { return hard_state_.current_term; }
   NodeId voted_for() const { return hard_state_.voted_for; }
   Index commit_index() const { return commit_index_; }
-  Index durable_index() const { return durability_.index(); }
+  Index durable_index() const { return writer_.durability().index(); }
   // Of the current term; 0 if not known.
   NodeId leader() const;
   bool installing() const { return receiver_.installing(); }
@@ -241,11 +204,11 @@ class Node {
   // How many bytes the log may hold while it is kept for a follower that is sent a snapshot.
   std::uint64_t log_bytes_max() const {
     return config_.snapshot_log_bytes_max +
-           std::min(view_.bytes_sent(), config_.snapshot_log_growth_max);
+           std::min(sender_.bytes_sent(), config_.snapshot_log_growth_max);
   }
   // The entries after this one stay in the log for followers that are sent a snapshot.
   std::optional<Index> keeps_log_after() const {
-    return view_.is_open() ? std::optional(view_.keeps_log_after()) : std::nullopt;
+    return sender_.is_open() ? std::optional(sender_.keeps_log_after()) : std::nullopt;
   }
   // The configuration that counts now, committed or not.
   const MembershipAt& membership() const { return history_.latest(); }
@@ -284,44 +247,11 @@ class Node {
   Sizes GetSizes() const;
 
  private:
-  struct Follower {
-    NodeId leader;            // 0 if not known
-    Index matched;            // of this term: our log equals the leader's up to here
-    Index acknowledged;       // the highest match told to the leader
-    std::uint64_t round = 0;  // the leader's latest that we saw
-  };
-  struct PreCandidate {
-    std::set<NodeId> granted;
-    // Of its candidacy in the current term, if that timed out. Voters with slow disks respond late,
-    // and their votes still count.
-    std::set<NodeId> votes;
-  };
-  struct Candidate {
-    std::set<NodeId> granted;
-    bool asked = false;  // by the leader of the term before
-  };
-  struct Transfer {
-    NodeId target;
-    Instant deadline;
-    bool sent = false;  // TimeoutNow
-  };
-  struct Leader {
-    std::map<NodeId, Progress> peers;
-    Index first_own_index;  // of the no-op of this term
-    std::uint64_t round = 0;
-    Instant next_heartbeat;
-    Reads reads;
-    RoundTimes round_times{Duration()};
-    bool lease_is_void = false;  // for the rest of the term
-    Instant since;               // elected
-    ClusterTime time_at_election;
-    std::deque<std::pair<Index, Instant>> appended;  // not committed yet, and when they came
-    std::uint64_t uncommitted_bytes = 0;
-    LearnerTracker learners;
-    std::map<NodeId, Incarnation> first_heard;  // of members whose incarnation is not known
-    std::optional<Transfer> transfer;
-    Instant next_part;  // of a snapshot, whoever it is for, is not read before then
-  };
+  using Follower = FollowerState;
+  using PreCandidate = PreCandidateState;
+  using Candidate = CandidateState;
+  using Leader = LeaderState;
+  using Transfer = LeaderState::Transfer;
 
   Node(const Config& config, const DurableState& durable, AppliedState applied, Random random,
        Instant now);
@@ -358,6 +288,7 @@ class Node {
   void BecomeLeader();
   void CountVotes();
   void RestartElectionTimer();
+  void CampaignBy(Instant latest) { election_deadline_ = std::min(election_deadline_, latest); }
   void AllowForSlowVotes(Duration own_sync);
   void StepDownUnlessQuorumHeard();
 
@@ -368,12 +299,6 @@ class Node {
   void Acknowledge(Follower& follower, Index durable);
   void CommitTo(Index index);
   void AdvanceLeaderCommit();
-
-  // ---- node_failover.cc
-  // Whether the leader that was last heard from still counts as alive.
-  bool HearsLeader() const;
-  // Brings the next pre-vote forward to shortly after `from`, while early pre-votes are due.
-  void ScheduleEarlyPreVote(Instant from);
 
   // ---- node_membership.cc
   void MembershipChanged();
@@ -387,7 +312,6 @@ class Node {
   void Handle(NodeId from, const Refused& refused);
   void Handle(NodeId, const Knock&, Term) {}
   void KnockAtMembers();
-  NodeId BestSuccessor() const;
   void ProceedWithTransfer();
   void EndTransfer(bool moved, const std::string& why);
   void TransferByPolicy();
@@ -425,7 +349,7 @@ class Node {
   Instant QuorumContact() const;
   void SendNow(NodeId to, Term term, Body body);
   void SendWhenDurable(NodeId to, Body body);
-  bool HardStateIsDurable() const { return hard_state_write_ <= durability_.persisted(); }
+  bool HardStateIsDurable() const { return writer_.HardStateIsDurable(); }
   void Emit(Event::Kind kind, NodeId peer, Index index, std::string text = {},
             Event::Reason reason = Event::Reason::kOther) {
     effects_.events.push_back({.kind = kind,
@@ -437,7 +361,7 @@ class Node {
   }
   Instant NextDeadline() const;
   // When the oldest write under way will have taken too long; Never() if none is under way.
-  Instant DiskStallsAt() const;
+  Instant DiskStallsAt() const { return writer_.OverdueAt(config_.disk_stall_timeout); }
 
   Config config_;
   Random random_;
@@ -451,16 +375,7 @@ class Node {
   // This learner has refused a candidate whose log promotes it in an entry that a later leader has replaced. The
   // candidate may need its vote, so the learner campaigns itself, and steps down after its first commit.
   bool blocks_election_ = false;
-  // The leader last heard from, of whatever term, and when. 0: this node does not remember, and may
-  // have heard from any.
-  struct Heard {
-    NodeId leader;
-    Instant at;
-    bool refuses = false;  // connections, since then
-  };
-  std::optional<Heard> heard_;
-  // Pre-votes are repeated quickly until then. A leader or a new term ends that.
-  std::optional<Instant> early_pre_votes_until_;
+  FailureDetector detector_;
   ForwardedReads forwarded_;
   // At `since` nothing was committed anywhere beyond `index`. Stays true for ever.
   struct Freshness {
@@ -470,25 +385,16 @@ class Node {
   std::optional<Freshness> freshness_;
   bool clock_is_behind_ = false;  // shows less than it did before
   Instant went_back_{-1};         // what it had shown when it last went back
-  Durability durability_;
+  LogWriter writer_;
   Index commit_index_;
-  std::variant<Follower, PreCandidate, Candidate, Leader> role_;
+  RoleState role_;
   Instant election_deadline_ = Instant::Never();
   SpacePolicy space_;
   PriorityPolicy priorities_;
 
   SnapshotReceiver receiver_;
   LogRetention retention_;
-  SnapshotView view_;
-
-  WriteId last_write_;        // handed out
-  WriteId hard_state_write_;  // makes hard_state_ durable; perhaps not handed out yet
-  Write pending_;             // to be handed out next, if has_pending_
-  bool has_pending_ = false;
-
-  std::deque<std::pair<WriteId, Instant>> storing_;  // handed out, not durable, and since when
-
-  HeldMessages held_;
+  SnapshotSender sender_;
 
   std::optional<Duration> commit_time_;
   NodeEffects effects_;

@@ -4,6 +4,7 @@
 
 #include "core/assert.h"
 #include "core/raft/foreign_nodes.h"
+#include "core/raft/learner_tracker.h"
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
@@ -38,18 +39,8 @@ std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const Member
     return MembershipRefusal{Kind::kInvalid, std::move(*problem)};
   }
   const auto& next = std::get<Membership>(changed);
-  for (const StandingChange& standing : change.standings) {
-    if (standing.standing != Standing::kVoter || latest.membership.IsVoter(standing.id)) {
-      continue;
-    }
-    if (!leader->learners.IsReady(*this, standing.id)) {
-      const Index match = leader->peers.at(standing.id).match_index();
-      return MembershipRefusal{
-          Kind::kNotNow,
-          "node " + std::to_string(standing.id.value) + " has not caught up: its log is at index " +
-              std::to_string(match.value) + " of " + std::to_string(log_.last_index().value) +
-              (IsLive(standing.id) ? "" : ", and it has not responded recently")};
-    }
+  if (std::string lag = leader->learners.CheckPromotions(*this, change); !lag.empty()) {
+    return MembershipRefusal{Kind::kNotNow, std::move(lag)};
   }
   if (std::string lack = LacksLiveQuorum(*this, next); !lack.empty()) {
     return MembershipRefusal{Kind::kNotNow, std::move(lack)};
@@ -129,14 +120,7 @@ bool Node::IsLive(NodeId member) const {
 
 // Returns true if the message must be ignored because the sender is not a member of this cluster.
 bool Node::RefuseSender(const Message& message) {
-  MembershipClaims& claims = history_.claims();
-  const Membership& latest = membership().membership;
-  const Member* sender = latest.Find(message.from);
-  if (std::holds_alternative<Leader>(role_) && sender != nullptr &&
-      (latest.rules < kRulesKnown || latest.origin == Origin() ||
-       sender->incarnation == Incarnation())) {
-    claims.ToldRules(message.from, current_term(), message.rules_known);
-  }
+  RecordPeerVersion(*this, message, history_.claims());
   const ForeignNodeDetector::Verdict verdict = foreign_nodes_.Check(*this, history_, message);
   if (!verdict.warning.empty()) {
     Emit(Event::Kind::kOtherCluster, message.from, commit_index_, verdict.warning);

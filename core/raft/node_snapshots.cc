@@ -8,16 +8,6 @@
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
-namespace {
-
-Duration TimeFor(std::size_t bytes, std::uint64_t bytes_per_second) {
-  constexpr std::uint64_t kSecond = 1'000'000'000;
-  constexpr std::uint64_t kBytesMax = std::uint64_t{1} << 32;  // no overflow
-  return {static_cast<std::int64_t>(std::min<std::uint64_t>(bytes, kBytesMax) * kSecond /
-                                    bytes_per_second)};
-}
-
-}  // namespace
 
 // ---- The log
 
@@ -29,12 +19,12 @@ void Node::CheckpointCovers(Index index, bool save_space) {
 }
 
 void Node::CompactLog() {
-  const auto [to, closes_view] = retention_.Decide(*this, view_);
+  const auto [to, closes_view] = retention_.Decide(*this, sender_);
   if (closes_view) {
     if (const auto* leader = std::get_if<Leader>(&role_)) {
       for (const auto& [peer, progress] : leader->peers) {
         if (progress.state() == Progress::State::kSnapshot) {
-          Emit(Event::Kind::kSnapshotReplaced, peer, view_.keeps_log_after());
+          Emit(Event::Kind::kSnapshotReplaced, peer, sender_.keeps_log_after());
         }
       }
     }
@@ -44,13 +34,12 @@ void Node::CompactLog() {
     return;
   }
   log_.CompactTo(to);
-  pending_.compact_to = log_.base();
-  has_pending_ = true;
+  writer_.CompactTo(log_.base());
   Emit(Event::Kind::kCompactedLog, {}, log_.base().index);
 }
 
 void Node::CloseView() {
-  view_.Close();
+  sender_.Close();
   effects_.view_unused = true;
 }
 
@@ -59,82 +48,50 @@ void Node::CloseView() {
 // Asks for the parts that followers need next. They are sent when they have been read.
 void Node::ReadSnapshots() {
   auto* leader = std::get_if<Leader>(&role_);
-  if (view_.is_open() && (leader == nullptr || now_ >= view_.used() + config_.snapshot_kept)) {
+  if (sender_.is_open() &&
+      (leader == nullptr || now_ >= sender_.ExpiresAt(config_.snapshot_kept))) {
     CloseView();
     CompactLog();
   } else if (retention_.defers_compaction() && leader == nullptr) {
     CompactLog();
   }
-  if (leader == nullptr || now_ < leader->next_part) {
-    return;
-  }
-  for (auto& [peer, progress] : leader->peers) {
-    if (!progress.may_read_part()) {
-      continue;
-    }
-    const std::uint64_t offset =
-        view_.is_open() && view_.position() ? progress.OffsetIn(*view_.position()) : 0;
-    // Before a snapshot begins anew: the follower may have caught up with the log meanwhile.
-    if (offset == 0 && progress.match_index() >= log_.base().index) {
-      progress.Lost();
-      continue;
-    }
-    if (!view_.is_open()) {
-      view_.Open(retention_.covered());
-    }
-    view_.UsedAt(now_);
-    effects_.parts_wanted.push_back({.peer = peer,
-                                     .view = view_.number(),
-                                     .offset = offset,
-                                     .bytes_max = config_.snapshot_part_bytes});
-    progress.ReadsPart(offset, now_);
+  if (leader != nullptr) {
+    sender_.RequestChunks(*this, retention_.covered(), leader->peers, effects_.parts_wanted);
   }
 }
 
 void Node::PartRead(NodeId peer, std::uint64_t view, SnapshotPart part, Instant now) {
   TimeIs(now);
   auto* leader = std::get_if<Leader>(&role_);
-  if (leader == nullptr) {
+  if (leader == nullptr || !leader->peers.contains(peer) ||
+      !leader->peers.at(peer).ReadsPartAt(part.offset)) {
     return;
   }
-  const auto found = leader->peers.find(peer);
-  if (found == leader->peers.end() || !found->second.ReadsPartAt(part.offset)) {
-    return;
-  }
-  Progress& progress = found->second;
-  if (!view_.is_open() || view_.number() != view) {
+  Progress& progress = leader->peers.at(peer);
+  if (!sender_.IsOpen(view)) {
     progress.Lost();  // the log does not reach back to it any more
     return;
   }
-  if (view_.ChunkRead(part)) {
+  if (sender_.ChunkRead(part)) {
     CompactLog();
   }
-  leader->next_part = std::max(leader->next_part, now_) +
-                      TimeFor(part.data.size(), config_.snapshot_bytes_per_second);
-  view_.UsedAt(leader->next_part);  // nobody may use it before
-  const auto emit = [&](Event::Kind kind) { Emit(kind, peer, part.last_included.index); };
-  // The last part is sent again while the follower installs: that is no news.
-  if (part.next != 0 && progress.ResumesWith(part)) {
-    emit(Event::Kind::kSnapshotResumed);
-  }
+  // The last part is sent again while the follower installs: that is no resumption.
   if (part.next == 0) {
-    emit(Event::Kind::kSnapshotSent);
+    Emit(Event::Kind::kSnapshotSent, peer, part.last_included.index);
+  } else if (progress.ResumesWith(part)) {
+    Emit(Event::Kind::kSnapshotResumed, peer, part.last_included.index);
   }
-  view_.ChunkSent(part);
+  sender_.ChunkSent(*this, part);
   progress.PartSent(part, now_);
   SendNow(peer, current_term(), InstallSnapshot{.part = std::move(part), .round = leader->round});
 }
 
 void Node::Handle(NodeId from, const InstallSnapshotReply& reply, Term) {
   auto* leader = std::get_if<Leader>(&role_);
-  if (leader == nullptr || reply.match > log_.last_index()) {
+  if (leader == nullptr || !leader->peers.contains(from) || reply.match > log_.last_index()) {
     return;
   }
-  const auto found = leader->peers.find(from);
-  if (found == leader->peers.end()) {
-    return;
-  }
-  Progress& progress = found->second;
+  Progress& progress = leader->peers.at(from);
   progress.Heard(0, now_);
   if (reply.match == Index()) {
     progress.PartAnswered(reply, config_, now_);
@@ -209,14 +166,10 @@ void Node::SnapshotInstalled(AppliedState applied, Instant now) {
   MembershipClaims claims = std::move(history_.claims());  // they do not come from the log
   history_ = MembershipHistory(applied.membership);
   history_.claims() = std::move(claims);
-  durability_.Reset(applied.position.index);
+  writer_.ResetTo(applied.position);
   commit_index_ = applied.position.index;
   retention_.set_covered(applied.position.index);
   MembershipChanged();
-  pending_.entries.clear();
-  pending_.compact_to.reset();
-  pending_.reset_to = applied.position;
-  has_pending_ = true;
   Emit(Event::Kind::kSnapshotInstalled, leader(), applied.position.index);
   if (auto* follower = std::get_if<Follower>(&role_); follower != nullptr && leader() != NodeId()) {
     // A leader of any later term has this prefix too (Leader Completeness, §3.6.3).

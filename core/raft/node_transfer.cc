@@ -1,8 +1,5 @@
 // Node: leadership is handed over (Ongaro 2014, §3.10).
 
-#include <algorithm>
-#include <tuple>
-
 #include "core/assert.h"
 #include "core/raft/node.h"
 
@@ -19,7 +16,7 @@ std::string Node::TransferLeadership(NodeId target, Instant now) {
            std::to_string(leader->transfer->target.value);
   }
   if (target == NodeId()) {
-    target = BestSuccessor();
+    target = BestSuccessor(*this);
     if (target == NodeId()) {
       return "there is no other voter to transfer leadership to";
     }
@@ -42,23 +39,6 @@ std::string Node::TransferLeadership(NodeId target, Instant now) {
 bool Node::is_transferring() const {
   const auto* leader = std::get_if<Leader>(&role_);
   return leader != nullptr && leader->transfer.has_value();
-}
-
-// The voter whose log goes furthest of those that can be heard; of equal ones one with room on its
-// disk, and of these the one with the highest priority. 0 if there is none.
-NodeId Node::BestSuccessor() const {
-  const auto& leader = std::get<Leader>(role_);
-  NodeId best;
-  std::tuple<Index, bool, std::uint32_t> best_key;
-  for (const auto& [id, progress] : leader.peers) {
-    const Member& member = membership().membership.members.at(id);
-    const std::tuple key = {progress.match_index(), !progress.short_of_space(), member.priority};
-    if (member.voter && IsLive(id) && (best == NodeId() || key > best_key)) {
-      best = id;
-      best_key = key;
-    }
-  }
-  return best;
 }
 
 void Node::ProceedWithTransfer() {
@@ -106,7 +86,7 @@ void Node::Handle(NodeId from, const TimeoutNow&, Term) {
 }
 
 void Node::Abdicate(const std::string& why, Event::Reason reason) {
-  const NodeId successor = BestSuccessor();
+  const NodeId successor = BestSuccessor(*this);
   if (successor != NodeId()) {
     SendNow(successor, current_term(), TimeoutNow{});
   }
@@ -123,8 +103,7 @@ void Node::TransferByPolicy() {
 }
 
 void Node::ProbeForPriorityTransfer() {
-  const bool disk_is_slow =
-      !storing_.empty() && now_ >= storing_.front().second + config_.election_timeout;
+  const bool disk_is_slow = now_ >= writer_.OverdueAt(config_.election_timeout);
   if (space_.is_short() || disk_is_slow || !priorities_.BeginProbe(*this)) {
     return;
   }

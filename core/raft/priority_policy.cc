@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <tuple>
 
 #include "core/raft/node.h"
 
@@ -153,6 +154,32 @@ void PriorityPolicy::SerializeLeaderState(const Node& node, StateSink& sink) con
     WriteRemaining(node, sink, requested + node.config().election_timeout);
   }
   sink.Section(NodeId());
+}
+
+NodeId BestSuccessor(const Node& node) {
+  NodeId best;
+  std::tuple<Index, bool, std::uint32_t> best_key;
+  for (const auto& [id, progress] : node.peers()) {
+    const Member& member = node.membership().membership.members.at(id);
+    const std::tuple key = {progress.match_index(), !progress.short_of_space(), member.priority};
+    if (member.voter && node.IsLive(id) && (best == NodeId() || key > best_key)) {
+      best = id;
+      best_key = key;
+    }
+  }
+  return best;
+}
+
+bool SuccessorMayCommit(const Node& node, Index stuck) {
+  bool misses_voter = false;
+  for (const auto& [id, progress] : node.peers()) {
+    if (node.IsLive(id) && progress.receives_snapshot()) {
+      return false;  // a successor would start it again
+    }
+    misses_voter = misses_voter || (!node.IsLive(id) && node.membership().membership.IsVoter(id));
+  }
+  const NodeId successor = BestSuccessor(node);
+  return misses_voter && successor != NodeId() && node.peers().at(successor).match_index() >= stuck;
 }
 
 }  // namespace lockstep::raft

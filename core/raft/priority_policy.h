@@ -62,6 +62,13 @@ class PriorityPolicy {
   std::map<NodeId, Instant> requests_;  // when each member last requested a transfer
 };
 
+// Returns the live voter with the longest log among the peers of the leader `node`, or 0. Free disk space breaks ties,
+// then priority.
+NodeId BestSuccessor(const Node& node);
+
+// Whether BestSuccessor() has the entry at `stuck`, and may commit it with a voter that `node` does not reach.
+bool SuccessorMayCommit(const Node& node, Index stuck);
+
 }  // namespace lockstep::raft
 
 #endif  // LOCKSTEP_CORE_RAFT_PRIORITY_POLICY_H_

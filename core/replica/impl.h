@@ -232,7 +232,7 @@ class Replica::Impl {
                std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
                " that memory-bytes-max allows it");
     }
-    using Shortage = raft::Node::Shortage;
+    using Shortage = raft::Shortage;
     node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
                       : reserve_.is_short()    ? Shortage::kQuota
                                                : Shortage::kNone,

@@ -110,7 +110,7 @@ TEST(PriorityTest, NoTransferToAVoterThatLacksCommittedEntries) {
   cluster.PersistAtOnce(2, false);
   cluster.Propose(1, "x");
   cluster.Deliver();
-  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.node(1).SetShortage(Shortage::kDisk, cluster.now());
   cluster.Run(Milliseconds(500));
   EXPECT_EQ(cluster.Leader(), 3u);
 }
@@ -118,9 +118,9 @@ TEST(PriorityTest, NoTransferToAVoterThatLacksCommittedEntries) {
 TEST(PriorityTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
   RaftCluster cluster(5);
   cluster.Elect(1);
-  cluster.node(2).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.node(2).SetShortage(Shortage::kDisk, cluster.now());
   cluster.Run(Milliseconds(300));
-  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.node(1).SetShortage(Shortage::kDisk, cluster.now());
   cluster.Run(Seconds(15));
   EXPECT_GE(cluster.Leader(), 3u);
   EXPECT_EQ(TransfersBegunBy(cluster, 2), 0);

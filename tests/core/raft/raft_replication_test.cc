@@ -62,8 +62,8 @@ TEST(ReplicationTest, AnAnswerToAnEarlierTermHidesNoFullDisk) {
   cluster.Drop({});
   cluster.Elect(2);
   cluster.Elect(1);
-  cluster.node(2).SetShortage(Node::Shortage::kDisk, cluster.now());
-  cluster.node(3).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.node(2).SetShortage(Shortage::kDisk, cluster.now());
+  cluster.node(3).SetShortage(Shortage::kDisk, cluster.now());
   cluster.Run(Milliseconds(300));
   ASSERT_TRUE(cluster.node(1).LacksSpace());
   ASSERT_LT(late.term, cluster.node(1).current_term());

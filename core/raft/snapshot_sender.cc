@@ -1,0 +1,87 @@
+#include "core/raft/snapshot_sender.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "core/assert.h"
+#include "core/raft/node.h"
+
+namespace lockstep::raft {
+namespace {
+
+Duration TimeFor(std::size_t bytes, std::uint64_t bytes_per_second) {
+  constexpr std::uint64_t kSecond = 1'000'000'000;
+  constexpr std::uint64_t kBytesMax = std::uint64_t{1} << 32;  // no overflow
+  return {static_cast<std::int64_t>(std::min<std::uint64_t>(bytes, kBytesMax) * kSecond /
+                                    bytes_per_second)};
+}
+
+}  // namespace
+
+void SnapshotSender::RequestChunks(const Node& node, Index covered,
+                                   std::map<NodeId, Progress>& peers,
+                                   std::vector<PartWanted>& wanted) {
+  if (node.now() < next_chunk_) {
+    return;
+  }
+  for (auto& [peer, progress] : peers) {
+    if (!progress.may_read_part()) {
+      continue;
+    }
+    const std::uint64_t offset = is_open() && position() ? progress.OffsetIn(*position()) : 0;
+    // Before a snapshot starts over: the follower may have caught up with the log meanwhile.
+    if (offset == 0 && progress.match_index() >= node.log().base().index) {
+      progress.Lost();
+      continue;
+    }
+    if (!is_open()) {
+      view_ = View{.number = ++last_number_, .keeps_log_after = covered};
+    }
+    view_->used = node.now();
+    wanted.push_back({.peer = peer,
+                      .view = view_->number,
+                      .offset = offset,
+                      .bytes_max = node.config().snapshot_part_bytes});
+    progress.ReadsPart(offset, node.now());
+  }
+}
+
+Instant SnapshotSender::NextDeadline(const Node& node) const {
+  const bool is_wanted = std::ranges::any_of(
+      node.peers(), [](const auto& peer) { return peer.second.may_read_part(); });
+  return std::min(ExpiresAt(node.config().snapshot_kept),
+                  is_wanted ? next_chunk_ : Instant::Never());
+}
+
+bool SnapshotSender::ChunkRead(const SnapshotPart& chunk) {
+  if (view_->position) {
+    return false;
+  }
+  CORE_ASSERT(chunk.last_included.index >= view_->keeps_log_after);
+  view_->position = chunk.last_included;
+  view_->keeps_log_after = chunk.last_included.index;
+  return true;
+}
+
+void SnapshotSender::ChunkSent(const Node& node, const SnapshotPart& chunk) {
+  next_chunk_ = std::max(next_chunk_, node.now()) +
+                TimeFor(chunk.data.size(), node.config().snapshot_bytes_per_second);
+  view_->used = next_chunk_;
+  if (chunk.offset >= view_->sent_to) {
+    view_->bytes_sent += chunk.data.size();
+    view_->sent_to = chunk.next == 0 ? std::numeric_limits<std::uint64_t>::max() : chunk.next;
+  }
+}
+
+void SnapshotSender::Serialize(Instant now, Duration kept, StateSink& sink) const {
+  sink.Number(view_.has_value() ? 1 : 0);
+  if (view_) {
+    Tell(view_->position.value_or(LogPosition()), sink);
+    sink.Number(view_->keeps_log_after.value);
+    sink.Number(view_->bytes_sent);
+    sink.Number(view_->sent_to);
+    sink.Number(static_cast<std::uint64_t>(std::min(now - view_->used, kept).ns));
+  }
+}
+
+}  // namespace lockstep::raft
