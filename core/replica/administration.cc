@@ -51,7 +51,7 @@ void Administration::Propose(const Request& request, Instant now, raft::Node& no
   if (auto* refusal = std::get_if<raft::MembershipRefusal>(&proposed)) {
     switch (refusal->kind) {
       case raft::MembershipRefusal::Kind::kNotLeader:
-        requests.RefuseNotLeader(request.id, node.leader());
+        requests.Respond(request.id, NotLeaderRefusal(node.leader()));
         return;
       case raft::MembershipRefusal::Kind::kNotNow:
         requests.Refuse(request.id, RefusalKind::kNotReady, std::move(refusal->text));
@@ -70,7 +70,7 @@ void Administration::Transfer(const Request& request, Instant now, raft::Node& n
                               Requests& requests) {
   const NodeId target = std::get<TransferLeadership>(request.body).target;
   if (node.role() != raft::Role::kLeader) {
-    requests.RefuseNotLeader(request.id, node.leader());
+    requests.Respond(request.id, NotLeaderRefusal(node.leader()));
     return;
   }
   if (target == node.config().id) {

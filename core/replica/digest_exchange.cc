@@ -24,7 +24,7 @@ void DigestExchange::RecordIfIdle(const kv::Machine& machine, const raft::Node& 
 }
 
 void DigestExchange::Receive(const raft::Message& message, const raft::Node& node) {
-  if (!IsOfThisTerm(message, node)) {
+  if (message.term != node.current_term() || !IsOfThisCluster(message, node)) {
     return;
   }
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);

@@ -19,11 +19,6 @@ inline bool IsOfThisCluster(const raft::Message& message, const raft::Node& node
          !is_of_other_origin;
 }
 
-// Like IsOfThisCluster(), and the message has the node's current term. REQUIRES: `node` has received the message.
-inline bool IsOfThisTerm(const raft::Message& message, const raft::Node& node) {
-  return message.term == node.current_term() && IsOfThisCluster(message, node);
-}
-
 }  // namespace lockstep
 
 #endif  // LOCKSTEP_CORE_REPLICA_ENVELOPE_H_

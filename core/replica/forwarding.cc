@@ -213,13 +213,9 @@ std::deque<Forwarding::Received> Forwarding::TakeHeld() {
 }
 
 void Forwarding::AddTo(std::vector<raft::Message>& messages) {
-  if (messages_.empty()) {
-    return;
-  }
-  std::vector<raft::Message> all = std::exchange(messages_, {});
-  all.insert(all.end(), std::make_move_iterator(messages.begin()),
-             std::make_move_iterator(messages.end()));
-  messages = std::move(all);
+  messages.insert(messages.begin(), std::make_move_iterator(messages_.begin()),
+                  std::make_move_iterator(messages_.end()));
+  messages_.clear();
 }
 
 }  // namespace lockstep

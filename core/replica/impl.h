@@ -359,7 +359,6 @@ class Replica::Impl {
   // Returns the command's log position, or a refusal if it was not appended.
   std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
                                                    const kv::Credentials& credentials, Instant now);
-  Refusal NotLeader() const;
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
@@ -405,15 +404,6 @@ class Replica::Impl {
         reply->awaits_commit = reply->success && reply->match > node_.commit_index();
       }
     }
-  }
-
-  // A diverged node has only one effect: it reports the reason, once.
-  Effects ReportDivergence() {
-    Effects effects;
-    if (!std::exchange(reported_divergence_, true)) {
-      effects.diverged = diverged_;
-    }
-    return effects;
   }
 
   ReplicaConfig config_;

@@ -197,7 +197,7 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
     return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
   };
   if (node_.role() != raft::Role::kLeader) {
-    return NotLeader();
+    return NotLeaderRefusal(node_.leader());
   }
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (const auto position = transact == nullptr ? std::nullopt
@@ -239,7 +239,7 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
   if (const auto* refusal = std::get_if<raft::ProposalRefusal>(&proposed)) {
     switch (*refusal) {
       case raft::ProposalRefusal::kNotLeader:
-        return NotLeader();
+        return NotLeaderRefusal(node_.leader());
       case raft::ProposalRefusal::kTransferring:
         return refuse(RefusalKind::kOverloaded, "a leadership transfer is in progress");
       case raft::ProposalRefusal::kTooMuchUncommitted:
@@ -273,12 +273,6 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) cons
   }
   return "the keys with the prefix " + machine_.hosted().rows().key +
          " are the rows of a state machine: only its commands can change them or their marker";
-}
-
-Refusal Replica::Impl::NotLeader() const {
-  return {.kind = RefusalKind::kNotLeader,
-          .leader = node_.leader(),
-          .text = "this node is not the leader"};
 }
 
 void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {

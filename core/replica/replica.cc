@@ -49,7 +49,10 @@ Effects Replica::Impl::TakeEffects() {
     diverged_ = from_node.forgotten ? from_node.forgotten : digests_.diverged();
   }
   if (diverged_) {
-    return ReportDivergence();
+    // A diverged node has only one effect: it reports the reason, once.
+    Effects report;
+    report.diverged = std::exchange(reported_divergence_, true) ? std::nullopt : diverged_;
+    return report;
   }
   effects.write = std::move(from_node.write);
   effects.messages = std::move(from_node.messages);

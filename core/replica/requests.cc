@@ -10,6 +10,7 @@ namespace lockstep {
 namespace {
 
 constexpr char kOverwritten[] = "the entry was overwritten by a new leader";
+constexpr char kSkipped[] = "a snapshot replaced the entry before its result was known";
 
 // Returns the position of the awaited entry, or null if there is none.
 const raft::LogPosition* PositionOf(const Awaited& awaited) {
@@ -117,10 +118,8 @@ void Requests::Refuse(RequestId id, RefusalKind kind, std::string text) {
   Respond(id, Refusal{.kind = kind, .leader = {}, .text = std::move(text)});
 }
 
-void Requests::RefuseNotLeader(RequestId id, NodeId leader) {
-  Respond(id, Refusal{.kind = RefusalKind::kNotLeader,
-                      .leader = leader,
-                      .text = "this node is not the leader"});
+Refusal NotLeaderRefusal(NodeId leader) {
+  return {.kind = RefusalKind::kNotLeader, .leader = leader, .text = "this node is not the leader"};
 }
 
 bool Requests::Withdraw(RequestId id) {
@@ -218,15 +217,11 @@ void Requests::SnapshotApplied(Index applied) {
   while (HasWaiterUpTo(applied)) {
     const RequestId request = waiters_.front().request;
     RemoveIfCommand(waiters_.begin());
-    RefuseForSnapshot(request);
+    Refuse(request, RefusalKind::kUnknown, kSkipped);
   }
   while (!await_leaving_joint_.empty()) {
-    RefuseForSnapshot(*await_leaving_joint_.begin());
+    Refuse(*await_leaving_joint_.begin(), RefusalKind::kUnknown, kSkipped);
   }
-}
-
-void Requests::RefuseForSnapshot(RequestId id) {
-  Refuse(id, RefusalKind::kUnknown, "a snapshot replaced the entry before its result was known");
 }
 
 }  // namespace lockstep

@@ -61,6 +61,8 @@ struct AwaitsTransfer {};
 using Awaited =
     std::variant<AwaitsEntry, AwaitsMembership, AwaitsRead, AwaitsTransfer, AwaitsLeader>;
 
+Refusal NotLeaderRefusal(NodeId leader);
+
 class Requests {
  public:
   // REQUIRES: Holds(id) is false.
@@ -78,7 +80,6 @@ class Requests {
   // memory budget of reads until it is delivered.
   void Respond(RequestId id, decltype(Reply::result) result, bool is_counted = false);
   void Refuse(RequestId id, RefusalKind kind, std::string text);
-  void RefuseNotLeader(RequestId id, NodeId leader);
 
   // Removes a request without a reply; the caller must accept it again or respond. Returns false if it is no longer
   // pending. REQUIRES: the request awaits no entry.
@@ -139,7 +140,6 @@ class Requests {
   Waiters::iterator FindWaiter(Index index, RequestId request);
   // Removes the waiter if it is a command. Respond() removes all other requests.
   void RemoveIfCommand(Waiters::iterator waiter);
-  void RefuseForSnapshot(RequestId id);
 
   // Commands are frequent, and nearly always arrive and complete in log order.
   Waiters waiters_;           // for entries that are not applied; by index, ascending

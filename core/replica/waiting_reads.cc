@@ -21,19 +21,14 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
   const AwaitsRead& awaited = *requests.FindRead(id);
   const Read* const read =
       awaited.resumes ? std::get_if<Read>(&awaited.resumes->body) : &awaited.read;
+  Refusal refusal = NotLeaderRefusal(leader);
   if (read != nullptr && read->consistency == Consistency::kSerializable) {
-    requests.Respond(id, Refusal{.kind = RefusalKind::kNotLeader,
-                                 .leader = leader,
-                                 .text = kStateUnconfirmed,
-                                 .is_state_unconfirmed = true});
-    return;
+    refusal.text = kStateUnconfirmed;
+    refusal.is_state_unconfirmed = true;
+  } else {
+    refusal.text += ", and the leader has changed or does not respond";
   }
-  requests.Respond(
-      id,
-      Refusal{
-          .kind = RefusalKind::kNotLeader,
-          .leader = leader,
-          .text = "this node is not the leader, and the leader has changed or does not respond"});
+  requests.Respond(id, std::move(refusal));
 }
 
 // At most this many long reads of a client run round-robin. The others wait, and hold little memory.

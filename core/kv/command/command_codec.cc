@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -31,6 +32,16 @@ static_assert(static_cast<int>(Comparison::kEqual) == format::COMPARISON_EQUAL);
 static_assert(static_cast<int>(Comparison::kNotEqual) == format::COMPARISON_NOT_EQUAL);
 static_assert(static_cast<int>(Comparison::kLess) == format::COMPARISON_LESS);
 static_assert(static_cast<int>(Comparison::kGreater) == format::COMPARISON_GREATER);
+
+// The protobuf field of each alternative of Command and CommandView, in their order.
+constexpr unsigned kBodyFields[] = {
+    format::Command::kOpenSessionFieldNumber,  format::Command::kTransactFieldNumber,
+    format::Command::kCloseSessionFieldNumber, format::Command::kCompactFieldNumber,
+    format::Command::kGrantLeaseFieldNumber,   format::Command::kRevokeLeaseFieldNumber,
+    format::Command::kRenewLeaseFieldNumber,   format::Command::kAuthChangeFieldNumber,
+    format::Command::kLogInFieldNumber,        format::Command::kRenewTokenFieldNumber,
+    format::Command::kSetAlarmFieldNumber};
+static_assert(std::size(kBodyFields) == std::variant_size_v<Command>);
 
 // Allocates nothing: the view of a range or a nested transaction has only its kind.
 inline OperationView ShallowViewOf(const Operation& operation) {
@@ -122,29 +133,8 @@ class CommandWriter {
     using Fields = format::Command;
     const bool has_credentials = credentials.proof != Credentials::Proof::kNone;
     out_.Number(Fields::kVersionFieldNumber, VersionOfEntry(command, has_credentials));
-    if (const auto* open = std::get_if<OpenSession>(&command)) {
-      WriteMessage(Fields::kOpenSessionFieldNumber, *open);
-    } else if (const auto* transact = std::get_if<Transact>(&command)) {
-      WriteMessage(Fields::kTransactFieldNumber, *transact);
-    } else if (const auto* close = std::get_if<CloseSession>(&command)) {
-      WriteMessage(Fields::kCloseSessionFieldNumber, *close);
-    } else if (const auto* compact = std::get_if<Compact>(&command)) {
-      WriteMessage(Fields::kCompactFieldNumber, *compact);
-    } else if (const auto* grant = std::get_if<GrantLease>(&command)) {
-      WriteMessage(Fields::kGrantLeaseFieldNumber, *grant);
-    } else if (const auto* revoke = std::get_if<RevokeLease>(&command)) {
-      WriteMessage(Fields::kRevokeLeaseFieldNumber, *revoke);
-    } else if (const auto* renew = std::get_if<RenewLease>(&command)) {
-      WriteMessage(Fields::kRenewLeaseFieldNumber, *renew);
-    } else if (const auto* change = std::get_if<AuthChange>(&command)) {
-      WriteMessage(Fields::kAuthChangeFieldNumber, *change);
-    } else if (const auto* log_in = std::get_if<LogIn>(&command)) {
-      WriteMessage(Fields::kLogInFieldNumber, *log_in);
-    } else if (std::holds_alternative<RenewToken>(command)) {
-      out_.Message(Fields::kRenewTokenFieldNumber, 0);
-    } else {
-      WriteMessage(Fields::kSetAlarmFieldNumber, std::get<SetAlarm>(command));
-    }
+    std::visit([&](const auto& body) { this->WriteMessage(kBodyFields[command.index()], body); },
+               command);
     if (has_credentials) WriteMessage(Fields::kCredentialsFieldNumber, credentials);
   }
 
@@ -176,6 +166,8 @@ class CommandWriter {
         .Number(Fields::kTimeToLiveNsFieldNumber,
                 static_cast<std::uint64_t>(log_in.time_to_live.ns));
   }
+
+  void Write(const RenewToken&) {}
 
   void Write(const SetAlarm& set) {
     using Fields = format::SetAlarm;
@@ -324,25 +316,16 @@ class CommandWriter {
 
 // ---- Reading
 
-bool IsTarget(std::uint64_t number) {
-  return number >= format::TARGET_VALUE && number <= format::TARGET_LEASE;
-}
-
-bool IsComparison(std::uint64_t number) {
-  return number >= format::COMPARISON_EQUAL && number <= format::COMPARISON_GREATER;
-}
-
 bool Parse(CanonicalReader in, ConditionView& condition) {
   using Fields = format::Condition;
   condition.key = in.Bytes(Fields::kKeyFieldNumber);
-  const std::uint64_t target = in.Number(Fields::kTargetFieldNumber);
-  const std::uint64_t comparison = in.Number(Fields::kComparisonFieldNumber);
+  if (!in.OneOf(Fields::kTargetFieldNumber, Target::kValue, Target::kLease, condition.target) ||
+      !in.OneOf(Fields::kComparisonFieldNumber, Comparison::kEqual, Comparison::kGreater,
+                condition.comparison))
+    return false;
   condition.value = in.Bytes(Fields::kValueFieldNumber);
   condition.number = in.Number(Fields::kNumberFieldNumber);
   condition.end = in.Bytes(Fields::kEndFieldNumber);
-  if (!IsTarget(target) || !IsComparison(comparison)) return false;
-  condition.target = static_cast<Target>(target);
-  condition.comparison = static_cast<Comparison>(comparison);
   return in.Done();
 }
 
@@ -363,18 +346,13 @@ bool Parse(CanonicalReader in, Range& range) {
   range.keys.end = in.Bytes(Fields::kEndFieldNumber);
   range.revision = {in.Number(Fields::kRevisionFieldNumber)};
   range.limit = in.Number(Fields::kLimitFieldNumber);
-  const std::uint64_t order = in.Number(Fields::kOrderFieldNumber);
-  const std::uint64_t target = in.Number(Fields::kTargetFieldNumber);
+  if (!in.OneOf(Fields::kOrderFieldNumber, SortOrder::kNone, SortOrder::kDescending, range.order) ||
+      !in.OneOf(Fields::kTargetFieldNumber, SortTarget::kKey, SortTarget::kValue, range.target))
+    return false;
   range.mod_revision_min = {in.Number(Fields::kModRevisionMinFieldNumber)};
   range.mod_revision_max = {in.Number(Fields::kModRevisionMaxFieldNumber)};
   range.create_revision_min = {in.Number(Fields::kCreateRevisionMinFieldNumber)};
   range.create_revision_max = {in.Number(Fields::kCreateRevisionMaxFieldNumber)};
-  if (order > static_cast<std::uint64_t>(SortOrder::kDescending) ||
-      target > static_cast<std::uint64_t>(SortTarget::kValue)) {
-    return false;
-  }
-  range.order = static_cast<SortOrder>(order);
-  range.target = static_cast<SortTarget>(target);
   return in.Flag(Fields::kKeysOnlyFieldNumber, range.keys_only) &&
          in.Flag(Fields::kCountOnlyFieldNumber, range.count_only) && in.Done();
 }
@@ -386,7 +364,8 @@ bool ParseDeleteRange(CanonicalReader in, OperationView& removal) {
   return in.Flag(Fields::kWithoutPreviousFieldNumber, removal.without_previous) && in.Done();
 }
 
-bool ParseNested(CanonicalReader in, TransactionView& transaction, int depth);
+template <class Fields>
+bool ParseTransaction(CanonicalReader in, TransactionView& transaction, int depth);
 
 // `whole` is the transaction that contains the operation, and `depth` is its nesting level.
 bool Parse(CanonicalReader in, OperationView& operation, TransactionView& whole, int depth) {
@@ -409,22 +388,13 @@ bool Parse(CanonicalReader in, OperationView& operation, TransactionView& whole,
     operation = {.kind = Kind::kNested, .index = whole.nested.size()};
     if (depth == kCommandNestingMax) return false;
     TransactionView inner;
-    if (!ParseNested(CanonicalReader(*nested), inner, depth + 1)) return false;
+    if (!ParseTransaction<format::Nested>(CanonicalReader(*nested), inner, depth + 1)) return false;
     whole.nested.push_back(std::move(inner));
   } else {
     return false;
   }
   whole.is_plain &= IsPlain(operation);
   return in.Done();
-}
-
-bool ParseConditions(CanonicalReader& in, unsigned field, TransactionView& transaction) {
-  auto& conditions = transaction.conditions;
-  while (const auto bytes = in.Present(field)) {
-    if (conditions.size() == kCommandOperationsMax) return false;
-    if (!Parse(CanonicalReader(*bytes), conditions.emplace_back())) return false;
-  }
-  return true;
 }
 
 template <class Operations>
@@ -438,10 +408,13 @@ bool ParseOperations(CanonicalReader& in, unsigned field, Operations& operations
   return true;
 }
 
-bool ParseNested(CanonicalReader in, TransactionView& transaction, int depth) {
-  using Fields = format::Nested;
-  return ParseConditions(in, Fields::kConditionsFieldNumber, transaction) &&
-         ParseOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, depth) &&
+template <class Fields>
+bool ParseTransaction(CanonicalReader in, TransactionView& transaction, int depth) {
+  while (const auto bytes = in.Present(Fields::kConditionsFieldNumber)) {
+    if (transaction.conditions.size() == kCommandOperationsMax) return false;
+    if (!Parse(CanonicalReader(*bytes), transaction.conditions.emplace_back())) return false;
+  }
+  return ParseOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, depth) &&
          ParseOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
                          depth) &&
          in.Done();
@@ -461,12 +434,7 @@ bool Parse(CanonicalReader in, TransactView& transact) {
   if (const auto invocation = in.Present(Fields::kInvocationFieldNumber)) {
     return Parse(CanonicalReader(*invocation), transact.invocation.emplace()) && in.Done();
   }
-  TransactionView& transaction = transact.transaction;
-  return ParseConditions(in, Fields::kConditionsFieldNumber, transaction) &&
-         ParseOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, 0) &&
-         ParseOperations(in, Fields::kOtherwiseFieldNumber, transaction.otherwise, transaction,
-                         0) &&
-         in.Done();
+  return ParseTransaction<Fields>(in, transact.transaction, 0);
 }
 
 bool Parse(CanonicalReader in, Compact& compact) {
@@ -546,34 +514,24 @@ bool Parse(CanonicalReader in, Credentials& credentials) {
   return in.Done();
 }
 
+bool Parse(CanonicalReader in, RenewToken&) { return in.Done(); }
+
+// Parses the first of kBodyFields that is present, from `kIndex` on.
+template <std::size_t kIndex = 0>
+bool ParseBody(CanonicalReader& in, CommandView& command) {
+  if constexpr (kIndex == std::size(kBodyFields)) {
+    return false;
+  } else {
+    const auto body = in.Present(kBodyFields[kIndex]);
+    return body ? Parse(CanonicalReader(*body), command.emplace<kIndex>())
+                : ParseBody<kIndex + 1>(in, command);
+  }
+}
+
 bool Parse(CanonicalReader in, CommandView& command, Credentials& credentials) {
   using Fields = format::Command;
   const std::uint64_t version = in.Number(Fields::kVersionFieldNumber);
-  bool is_valid = false;
-  if (const auto open_session = in.Present(Fields::kOpenSessionFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*open_session), command.emplace<OpenSession>());
-  } else if (const auto transact = in.Present(Fields::kTransactFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*transact), command.emplace<TransactView>());
-  } else if (const auto close_session = in.Present(Fields::kCloseSessionFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*close_session), command.emplace<CloseSession>());
-  } else if (const auto compact = in.Present(Fields::kCompactFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*compact), command.emplace<Compact>());
-  } else if (const auto grant = in.Present(Fields::kGrantLeaseFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*grant), command.emplace<GrantLease>());
-  } else if (const auto revoke = in.Present(Fields::kRevokeLeaseFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*revoke), command.emplace<RevokeLease>());
-  } else if (const auto renew = in.Present(Fields::kRenewLeaseFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*renew), command.emplace<RenewLease>());
-  } else if (const auto change = in.Present(Fields::kAuthChangeFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*change), command.emplace<AuthChange>());
-  } else if (const auto log_in = in.Present(Fields::kLogInFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*log_in), command.emplace<LogIn>());
-  } else if (const auto renew_token = in.Present(Fields::kRenewTokenFieldNumber)) {
-    command.emplace<RenewToken>();
-    is_valid = renew_token->empty();
-  } else if (const auto alarm = in.Present(Fields::kSetAlarmFieldNumber)) {
-    is_valid = Parse(CanonicalReader(*alarm), command.emplace<SetAlarm>());
-  }
+  bool is_valid = ParseBody(in, command);
   const auto credential_bytes = in.Present(Fields::kCredentialsFieldNumber);
   if (credential_bytes) {
     is_valid = is_valid && Parse(CanonicalReader(*credential_bytes), credentials);
