@@ -32,6 +32,13 @@ std::string LowerCase(std::string_view text);
 // UTF-16 becomes U+FFFD. If the text has no LF, each CR becomes LF.
 std::string DecodeText(std::string_view bytes);
 
+// The length of the well-formed UTF-8 sequence at the front of `bytes` (RFC 3629, section 4);
+// 0 if there is none.
+std::size_t Utf8Length(std::string_view bytes);
+
+// Whether `bytes` are well-formed UTF-8: shortest forms, no surrogates, at most U+10FFFF.
+bool IsUtf8(std::string_view bytes);
+
 }  // namespace lockstep
 
 #endif  // LOCKSTEP_CORE_BASE_PARSING_H_

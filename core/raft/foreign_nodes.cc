@@ -263,4 +263,12 @@ ForeignNodeDetector::Verdict ForeignNodeDetector::Check(const Node& node,
   return verdict;
 }
 
+bool IsOfThisCluster(const Message& message, const Node& node) {
+  const Origin own = node.membership().membership.origin;
+  const bool is_of_other_origin =
+      own != Origin() && message.origin != Origin() && message.origin != own;
+  return message.to == node.config().id && message.cluster == node.config().cluster &&
+         !is_of_other_origin;
+}
+
 }  // namespace lockstep::raft

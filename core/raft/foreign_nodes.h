@@ -49,6 +49,9 @@ class ForeignNodeDetector {
 // belongs to a cluster. Returns "" otherwise.
 std::string WhyBootstrapIsBlocked(const MembershipHistory& history, const Log& log);
 
+// Whether the message is addressed to `node` and comes from its cluster. For code that reads messages outside Node.
+bool IsOfThisCluster(const Message& message, const Node& node);
+
 }  // namespace lockstep::raft
 
 #endif  // LOCKSTEP_CORE_RAFT_FOREIGN_NODES_H_

@@ -1,4 +1,4 @@
-core_src += files('cluster_version.cc', 'learner_tracker.cc', 'log_retention.cc', 'priority_policy.cc', 'space_policy.cc',
+core_src += files('cluster_version.cc', 'learner_tracker.cc', 'log_retention.cc', 'transfer_policy.cc',
   'config.cc', 'durability.cc', 'forwarded_reads.cc', 'log_writer.cc', 'invariants.cc', 'log.cc', 'membership.cc',
   'membership_change.cc', 'membership_claims.cc', 'membership_history.cc', 'foreign_nodes.cc', 'node.cc',
   'failure_detector.cc', 'role_state.cc', 'node_membership.cc', 'node_reads.cc',

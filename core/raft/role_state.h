@@ -12,11 +12,11 @@
 #include <variant>
 
 #include "core/raft/learner_tracker.h"
-#include "core/raft/priority_policy.h"
 #include "core/raft/progress.h"
 #include "core/raft/reads.h"
 #include "core/raft/round_times.h"
 #include "core/raft/state_sink.h"
+#include "core/raft/transfer_policy.h"
 #include "core/types.h"
 
 namespace lockstep::raft {

@@ -12,7 +12,6 @@
 #include "core/kv/mvcc/task.h"
 #include "core/raft/node.h"
 #include "core/replica/requests.h"
-#include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 
 namespace lockstep {

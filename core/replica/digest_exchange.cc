@@ -2,7 +2,7 @@
 
 #include <variant>
 
-#include "core/replica/envelope.h"
+#include "core/raft/foreign_nodes.h"
 
 namespace lockstep {
 
@@ -24,7 +24,7 @@ void DigestExchange::RecordIfIdle(const kv::Machine& machine, const raft::Node& 
 }
 
 void DigestExchange::Receive(const raft::Message& message, const raft::Node& node) {
-  if (message.term != node.current_term() || !IsOfThisCluster(message, node)) {
+  if (message.term != node.current_term() || !raft::IsOfThisCluster(message, node)) {
     return;
   }
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/kv/machine/machine.h"
+#include "core/raft/foreign_nodes.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/replica/administration.h"
@@ -21,11 +22,8 @@
 #include "core/replica/checkpoints.h"
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
-#include "core/replica/envelope.h"
 #include "core/replica/forwarding.h"
-#include "core/replica/held_commands.h"
 #include "core/replica/log_clock.h"
-#include "core/replica/proposed_commands.h"
 #include "core/replica/replay.h"
 #include "core/replica/requests.h"
 #include "core/replica/retention.h"
@@ -86,7 +84,7 @@ class Replica::Impl {
     digests_.RecordIfIdle(machine_, node_);
     digests_.Receive(message, node_);
     forwarding_.HeardFrom(message.from);
-    if (IsOfThisCluster(message, node_)) {
+    if (raft::IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         if (forwarding_.IsNew(message.from, *forward, message.term)) {
           ProposeForwarded({message.from, *forward}, now);

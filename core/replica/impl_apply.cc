@@ -10,7 +10,7 @@
 #include "absl/strings/escaping.h"
 #include "core/base/buggify.h"
 #include "core/kv/codec.h"
-#include "core/kv/machine/machine_marker.h"
+#include "core/kv/machine/hosted_machine.h"
 #include "core/replica/impl.h"
 
 namespace lockstep {

@@ -4,7 +4,7 @@
 
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
-#include "core/kv/machine/machine_marker.h"
+#include "core/kv/machine/hosted_machine.h"
 #include "core/state_machine.h"
 
 namespace lockstep {

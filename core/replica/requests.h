@@ -1,6 +1,6 @@
 // Tracks a replica's pending requests and their deadlines. Each request gets exactly one reply.
 //
-// This class completes the requests that wait for a log entry; other components complete the rest. An expired request
+// Requests completes the requests that wait for a log entry; other components complete the rest. An expired request
 // is refused here, so those components must check that a request is still pending before they respond.
 
 #ifndef LOCKSTEP_CORE_REPLICA_REQUESTS_H_
@@ -8,6 +8,7 @@
 
 #include <compare>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <map>
 #include <memory>
@@ -20,6 +21,7 @@
 
 #include "absl/container/btree_set.h"
 #include "core/kv/types.h"
+#include "core/raft/log.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
 #include "core/request.h"
@@ -150,6 +152,68 @@ class Requests {
   absl::btree_set<Deadline> deadlines_;
   std::set<RequestId> await_leaving_joint_;  // membership changes whose entries are applied
   std::vector<Reply> replies_;
+};
+
+// Tracks the log positions of the session commands that this node has proposed. A retry waits for the existing entry,
+// because duplicate entries would make a slow cluster slower. A session numbers a client's commands, so that retries
+// can be recognized.
+class ProposedCommands {
+ public:
+  // Records that `command` was proposed at `position`. Ignores a command without a session.
+  void Add(const kv::Transact& command, const kv::Credentials& credentials,
+           raft::LogPosition position);
+
+  // Returns the position of an unapplied entry with the same command and credentials, if any. Only the log's last term
+  // counts, since another leader may have closed the session.
+  std::optional<raft::LogPosition> Find(const kv::Transact& command,
+                                        const kv::Credentials& credentials, const raft::Log& log,
+                                        Index applied) const;
+
+  // The session's close was proposed: a later retry must not get the result of an entry before it.
+  void Close(SessionId session);
+  void EraseUpTo(Index applied);
+
+  std::size_t size() const { return positions_.size() + keys_.size(); }
+
+ private:
+  using Key = std::pair<SessionId, std::uint64_t>;  // session and sequence number
+
+  struct Proposed {
+    raft::LogPosition position;
+    kv::Credentials credentials;
+  };
+
+  std::map<Key, Proposed> positions_;
+  // In log order. An overwritten entry stays here until its index is applied.
+  std::deque<std::pair<Index, Key>> keys_;
+};
+
+// Queues commands until the cluster version is applied here, a leadership transfer ends, or checkpoints catch up.
+// Without the cluster version, a new or restarted member would refuse or degrade commands that its cluster supports.
+class HeldCommands {
+ public:
+  // Accepts the request, so that its deadline and the limit of pending requests apply.
+  void Hold(Request request, Requests& requests) {
+    // Frees expired requests once they are at least half of the queue.
+    if (held_.size() >= 2 * requests.size()) {
+      std::erase_if(held_, [&](const Request& each) { return !requests.Holds(each.id); });
+    }
+    requests.Accept(request.id, request.deadline, AwaitsLeader{});
+    held_.push_back(std::move(request));
+  }
+
+  // Withdraws and returns the requests that have not expired, in order of arrival.
+  std::vector<Request> Release(Requests& requests) {
+    std::erase_if(held_, [&](const Request& each) { return !requests.Withdraw(each.id); });
+    return std::exchange(held_, {});
+  }
+
+  bool empty() const { return held_.empty(); }
+
+  std::size_t size() const { return held_.size(); }
+
+ private:
+  std::vector<Request> held_;
 };
 
 }  // namespace lockstep

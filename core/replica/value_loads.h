@@ -1,8 +1,10 @@
-// Loads the values that reads, log entries and watches wait for from state.db (core/kv/mvcc/work.h).
+// Reads, log entries and watches run as tasks (core/kv/mvcc/work.h). A task pauses at the end of its slice, and while
+// its values are loaded from state.db.
 
 #ifndef LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
 #define LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -15,6 +17,23 @@
 #include "core/types.h"
 
 namespace lockstep {
+
+// A slice is the budget for one kind of work between two calls of Replica::TakeEffects(). It bounds the delay of
+// heartbeats. A unit is about the time to visit one key.
+class Slice {
+ public:
+  explicit Slice(std::uint64_t units) : units_(units) {}
+
+  std::uint64_t units() const { return units_; }
+  std::uint64_t left() const { return units_ - std::min(units_, used_.units); }
+  void Use(const kv::Effort& effort) { used_ += effort; }
+  // Starts the next slice, and returns the work done in this one.
+  kv::Effort Renew() { return std::exchange(used_, {}); }
+
+ private:
+  std::uint64_t units_;
+  kv::Effort used_;
+};
 
 class ValueLoads {
  public:

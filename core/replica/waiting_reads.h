@@ -20,7 +20,6 @@
 #include "core/raft/node.h"
 #include "core/replica/read_budget.h"
 #include "core/replica/requests.h"
-#include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 #include "core/request.h"
 #include "core/types.h"

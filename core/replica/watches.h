@@ -21,7 +21,6 @@
 #include "core/kv/machine/machine.h"
 #include "core/kv/mvcc/range_index.h"
 #include "core/kv/mvcc/task.h"
-#include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 #include "core/types.h"
 #include "core/watch.h"

@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "core/kv/auth/auth_rows.h"
-#include "core/kv/auth/key_set.h"
 #include "core/kv/format/small_rows.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
@@ -36,6 +35,24 @@ struct Principal {
   bool has_old_revision = false;  // the JWT is outdated, and grants access to no key
   // kInvalidToken or kOldAuthRevision if the credentials are rejected.
   std::optional<CommandError> error = {};
+};
+
+// A union of ranges of keys.
+class KeySet {
+ public:
+  KeySet() = default;
+  explicit KeySet(const std::vector<KeyRange>& ranges);
+
+  // Returns true if the set contains the whole range [key, end), in etcd's encoding. For an empty range it checks only
+  // `key`.
+  bool Covers(std::string_view key, std::string_view end) const;
+
+ private:
+  struct Interval {
+    std::string begin;
+    std::optional<std::string> end;  // exclusive; nullopt if unbounded
+  };
+  std::vector<Interval> intervals_;  // ascending, with gaps between them
 };
 
 class Auth {

@@ -10,7 +10,6 @@
 #include "absl/strings/escaping.h"
 #include "core/kv/command/payload.h"
 #include "core/kv/command/requests.h"
-#include "core/kv/machine/machine_marker.h"
 
 namespace lockstep::kv {
 namespace {

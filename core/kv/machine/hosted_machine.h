@@ -22,6 +22,13 @@
 
 namespace lockstep::kv {
 
+// The marker key records which user-defined state machine owns rows (the keys that hold its data) in a store. It is
+// written with the first row, so snapshots and backups carry it. A program without that state machine must not serve
+// the store, because it would let clients change the rows.
+// The name of the state machine follows the prefix, and the value is empty. No client can put such a key.
+inline constexpr std::string_view kMarkerPrefix = "lockstep/.state-machine/";
+inline constexpr std::string_view kMarkersEnd = "lockstep/.state-machine0";
+
 class HostedMachine {
  public:
   // `type` is null if this node has none, and must otherwise outlive this.

@@ -1,5 +1,7 @@
 // Permissions, tokens and alarms in the state machine, and their enforcement by replicas.
 
+#include "core/kv/auth/auth.h"
+
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -9,7 +11,6 @@
 #include <variant>
 #include <vector>
 
-#include "core/kv/auth/key_set.h"
 #include "core/kv/codec.h"
 #include "core/random.h"
 #include "tests/core/kv/log.h"

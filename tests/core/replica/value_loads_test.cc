@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "core/kv/mvcc/needed_values.h"
-#include "core/replica/proposed_commands.h"
+#include "core/replica/requests.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {

@@ -1,13 +1,9 @@
-// Moves leadership to the voter with the highest priority, if that costs no availability.
-//
-// A follower that outranks its leader first probes the voters with a pre-vote in the current term, which each of them
-// refuses. If a quorum responds, the follower could win an election. It then requests a transfer by sending the leader
-// a pre-vote for the next term. A member that fails to win or keep leadership is passed over for an exponential
-// backoff, which each node tracks from what it observes.
+// The policies that decide when a leader transfers leadership, and to which voter.
 
-#ifndef LOCKSTEP_CORE_RAFT_PRIORITY_POLICY_H_
-#define LOCKSTEP_CORE_RAFT_PRIORITY_POLICY_H_
+#ifndef LOCKSTEP_CORE_RAFT_TRANSFER_POLICY_H_
+#define LOCKSTEP_CORE_RAFT_TRANSFER_POLICY_H_
 
+#include <cstdint>
 #include <map>
 #include <set>
 
@@ -18,6 +14,13 @@ namespace lockstep::raft {
 
 class Node;
 
+// Moves leadership to the voter with the highest priority, if that costs no availability.
+//
+// A follower that outranks its leader first probes the voters with a pre-vote in the current term, which each of them
+// refuses. If a quorum responds, the follower could win an election. It then requests a transfer by sending the leader
+// a pre-vote for the next term. A member that fails to win or keep leadership is passed over for an exponential
+// backoff, which each node tracks from what it observes.
+//
 // Decides only; `node`, its owner, sends the messages. A member is "preferred" if it outranks any other.
 class PriorityPolicy {
  public:
@@ -69,6 +72,30 @@ NodeId BestSuccessor(const Node& node);
 // Whether BestSuccessor() has the entry at `stuck`, and may commit it with a voter that `node` does not reach.
 bool SuccessorMayCommit(const Node& node, Index stuck);
 
+// Why a node cannot store more data.
+enum class Shortage : std::uint8_t { kNone, kQuota, kDisk };
+
+// Decides what a leader does when members run out of space: transfer leadership, or refuse to add data.
+// Followers report is_short() in their responses. `node` is the owner, and must be the leader.
+class SpacePolicy {
+ public:
+  // Returns true if the disk has just become full.
+  bool Set(Shortage shortage);
+  Shortage shortage() const { return shortage_; }
+  bool is_short() const { return shortage_ != Shortage::kNone; }
+
+  // Whether the leader's disk is full while a quorum has space. A leader at the quota stays, because the others
+  // reach the quota as soon as they have applied the same entries.
+  bool WantsTransfer(const Node& node) const;
+  // Whether the leader lacks space, or the voters that have space are no quorum.
+  bool RefusesGrowth(const Node& node) const;
+
+ private:
+  bool QuorumHasSpace(const Node& node) const;
+
+  Shortage shortage_ = Shortage::kNone;
+};
+
 }  // namespace lockstep::raft
 
-#endif  // LOCKSTEP_CORE_RAFT_PRIORITY_POLICY_H_
+#endif  // LOCKSTEP_CORE_RAFT_TRANSFER_POLICY_H_

@@ -1,8 +1,9 @@
-#include "core/raft/priority_policy.h"
+#include "core/raft/transfer_policy.h"
 
 #include <algorithm>
 #include <cstdint>
 #include <tuple>
+#include <utility>
 
 #include "core/raft/node.h"
 
@@ -180,6 +181,30 @@ bool SuccessorMayCommit(const Node& node, Index stuck) {
   }
   const NodeId successor = BestSuccessor(node);
   return misses_voter && successor != NodeId() && node.peers().at(successor).match_index() >= stuck;
+}
+
+bool SpacePolicy::Set(Shortage shortage) {
+  return std::exchange(shortage_, shortage) != Shortage::kDisk && shortage == Shortage::kDisk;
+}
+
+bool SpacePolicy::WantsTransfer(const Node& node) const {
+  return shortage_ == Shortage::kDisk && QuorumHasSpace(node);
+}
+
+bool SpacePolicy::RefusesGrowth(const Node& node) const {
+  return is_short() || !QuorumHasSpace(node);
+}
+
+bool SpacePolicy::QuorumHasSpace(const Node& node) const {
+  const bool all_have =
+      !is_short() && std::none_of(node.peers().begin(), node.peers().end(),
+                                  [](const auto& peer) { return peer.second.short_of_space(); });
+  if (all_have) {
+    return true;  // the fast path, taken for nearly every command
+  }
+  return ReachedByQuorum(node.membership().membership, [&](NodeId id) {
+    return id == node.config().id ? !is_short() : !node.peers().at(id).short_of_space();
+  });
 }
 
 }  // namespace lockstep::raft
