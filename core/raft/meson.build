@@ -3,7 +3,7 @@ core_src += files('cluster_version.cc', 'learner_tracker.cc', 'log_retention.cc'
   'membership_change.cc', 'membership_claims.cc', 'membership_history.cc', 'foreign_nodes.cc', 'node.cc',
   'failure_detector.cc', 'role_state.cc', 'node_membership.cc', 'node_reads.cc',
   'node_snapshots.cc', 'node_state.cc', 'node_transfer.cc', 'progress.cc', 'reads.cc', 'round_times.cc', 'snapshot_receiver.cc', 'snapshot_sender.cc',
-  'snapshot_window.cc', 'state_sink.cc', 'window.cc')
+  'state_sink.cc', 'window.cc')
 
 membership_proto = custom_target('core_raft_membership',
   input : 'membership.proto',

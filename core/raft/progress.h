@@ -10,7 +10,6 @@
 
 #include "core/raft/config.h"
 #include "core/raft/message.h"
-#include "core/raft/snapshot_window.h"
 #include "core/raft/state_sink.h"
 #include "core/raft/window.h"
 #include "core/types.h"

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "core/raft/message.h"
-#include "core/raft/snapshot_window.h"
 #include "core/raft/state_sink.h"
+#include "core/raft/window.h"
 #include "core/types.h"
 
 namespace lockstep::raft {

@@ -1,11 +1,10 @@
-#include "core/raft/snapshot_window.h"
-
 #include <gtest/gtest.h>
 
 #include <cstdint>
 #include <string>
 
 #include "core/raft/progress.h"
+#include "core/raft/window.h"
 
 namespace lockstep::raft {
 namespace {
