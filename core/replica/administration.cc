@@ -97,7 +97,7 @@ void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& r
     return;  // no request started this transfer
   }
   PendingTransfer transfer = *std::exchange(transfer_, std::nullopt);
-  if (!requests.Holds(transfer.request)) {
+  if (!requests.IsPending(transfer.request)) {
     return;  // its deadline has passed
   }
   if (!transfer.removal) {
@@ -118,7 +118,7 @@ void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& r
   }
 }
 
-void Administration::Proceed(Instant now, raft::Node& node, Requests& requests) {
+void Administration::ProposeOwnRemoval(Instant now, raft::Node& node, Requests& requests) {
   if (!removal_) {
     return;
   }

@@ -30,9 +30,9 @@ class Administration {
   void TransferEnded(const raft::TransferEnded& ended, Requests& requests);
 
   // Proposes the leader's own removal after a failed transfer.
-  void Proceed(Instant now, raft::Node& node, Requests& requests);
-  // Whether Proceed() has something to do.
-  bool must_proceed() const { return removal_.has_value(); }
+  void ProposeOwnRemoval(Instant now, raft::Node& node, Requests& requests);
+  // Whether ProposeOwnRemoval() has something to do.
+  bool must_remove_self() const { return removal_.has_value(); }
 
  private:
   void Propose(const Request& request, Instant now, raft::Node& node, Requests& requests);

@@ -15,7 +15,7 @@ class CommitNotice {
   explicit CommitNotice(Duration delay) : delay_(delay) {}
 
   // Must be called after each input.
-  void Proceed(raft::Node& node) {
+  void SendIfDue(raft::Node& node) {
     if (delay_ == Duration() || node.role() != raft::Role::kLeader) {
       due_ = Instant::Never();
     } else if (committed_ != node.commit_index()) {

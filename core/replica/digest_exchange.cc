@@ -50,7 +50,7 @@ void DigestExchange::Receive(const raft::Message& message, const raft::Node& nod
   }
 }
 
-void DigestExchange::AddTo(std::vector<raft::Message>& messages, const raft::Node& node) {
+void DigestExchange::AttachDigests(std::vector<raft::Message>& messages, const raft::Node& node) {
   if (reports_term_ != node.current_term()) {
     reports_term_ = node.current_term();
     checker_.ForgetReports();

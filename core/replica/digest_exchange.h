@@ -33,7 +33,7 @@ class DigestExchange {
   void Receive(const raft::Message& message, const raft::Node& node);
 
   // Attaches digests to the outgoing messages of `node`.
-  void AddTo(std::vector<raft::Message>& messages, const raft::Node& node);
+  void AttachDigests(std::vector<raft::Message>& messages, const raft::Node& node);
 
   // Describes the divergence, once this replica is known to have diverged.
   const std::optional<std::string>& diverged() const { return checker_.diverged(); }

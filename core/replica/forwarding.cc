@@ -17,7 +17,7 @@ std::uint64_t HeldBytesOf(const Forwarding::Received& received) {
 
 }  // namespace
 
-void Forwarding::Add(const Request& request, Bytes command, Requests& requests) {
+void Forwarding::Enqueue(const Request& request, Bytes command, Requests& requests) {
   requests.Accept(request.id, request.deadline, AwaitsLeader{});
   unsent_.push_back({.request = request.id,
                      .deadline = request.deadline,
@@ -28,7 +28,7 @@ void Forwarding::Add(const Request& request, Bytes command, Requests& requests) 
                                        std::holds_alternative<kv::LogIn>(request.body))});
 }
 
-void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
+void Forwarding::SendAndExpire(const raft::Node& node, Requests& requests) {
   UpdateSeenTerm(node);
   if (size() == 0) {
     return;
@@ -44,10 +44,10 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
       each = next;
     }
     late_until_ = node.now() + node.config().election_timeout / 2;
-    GiveUp(std::exchange(in_flight_, {}), "the leader has changed", node, requests);
+    RetryOrFail(std::exchange(in_flight_, {}), "the leader has changed", node, requests);
   }
   if (node.now() >= late_until_) {
-    GiveUp(std::exchange(late_, {}), "the leader has changed", node, requests);
+    RetryOrFail(std::exchange(late_, {}), "the leader has changed", node, requests);
   }
   // The response travels on the leader's connection, whose loss is not reported here. A leader that holds the command
   // behind a checkpoint has transferred leadership by then.
@@ -56,14 +56,14 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
   while (!in_flight_.empty() && node.now() >= in_flight_.begin()->second.sent + timeout) {
     timed_out.insert(in_flight_.extract(in_flight_.begin()));
   }
-  GiveUp(std::move(timed_out), "the leader has not responded", node, requests);
+  RetryOrFail(std::move(timed_out), "the leader has not responded", node, requests);
   if (has_changed || node.now() >= deferred_until_) {
     unsent_.insert(unsent_.begin(), deferred_.begin(), deferred_.end());
     deferred_.clear();
   }
   // Frees expired commands once they are more than half of all: no leader may come for long.
   if (size() > 2 * requests.size()) {
-    const auto has_expired = [&](const Command& each) { return !requests.Holds(each.request); };
+    const auto has_expired = [&](const Command& each) { return !requests.IsPending(each.request); };
     std::erase_if(unsent_, has_expired);
     std::erase_if(deferred_, has_expired);
     for (CommandsByNumber* const commands : {&in_flight_, &late_}) {
@@ -94,7 +94,7 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
   sent_to_ = node.leader();
   sent_term_ = node.current_term();
   for (Command& command : commands) {
-    if (requests.Holds(command.request)) {  // else its deadline has passed
+    if (requests.IsPending(command.request)) {  // else its deadline has passed
       ++number_;
       messages_.push_back(
           node.MakeMessage(sent_to_, sent_term_, raft::Forward{number_, command.command}));
@@ -113,12 +113,13 @@ void Forwarding::Defer(Command command, const raft::Node& node) {
 
 void Forwarding::MessagesLost(NodeId peer, const raft::Node& node, Requests& requests) {
   if (peer == sent_to_) {
-    GiveUp(std::exchange(in_flight_, {}), "the connection to the leader was lost", node, requests);
+    RetryOrFail(std::exchange(in_flight_, {}), "the connection to the leader was lost", node,
+                requests);
   }
 }
 
-void Forwarding::GiveUp(CommandsByNumber commands, const char* why, const raft::Node& node,
-                        Requests& requests) {
+void Forwarding::RetryOrFail(CommandsByNumber commands, const char* why, const raft::Node& node,
+                             Requests& requests) {
   for (auto& [number, command] : commands) {
     if (command.is_idempotent) {
       Defer(std::move(command), node);
@@ -171,7 +172,7 @@ void Forwarding::HandleReply(const raft::ForwardReply& reply, const raft::Node& 
   }
 }
 
-bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
+bool Forwarding::RecordIfNew(NodeId from, const raft::Forward& command, Term term) {
   if (seen_term_ != term) {
     return false;
   }
@@ -212,7 +213,7 @@ std::deque<Forwarding::Received> Forwarding::TakeHeld() {
   return std::exchange(held_, {});
 }
 
-void Forwarding::AddTo(std::vector<raft::Message>& messages) {
+void Forwarding::PrependMessages(std::vector<raft::Message>& messages) {
   messages.insert(messages.begin(), std::make_move_iterator(messages_.begin()),
                   std::make_move_iterator(messages_.end()));
   messages_.clear();

@@ -36,10 +36,10 @@ class Forwarding {
   // ---- At the follower
 
   // Accepts the request, and queues its command until there is a leader.
-  void Add(const Request& request, Bytes command, Requests& requests);
+  void Enqueue(const Request& request, Bytes command, Requests& requests);
 
   // Sends queued commands, and gives up on those that timed out or went to a former leader. Call it after each input.
-  void Proceed(const raft::Node& node, Requests& requests);
+  void SendAndExpire(const raft::Node& node, Requests& requests);
   // Gives up on the commands in flight to `peer`, which may have been lost.
   void MessagesLost(NodeId peer, const raft::Node& node, Requests& requests);
   // After the leader refuses a connection, commands stay queued until it is heard from, so their outcome stays certain.
@@ -62,14 +62,14 @@ class Forwarding {
   void HandleReply(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
                    Requests& requests);
 
-  // When Proceed() next has something to do without another input.
+  // When SendAndExpire() next has something to do without another input.
   Instant next_deadline() const { return late_.empty() ? Instant::Never() : late_until_; }
 
   // ---- At the leader
 
   // Returns true if the command needs a response: this node leads `term` or has just led it, and the message is not a
   // duplicate.
-  bool IsNew(NodeId from, const raft::Forward& command, Term term);
+  bool RecordIfNew(NodeId from, const raft::Forward& command, Term term);
   void Respond(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
   struct Received {
@@ -83,7 +83,7 @@ class Forwarding {
   std::deque<Received> TakeHeld();
 
   // Prepends the outgoing messages to `messages`, so that a follower learns a command's position before its entry.
-  void AddTo(std::vector<raft::Message>& messages);
+  void PrependMessages(std::vector<raft::Message>& messages);
 
   std::size_t size() const {
     return unsent_.size() + deferred_.size() + in_flight_.size() + late_.size();
@@ -98,8 +98,8 @@ class Forwarding {
   void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
   // Queues the command for a retry after a delay, or with the next leader.
   void Defer(Command command, const raft::Node& node);
-  void GiveUp(CommandsByNumber commands, const char* why, const raft::Node& node,
-              Requests& requests);
+  void RetryOrFail(CommandsByNumber commands, const char* why, const raft::Node& node,
+                   Requests& requests);
 
   std::uint64_t number_;
   std::deque<Command> unsent_;

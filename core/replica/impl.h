@@ -60,7 +60,7 @@ class Replica::Impl {
     // No request or heartbeat waits during startup, so apply as many slices as possible.
     do {
       applier_.slice().Renew();
-      Apply();
+      ApplyCommitted();
     } while (CanApply());
     applier_.slice().Renew();
     replay_.Scan(node_.log(), applied());
@@ -70,10 +70,10 @@ class Replica::Impl {
     node_.Advance(now);
     requests_.Expire(now);
     TickIfDue(now);
-    Maintain();
+    RequestMaintenanceIfDue();
     TransferIfCheckpointStalls();
     const bool was_applying = is_applying();
-    Proceed();
+    ProcessAfterInput();
     if (was_applying) {
       TickIfDue(now);  // an entry that has waited may have made a tick due
     }
@@ -86,14 +86,14 @@ class Replica::Impl {
     forwarding_.HeardFrom(message.from);
     if (raft::IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
-        if (forwarding_.IsNew(message.from, *forward, message.term)) {
+        if (forwarding_.RecordIfNew(message.from, *forward, message.term)) {
           ProposeForwarded({message.from, *forward}, now);
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
         forwarding_.HandleReply(*reply, node_, last_started(), requests_);
       }
     }
-    Proceed();
+    ProcessAfterInput();
   }
 
   void ConnectionRefused(NodeId peer, Instant now) {
@@ -101,13 +101,13 @@ class Replica::Impl {
     if (config_.raft.fast_failover && node_.leader() == peer) {
       forwarding_.LeaderUnreachable(peer);
     }
-    Proceed();
+    ProcessAfterInput();
   }
 
   void MessagesLost(NodeId peer, Instant now) {
     node_.MessagesLost(peer, now);
     forwarding_.MessagesLost(peer, node_, requests_);
-    Proceed();
+    ProcessAfterInput();
   }
 
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
@@ -132,7 +132,7 @@ class Replica::Impl {
   void Cancel(RequestId id, Instant now) {
     node_.TimeIs(now);
     requests_.Cancel(id);
-    Proceed();
+    ProcessAfterInput();
   }
 
   // Whether the request may be waiting for something other than this node's own work.
@@ -153,7 +153,7 @@ class Replica::Impl {
     } else {
       node_.Persisted(id, now);
     }
-    Proceed();
+    ProcessAfterInput();
   }
   // If disk space for the log is short, CheckpointCovers() retains fewer entries for lagging followers.
   void CheckpointStored(CheckpointId id, Instant now) {
@@ -168,7 +168,7 @@ class Replica::Impl {
     }
     node_.Advance(now);
     node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
-    Proceed();
+    ProcessAfterInput();
   }
 
   void SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
@@ -180,15 +180,15 @@ class Replica::Impl {
     } else if (outcome.installed == nullptr) {
       node_.PartStored(now);
     } else {
-      Installed(std::move(*outcome.installed), now);
+      ReplaceMachine(std::move(*outcome.installed), now);
     }
-    Proceed();
+    ProcessAfterInput();
   }
 
   // `view` identifies the read transaction on state.db from which the chunk came.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now) {
     node_.PartRead(peer, view, std::move(part), now);
-    Proceed();
+    ProcessAfterInput();
   }
 
   void ValuesRead(const ValuesLoaded& loaded, Instant now) {
@@ -196,7 +196,7 @@ class Replica::Impl {
     if (const std::optional<RequestId> read = loads_.Loaded(loaded)) {
       reads_.ValuesRead(*read, requests_);
     }
-    Proceed();
+    ProcessAfterInput();
   }
 
   void Maintained(Instant now) { next_maintenance_ = now + config_.maintenance_interval; }
@@ -238,13 +238,13 @@ class Replica::Impl {
     if (reserve_.log_is_short() || log_was_short) {
       node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
     }
-    Proceed();
+    ProcessAfterInput();
   }
 
   void RequestCheckpoint(Instant now) {
     checkpoints_.Request();
     node_.Advance(now);
-    Proceed();
+    ProcessAfterInput();
   }
 
   bool defers_checkpoint() const { return checkpoints_.is_requested() && machine_.is_applying(); }
@@ -347,13 +347,13 @@ class Replica::Impl {
   // ---- Requests (impl_requests.cc)
 
   // `is_confirmed` means that the applied state was current at some moment since the request arrived.
-  void Begin(Request request, Instant now, bool is_confirmed = false);
+  void RouteRequest(Request request, Instant now, bool is_confirmed = false);
   // Authorizes and starts a membership change or leadership transfer. Neither is authorized when an entry is applied.
   void Administer(Request request, Instant now, bool is_confirmed);
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
-  void BeginCommand(Request request, Instant now, bool is_confirmed);
-  void Propose(const Request& request, const kv::Command& command, Instant now);
+  void AdmitCommand(Request request, Instant now, bool is_confirmed);
+  void ProposeOrForward(const Request& request, const kv::Command& command, Instant now);
   // Returns the command's log position, or a refusal if it was not appended.
   std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
                                                    const kv::Credentials& credentials, Instant now);
@@ -367,27 +367,27 @@ class Replica::Impl {
 
   // ---- Processing after each input (impl_apply.cc)
 
-  void Proceed();
-  // Begins again the requests that waited for the applied state to be confirmed as current.
-  void Resume();
+  void ProcessAfterInput();
+  // Routes again the requests that waited for the applied state to be confirmed as current.
+  void ResumeConfirmed();
   // Releases the watches and commands that waited for the replay, a cluster version, a transfer or a checkpoint.
   void ReleaseHeld();
   // Proposes the held forwarded commands, or refuses them if this node no longer leads.
   void ReleaseForwards();
-  void Apply();
+  void ApplyCommitted();
   // `awaited` is the lowest revision for which a watch is loading values.
   bool MayApply(std::optional<Revision> awaited) const;
   // Returns true if this program can apply the entry, and no watch or read needs data that the entry would remove.
-  bool MayStart(const raft::Entry& entry);
+  bool MayStartEntry(const raft::Entry& entry);
   // Whether applying would go on in the next slice without another input.
   bool CanApply();
-  void Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
+  void FinishEntry(const raft::Entry& entry, std::optional<kv::CommandResult> result);
   // Requests a step of scrubbing state.db and freeing its space, if one is due.
-  void Maintain();
+  void RequestMaintenanceIfDue();
   void TransferIfCheckpointStalls();
   // A tick is an empty entry that advances cluster time, by which leases expire.
   void TickIfDue(Instant now);
-  void Installed(kv::Machine machine, Instant now);
+  void ReplaceMachine(kv::Machine machine, Instant now);
   // Must be called after machine_ is loaded or replaced.
   void ConfigureMachine();
 

@@ -15,20 +15,21 @@
 
 namespace lockstep {
 // reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
-void Replica::Impl::Proceed() {
-  administration_.Proceed(node_.now(), node_, requests_);
-  forwarding_.Proceed(node_, requests_);
+void Replica::Impl::ProcessAfterInput() {
+  administration_.ProposeOwnRemoval(node_.now(), node_, requests_);
+  forwarding_.SendAndExpire(node_, requests_);
   ProposeQueued();
-  Apply();
+  ApplyCommitted();
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
   ReleaseHeld();
   reads_.RetryLeaderless(node_, requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
-  Resume();
-  commit_notice_.Proceed(node_);
+  ResumeConfirmed();
+  commit_notice_.SendIfDue(node_);
   const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
-  const std::optional<Revision> compact_to = retention_.Due(machine_, free_bytes, node_.now());
+  const std::optional<Revision> compact_to =
+      retention_.DueCompaction(machine_, free_bytes, node_.now());
   if (compact_to && node_.role() == raft::Role::kLeader) {
     // If the proposal is refused, Retention returns the revision again.
     const auto proposed =
@@ -52,12 +53,12 @@ void Replica::Impl::Proceed() {
   }
 }
 
-void Replica::Impl::Resume() {
+void Replica::Impl::ResumeConfirmed() {
   if (reads_.has_resumed()) {
     for (Request& request : reads_.TakeResumed(requests_)) {
-      Begin(std::move(request), node_.now(), /*is_confirmed=*/true);
+      RouteRequest(std::move(request), node_.now(), /*is_confirmed=*/true);
     }
-    forwarding_.Proceed(node_, requests_);
+    forwarding_.SendAndExpire(node_, requests_);
   }
 }
 
@@ -68,9 +69,9 @@ void Replica::Impl::ReleaseHeld() {
   // Commands wait for a new cluster version to be applied, for a leadership transfer, and for a checkpoint.
   if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HasBacklog()) {
     for (Request& request : held_.Release(requests_)) {
-      Begin(std::move(request), node_.now());
+      RouteRequest(std::move(request), node_.now());
     }
-    forwarding_.Proceed(node_, requests_);
+    forwarding_.SendAndExpire(node_, requests_);
   }
   has_backlog_since_ = HasBacklog() ? std::min(has_backlog_since_, node_.now()) : Instant::Never();
   if (BlocksWrites()) {
@@ -101,7 +102,7 @@ void Replica::Impl::TransferIfCheckpointStalls() {
   }
 }
 // Key rows are MVCC versions. TakeKeyRows() collects them for the next checkpoint in batches, to avoid one long pause.
-void Replica::Impl::Apply() {
+void Replica::Impl::ApplyCommitted() {
   Index expected = applied();
   const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
   while (applier_.slice().left() > 0 && MayApply(awaited) &&
@@ -113,7 +114,7 @@ void Replica::Impl::Apply() {
         expected = expected.Next();
         machine_.Expect(node_.log().At(expected));  // prefetches into the CPU cache
       }
-      if (!MayStart(node_.log().At(applied().Next()))) {
+      if (!MayStartEntry(node_.log().At(applied().Next()))) {
         break;
       }
       reads_.Preempt({}, requests_);  // {}: restarts only non-MVCC reads, such as lease lists
@@ -122,7 +123,7 @@ void Replica::Impl::Apply() {
     if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
       break;
     }
-    Applied(node_.log().At(applied()), applier_.TakeResult());
+    FinishEntry(node_.log().At(applied()), applier_.TakeResult());
     if (was_paused) {
       break;  // checkpoints and some reads need a moment between two entries
     }
@@ -140,7 +141,7 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
   return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch;
 }
 
-bool Replica::Impl::MayStart(const raft::Entry& entry) {
+bool Replica::Impl::MayStartEntry(const raft::Entry& entry) {
   // Skipping the entry would make this member diverge.
   if (!cannot_apply_) {
     cannot_apply_ = machine_.WhyNotAppliable(entry);
@@ -167,12 +168,12 @@ bool Replica::Impl::CanApply() {
   if (!is_applying() || !MayApply(watches_.AwaitedRevision())) {
     return false;
   }
-  const bool may_start = machine_.is_applying() || MayStart(node_.log().At(applied().Next()));
+  const bool may_start = machine_.is_applying() || MayStartEntry(node_.log().At(applied().Next()));
   machine_.ForgetExpected();
   return may_start;
 }
 // kept_value_bytes counts checkpoint data that is in no entry: values that puts reuse, and a user state machine's rows.
-void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
+void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
   const ApplyMarks after = ApplyMarks::Of(machine_);
   if (after.compacted != before_entry_.compacted) {
     reads_.Preempt(after.compacted, requests_);
@@ -191,7 +192,7 @@ void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandR
   }
 }
 
-void Replica::Impl::Maintain() {
+void Replica::Impl::RequestMaintenanceIfDue() {
   if (node_.now() >= next_maintenance_) {
     next_maintenance_ = Instant::Never();
     const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
@@ -229,7 +230,7 @@ void Replica::Impl::ConfigureMachine() {
   });
 }
 
-void Replica::Impl::Installed(kv::Machine machine, Instant now) {
+void Replica::Impl::ReplaceMachine(kv::Machine machine, Instant now) {
   applier_.Abandon();
   reads_.Preempt({kv::kUnlimited}, requests_);
   machine_ = std::move(machine);

@@ -67,7 +67,7 @@ kv::Command TakeCommand(Request& request) {
 }  // namespace
 
 void Replica::Impl::Submit(Request request, Instant now) {
-  CORE_ASSERT(!requests_.Holds(request.id));
+  CORE_ASSERT(!requests_.IsPending(request.id));
   node_.TimeIs(now);
   std::string problem = ValidateRequest(request, config_.limits);
   if (!problem.empty()) {
@@ -87,13 +87,13 @@ void Replica::Impl::Submit(Request request, Instant now) {
                                           .text = kDiskStalled,
                                           .is_disk_stalled = true});
   } else {
-    Begin(std::move(request), now);
+    RouteRequest(std::move(request), now);
   }
-  Proceed();
+  ProcessAfterInput();
 }
 
-// reads_.Confirm() holds a request until a linearizable read could be served. It then begins again with `is_confirmed`.
-void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
+// A read barrier holds a request until a linearizable read could be served. It then returns here with `is_confirmed`.
+void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed) {
   if (const auto* read = std::get_if<Read>(&request.body)) {
     // A token that is not applied here yet must not be taken for an invalid one.
     const bool is_behind =
@@ -105,7 +105,7 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
                                   ? is_behind && read->consistency != Consistency::kLinearizable
                                   : MayRequireAuth();
     if (must_confirm && !is_confirmed) {
-      reads_.Confirm(std::move(request), node_, requests_);
+      reads_.AwaitReadBarrier(std::move(request), node_, requests_);
       return;
     }
     if (!conflict.empty()) {
@@ -128,14 +128,14 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
              (HasBacklog() && std::holds_alternative<kv::Transact>(request.body))) {
     held_.Hold(std::move(request), requests_);
   } else {
-    BeginCommand(std::move(request), now, is_confirmed);
+    AdmitCommand(std::move(request), now, is_confirmed);
   }
 }
 
 void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) {
   if ((machine_.auth().is_enabled() || LeadsWithStaleState()) &&
       request.credentials != kv::Credentials::Member() && !is_confirmed) {
-    reads_.Confirm(std::move(request), node_, requests_);
+    reads_.AwaitReadBarrier(std::move(request), node_, requests_);
   } else if (const auto denial = machine_.Authorize(request.credentials).RequireRoot()) {
     requests_.Respond(request.id, kv::CommandResult(*denial));
   } else if (std::holds_alternative<TransferLeadership>(request.body)) {
@@ -145,7 +145,7 @@ void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) 
   }
 }
 
-void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed) {
+void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed) {
   kv::Command command = TakeCommand(request);
   const std::optional<kv::CommandError> denial =
       machine_.auth().is_enabled()
@@ -157,7 +157,7 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
   }
   if (denial) {
     std::visit([&request](auto& body) { request.body = std::move(body); }, command);
-    reads_.Confirm(std::move(request), node_, requests_);
+    reads_.AwaitReadBarrier(std::move(request), node_, requests_);
     return;
   }
   // Drop the fields that the cluster version does not support.
@@ -171,13 +171,14 @@ void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed
       kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
     }
   }
-  Propose(request, command, now);
+  ProposeOrForward(request, command, now);
 }
 
-void Replica::Impl::Propose(const Request& request, const kv::Command& command, Instant now) {
+void Replica::Impl::ProposeOrForward(const Request& request, const kv::Command& command,
+                                     Instant now) {
   if (request.forwards && node_.role() != raft::Role::kLeader &&
       machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
-    forwarding_.Add(request, kv::EncodeCommand(command, request.credentials), requests_);
+    forwarding_.Enqueue(request, kv::EncodeCommand(command, request.credentials), requests_);
     return;
   }
   const std::variant<raft::LogPosition, Refusal> proposed =
@@ -310,7 +311,7 @@ void Replica::Impl::ProposeQueued() {
       request.body = std::move(*transact);
       held_.Hold(std::move(request), requests_);
     } else {
-      Propose(request, command, node_.now());
+      ProposeOrForward(request, command, node_.now());
     }
   }
 }

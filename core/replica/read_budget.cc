@@ -42,7 +42,7 @@ std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
     turn = turn == waiting_.end() ? waiting_.begin() : turn;
     const Lane lane = turn->first;
     std::deque<Waiting>& queue = turn->second;
-    while (!queue.empty() && !requests.Holds(queue.front().id)) {
+    while (!queue.empty() && !requests.IsPending(queue.front().id)) {
       queue.pop_front();
     }
     std::optional<RequestId> admitted;

@@ -85,9 +85,9 @@ Effects Replica::Impl::TakeEffects() {
   if (from_node.received_unused) {
     effects_.state_writes.emplace_back(DiscardParts{});
   }
-  digests_.AddTo(from_node.messages, node_);
+  digests_.AttachDigests(from_node.messages, node_);
   RequestCommitNotices(from_node.messages);
-  forwarding_.AddTo(from_node.messages);
+  forwarding_.PrependMessages(from_node.messages);
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
   Effects effects = Take(effects_);
@@ -128,8 +128,8 @@ Effects Replica::Impl::TakeEffects() {
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
   effects.deadline =
       std::min(effects.deadline, std::max(next_maintenance_, node_.now() + Duration{1}));
-  if (administration_.must_proceed() || reads_.MustRetryLeaderless(node_) || reads_.has_resumed() ||
-      has_more_work) {
+  if (administration_.must_remove_self() || reads_.MustRetryLeaderless(node_) ||
+      reads_.has_resumed() || has_more_work) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;

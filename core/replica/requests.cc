@@ -23,7 +23,7 @@ const raft::LogPosition* PositionOf(const Awaited& awaited) {
 
 }  // namespace
 
-bool Requests::Holds(RequestId id) const {
+bool Requests::IsPending(RequestId id) const {
   return pending_.count(id) != 0 ||
          (id <= last_command_ &&
           std::any_of(waiters_.begin(), waiters_.end(),
@@ -31,7 +31,7 @@ bool Requests::Holds(RequestId id) const {
 }
 
 void Requests::Accept(RequestId id, Instant deadline, Awaited awaited) {
-  CORE_ASSERT(!Holds(id));
+  CORE_ASSERT(!IsPending(id));
   const raft::LogPosition* const position = PositionOf(awaited);
   const Index index = position == nullptr ? Index() : position->index;
   if (deadline != Instant::Never()) {
@@ -133,7 +133,7 @@ bool Requests::Withdraw(RequestId id) {
   return true;
 }
 
-void Requests::Extend(RequestId id, Instant deadline) {
+void Requests::ExtendDeadline(RequestId id, Instant deadline) {
   Pending& pending = pending_.at(id);
   if (deadline > pending.deadline) {
     deadlines_.erase({std::exchange(pending.deadline, deadline), id, Index()});

@@ -67,10 +67,10 @@ Refusal NotLeaderRefusal(NodeId leader);
 
 class Requests {
  public:
-  // REQUIRES: Holds(id) is false.
+  // REQUIRES: IsPending(id) is false.
   void Accept(RequestId id, Instant deadline, Awaited awaited);
 
-  bool Holds(RequestId id) const;
+  bool IsPending(RequestId id) const;
   // Returns null if the request is no longer pending. REQUIRES: the request is a read.
   AwaitsRead* FindRead(RequestId id);
   bool IsStartedRead(RequestId id) const;
@@ -88,7 +88,7 @@ class Requests {
   bool Withdraw(RequestId id);
 
   // Gives a read a later deadline. An earlier one is ignored.
-  void Extend(RequestId id, Instant deadline);
+  void ExtendDeadline(RequestId id, Instant deadline);
   // Refuses the requests whose deadline has passed at `now`.
   void Expire(Instant now);
   // Refuses the request with kUnknown, if it is pending.
@@ -196,7 +196,7 @@ class HeldCommands {
   void Hold(Request request, Requests& requests) {
     // Frees expired requests once they are at least half of the queue.
     if (held_.size() >= 2 * requests.size()) {
-      std::erase_if(held_, [&](const Request& each) { return !requests.Holds(each.id); });
+      std::erase_if(held_, [&](const Request& each) { return !requests.IsPending(each.id); });
     }
     requests.Accept(request.id, request.deadline, AwaitsLeader{});
     held_.push_back(std::move(request));

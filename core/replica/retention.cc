@@ -10,8 +10,8 @@ constexpr Duration kCompactionRetryTimeout = Seconds(1);
 
 }  // namespace
 
-std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t free_bytes,
-                                       Instant now) {
+std::optional<Revision> Retention::DueCompaction(const kv::Machine& machine,
+                                                 std::uint64_t free_bytes, Instant now) {
   const kv::History& history = machine.store().history();
   if (!history.keeps_history()) {
     return std::nullopt;

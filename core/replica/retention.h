@@ -28,9 +28,10 @@ class Retention {
   // Returns the revision to compact to, if a compaction is due. History may use at most half of `free_bytes`, the space
   // left for data, so it is compacted before writes are refused. Call it after each input on every node, so that the
   // next leader knows the age of revisions.
-  std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t free_bytes, Instant now);
+  std::optional<Revision> DueCompaction(const kv::Machine& machine, std::uint64_t free_bytes,
+                                        Instant now);
 
-  // Returns true if lack of space, rather than age or count, made Due() return this revision.
+  // Returns true if lack of space, rather than age or count, made DueCompaction() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }
 
   std::size_t size() const { return marks_.size(); }
@@ -50,7 +51,7 @@ class Retention {
   // One sample per hundredth of `age_`. Revisions from before the node started count as written at its start.
   std::deque<Mark> marks_;
   Revision expired_;   // by age or count; it stays due until a leader has compacted it
-  Revision proposed_;  // the last result of Due()
+  Revision proposed_;  // the last result of DueCompaction()
   Instant proposed_at_;
 };
 

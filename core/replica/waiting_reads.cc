@@ -179,7 +179,7 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
   }
 }
 
-void WaitingReads::Confirm(Request request, raft::Node& node, Requests& requests) {
+void WaitingReads::AwaitReadBarrier(Request request, raft::Node& node, Requests& requests) {
   const RequestId id = request.id;
   const Instant deadline = request.deadline;
   AwaitsRead awaited{.read = {}, .waits_for_leader = request.waits_for_leader};
@@ -213,8 +213,9 @@ void WaitingReads::LostLeader(RequestId id, NodeId leader, Requests& requests) {
 
 void WaitingReads::RetryLeaderless(raft::Node& node, const Requests& requests) {
   if (MustRetryLeaderless(node) || leaderless_.size() > 2 * requests.size()) {
-    std::erase_if(leaderless_,
-                  [&](RequestId id) { return !requests.Holds(id) || node.Read(id, node.now()); });
+    std::erase_if(leaderless_, [&](RequestId id) {
+      return !requests.IsPending(id) || node.Read(id, node.now());
+    });
   }
 }
 
@@ -225,7 +226,7 @@ bool WaitingReads::MustRetryLeaderless(const raft::Node& node) const {
 void WaitingReads::HandleReadIndexes(const raft::NodeEffects& from_node, NodeId leader,
                                      Requests& requests) {
   for (const RequestId request : from_node.refused_reads) {
-    if (requests.Holds(request)) {
+    if (requests.IsPending(request)) {
       LostLeader(request, leader, requests);
     }
   }
@@ -240,7 +241,7 @@ void WaitingReads::HandleReadIndexes(const raft::NodeEffects& from_node, NodeId 
 }
 
 void WaitingReads::ValuesRead(RequestId id, const Requests& requests) {
-  if (!requests.Holds(id)) {
+  if (!requests.IsPending(id)) {
     TakeRunning(id);
     budget_.Release(id);
   } else if (!running_.at(id)->work.is_loading()) {
@@ -300,7 +301,7 @@ bool WaitingReads::BlocksApply(Revision compacts_to, const Requests& requests) c
   }
   return std::any_of(running_.begin(), running_.end(), [&](const auto& each) {
     return each.second->blocks_apply && each.second->IsPreemptedBy(compacts_to) &&
-           requests.Holds(each.first);
+           requests.IsPending(each.first);
   });
 }
 
@@ -438,7 +439,7 @@ void WaitingReads::FinishOrQueue(RequestId id, const AwaitsRead& awaited,
           std::exchange(running->has_paused, true) ? kConcurrentLongReads - 1 : queue.size();
       queue.insert(queue.begin() + static_cast<std::ptrdiff_t>(std::min(turn, queue.size())), id);
     }
-    requests.Extend(id, awaited.running_deadline);
+    requests.ExtendDeadline(id, awaited.running_deadline);
     without_history_ += running->oldest ? 0U : 1U;
     running_.emplace(id, std::move(running));
   } else if (const std::optional<kv::CommandError> error = running->task.Take()) {

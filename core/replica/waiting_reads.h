@@ -42,7 +42,7 @@ class WaitingReads {
               Requests& requests);
 
   // Holds a request until a linearizable read could be served. TakeResumed() then returns it.
-  void Confirm(Request request, raft::Node& node, Requests& requests);
+  void AwaitReadBarrier(Request request, raft::Node& node, Requests& requests);
   std::vector<Request> TakeResumed(Requests& requests);
   bool has_resumed() const { return !resumed_.empty(); }
 

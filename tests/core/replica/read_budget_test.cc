@@ -11,7 +11,7 @@ namespace {
 class ReadBudgetTest : public testing::Test {
  protected:
   bool Admit(std::uint64_t id, const ReadBudget::Lane& lane, std::uint64_t bytes) {
-    if (!requests_.Holds({id})) {
+    if (!requests_.IsPending({id})) {
       requests_.Accept({id}, Instant::Never(), AwaitsRead{});
     }
     return budget_.Admit({id}, lane, bytes);

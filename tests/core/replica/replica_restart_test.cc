@@ -169,7 +169,8 @@ TEST(ClusterTimeTest, HistoryThatExpiresWithoutALeaderStaysDue) {
   const Revision revision = replicas.Put(replicas.Leader(), "k", "v").revision;
   Retention retention({.history_age = Seconds(1000)});
   const auto due = [&](std::int64_t second) {
-    return retention.Due(replicas.replica(1).machine(), 1U << 30U, Instant{} + Seconds(second));
+    return retention.DueCompaction(replicas.replica(1).machine(), 1U << 30U,
+                                   Instant{} + Seconds(second));
   };
   EXPECT_EQ(due(0), std::nullopt);
   EXPECT_EQ(due(1000), revision);
@@ -183,7 +184,8 @@ TEST(ClusterTimeTest, HistoryIsCompactedToItsNumberOfRevisionsOncePerInterval) {
   replicas.Put(replicas.Leader(), "k", "3");
   Retention retention({.history_revisions = 2});
   const auto due = [&](std::int64_t second) {
-    return retention.Due(replicas.replica(1).machine(), 1U << 30U, Instant{} + Seconds(second));
+    return retention.DueCompaction(replicas.replica(1).machine(), 1U << 30U,
+                                   Instant{} + Seconds(second));
   };
   EXPECT_EQ(due(0), std::nullopt);
   EXPECT_EQ(due(59), std::nullopt);

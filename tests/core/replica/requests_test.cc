@@ -63,7 +63,7 @@ TEST(RequestsTest, EntriesCoveredByASnapshotHaveAnUnknownOutcome) {
   ASSERT_EQ(replies.size(), 1u);
   EXPECT_EQ(replies[0].id, kFirst);
   EXPECT_EQ(KindOf(replies[0]), RefusalKind::kUnknown);
-  EXPECT_TRUE(requests.Holds(kSecond));
+  EXPECT_TRUE(requests.IsPending(kSecond));
 }
 
 }  // namespace
