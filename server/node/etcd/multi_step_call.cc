@@ -131,7 +131,7 @@ Task<ReplyResult> MultiStepCall::Submit(RequestBody&& body, const ReplyHandler* 
 Task<ReadResult> MultiStepCall::SubmitRead(const Read& read) {
   // Retries are rare, because each attempt waits for a leader. With a stalled disk it would not wait.
   constexpr int kRetriesMax = 100;
-  while (true) {
+  for (int retries = 0;; ++retries) {
     RequestBody body = read;
     ReplyResult reply = co_await TrySubmit(std::move(body));
     const std::optional<absl::Status> error = ErrorOf(reply);
@@ -140,7 +140,7 @@ Task<ReadResult> MultiStepCall::SubmitRead(const Read& read) {
     }
     const auto* const refusal = std::get_if<Refusal>(&reply);
     if (refusal == nullptr || refusal->kind != RefusalKind::kNotLeader ||
-        refusal->is_disk_stalled || ++read_retries_ > kRetriesMax) {
+        refusal->is_disk_stalled || retries == kRetriesMax) {
       co_await Abort(*error);
     }
   }

@@ -129,7 +129,6 @@ class MultiStepCall final : public rpc::Exchange {
   bool has_ended_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
-  int read_retries_ = 0;
 
   const Handler handler_;
   const Codes codes_;

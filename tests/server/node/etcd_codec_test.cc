@@ -1,16 +1,22 @@
-// Compares the hand-written encoders of etcd's responses with protobuf's.
+// Tests the parts of etcd's services without a replica. The hand-written encoders are compared with protobuf's.
 
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <functional>
 #include <limits>
+#include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/kv/types.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/system_environment.h"
 #include "server/node/etcd/fields.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/multi_step_call.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -63,6 +69,74 @@ TEST(EtcdCodecTest, KeyValueEncodingMatchesProtobuf) {
     AppendKeyValue(mvccpb::Event::kPrevKvFieldNumber, key_value, &written);
     EXPECT_TRUE(written == expected.SerializeAsString()) << key_value.key;
   }
+}
+
+// Replies to each request immediately.
+class FakeDispatcher final : public Dispatcher {
+ public:
+  FakeDispatcher() : Dispatcher({}, &net::SystemEnvironment()) {}
+  void PollDiskSpace() override {}
+
+  std::function<ReplyResult()> reply;
+  Status status;
+
+ private:
+  void Enqueue(std::vector<ClientRequest> requests, Execution) override {
+    for (const ClientRequest& request : requests) {
+      request.done(reply(), {});
+    }
+  }
+  void Enqueue(Control control) override { std::get<StatusQuery>(control).done(&status); }
+};
+
+struct FakeStreamClient final : rpc::Client {
+  const std::string& peer() const override { return address; }
+  std::string_view Header(std::string_view) const override { return {}; }
+  void SetHeader(std::string_view, std::string_view) override {}
+  void Send(const google::protobuf::MessageLite&) override {}
+  void SendBytes(std::string_view) override {}
+  void Finish(rpc::Status status) override { code = status.code; }
+  std::size_t waiting_bytes() const override { return 0; }
+
+  std::string address;
+  std::optional<absl::StatusCode> code;
+};
+
+Task<absl::Status> ReadTwice(MultiStepCall& call, const std::string&) {
+  const Read read{.keys = {"k"}};
+  co_await call.SubmitRead(read);
+  co_await call.SubmitRead(read);
+  co_return absl::OkStatus();
+}
+
+class EtcdServiceTest : public ::testing::Test {
+ protected:
+  Settings settings_;
+  FakeDispatcher dispatcher_;
+  ServiceContext node_{
+      .settings = &settings_, .environment = &net::SystemEnvironment(), .dispatcher = &dispatcher_};
+};
+
+TEST_F(EtcdServiceTest, LimitsOnlyConsecutiveReadRetries) {
+  const auto run = [this](int refusals_per_read) {
+    dispatcher_.reply = [refusals_per_read, attempts = 0]() mutable -> ReplyResult {
+      if (++attempts % (refusals_per_read + 1) == 0) {
+        return ReadResult();
+      }
+      return Refusal{.kind = RefusalKind::kNotLeader};
+    };
+    std::function<void()> next;
+    MultiStepCalls calls(&node_, [&next](std::function<void()> step) { next = std::move(step); });
+    FakeStreamClient client;
+    MultiStepCall call(&calls, &client, &ReadTwice, MultiStepCall::Codes::kExact);
+    call.OnMessage({});
+    while (next) {
+      std::exchange(next, nullptr)();
+    }
+    return client.code;
+  };
+  EXPECT_EQ(run(100), absl::StatusCode::kOk);
+  EXPECT_EQ(run(101), absl::StatusCode::kUnavailable);
 }
 
 }  // namespace
