@@ -22,19 +22,22 @@ void PasswordQueue::Add(const std::string& peer, std::size_t request_bytes, Job 
         }));
       }
       const std::size_t slots = 1 + request_bytes / 1024;
-      jobs_[peer.substr(0, peer.rfind(':'))].push_back({std::move(job), slots});
+      HostQueue& queue = jobs_[peer.substr(0, peer.rfind(':'))];
+      queue.jobs.push_back({std::move(job), slots});
+      queue.slots += slots;
       size_ += slots;
       monitor_->NotifyAll();
     }
     while (!stop_ && size_ > node_.thresholds.queued_passwords_max) {
-      const auto longest = std::max_element(
-          jobs_.begin(), jobs_.end(),
-          [](const auto& a, const auto& b) { return a.second.size() < b.second.size(); });
-      refused.push_back(std::move(longest->second.back().job));
-      size_ -= longest->second.back().slots;
-      longest->second.pop_back();
-      if (longest->second.empty()) {
-        jobs_.erase(longest);
+      const auto largest =
+          std::ranges::max_element(jobs_, {}, [](const auto& host) { return host.second.slots; });
+      HostQueue& queue = largest->second;
+      refused.push_back(std::move(queue.jobs.back().job));
+      size_ -= queue.jobs.back().slots;
+      queue.slots -= queue.jobs.back().slots;
+      queue.jobs.pop_back();
+      if (queue.jobs.empty()) {
+        jobs_.erase(largest);
       }
     }
   }
@@ -56,17 +59,19 @@ std::optional<PasswordQueue::Job> PasswordQueue::Next() {
     host = jobs_.begin();
   }
   served_last_ = host->first;
-  Job job = std::move(host->second.front().job);
-  size_ -= host->second.front().slots;
-  host->second.pop_front();
-  if (host->second.empty()) {
+  HostQueue& queue = host->second;
+  Job job = std::move(queue.jobs.front().job);
+  size_ -= queue.jobs.front().slots;
+  queue.slots -= queue.jobs.front().slots;
+  queue.jobs.pop_front();
+  if (queue.jobs.empty()) {
     jobs_.erase(host);
   }
   return job;
 }
 
 void PasswordQueue::Stop() {
-  std::map<std::string, std::deque<Waiting>> left;
+  std::map<std::string, HostQueue> left;
   std::vector<std::unique_ptr<net::Task>> tasks;
   {
     const net::MonitorLock lock(*monitor_);
@@ -75,8 +80,8 @@ void PasswordQueue::Stop() {
     tasks.swap(tasks_);
     monitor_->NotifyAll();
   }
-  for (const auto& [host, jobs] : left) {
-    for (const Waiting& each : jobs) {
+  for (const auto& [host, queue] : left) {
+    for (const Waiting& each : queue.jobs) {
       each.job(Admission::kStopping);
     }
   }

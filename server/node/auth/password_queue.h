@@ -34,7 +34,7 @@ class PasswordQueue {
   PasswordQueue& operator=(const PasswordQueue&) = delete;
 
   // Queues `job` for the host of `peer`, a client address such as "ipv4:10.0.0.1:40000". A job takes one slot, plus one
-  // per KiB of its request. A full queue refuses the newest jobs of the host that has the most.
+  // per KiB of its request. A full queue refuses the newest jobs of the host that has the most slots.
   void Add(const std::string& peer, std::size_t request_bytes, Job job);
 
   // Refuses all queued and future jobs. REQUIRES: the replica, for which a running job may wait, has stopped or will
@@ -46,6 +46,10 @@ class PasswordQueue {
     Job job;
     std::size_t slots = 1;
   };
+  struct HostQueue {
+    std::deque<Waiting> jobs;
+    std::size_t slots = 0;
+  };
 
   // Waits for the next job. Returns nullopt after Stop().
   std::optional<Job> Next();
@@ -53,7 +57,7 @@ class PasswordQueue {
   const ServiceContext& node_;
   const std::unique_ptr<net::Monitor> monitor_;
   // By host; none is empty.
-  std::map<std::string, std::deque<Waiting>> jobs_ ABSL_GUARDED_BY(monitor_);
+  std::map<std::string, HostQueue> jobs_ ABSL_GUARDED_BY(monitor_);
   std::size_t size_ ABSL_GUARDED_BY(monitor_) = 0;     // in slots
   std::string served_last_ ABSL_GUARDED_BY(monitor_);  // a host
   bool stop_ ABSL_GUARDED_BY(monitor_) = false;

@@ -14,6 +14,7 @@
 #include "core/kv/types.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "net/system_environment.h"
+#include "server/node/auth/password_queue.h"
 #include "server/node/etcd/fields.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/etcd/multi_step_call.h"
@@ -137,6 +138,20 @@ TEST_F(EtcdServiceTest, LimitsOnlyConsecutiveReadRetries) {
   };
   EXPECT_EQ(run(100), absl::StatusCode::kOk);
   EXPECT_EQ(run(101), absl::StatusCode::kUnavailable);
+}
+
+TEST_F(EtcdServiceTest, FullPasswordQueueRefusesTheHostWithTheMostSlots) {
+  node_.thresholds.password_tasks = 0;
+  node_.thresholds.queued_passwords_max = 10;
+  std::vector<std::string> refused;
+  PasswordQueue queue(&node_);
+  const auto add = [&](const std::string& peer, std::size_t bytes) {
+    queue.Add(peer, bytes, [&refused, peer](PasswordQueue::Admission) { refused.push_back(peer); });
+  };
+  add("large:1", 8 << 10);
+  add("small:1", 10);
+  add("small:2", 10);
+  EXPECT_EQ(refused, std::vector<std::string>{"large:1"});
 }
 
 }  // namespace
