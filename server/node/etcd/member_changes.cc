@@ -1,5 +1,6 @@
 #include "server/node/etcd/member_changes.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -17,6 +18,13 @@ using Outcome = MemberChange::Outcome;
 constexpr std::size_t kQueuedChangesMax = 100;
 constexpr Duration kRetryInterval = Milliseconds(50);
 constexpr Duration kStatusTimeout = Seconds(1);
+
+bool RemovesLastVoter(const raft::MembershipChange& change, const raft::Membership& members) {
+  return change.standings.size() == 1 && change.standings[0].standing == raft::Standing::kNone &&
+         std::ranges::none_of(members.members, [&](const auto& each) {
+           return each.second.voter && each.first != change.standings[0].id;
+         });
+}
 
 }  // namespace
 
@@ -110,15 +118,14 @@ std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Stat
 std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
                                                   const raft::Membership& members,
                                                   absl::Status* last_error) {
-  absl::StatusOr<std::optional<raft::MembershipChange>> plan = change.plan(members);
+  const absl::StatusOr<std::optional<raft::MembershipChange>> plan = change.plan(members);
   if (!plan.ok()) {
     return plan.status();
   }
   if (!*plan) {
     return members;
   }
-  const ReplyResult reply =
-      node_.dispatcher->Execute(**std::move(plan), change.credentials, change.deadline);
+  const ReplyResult reply = node_.dispatcher->Execute(**plan, change.credentials, change.deadline);
   if (const auto* changed = std::get_if<MembershipChanged>(&reply)) {
     return changed->membership.membership;
   }
@@ -138,6 +145,9 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
       *last_error = Error(StatusCode::kUnavailable, "unhealthy cluster");
       return std::nullopt;
     case RefusalKind::kInvalid:
+      if (!RemovesLastVoter(**plan, members)) {
+        return Error(StatusCode::kFailedPrecondition, refusal->text);  // etcd has no such error
+      }
       return Error(StatusCode::kUnknown,
                    "re-configuration failed due to not enough started members");
     default:

@@ -17,6 +17,7 @@
 #include "server/node/auth/password_queue.h"
 #include "server/node/etcd/fields.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/member_changes.h"
 #include "server/node/etcd/multi_step_call.h"
 
 namespace lockstep::server::etcd {
@@ -152,6 +153,25 @@ TEST_F(EtcdServiceTest, FullPasswordQueueRefusesTheHostWithTheMostSlots) {
   add("small:1", 10);
   add("small:2", 10);
   EXPECT_EQ(refused, std::vector<std::string>{"large:1"});
+}
+
+TEST_F(EtcdServiceTest, InvalidMembershipChangeReportsItsCause) {
+  dispatcher_.status.id = dispatcher_.status.leader = NodeId{1};
+  dispatcher_.status.membership.membership.members[{1}].voter = true;
+  dispatcher_.reply = [] { return Refusal{.kind = RefusalKind::kInvalid, .text = "the cause"}; };
+  const auto error_of = [this](const raft::MembershipChange& change) {
+    MemberChange::Outcome outcome;
+    MemberChanges changes(&node_);
+    changes.Submit({.plan = [&](const raft::Membership&) { return std::optional(change); },
+                    .done = [&](MemberChange::Outcome result) { outcome = std::move(result); }});
+    changes.Stop();  // waits for the first attempt
+    return std::get<absl::Status>(outcome);
+  };
+  EXPECT_EQ(error_of({.add = raft::NewMember()}),
+            absl::FailedPreconditionError("etcdserver: the cause"));
+  EXPECT_EQ(
+      error_of({.standings = {{NodeId{1}, raft::Standing::kNone}}}),
+      absl::UnknownError("etcdserver: re-configuration failed due to not enough started members"));
 }
 
 }  // namespace
