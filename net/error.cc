@@ -174,7 +174,10 @@ absl::Status EtcdError(Reason reason, std::string_view detail) {
 }
 
 std::optional<Error> ParseEtcdError(std::string_view text) {
-  if (text.starts_with("the answer would have")) {  // release 0.2
+  // Two of Lockstep's own texts must be matched too: this one, of release 0.2, and "the answer is too large" in the
+  // table. Released servers send nothing else that distinguishes them from other RESOURCE_EXHAUSTED errors, and
+  // RangePages() needs the cause to shrink its pages.
+  if (text.starts_with("the answer would have")) {
     return NativeError(Reason::kResponseTooLarge, text);
   }
   for (const ReasonRow& row : ReasonTable()) {

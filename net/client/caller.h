@@ -109,6 +109,15 @@ class Caller {
     }
     return response;
   }
+  // Invoke() for a request with a `forward` field, which is set for each attempt.
+  template <class Response, class Request>
+  Outcome<Response> InvokeForwardable(Call& call, const Method& method, Request request) {
+    return Invoke<Response>(call, method, request, [&](const std::optional<Error>&) {
+      request.set_forward(call.forwards());
+      return std::nullopt;
+    });
+  }
+
   // Sends a read to the member at `address`, without trying other members.
   std::optional<Error> InvokeAt(Call& call, const std::string& address, std::string_view path,
                                 const google::protobuf::MessageLite& request,

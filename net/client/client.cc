@@ -1,5 +1,6 @@
 #include "net/client.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -11,13 +12,6 @@
 namespace lockstep::net {
 namespace {
 
-absl::Status CheckPositive(Duration duration, const char* name) {
-  if (duration.ns <= 0) {
-    return absl::InvalidArgumentError(absl::StrCat(name, " must be positive"));
-  }
-  return absl::OkStatus();
-}
-
 absl::Status CheckClientOptions(const ClientOptions& options) {
   if (options.endpoints.empty() && options.discovery_srv.empty()) {
     return absl::InvalidArgumentError("endpoints is empty, and no discovery_srv is given");
@@ -25,10 +19,8 @@ absl::Status CheckClientOptions(const ClientOptions& options) {
   if (!options.endpoints.empty() && !options.discovery_srv.empty()) {
     return absl::InvalidArgumentError("endpoints and discovery_srv are mutually exclusive");
   }
-  for (const std::string& endpoint : options.endpoints) {
-    if (endpoint.empty()) {
-      return absl::InvalidArgumentError("endpoints has an empty address");
-    }
+  if (std::ranges::count(options.endpoints, "") != 0) {
+    return absl::InvalidArgumentError("endpoints has an empty address");
   }
   const std::pair<Duration, const char*> durations[] = {
       {options.call_timeout, "call_timeout"},
@@ -41,8 +33,8 @@ absl::Status CheckClientOptions(const ClientOptions& options) {
       {options.keepalive_timeout, "keepalive_timeout"},
   };
   for (const auto& [duration, name] : durations) {
-    if (absl::Status status = CheckPositive(duration, name); !status.ok()) {
-      return status;
+    if (duration.ns <= 0) {
+      return absl::InvalidArgumentError(absl::StrCat(name, " must be positive"));
     }
   }
   if (options.backoff_max < options.backoff_min) {
@@ -67,11 +59,8 @@ std::optional<kv::KeyValue> DecodeOptional(bool present, const v1::KeyValue& key
 // Applies `map` to the value of a successful outcome, and passes errors through.
 template <class To, class From, class Map>
 Outcome<To> Mapped(const Outcome<From>& from, Map map) {
-  if (from.not_done() != nullptr) {
-    return *from.not_done();
-  }
-  if (from.unknown() != nullptr) {
-    return *from.unknown();
+  if (const std::optional<Error> error = from.error()) {
+    return *error;
   }
   return map(from.value());
 }
@@ -89,11 +78,7 @@ template <class Response, class Request>
 Outcome<Response> InvokeForwardable(Caller& caller, const Method& method, Request request,
                                     const CallOptions& options) {
   Caller::Call call(caller, options, Caller::Route::kLeader);
-  return caller.Invoke<Response>(call, method, request,
-                                 [&](const std::optional<Error>&) -> std::optional<Error> {
-                                   request.set_forward(call.forwards());
-                                   return std::nullopt;
-                                 });
+  return caller.InvokeForwardable<Response>(call, method, std::move(request));
 }
 
 template <class Response, class Request>
@@ -235,9 +220,8 @@ Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transacti
   }
   const auto outcome = Write<v1::TxnResponse>(*caller_, *writer_, "/lockstep.v1.Kv/Txn",
                                               EncodeTransaction(transaction), options);
-  if (!outcome.done()) {
-    return Mapped<kv::TransactionResult>(
-        outcome, [](const v1::TxnResponse&) { return kv::TransactionResult(); });
+  if (const std::optional<Error> error = outcome.error()) {
+    return *error;
   }
   absl::StatusOr<kv::TransactionResult> result = DecodeResponse(outcome.value());
   if (!result.ok()) {

@@ -156,12 +156,8 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
   request.set_time_to_live_ms(caller_.options().session_time_to_live.ns / Milliseconds(1).ns);
   request.set_owner(caller_.options().name);
   // A session whose response was lost just expires.
-  const auto opened = caller_.Invoke<v1::OpenSessionResponse>(
-      call, {"/lockstep.v1.Kv/OpenSession", Idempotency::kReadOnly}, request,
-      [&](const std::optional<Error>&) -> std::optional<Error> {
-        request.set_forward(call.forwards());
-        return std::nullopt;
-      });
+  const auto opened = caller_.InvokeForwardable<v1::OpenSessionResponse>(
+      call, {"/lockstep.v1.Kv/OpenSession", Idempotency::kReadOnly}, std::move(request));
   const MonitorLock lock(caller_.monitor());
   is_opening_ = false;
   caller_.monitor().NotifyAll();

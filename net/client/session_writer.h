@@ -24,7 +24,7 @@ class SessionWriter {
  public:
   explicit SessionWriter(Caller* caller) : caller_(*caller) {}
 
-  // REQUIRES: method.repeated is kDeduplicated.
+  // REQUIRES: method.idempotency is kDeduplicated.
   template <class Response, class Request>
   Outcome<Response> Write(Caller::Call& call, const Method& method, Request request) {
     Response response;

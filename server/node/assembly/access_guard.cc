@@ -24,9 +24,10 @@ absl::Status DiskStalled() { return etcd::Error(Reason::kMemberUnavailable, kDis
 class AccessGuard::GuardedStream final : public rpc::Exchange {
  public:
   GuardedStream(AccessGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> inner)
-      : guard_(*guard), client_(*client), inner_(std::move(inner)), id_(++guard->last_stream_) {
-    guard_.streams_.Add(id_, this);
-  }
+      : guard_(*guard),
+        client_(*client),
+        inner_(std::move(inner)),
+        id_(guard->streams_.Add(this)) {}
   ~GuardedStream() override { guard_.streams_.Remove(id_); }
   GuardedStream(const GuardedStream&) = delete;
   GuardedStream& operator=(const GuardedStream&) = delete;

@@ -53,7 +53,6 @@ class AccessGuard {
   Authenticator authenticator_;
   etcd::RunOnPort run_;
   etcd::OpenStreams<GuardedStream> streams_;
-  std::uint64_t last_stream_ = 0;
   bool is_stalled_ = false;
 };
 

@@ -7,15 +7,6 @@
 #include "server/node/etcd_files/sha256.h"
 
 namespace lockstep::server {
-namespace {
-
-std::string CacheKeyOf(const std::string& token) {
-  Sha256 hash;
-  hash.Add(token);
-  return hash.Finish();
-}
-
-}  // namespace
 
 kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
   using Proof = kv::Credentials::Proof;
@@ -26,7 +17,7 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
                     : kv::Credentials();
   }
   const Instant now = node_.Now();
-  std::string key = CacheKeyOf(metadata.token);
+  std::string key = Sha256::Of(metadata.token);
   auto found = tokens_.find(key);
   if (found == tokens_.end()) {
     CachedToken cached{.credentials = {}, .due = now};

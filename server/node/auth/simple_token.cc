@@ -15,9 +15,7 @@ constexpr std::size_t kTokenLetters = 16;
 constexpr std::size_t kDigestBytes = 15;
 
 std::string TokenDigestOf(std::string_view letters) {
-  Sha256 hash;
-  hash.Add(letters);
-  return hash.Finish().substr(0, kDigestBytes);
+  return Sha256::Of(letters).substr(0, kDigestBytes);
 }
 
 }  // namespace
@@ -43,7 +41,6 @@ std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& no
   log_in.token_digest = TokenDigestOf(letters);
   ReplyResult reply = node.dispatcher->Execute({.body = std::move(log_in),
                                                 .deadline = deadline,
-                                                .done = nullptr,
                                                 .forwards = true,
                                                 .waits_for_leader = true,
                                                 .credentials = kv::Credentials::Member()});

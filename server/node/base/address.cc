@@ -6,6 +6,7 @@
 #include <charconv>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server {
@@ -16,14 +17,11 @@ absl::Status InvalidAddress(std::string_view text, const char* what) {
       absl::StrCat("'", std::string(text), "' is not an address: ", what));
 }
 
-bool IsDigitOrLetter(char c) {
-  return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
 // Only ASCII is allowed, as in /etc/hosts and DNS: internationalized names have an ASCII form (xn--...).
 bool IsHostName(std::string_view host) {
-  return std::all_of(host.begin(), host.end(),
-                     [](char c) { return IsDigitOrLetter(c) || c == '.' || c == '-' || c == '_'; });
+  return std::all_of(host.begin(), host.end(), [](char c) {
+    return absl::ascii_isalnum(c) || c == '.' || c == '-' || c == '_';
+  });
 }
 
 // Accepts an optional zone after %.

@@ -87,6 +87,16 @@ absl::Status MoveFile(FileSystem& files, const fs::path& from, const fs::path& t
   return files.SyncDirectory(ParentOf(from));
 }
 
+absl::Status MoveFiles(FileSystem& files, const std::vector<std::string>& names,
+                       const fs::path& from, const fs::path& to) {
+  for (const std::string& name : names) {
+    if (MayExist(files, from / name)) {
+      LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from / name, to / name));
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status RemoveAll(FileSystem& files, const fs::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool removed, files.RemoveRecursively(path));
   return removed ? files.SyncDirectory(ParentOf(path)) : absl::OkStatus();
@@ -122,6 +132,13 @@ bool IsDirectory(FileSystem& files, const fs::path& path) {
   return info.ok() && info->type == FileType::kDirectory;
 }
 
+std::vector<std::string> NamesWithPrefix(FileSystem& files, const fs::path& directory,
+                                         std::string_view prefix) {
+  auto names = files.ListDirectory(directory).value_or(std::vector<std::string>());
+  std::erase_if(names, [prefix](const std::string& name) { return !name.starts_with(prefix); });
+  return names;
+}
+
 absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const fs::path& path) {
   const absl::StatusOr<FileInfo> info = files.StatLink(path);
   if (!info.ok() && !absl::IsNotFound(info.status())) {
@@ -136,6 +153,17 @@ std::uint64_t DatabaseBytes(FileSystem& files, const fs::path& path) {
     bytes += files.Stat(path.string() + suffix).value_or(FileInfo()).size;
   }
   return bytes;
+}
+
+std::vector<std::string> DatabaseFileNames() {
+  std::vector<std::string> names;
+  for (const char* database : {"log.db", "state.db"}) {
+    names.emplace_back(database);
+    for (const char* suffix : storage::kCompanionSuffixes) {
+      names.push_back(absl::StrCat(database, suffix));
+    }
+  }
+  return names;
 }
 
 std::string FormatTimestamp(Duration unix_time) {

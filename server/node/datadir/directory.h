@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -29,6 +30,10 @@ absl::Status ReplaceFile(FileSystem& files, const std::filesystem::path& path,
 absl::Status MoveFile(FileSystem& files, const std::filesystem::path& from,
                       const std::filesystem::path& to);
 
+// Moves those of `names` that exist from the directory `from` to `to`, in order, each durably.
+absl::Status MoveFiles(FileSystem& files, const std::vector<std::string>& names,
+                       const std::filesystem::path& from, const std::filesystem::path& to);
+
 // Removes a file, or a directory with its contents, durably. Succeeds if there is none.
 absl::Status RemoveAll(FileSystem& files, const std::filesystem::path& path);
 
@@ -44,12 +49,18 @@ bool MayExist(FileSystem& files, const std::filesystem::path& path);
 
 bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
 
+// Returns the sorted names in `directory` that start with `prefix`, or none if it cannot be listed.
+std::vector<std::string> NamesWithPrefix(FileSystem& files, const std::filesystem::path& directory,
+                                         std::string_view prefix);
 // Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
 absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
 
 // Returns the size of a SQLite database and its companion files, such as its -wal file. Missing files count as 0.
 // Safe to call while another thread writes them.
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
+
+// Returns "log.db" and "state.db", in this order, each followed by the names of its companion files.
+std::vector<std::string> DatabaseFileNames();
 
 // Formats a time for use in file names: "20240131T235959.123Z".
 std::string FormatTimestamp(Duration unix_time);

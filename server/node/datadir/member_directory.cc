@@ -112,26 +112,10 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
 
 // log.db is moved out first and back last, so that no release starts on an incomplete set of files.
 std::vector<std::string> NodeFileNames() {
-  std::vector<std::string> names;
-  for (const char* database : {"log.db", "state.db"}) {
-    names.emplace_back(database);
-    for (const char* suffix : storage::kCompanionSuffixes) {
-      names.push_back(absl::StrCat(database, suffix));
-    }
-  }
+  std::vector<std::string> names = DatabaseFileNames();
   names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
                              kMemberFileName, kJoinRecordName});
   return names;
-}
-
-absl::Status MoveFiles(FileSystem& files, const std::vector<std::string>& names,
-                       const fs::path& from, const fs::path& to) {
-  for (const std::string& name : names) {
-    if (MayExist(files, from / name)) {
-      LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from / name, to / name));
-    }
-  }
-  return absl::OkStatus();
 }
 
 // REQUIRES: the data directory is locked while this lives.

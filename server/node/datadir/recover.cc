@@ -49,18 +49,12 @@ absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {
 
 // A recovery removes the file `members`, and the next start writes it again.
 bool AwaitsFirstStart(FileSystem& files, const fs::path& directory) {
-  const std::vector<std::string> names =
-      files.ListDirectory(directory).value_or(std::vector<std::string>());
-  return std::any_of(names.begin(), names.end(),
-                     [](const std::string& name) { return name.starts_with(kCopyPrefix); }) &&
+  return !NamesWithPrefix(files, directory, kCopyPrefix).empty() &&
          !MayExist(files, directory / kMemberFileName);
 }
 
 absl::Status CheckNotMovedAside(FileSystem& files, const fs::path& directory) {
-  std::vector<std::string> names =
-      files.ListDirectory(directory).value_or(std::vector<std::string>());
-  std::erase_if(names,
-                [](const std::string& name) { return !name.starts_with(kCorruptDirectoryPrefix); });
+  const std::vector<std::string> names = NamesWithPrefix(files, directory, kCorruptDirectoryPrefix);
   if (names.empty() || MayExist(files, directory / "log.db")) {
     return absl::OkStatus();
   }
@@ -110,14 +104,10 @@ absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverO
 absl::Status CopyOld(FileSystem& files, const fs::path& directory, const fs::path& to) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, to));
   LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory, to));
-  std::vector<std::string> copied;
+  std::vector<std::string> copied = DatabaseFileNames();
   for (const char* database : kDatabases) {
     LOCKSTEP_RETURN_IF_ERROR(storage::CopyDatabase((directory / database).string(),
                                                    (to / database).string(), files.vfs()));
-    copied.push_back(database);
-    for (const char* suffix : storage::kCompanionSuffixes) {
-      copied.push_back(absl::StrCat(database, suffix));
-    }
   }
   for (const char* name : kMetadataFiles) {
     if (MayExist(files, directory / name)) {
@@ -202,17 +192,12 @@ absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* loc
       LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / absl::StrCat(database, suffix)));
     }
     for (const char* suffix : storage::kContentSuffixes) {
-      const std::string name = absl::StrCat(database, suffix);
-      if (MayExist(files, staging / name)) {
-        LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, staging / name, directory / name));
-      }  // else there is none, or it is in place already
+      LOCKSTEP_RETURN_IF_ERROR(
+          MoveFiles(files, {absl::StrCat(database, suffix)}, staging, directory));
     }
     LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, staging / database, directory / database));
   }
-  if (MayExist(files, staging / kJoinRecordName)) {
-    LOCKSTEP_RETURN_IF_ERROR(
-        MoveFile(files, staging / kJoinRecordName, directory / kJoinRecordName));
-  }
+  LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files, {kJoinRecordName}, staging, directory));
   for (const char* name : kMetadataFiles) {
     if (name != std::string_view(kJoinRecordName)) {
       LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / name));
@@ -283,10 +268,6 @@ void ReportProgress(const RecoverOptions& options, const std::string& step) {
   }
 }
 
-bool HadJoined(FileSystem& files, const fs::path& directory) {
-  return MayExist(files, directory / kJoinRecordName);
-}
-
 }  // namespace
 
 absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options) {
@@ -301,7 +282,7 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
     LOCKSTEP_ASSIGN_OR_RETURN(const std::string members, ReadText(files, copy / "members"));
     const std::optional<MemberFile> known = ParseMemberFile(members);
     plan.node = options.node == NodeId() && known ? known->node : options.node;
-    plan.had_joined = HadJoined(files, copy);
+    plan.had_joined = MayExist(files, copy / kJoinRecordName);
     return plan;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
@@ -309,7 +290,7 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             ReadOld(files, &databases, identity.node, options));
   plan.node = identity.node;
-  plan.had_joined = HadJoined(files, options.data_dir);
+  plan.had_joined = MayExist(files, options.data_dir / kJoinRecordName);
   plan.members = old.members;
   plan.last = old.last;
   plan.applied = old.applied;

@@ -82,7 +82,6 @@ UnaryHandler WithPassword(PasswordQueue* passwords,
 ReplyResult ExecuteForCall(const UnaryCall& call, RequestBody body, kv::Credentials credentials) {
   return call.node.dispatcher->Execute({.body = std::move(body),
                                         .deadline = StepDeadline(call),
-                                        .done = nullptr,
                                         .forwards = true,
                                         .waits_for_leader = call.metadata.waits_for_leader(),
                                         .credentials = std::move(credentials)});

@@ -63,7 +63,6 @@ absl::Status Submit(CallPtr& call, RequestBody&& body, Responder responder) {
   SubmitCall(call,
              {.body = std::move(body),
               .deadline = call->deadline,
-              .done = nullptr,
               .forwards = true,
               .waits_for_leader = call->metadata.waits_for_leader(),
               .stuck_timeout = call->node.thresholds.request_timeout},

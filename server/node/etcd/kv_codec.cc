@@ -101,22 +101,14 @@ absl::StatusOr<kv::Condition> DecodeCompare(pb::Compare* compare) {
 
 absl::StatusOr<kv::Transaction> DecodeTxn(pb::TxnRequest* request, int operations_max);
 
-template <class Body>
-absl::StatusOr<kv::Operation> AsOperation(absl::StatusOr<Body> body) {
-  if (!body.ok()) {
-    return body.status();
-  }
-  return kv::Operation(*std::move(body));
-}
-
 absl::StatusOr<kv::Operation> DecodeOperation(pb::RequestOp* operation, int operations_max) {
   switch (operation->request_case()) {
     case pb::RequestOp::kRequestRange:
-      return AsOperation(Decode(operation->request_range()));
+      return Decode(operation->request_range());
     case pb::RequestOp::kRequestPut:
-      return AsOperation(Decode(std::move(*operation->mutable_request_put())));
+      return Decode(std::move(*operation->mutable_request_put()));
     case pb::RequestOp::kRequestDeleteRange:
-      return AsOperation(Decode(operation->request_delete_range()));
+      return Decode(operation->request_delete_range());
     case pb::RequestOp::kRequestTxn: {
       LOCKSTEP_ASSIGN_OR_RETURN(kv::Transaction nested,
                                 DecodeTxn(operation->mutable_request_txn(), operations_max));
@@ -387,9 +379,9 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
   return tail;
 }
 
-std::unique_ptr<rpc::MessageTail> EncodeInPieces(
-    kv::TransactionResult result, std::size_t piece_bytes,
-    const std::function<void(pb::TxnResponse*)>& adjust, pb::TxnResponse* out) {
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
+                                                 std::size_t piece_bytes,
+                                                 const PrevKvFilter& filter, pb::TxnResponse* out) {
   const bool is_large = kv::PayloadOf(result) > piece_bytes;
   std::vector<std::vector<kv::KeyValue>> lists(is_large ? result.results.size() : 0);
   for (std::size_t i = 0; i < lists.size(); ++i) {
@@ -398,7 +390,7 @@ std::unique_ptr<rpc::MessageTail> EncodeInPieces(
     }
   }
   Encode(result, out);
-  adjust(out);
+  filter.Apply(out);
   if (!is_large) {
     return nullptr;
   }

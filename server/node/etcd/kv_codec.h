@@ -32,14 +32,6 @@ void Encode(const kv::PutResult& result, pb::PutResponse* out);
 void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
 // Fills all but the outer header. REQUIRES: the transaction came from Decode().
 void Encode(const kv::TransactionResult& result, pb::TxnResponse* out);
-// Like Encode(), but lists of keys go into the returned tail, which may be null. Nested transactions are encoded
-// immediately. `adjust` may edit the response, which then lacks these lists.
-std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
-                                                 std::size_t piece_bytes,
-                                                 pb::DeleteRangeResponse* out);
-std::unique_ptr<rpc::MessageTail> EncodeInPieces(
-    kv::TransactionResult result, std::size_t piece_bytes,
-    const std::function<void(pb::TxnResponse*)>& adjust, pb::TxnResponse* out);
 
 // Removes the previous values that a transaction's puts did not request. At cluster version 1, which has no nested
 // transactions, every put returns one.
@@ -71,6 +63,15 @@ class PrevKvFilter {
  private:
   std::set<std::pair<bool, int>> puts_;  // the puts with prev_kv, by branch and position
 };
+
+// Like Encode(), but lists of keys go into the returned tail, which may be null. Nested transactions are encoded
+// immediately.
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
+                                                 std::size_t piece_bytes,
+                                                 pb::DeleteRangeResponse* out);
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::TransactionResult result,
+                                                 std::size_t piece_bytes,
+                                                 const PrevKvFilter& filter, pb::TxnResponse* out);
 
 }  // namespace lockstep::server::etcd
 

@@ -40,9 +40,7 @@ Result& OnlyResult(ReplyResult& reply) {
 
 template <class Operation>
 absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
-  if (!operation.ok()) {
-    return operation.status();
-  }
+  LOCKSTEP_RETURN_IF_ERROR(operation.status());
   kv::Transact transact;
   transact.transaction.then.push_back(*std::move(operation));
   return RequestBody(std::move(transact));
@@ -130,9 +128,8 @@ absl::StatusOr<RequestBody> PrepareTxn(pb::TxnRequest request, const Limits& lim
 
 absl::Status ServeTxn(CallPtr& call, pb::TxnRequest&& request) {
   auto encode = [filter = PrevKvFilter(request)](UnaryCall& done, pb::TxnResponse* response) {
-    return EncodeInPieces(
-        std::move(TransactionOf(*done.reply)), PieceBytes(done),
-        [&filter](pb::TxnResponse* txn) { filter.Apply(txn); }, response);
+    return EncodeInPieces(std::move(TransactionOf(*done.reply)), PieceBytes(done), filter,
+                          response);
   };
   LOCKSTEP_ASSIGN_OR_RETURN(RequestBody body,
                             PrepareTxn(std::move(request), call->node.settings->core.limits));
@@ -214,10 +211,7 @@ absl::Status ServeExecute(CallPtr& call) {
       DecodeExecute(std::exchange(call->request, {}), call->node, &responder);
   if (command.ok()) {
     SubmitCall(call,
-               {.body = *std::move(command),
-                .deadline = call->ReplyDeadline(),
-                .done = nullptr,
-                .forwards = true},
+               {.body = *std::move(command), .deadline = call->ReplyDeadline(), .forwards = true},
                std::move(responder));
   } else {
     const absl::Status& error = command.status();  // in etcd's form; Execute returns native errors

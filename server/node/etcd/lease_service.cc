@@ -81,9 +81,7 @@ absl::Status ServeLeases(CallPtr& call, const pb::LeaseLeasesRequest&) {
 class LeaseService::KeepAlive final : public rpc::Exchange {
  public:
   KeepAlive(LeaseService* service, rpc::Client* client)
-      : service_(*service), client_(*client), id_(++service->last_stream_) {
-    service_.streams_.Add(id_, this);
-  }
+      : service_(*service), client_(*client), id_(service->streams_.Add(this)) {}
   ~KeepAlive() override { service_.streams_.Remove(id_); }
 
   void OnMessage(std::string message) override {

@@ -26,7 +26,6 @@ class LeaseService {
   Batcher& batcher_;
   RunOnPort run_;
   OpenStreams<KeepAlive> streams_;
-  std::uint64_t last_stream_ = 0;
 };
 
 }  // namespace lockstep::server::etcd

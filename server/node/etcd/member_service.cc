@@ -17,6 +17,7 @@
 #include "server/node/base/contact.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
+#include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -25,10 +26,8 @@ using absl::StatusCode;
 using google::protobuf::RepeatedPtrField;
 using raft::Membership;
 
-const char* SchemeOf(bool is_encrypted) { return is_encrypted ? "https://" : "http://"; }
-
 std::string UrlOf(const std::string& address, bool is_encrypted) {
-  return SchemeOf(is_encrypted) + address;
+  return (is_encrypted ? "https://" : "http://") + address;
 }
 
 // A member that was added but never started has no name. etcd's tools recognize it by that.
@@ -154,10 +153,8 @@ Plan OneStanding(NodeId id, raft::Standing standing) {
 // automatically, unless it was added as a learner.
 Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberAddRequest& request) {
-  const auto address = ChoosePeerAddress(node, members, {}, request.peerurls());
-  if (!address.ok()) {
-    return address.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string address,
+                            ChoosePeerAddress(node, members, {}, request.peerurls()));
   const auto learners =
       std::count_if(members.members.begin(), members.members.end(),
                     [](const auto& each) { return each.second.learner && !each.second.promote; });
@@ -166,7 +163,7 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
     return Refused("too many learner members in cluster");
   }
   return raft::MembershipChange{.add = raft::NewMember{.incarnation = {},
-                                                       .peer_address = *address,
+                                                       .peer_address = address,
                                                        .client_address = {},
                                                        .promote = !request.islearner()},
                                 .standings = {},
@@ -186,15 +183,13 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
   if (members.Find(id) == nullptr) {
     return MemberNotFound();
   }
-  const auto address = ChoosePeerAddress(node, members, id, request.peerurls());
-  if (!address.ok()) {
-    return address.status();
-  }
-  if (*address == members.Find(id)->peer_address) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string address,
+                            ChoosePeerAddress(node, members, id, request.peerurls()));
+  if (address == members.Find(id)->peer_address) {
     return std::nullopt;
   }
   return raft::MembershipChange{
-      .add = {}, .standings = {}, .updates = {{.id = id, .peer_address = *address}}};
+      .add = {}, .standings = {}, .updates = {{.id = id, .peer_address = address}}};
 }
 
 Plan PlanOf(const ServiceContext&, const Membership& members,

@@ -162,9 +162,9 @@ class SnapshotService::SnapshotTask {
 
   absl::Status CheckCanceled() const {
     const net::MonitorLock lock(*monitor_);
-    return is_canceled_ ? Canceled() : absl::OkStatus();
+    return is_canceled_ ? Error(absl::StatusCode::kCancelled, "request canceled")
+                        : absl::OkStatus();
   }
-  static absl::Status Canceled() { return Error(absl::StatusCode::kCancelled, "request canceled"); }
 
   // On the port's thread, closes the stream if `end` is set, and otherwise sends `messages`.
   void PostToStream(std::vector<std::string> messages, std::optional<absl::Status> end);
@@ -184,9 +184,7 @@ class SnapshotService::SnapshotTask {
 class SnapshotService::Stream final : public rpc::Exchange {
  public:
   Stream(SnapshotService* service, rpc::Client* client)
-      : service_(*service), client_(*client), id_(++service->last_stream_) {
-    service_.streams_.Add(id_, this);
-  }
+      : service_(*service), client_(*client), id_(service->streams_.Add(this)) {}
   ~Stream() override {
     service_.streams_.Remove(id_);
     if (snapshot_ != nullptr) {
@@ -195,10 +193,9 @@ class SnapshotService::Stream final : public rpc::Exchange {
   }
 
   void OnMessage(std::string message) override {
-    if (has_begun_) {
+    if (std::exchange(has_begun_, true)) {
       return;
     }
-    has_begun_ = true;
     if (!pb::SnapshotRequest().ParseFromString(message)) {
       End(MalformedRequest());
       return;
@@ -209,8 +206,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
     }
   }
   void OnHalfClosed() override {
-    if (!has_begun_) {
-      has_begun_ = true;
+    if (!std::exchange(has_begun_, true)) {
       End(MalformedRequest());
     }
   }

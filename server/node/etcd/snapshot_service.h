@@ -40,7 +40,6 @@ class SnapshotService {
   const ServiceContext& context_;
   const RunOnPort run_;
   OpenStreams<Stream> streams_;
-  std::uint64_t last_stream_ = 0;
   std::vector<std::shared_ptr<SnapshotTask>> tasks_;  // a task may outlive its call
 };
 

@@ -21,6 +21,11 @@ template <class Stream>
 class OpenStreams {
  public:
   void Add(std::uint64_t id, Stream* stream) { open_.emplace(id, stream); }
+  // Assigns a new ID, and returns it. Do not mix this with IDs from elsewhere.
+  std::uint64_t Add(Stream* stream) {
+    Add(++last_id_, stream);
+    return last_id_;
+  }
   void Remove(std::uint64_t id) { open_.erase(id); }
   // Returns null if the stream has closed.
   Stream* Find(std::uint64_t id) const {
@@ -37,6 +42,7 @@ class OpenStreams {
 
  private:
   std::map<std::uint64_t, Stream*> open_;
+  std::uint64_t last_id_ = 0;
 };
 
 }  // namespace lockstep::server::etcd

@@ -20,6 +20,12 @@ class Sha256 {
 
   Sha256() { CORE_ASSERT(EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr) == 1); }
 
+  static std::string Of(std::string_view bytes) {
+    Sha256 hash;
+    hash.Add(bytes);
+    return hash.Finish();
+  }
+
   void Add(std::string_view bytes) {
     CORE_ASSERT(EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()) == 1);
   }
@@ -32,10 +38,8 @@ class Sha256 {
   }
 
  private:
-  struct Free {
-    void operator()(EVP_MD_CTX* context) const { EVP_MD_CTX_free(context); }
-  };
-  const std::unique_ptr<EVP_MD_CTX, Free> context_{EVP_MD_CTX_new()};
+  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context_{EVP_MD_CTX_new(),
+                                                                         &EVP_MD_CTX_free};
 };
 
 }  // namespace lockstep::server

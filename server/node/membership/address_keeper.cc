@@ -42,35 +42,15 @@ AddressKeeper::AddressKeeper(const ServiceContext* node, EventLog* log)
     : node_(*node),
       settings_(*node->settings),
       log_(*log),
-      monitor_(node->environment->NewMonitor()),
+      stop_(*node->environment),
       task_(node->environment->Spawn("address-keeper", [this] { Run(); })) {}
-
-AddressKeeper::~AddressKeeper() {
-  {
-    const net::MonitorLock lock(*monitor_);
-    stop_ = true;
-    monitor_->NotifyAll();
-  }
-  task_.reset();
-}
-
-bool AddressKeeper::stopping() {
-  const net::MonitorLock lock(*monitor_);
-  return stop_;
-}
-
-bool AddressKeeper::Sleep(Duration duration) {
-  const net::MonitorLock lock(*monitor_);
-  return !monitor_->Await(node_.Now() + duration,
-                          [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; });
-}
 
 void AddressKeeper::Run() {
   bool is_correct = false;
   Duration discovery_interval = kDiscoveryIntervalMin;
   Instant next_discovery = node_.Now() + discovery_interval;
   Instant next_try = node_.Now();
-  while (Sleep(is_correct ? kDiscoveryIntervalMin : kTick)) {
+  while (stop_.Sleep(is_correct ? kDiscoveryIntervalMin : kTick)) {
     if (node_.Now() >= next_discovery) {
       discovery_interval = DiscoverMembers()
                                ? kDiscoveryIntervalMin
@@ -107,7 +87,7 @@ bool AddressKeeper::DiscoverMembers() {
   const std::optional<Status> own = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const std::uint64_t origin = own ? own->membership.membership.origin.value : 0;
   for (const Endpoint& endpoint : EndpointsToQuery()) {
-    if (stopping()) {
+    if (stop_.is_set()) {
       return true;
     }
     std::optional<v1::StatusResponse> status =
@@ -329,19 +309,15 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
 }
 
 std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
-  const Promise<std::string> failure(*node_.environment);
-  node_.dispatcher->Submit(raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
-                           kv::Credentials::Member(), node_.Now() + kUpdateTimeout,
-                           [failure](const ReplyResult& reply, ResponseBudget::Hold) {
-                             const auto* refusal = std::get_if<Refusal>(&reply);
-                             failure.Set(std::holds_alternative<MembershipChanged>(reply) ? ""
-                                         : refusal != nullptr
-                                             ? refusal->text
-                                             : "the node is overloaded or shutting down");
-                           });
-  while (!stopping()) {
-    if (std::optional<std::string> text = failure.Take(node_.Now() + kTick)) {
-      return *std::move(text);
+  const Promise<ReplyResult> result = node_.dispatcher->SubmitAsMember(
+      raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
+      node_.Now() + kUpdateTimeout);
+  while (!stop_.is_set()) {
+    if (const std::optional<ReplyResult> reply = result.Take(node_.Now() + kTick)) {
+      const auto* refusal = std::get_if<Refusal>(&*reply);
+      return std::holds_alternative<MembershipChanged>(*reply) ? ""
+             : refusal != nullptr                              ? refusal->text
+                                  : "the node is overloaded or shutting down";
     }
   }
   return "the node is shutting down";
@@ -360,14 +336,14 @@ std::optional<v1::StatusResponse> AddressKeeper::GetStatus(const std::string& ad
   if (port == Port::kClients && node_.dispatcher->auth_is_enabled()) {
     return std::nullopt;  // this would send a token to an unverified listener
   }
-  auto response = rpc::Invoke<v1::StatusResponse>(
-      port == Port::kPeers ? *node_.peer_transport : *node_.client_transport, address,
-      "/lockstep.v1.Cluster/Status", v1::StatusRequest(), NewCall(kStatusTimeout));
+  auto response =
+      rpc::QueryStatus(port == Port::kPeers ? *node_.peer_transport : *node_.client_transport,
+                       address, NewCall(kStatusTimeout));
   return response.ok() ? std::optional(*std::move(response)) : std::nullopt;
 }
 
 net::CallParameters AddressKeeper::NewCall(Duration timeout) {
-  return {.deadline = node_.Now() + timeout, .cancelled = [this] { return stopping(); }};
+  return {.deadline = node_.Now() + timeout, .cancelled = [this] { return stop_.is_set(); }};
 }
 
 }  // namespace lockstep::server

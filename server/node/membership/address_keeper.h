@@ -25,6 +25,7 @@
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
+#include "server/node/runtime/periodic_task.h"
 #include "server/node/runtime/service_context.h"
 
 namespace lockstep::server {
@@ -34,7 +35,7 @@ class AddressKeeper {
   // Both must outlive the keeper, which has a task of its own.
   AddressKeeper(const ServiceContext* node, EventLog* log);
   // Cancels a call in flight.
-  ~AddressKeeper();
+  ~AddressKeeper() { stop_.Set(); }
 
   AddressKeeper(const AddressKeeper&) = delete;
   AddressKeeper& operator=(const AddressKeeper&) = delete;
@@ -57,9 +58,6 @@ class AddressKeeper {
   enum class Port : std::uint8_t { kPeers, kClients };
 
   void Run();
-  // Returns false if the keeper is stopping.
-  bool Sleep(Duration duration);
-  bool stopping();
 
   // ---- Other members
   // Returns true if all members are connected.
@@ -91,9 +89,8 @@ class AddressKeeper {
   int tries_ = 0;         // to correct the member list
   Index tried_at_index_;  // of the configuration at the last try
 
-  const std::unique_ptr<net::Monitor> monitor_;
-  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
-  std::unique_ptr<net::Task> task_;
+  StopSignal stop_;
+  std::unique_ptr<net::Task> task_;  // declared last, because it uses the other members
 };
 
 }  // namespace lockstep::server

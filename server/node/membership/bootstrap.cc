@@ -38,17 +38,8 @@ constexpr Duration kLogInterval = Seconds(5);
 constexpr Duration kMembersConnectWithin = Milliseconds(1500);  // three times their longest backoff
 
 const char* Name(BootstrapPhase phase) {
-  switch (phase) {
-    case BootstrapPhase::kFree:
-      return "free";
-    case BootstrapPhase::kAccepted:
-      return "accepted";
-    case BootstrapPhase::kAbandoned:
-      return "abandoned";
-    case BootstrapPhase::kDecided:
-      return "decided";
-  }
-  return "?";
+  constexpr const char* kNames[] = {"free", "accepted", "abandoned", "decided"};
+  return kNames[static_cast<int>(phase)];
 }
 
 struct PollResult {

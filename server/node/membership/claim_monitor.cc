@@ -51,9 +51,8 @@ void ClaimMonitor::Check() {
     if (!claimants_.contains(address) && HasStartedMemberAt(own->membership.membership, address)) {
       continue;
     }
-    const auto other = rpc::Invoke<v1::StatusResponse>(
-        *node_.peer_transport, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
-        {.deadline = node_.Now() + kClaimQueryTimeout});
+    const auto other = rpc::QueryStatus(*node_.peer_transport, address,
+                                        {.deadline = node_.Now() + kClaimQueryTimeout});
     next_query_ = node_.Now() + kClaimQueryInterval;
     if (other.ok() && IsClaimedBy(*own, *other)) {
       claimants_[address] =

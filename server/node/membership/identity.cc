@@ -47,9 +47,9 @@ std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& 
   if (transports == nullptr) {
     return std::nullopt;
   }
-  const auto status = rpc::Invoke<v1::StatusResponse>(
-      *transports->peers, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
-      {.deadline = launcher.host().environment.Now() + kPeerQueryTimeout});
+  const auto status =
+      rpc::QueryStatus(*transports->peers, address,
+                       {.deadline = launcher.host().environment.Now() + kPeerQueryTimeout});
   return status.ok() ? std::optional(*status) : std::nullopt;
 }
 

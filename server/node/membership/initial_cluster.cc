@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/base/contact.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/rpc/invoke.h"
 
 namespace lockstep::server {
@@ -96,24 +97,19 @@ class MemberLookup {
  private:
   // Returns nullopt if the member does not respond, or does not know the membership yet.
   std::optional<v1::StatusResponse> GetStatus(const std::string& address) {
-    const auto status = rpc::Invoke<v1::StatusResponse>(
-        transport_, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
-        {.deadline = environment_.Now() + kLookupTimeout});
+    const auto status =
+        rpc::QueryStatus(transport_, address, {.deadline = environment_.Now() + kLookupTimeout});
     if (!status.ok()) {
       last_error_ = std::string(status.status().message());
       return std::nullopt;
     }
-    const v1::StatusResponse& response = *status;
     // A member reports whether others have started only once its own incarnation is listed.
-    const bool has_bootstrapped = std::any_of(
-        response.members().begin(), response.members().end(), [&](const v1::Member& member) {
-          return member.node_id() == response.node_id() && member.incarnation() != 0;
-        });
-    if (!has_bootstrapped) {
+    const v1::Member* const responder = FindMember(*status, status->node_id());
+    if (responder == nullptr || responder->incarnation() == 0) {
       last_error_ = absl::StrCat(address, ": its cluster is still bootstrapping");
       return std::nullopt;
     }
-    return response;
+    return *status;
   }
 
   const v1::Member* FindSelf(const v1::StatusResponse& status) const {

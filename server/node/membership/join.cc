@@ -16,6 +16,7 @@
 #include "server/node/membership/join_client.h"
 #include "storage/node_store.h"
 #include "storage/sqlite/database_file.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -57,17 +58,14 @@ class Joiner {
       if (std::optional<StartFailure> failure = UseInitialCluster()) {
         return *failure;
       }
-      if (record_.node == NodeId()) {
-        return std::monostate();
-      }
     } else if (record_.node == NodeId()) {
       const bool bootstraps = settings_.bootstraps() && record_.repairs == NodeId();
       if (std::optional<StartFailure> failure = bootstraps ? BootstrapCluster() : JoinCluster({})) {
         return *failure;
       }
-      if (record_.node == NodeId()) {
-        return std::monostate();
-      }
+    }
+    if (record_.node == NodeId()) {
+      return std::monostate();
     }
     if (std::optional<StartFailure> failure = CreateFiles()) {
       return *failure;
@@ -176,39 +174,19 @@ class Joiner {
   }
 
   // Moves any remaining corrupt files of a repair to their subdirectory. They are never deleted.
-  std::optional<StartFailure> MoveAside() {
+  absl::Status MoveAside() {
     if (record_.repairs == NodeId()) {
-      return std::nullopt;
+      return absl::OkStatus();
     }
     const std::filesystem::path aside = directory_ / record_.aside;
-    if (const absl::Status failure = MakeDirectories(files_, aside); !failure.ok()) {
-      return DataFailure(failure);
-    }
-    const absl::Status failure = ReplaceFile(
+    LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files_, aside));
+    LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(
         files_, aside / "damage",
         absl::StrCat("Files of node ", record_.repairs.value, " of cluster ", record_.cluster.value,
-                     ", moved here because of\n", record_.corruption, "\n"));
-    if (!failure.ok()) {
-      return DataFailure(failure);
-    }
-    std::vector<std::string> names;
-    for (const char* database : {"log.db", "state.db"}) {
-      names.push_back(database);
-      for (const char* suffix : storage::kCompanionSuffixes) {
-        names.push_back(absl::StrCat(database, suffix));
-      }
-    }
+                     ", moved here because of\n", record_.corruption, "\n")));
+    std::vector<std::string> names = DatabaseFileNames();
     names.push_back(kDivergedName);  // last, because it marks the other files as diverged
-    for (const std::string& name : names) {
-      if (!MayExist(files_, directory_ / name)) {
-        continue;
-      }
-      if (const absl::Status moved = MoveFile(files_, directory_ / name, aside / name);
-          !moved.ok()) {
-        return DataFailure(moved);
-      }
-    }
-    return std::nullopt;
+    return MoveFiles(files_, names, directory_, aside);
   }
 
   v1::JoinClusterRequest MakeRequest() {
@@ -327,8 +305,8 @@ class Joiner {
                                        ", which assigns node ID ", response.node_id())};
     }
     // Move the files exactly now. Without a leader they may be the last copy; with an ID, a start creates new files.
-    if (std::optional<StartFailure> failure = MoveAside()) {
-      return failure;
+    if (const absl::Status moved = MoveAside(); !moved.ok()) {
+      return DataFailure(moved);
     }
     record_.node = {response.node_id()};
     // The origin keeps the node from following a leader of another cluster with this name. A crash before the files are

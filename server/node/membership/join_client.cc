@@ -70,8 +70,7 @@ class JoinAttempt {
         continue;
       }
       net::Transport& transport = target.as_peer ? *transports_.peers : *transports_.clients;
-      const auto status = rpc::Invoke<v1::StatusResponse>(
-          transport, target.address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), NewCall());
+      const auto status = rpc::QueryStatus(transport, target.address, NewCall());
       if (!status.ok()) {
         NoteFailure(target.address, status.status());
         continue;

@@ -20,15 +20,6 @@
 namespace lockstep::server {
 namespace {
 
-std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& directory) {
-  std::size_t count = 0;
-  for (const std::string& name :
-       files.ListDirectory(directory).value_or(std::vector<std::string>())) {
-    count += name.starts_with(kCorruptDirectoryPrefix) ? 1 : 0;
-  }
-  return count;
-}
-
 // Whether another member may have this node's data. Without a member file, the settings are trusted.
 bool HasOtherVoters(const Settings& settings, const std::optional<MemberFile>& known) {
   if (known) {
@@ -59,11 +50,6 @@ absl::Status VerifyFiles(const Host& host, const Settings& settings) {
                                      host.environment.Now(), &problem)
                           .has_value();
   return starts ? absl::OkStatus() : absl::DataLossError(problem);
-}
-
-std::string OneLine(std::string text) {
-  std::replace(text.begin(), text.end(), '\n', ' ');
-  return text;
 }
 
 }  // namespace
@@ -103,7 +89,8 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
         "; no other member has this data: restore a snapshot with 'lockstepctl snapshot restore', "
         "or run 'lockstepctl recover' on a copy of the data directory"));
   }
-  if (CountCorruptDirectories(host.files, directory) >= kCorruptDirectoriesMax) {
+  if (NamesWithPrefix(host.files, directory, kCorruptDirectoryPrefix).size() >=
+      kCorruptDirectoriesMax) {
     return DataFailure(absl::StrCat(
         corruption, "; ", kCorruptDirectoriesMax, " directories ", kCorruptDirectoryPrefix,
         "... with corrupt files already exist: check the disk, and remove those you "
@@ -123,7 +110,8 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   record.repairs = settings.node_id;
   record.aside =
       absl::StrCat(kCorruptDirectoryPrefix, FormatTimestamp(host.environment.UnixTime()));
-  record.corruption = OneLine(corruption);
+  record.corruption = corruption;
+  std::ranges::replace(record.corruption, '\n', ' ');
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", corruption), Field("moved_to", (directory / record.aside).string()),
               Field("repair",

@@ -118,10 +118,7 @@ absl::Status ServeKv(CallPtr& call) {
     }
   };
   SubmitCall(call,
-             {.body = std::move(body),
-              .deadline = call->ReplyDeadline(),
-              .done = nullptr,
-              .forwards = forwards},
+             {.body = std::move(body), .deadline = call->ReplyDeadline(), .forwards = forwards},
              respond);
   return absl::OkStatus();
 }

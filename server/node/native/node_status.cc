@@ -150,9 +150,8 @@ void AddMembers(const ServiceContext& node, const raft::Membership& membership,
     // The directory also knows what this node's configuration says.
     added.set_peer_address(node.directory->PeerAddressOf(id, member));
     added.set_client_address(node.directory->ClientAddressOf(id));
-    const auto link = std::find_if(links.begin(), links.end(),
-                                   [id = id](const auto& each) { return each.peer == id; });
-    if (link != links.end() && link->connected) {
+    const PeerLinkStats* const link = FindLink(links, id);
+    if (link != nullptr && link->connected) {
       added.set_reached_at(link->address);
     }
   }

@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "google/protobuf/message_lite.h"
+#include "net/proto/cluster.pb.h"
 #include "net/transport.h"
 
 namespace lockstep::server::rpc {
@@ -30,6 +31,13 @@ absl::StatusOr<Response> Invoke(net::Transport& transport, const std::string& ad
     return absl::UnavailableError(address + ": malformed response");
   }
   return response;
+}
+
+inline absl::StatusOr<v1::StatusResponse> QueryStatus(net::Transport& transport,
+                                                      const std::string& address,
+                                                      const net::CallParameters& parameters) {
+  return Invoke<v1::StatusResponse>(transport, address, "/lockstep.v1.Cluster/Status",
+                                    v1::StatusRequest(), parameters);
 }
 
 }  // namespace lockstep::server::rpc

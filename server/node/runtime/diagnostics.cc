@@ -116,11 +116,10 @@ std::string DescribeForeignNode(const Settings& settings, const Status& status,
                         ". If it was stopped or replaced, this warning clears within a minute; "
                         "otherwise check its data-dir and peer settings");
   }
+  const PeerLinkStats* const link = FindLink(links, id);
   // A link can distinguish the member from the foreign node only by its incarnation.
   if (member != nullptr && member->incarnation != Incarnation() &&
-      member->incarnation != foreign.incarnation &&
-      std::any_of(links.begin(), links.end(),
-                  [id](const auto& link) { return link.peer == id && link.connected; })) {
+      member->incarnation != foreign.incarnation && link != nullptr && link->connected) {
     return absl::StrCat("node ", id.value,
                         " of another cluster expects one of its members at this node's address. "
                         "Check that data-dir (",
@@ -149,10 +148,9 @@ Diagnostic DiagnoseNoMajority(const Status& status, const std::vector<PeerLinkSt
       continue;
     }
     ++voters;
-    const auto link = std::find_if(links.begin(), links.end(),
-                                   [id = id](const auto& each) { return each.peer == id; });
-    if (id != status.id && (link == links.end() || !link->connected)) {
-      missing.push_back(link == links.end()
+    const PeerLinkStats* const link = FindLink(links, id);
+    if (id != status.id && (link == nullptr || !link->connected)) {
+      missing.push_back(link == nullptr
                             ? absl::StrCat("node ", id.value, ", whose address is not known")
                             : DescribeMissing(*link));
     }

@@ -33,16 +33,12 @@ std::size_t PayloadBytes(const RequestBody& request) {
   return bytes;
 }
 
-std::size_t PayloadBytes(const ReplyResult& response) {
-  std::size_t bytes = 0;
-  if (const auto* read = std::get_if<ReadResult>(&response)) {
-    bytes = PayloadOf(*read);
-  } else if (const auto* command = std::get_if<kv::CommandResult>(&response)) {
-    if (const auto* transaction = std::get_if<kv::TransactionResult>(command)) {
-      bytes = kv::PayloadOf(*transaction);
-    }
+std::size_t PayloadBytes(const ReplyResult& reply) {
+  if (const auto* read = std::get_if<ReadResult>(&reply)) {
+    return PayloadOf(*read);
   }
-  return bytes;
+  const auto* result = std::get_if<kv::TransactionResult>(std::get_if<kv::CommandResult>(&reply));
+  return result == nullptr ? 0 : kv::PayloadOf(*result);
 }
 
 // Returns the time after which a write in flight is neither in the leader's log nor on its way there, or nullopt if
@@ -57,6 +53,10 @@ std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
     return std::nullopt;
   }
   return node.config().election_timeout * 2;
+}
+
+ReplyCallback SetterOf(const Promise<ReplyResult>& result) {
+  return [result](ReplyResult reply, const ResponseBudget::Hold&) { result.Set(std::move(reply)); };
 }
 
 }  // namespace
@@ -98,20 +98,22 @@ void Dispatcher::Submit(RequestBody body, kv::Credentials credentials, Instant d
                        .credentials = std::move(credentials)});
 }
 
+Promise<ReplyResult> Dispatcher::SubmitAsMember(RequestBody body, Instant deadline) {
+  Promise<ReplyResult> result(environment_);
+  Submit(std::move(body), kv::Credentials::Member(), deadline, SetterOf(result));
+  return result;
+}
+
 ReplyResult Dispatcher::Execute(ClientRequest request) {
   const Promise<ReplyResult> result(environment_);
-  request.done = [result](ReplyResult reply, const ResponseBudget::Hold&) {
-    result.Set(std::move(reply));
-  };
+  request.done = SetterOf(result);
   Submit(std::move(request));
   return result.Take(Instant::Never()).value_or(Unserved::kOutcomeUnknown);
 }
 
 ReplyResult Dispatcher::Execute(RequestBody body, kv::Credentials credentials, Instant deadline) {
-  return Execute({.body = std::move(body),
-                  .deadline = deadline,
-                  .done = nullptr,
-                  .credentials = std::move(credentials)});
+  return Execute(
+      {.body = std::move(body), .deadline = deadline, .credentials = std::move(credentials)});
 }
 // A request is paced if flow control holds its sender back. That already bounds the queue, so its limits are higher.
 bool Dispatcher::Admit(ClientRequest& request) {
@@ -164,18 +166,6 @@ void Dispatcher::Reject(Control& control) {
   }
 }
 
-void Dispatcher::Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink) {
-  Enqueue(WatchInput{stream, std::move(request), sink});
-}
-
-void Dispatcher::WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
-  Enqueue(ConsumedResponses{stream, bytes});
-}
-
-void Dispatcher::EndWatch(WatchStreamId stream) { Enqueue(EndedWatch{stream}); }
-
-void Dispatcher::GetStatus(StatusCallback done) { Enqueue(StatusQuery{std::move(done)}); }
-
 std::optional<Status> Dispatcher::GetStatusNow(Duration timeout) {
   const Promise<std::optional<Status>> result(environment_);
   GetStatus([result](const Status* status) {
@@ -185,21 +175,14 @@ std::optional<Status> Dispatcher::GetStatusNow(Duration timeout) {
 }
 
 bool Dispatcher::CanRead(Duration timeout) {
-  const Promise<bool> result(environment_);
   const Instant deadline = environment_.Now() + timeout;
-  Submit(Read{.keys = {"k"}}, kv::Credentials::Member(), deadline,
-         [result](const ReplyResult& reply, const ResponseBudget::Hold&) {
-           const auto* refusal = std::get_if<Refusal>(&reply);
-           const auto* unserved = std::get_if<Unserved>(&reply);
-           result.Set(refusal != nullptr
-                          ? refusal->kind == RefusalKind::kOverloaded
-                          : unserved == nullptr || *unserved == Unserved::kQueueFull);
-         });
-  return result.Take(deadline).value_or(false);
-}
-
-void Dispatcher::CheckpointApplied(std::function<void(bool stored)> done) {
-  Enqueue(CheckpointQuery{std::move(done)});
+  const ReplyResult reply = SubmitAsMember(Read{.keys = {"k"}}, deadline)
+                                .Take(deadline)
+                                .value_or(Unserved::kOutcomeUnknown);
+  const auto* refusal = std::get_if<Refusal>(&reply);
+  const auto* unserved = std::get_if<Unserved>(&reply);
+  return refusal != nullptr ? refusal->kind == RefusalKind::kOverloaded
+                            : unserved == nullptr || *unserved == Unserved::kQueueFull;
 }
 
 AdmissionCounts Dispatcher::admission() const {
@@ -339,16 +322,15 @@ std::vector<RequestId> Dispatcher::TakeConsumedReads() {
 
 // Each sink gets its responses in order, in one batch.
 void Dispatcher::Notify(std::vector<WatchResponse> responses) {
+  const auto sink_of = [this](const WatchResponse& response) {
+    const auto found = watch_sinks_.find(response.stream);
+    return found == watch_sinks_.end() ? nullptr : found->second;
+  };
   while (!responses.empty()) {
-    const auto first = watch_sinks_.find(responses.front().stream);
-    WatchSink* const sink = first == watch_sinks_.end() ? nullptr : first->second;
-    const auto is_for_other_sink = [&](const WatchResponse& response) {
-      const auto found = watch_sinks_.find(response.stream);
-      return (found == watch_sinks_.end() ? nullptr : found->second) != sink;
-    };
+    WatchSink* const sink = sink_of(responses.front());
     const auto rest =
         std::stable_partition(responses.begin(), responses.end(),
-                              [&](const WatchResponse& each) { return !is_for_other_sink(each); });
+                              [&](const auto& each) { return sink_of(each) == sink; });
     std::vector<WatchResponse> others(std::make_move_iterator(rest),
                                       std::make_move_iterator(responses.end()));
     responses.erase(rest, responses.end());
@@ -373,13 +355,8 @@ void Dispatcher::AbandonInFlight() {
 // Sets the lowest bit because 0 means no client, whose unread responses the replica would not count.
 std::uint64_t ClientOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
 
-std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer) {
-  return peer == nullptr ? 1 : ClientOf(*peer);  // 1: the node itself
-}
-
 bool HasError(const ReplyResult& reply, kv::CommandError error) {
-  const auto* command = std::get_if<kv::CommandResult>(&reply);
-  const auto* found = command == nullptr ? nullptr : std::get_if<kv::CommandError>(command);
+  const auto* found = std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply));
   return found != nullptr && *found == error;
 }
 

@@ -24,6 +24,7 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
+#include "server/node/runtime/promise.h"
 #include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
 
@@ -88,7 +89,7 @@ class Dispatcher {
   struct ClientRequest {
     RequestBody body;
     Instant deadline;
-    ReplyCallback done;
+    ReplyCallback done = nullptr;
     bool forwards = false;          // a follower forwards the command to the leader
     bool waits_for_leader = false;  // waits out an election instead of failing
     kv::Credentials credentials = {};
@@ -119,6 +120,8 @@ class Dispatcher {
   void Submit(std::vector<ClientRequest> requests, Execution execution = Execution::kEnqueueOnly);
   void Submit(ClientRequest request);
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline, ReplyCallback done);
+  // Submits `body` with the member's own permissions. The caller need not wait for the reply.
+  Promise<ReplyResult> SubmitAsMember(RequestBody body, Instant deadline);
   // These block and return the reply, instead of calling `done`. REQUIRES: not on the core thread.
   ReplyResult Execute(ClientRequest request);
   ReplyResult Execute(RequestBody body, kv::Credentials credentials, Instant deadline);
@@ -126,13 +129,17 @@ class Dispatcher {
   // Watch streams (core/watch.h). Responses go to `sink`, which must live until EndWatch() was called and the core
   // thread has stopped. WatchTaken() reports the bytes that the client has read, for flow control.
   WatchStreamId NewWatchStream() { return {last_watch_stream_.fetch_add(1) + 1}; }
-  void Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink);
-  void WatchTaken(WatchStreamId stream, std::uint64_t bytes);
-  void EndWatch(WatchStreamId stream);
+  void Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink) {
+    Enqueue(WatchInput{stream, std::move(request), sink});
+  }
+  void WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
+    Enqueue(ConsumedResponses{stream, bytes});
+  }
+  void EndWatch(WatchStreamId stream) { Enqueue(EndedWatch{stream}); }
 
   // Calls `done` exactly once: with the replica's status on the core thread, in order with other inputs, or with null
   // if that thread has stopped. `done` must not block.
-  void GetStatus(StatusCallback done);
+  void GetStatus(StatusCallback done) { Enqueue(StatusQuery{std::move(done)}); }
   // Blocks for the status. Returns nullopt on timeout or after a stop. REQUIRES: not on the core thread.
   std::optional<Status> GetStatusNow(Duration timeout);
 
@@ -141,7 +148,9 @@ class Dispatcher {
 
   // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db
   // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
-  void CheckpointApplied(std::function<void(bool stored)> done);
+  void CheckpointApplied(std::function<void(bool stored)> done) {
+    Enqueue(CheckpointQuery{std::move(done)});
+  }
 
   // Stops the node, as when the core thread itself finds corruption in state.db.
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
@@ -277,7 +286,6 @@ class Dispatcher {
 
 // Returns an ID for the connection from `peer`. It is always odd: the scheduler uses the lowest bit to mark reads.
 std::uint64_t ClientOf(const std::string& peer);
-std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer);
 
 // Whether the replica has replied with this error.
 bool HasError(const ReplyResult& reply, kv::CommandError error);

@@ -3,7 +3,6 @@ node_runtime_src = files(
   'dispatcher.cc',
   'health_monitor.cc',
   'peer_directory.cc',
-  'periodic_task.cc',
   'replica_loop.cc',
   'request_scheduler.cc',
   'shutdown.cc',

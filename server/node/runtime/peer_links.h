@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_PEER_LINKS_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_LINKS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -36,6 +37,12 @@ struct PeerLinkStats {
   std::uint64_t streams_failed = 0;  // including attempts to connect
   std::uint64_t sent_bytes = 0;
 };
+
+// Returns null if there is no link to `peer`.
+inline const PeerLinkStats* FindLink(const std::vector<PeerLinkStats>& links, NodeId peer) {
+  const auto found = std::ranges::find(links, peer, &PeerLinkStats::peer);
+  return found == links.end() ? nullptr : &*found;
+}
 
 // Thread-safe.
 class PeerLinks {

@@ -5,33 +5,66 @@
 
 #include <functional>
 #include <memory>
+#include <utility>
 
 #include "core/types.h"
 #include "net/environment.h"
 
 namespace lockstep::server {
 
+// Asks a task to stop, and interrupts its sleep. Thread-safe.
+class StopSignal {
+ public:
+  explicit StopSignal(net::Environment& environment)
+      : environment_(environment), monitor_(environment.NewMonitor()) {}
+
+  void Set() {
+    const net::MonitorLock lock(*monitor_);
+    is_set_ = true;
+    monitor_->NotifyAll();
+  }
+  bool is_set() const {
+    const net::MonitorLock lock(*monitor_);
+    return is_set_;
+  }
+  // Returns true after `duration`, or false as soon as the signal is set.
+  bool Sleep(Duration duration) {
+    const net::MonitorLock lock(*monitor_);
+    return !monitor_->Await(environment_.Now() + duration,
+                            [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return is_set_; });
+  }
+
+ private:
+  net::Environment& environment_;
+  const std::unique_ptr<net::Monitor> monitor_;
+  bool is_set_ ABSL_GUARDED_BY(monitor_) = false;
+};
+
+// Calls a function periodically, in a task of its own.
 class PeriodicTask {
  public:
   enum class First { kImmediately, kAfterPause };
 
   // Starts a task called `name`, which waits for `pause` between the end of one call of `act` and the next.
   PeriodicTask(net::Environment& environment, const char* name, Duration pause, First first,
-               std::function<void()> act);
+               std::function<void()> act)
+      : stop_(environment),
+        task_(environment.Spawn(name, [this, pause, first, act = std::move(act)] {
+          if (first == First::kImmediately) {
+            act();
+          }
+          while (stop_.Sleep(pause)) {
+            act();
+          }
+        })) {}
   // Waits for the call in progress.
-  ~PeriodicTask();
+  ~PeriodicTask() { stop_.Set(); }
 
   PeriodicTask(const PeriodicTask&) = delete;
   PeriodicTask& operator=(const PeriodicTask&) = delete;
 
  private:
-  // Sleeps for the pause. Returns false if the task must stop.
-  bool Pause();
-
-  net::Environment& environment_;
-  const Duration pause_;
-  const std::unique_ptr<net::Monitor> monitor_;
-  bool stop_ ABSL_GUARDED_BY(monitor_) = false;
+  StopSignal stop_;
   std::unique_ptr<net::Task> task_;
 };
 

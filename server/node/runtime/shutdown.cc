@@ -10,11 +10,8 @@ namespace lockstep::server {
 
 void TransferLeadershipBeforeStop(const ServiceContext& node, EventLog& log, Duration timeout) {
   // Not Execute(): a leader whose data has diverged never replies.
-  const Promise<ReplyResult> result(*node.environment);
   const Instant deadline = node.Now() + timeout;
-  node.dispatcher->Submit(
-      TransferLeadership{}, kv::Credentials::Member(), deadline,
-      [result](ReplyResult reply, const ResponseBudget::Hold&) { result.Set(std::move(reply)); });
+  const auto result = node.dispatcher->SubmitAsMember(TransferLeadership{}, deadline);
   const ReplyResult reply = result.Take(deadline).value_or(Unserved::kOutcomeUnknown);
   if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
     log.Write(LogLevel::kInfo, "handed-over", {Field("leader", moved->target)});

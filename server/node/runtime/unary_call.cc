@@ -143,7 +143,7 @@ ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
 void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder responder) {
   Batcher& batcher = *call->batcher;
   request.credentials = std::move(call->credentials);
-  request.client = ClientOf(call->peer);
+  request.client = call->peer == nullptr ? 1 : ClientOf(*call->peer);  // 1: the node itself
   request.is_paced = call->has_flow_control;
   request.cancellation = call->cancellation;
   request.done = ReturnWithReply(call, std::move(responder));
