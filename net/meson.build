@@ -44,11 +44,9 @@ net_client_src = files(
   'client/auth_api.cc', 'client/caller.cc',
   'client/client.cc',
   'client/election.cc',
-  'client/endpoints.cc',
   'client/etcd_api.cc',
   'client/lease_keeper.cc',
   'client/lock.cc',
-  'client/pages.cc',
   'client/retry.cc',
   'client/session.cc',
   'client/session_writer.cc',
@@ -69,7 +67,7 @@ if with_grpc
   cares_dep = dependency('libcares')
   openssl_dep = dependency('openssl')
 
-  net_src = files('shell/connect.cc', 'shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
+  net_src = files('shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
   net_deps = [net_client_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
   net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps, override_options : unity)
   net_dep = declare_dependency(link_with : net_lib, dependencies : net_deps)

@@ -18,7 +18,6 @@
 #include "core/random.h"
 #include "core/types.h"
 #include "net/client.h"
-#include "net/client/endpoints.h"
 #include "net/client/retry.h"
 #include "net/environment.h"
 #include "net/error.h"

@@ -1,4 +1,4 @@
-#include "net/shell/grpc_transport.h"
+// The transport of a real client, on gRPC's library, and Client::Connect(), which creates it.
 
 #include <grpcpp/channel.h>
 #include <grpcpp/client_context.h>
@@ -14,17 +14,21 @@
 #include <deque>
 #include <limits>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/status/status.h"
+#include "net/client.h"
 #include "net/shell/call_status.h"
 #include "net/shell/mutex.h"
 #include "net/srv.h"
 #include "net/system_environment.h"
 #include "net/tls.h"
+#include "net/transport.h"
 
 namespace lockstep::net {
 namespace {
@@ -228,6 +232,7 @@ class PendingStatus {
   std::optional<grpc::Status> status_ ABSL_GUARDED_BY(mutex_);
 };
 
+// Its deadlines are on the clock of SystemEnvironment(). REQUIRES: Check(options.tls) was OK.
 class GrpcTransport final : public StreamingTransport {
  public:
   explicit GrpcTransport(const ClientOptions& options)
@@ -304,8 +309,20 @@ class GrpcTransport final : public StreamingTransport {
 
 }  // namespace
 
-std::shared_ptr<StreamingTransport> NewGrpcTransport(const ClientOptions& options) {
-  return std::make_shared<GrpcTransport>(options);
+absl::StatusOr<std::unique_ptr<Client>> Client::Connect(ClientOptions options) {
+  absl::Status status;
+  if (!options.discovery_srv.empty()) {
+    status.Update(CheckDomain(options.discovery_srv));
+  }
+  if (!options.dns.server.empty()) {
+    status.Update(CheckDnsServer(options.dns.server));
+  }
+  status.Update(Check(options.tls));
+  if (!status.ok()) {
+    return status;
+  }
+  auto transport = std::make_shared<GrpcTransport>(options);
+  return Create(std::move(options), &SystemEnvironment(), std::move(transport));
 }
 
 }  // namespace lockstep::net

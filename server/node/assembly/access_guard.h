@@ -14,7 +14,7 @@
 #include <optional>
 
 #include "server/node/auth/authenticator.h"
-#include "server/node/etcd/streams.h"
+#include "server/node/etcd/call.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/unary_call.h"
 

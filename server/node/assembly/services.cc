@@ -1,13 +1,9 @@
 #include "server/node/assembly/services.h"
 
-#include "server/node/etcd/auth_service.h"
-#include "server/node/etcd/concurrency_service.h"
-#include "server/node/etcd/kv_service.h"
-#include "server/node/etcd/maintenance_service.h"
 #include "server/node/etcd/member_service.h"
 #include "server/node/etcd/scans.h"
+#include "server/node/etcd/services.h"
 #include "server/node/membership/bootstrap.h"
-#include "server/node/membership/bootstrap_service.h"
 #include "server/node/native/cluster_service.h"
 #include "server/node/native/kv_service.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "server/node/auth/simple_token.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 
 namespace lockstep::server {
 

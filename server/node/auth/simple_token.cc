@@ -2,10 +2,12 @@
 
 #include <charconv>
 #include <cstddef>
+#include <string>
 #include <utility>
+#include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 
 namespace lockstep::server {
 namespace {
@@ -49,6 +51,23 @@ std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& no
     return absl::StrCat(letters, ".", issued->token.value);
   }
   return reply;
+}
+
+bool AddMemberToken(const ServiceContext& node, net::CallParameters* call) {
+  if (node.verifies_peers || !node.dispatcher->auth_is_enabled()) {
+    return true;
+  }
+  const auto issued = IssueSimpleToken(node,
+                                       {.user = kv::kRoot,
+                                        .password_hash = {},
+                                        .token_digest = {},
+                                        .time_to_live = node.thresholds.request_timeout * 2},
+                                       call->deadline);
+  const auto* const token = std::get_if<std::string>(&issued);
+  if (token != nullptr) {
+    call->headers.emplace_back("token", *token);
+  }
+  return token != nullptr;
 }
 
 }  // namespace lockstep::server

@@ -8,7 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/etcd_files/bolt_reader.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -23,12 +23,27 @@
 #include "absl/status/statusor.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
-#include "server/node/backup/backup_status.h"
 #include "server/node/base/event_log.h"
-#include "server/node/base/host.h"
+#include "server/node/base/file_system.h"
 #include "server/node/etcd_files/export.h"
 
 namespace lockstep::server {
+
+// A backup file, as its name describes it.
+struct BackupFile {
+  std::string name;
+  Duration time;  // since 1970; the backup has every write that was acknowledged earlier
+  Revision revision;
+  std::uint64_t bytes = 0;  // known once it is verified
+};
+
+struct BackupStatus {
+  Duration interval;
+  std::optional<BackupFile> newest;  // the newest verified one
+  Duration age;                      // of `newest`
+  std::uint64_t failures = 0;        // since the start of the process
+  std::string error;                 // of the last attempt; empty if it succeeded
+};
 
 // Not thread-safe.
 class BackupDirectory {

@@ -10,9 +10,8 @@
 #include "absl/status/status.h"
 #include "net/environment.h"
 #include "server/node/backup/backup_directory.h"
-#include "server/node/backup/backup_status.h"
-#include "server/node/runtime/periodic_task.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/runtime/promise.h"
+#include "server/node/runtime/tasks.h"
 #include "storage/sqlite/unexpected_format.h"
 #include "storage/status.h"
 

@@ -3,6 +3,10 @@
 #ifndef LOCKSTEP_SERVER_NODE_BASE_EXIT_CODES_H_
 #define LOCKSTEP_SERVER_NODE_BASE_EXIT_CODES_H_
 
+#include <string>
+
+#include "absl/status/status.h"
+
 namespace lockstep::server {
 
 enum class ExitCode : int {
@@ -16,6 +20,19 @@ enum class ExitCode : int {
   kExpelled = 7,      // this node is no member of its cluster any more, and never will be
   kNotJoined = 8,     // the cluster that it asked to take it in has refused, or formed without it
 };
+
+// The error of a node that could not start.
+struct StartFailure {
+  ExitCode code = ExitCode::kFailure;
+  std::string text;
+  bool is_corrupt = false;  // the node's files are corrupt, so a plain restart cannot succeed
+};
+
+// Returns a failure that concerns the data directory.
+inline StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
+inline StartFailure DataFailure(const absl::Status& status) {
+  return DataFailure(std::string(status.message()));
+}
 
 }  // namespace lockstep::server
 

@@ -21,6 +21,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/types.h"
+#include "net/environment.h"
 
 namespace lockstep::server {
 
@@ -109,6 +110,12 @@ class FileSystem {
   // Does not follow a symbolic link at `path`.
   virtual absl::Status SetOwner(const Path& path, FileOwner owner) = 0;
   virtual absl::Status SetMode(const Path& path, std::uint32_t mode) = 0;
+};
+
+// The machine that a node or a tool runs on: real (server/shell/os/system_host.h) or simulated.
+struct Host {
+  net::Environment& environment;
+  FileSystem& files;
 };
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-node_base_src = files('memory_ceiling.cc', 
+node_base_src = files(
   'address.cc',
   'contact.cc',
   'health_rules.cc',

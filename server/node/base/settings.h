@@ -188,6 +188,12 @@ bool IsDialable(const Address& address);
 // must not change between releases.
 ClusterId ClusterIdFromName(std::string_view name);
 
+// Derives all memory limits of a node from one ceiling, the setting memory-bytes-max (docs/reference/memory.md).
+//
+// Lowers each limit to its share of Settings::memory_bytes_max, except those that the operator has set.
+// REQUIRES: memory_bytes_max is not 0.
+void ApplyMemoryCeiling(Settings* settings);
+
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_NODE_BASE_SETTINGS_H_

@@ -14,4 +14,12 @@ std::string DescribeVersion(const std::string& program);
 
 }  // namespace lockstep::server
 
+namespace lockstep::server::etcd {
+
+// The etcd version that the API is compatible with. Clients parse it to detect features: use only digits and dots.
+inline constexpr char kEtcdVersion[] = "3.6.14";
+inline constexpr char kEtcdClusterVersion[] = "3.6.0";
+
+}  // namespace lockstep::server::etcd
+
 #endif  // LOCKSTEP_SERVER_NODE_BASE_VERSION_H_

@@ -45,7 +45,7 @@ inline constexpr char kJoinRecordName[] = "join";
 // The files that hold the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
 inline constexpr char kBootstrapFileName[] = "forming";
 inline constexpr char kBootstrapChecksumsName[] = "forming-checksums";
-// The name prefix of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
+// The name prefix of the directories into which a repair moves corrupt files (server/node/membership/start.h).
 inline constexpr char kCorruptDirectoryPrefix[] = "damaged-";
 
 // Whether the node ID must come from the join record instead of the settings. That is so during and after a repair, and

@@ -31,7 +31,7 @@
 
 #include "absl/status/status.h"
 #include "server/node/base/event_log.h"
-#include "server/node/base/host.h"
+#include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
 
 namespace lockstep::server {

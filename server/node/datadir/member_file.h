@@ -17,7 +17,6 @@
 #include "net/environment.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "storage/identity.h"
 
 namespace lockstep::server {

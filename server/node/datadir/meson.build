@@ -1,7 +1,6 @@
 node_datadir_src = files(
-  'clean_stop.cc',
+  'markers.cc',
   'directory.cc',
-  'divergence.cc',
   'join_record.cc',
   'member_directory.cc',
   'member_file.cc',
@@ -9,6 +8,5 @@ node_datadir_src = files(
   'recover.cc',
   'restore.cc',
   'sealed_text.cc',
-  'etcd_import.cc',
   'wal_directory.cc',
 )

@@ -8,11 +8,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "server/node/datadir/clean_stop.h"
-#include "server/node/datadir/corruption_marker.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/wal_directory.h"
 #include "storage/status.h"
 

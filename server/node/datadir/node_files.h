@@ -9,10 +9,9 @@
 
 #include "core/stored_state.h"
 #include "server/node/base/event_log.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "storage/node_store.h"
 #include "storage/sqlite/page_size.h"
 

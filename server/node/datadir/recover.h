@@ -21,7 +21,6 @@
 #include "core/state_machine.h"
 #include "core/types.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "storage/salvage.h"
 
 namespace lockstep::server {

@@ -18,7 +18,6 @@
 #include "core/raft/membership.h"
 #include "core/types.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "storage/identity.h"
 
 namespace lockstep::server {

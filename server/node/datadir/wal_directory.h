@@ -19,7 +19,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "storage/log/log_store.h"
 #include "storage/node_store.h"
 

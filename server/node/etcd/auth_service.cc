@@ -1,5 +1,3 @@
-#include "server/node/etcd/auth_service.h"
-
 #include <algorithm>
 #include <cstddef>
 #include <memory>
@@ -13,7 +11,8 @@
 #include "server/node/auth/authenticator.h"
 #include "server/node/auth/simple_token.h"
 #include "server/node/etcd/errors.h"
-#include "server/node/etcd_files/auth_records.h"
+#include "server/node/etcd/services.h"
+#include "server/node/etcd_files/records.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {

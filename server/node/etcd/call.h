@@ -1,8 +1,11 @@
-// Helpers for the unary handlers of etcd's API: parse the request, submit it to the replica, and encode the response.
+// Helpers for the handlers of etcd's API: parse the request, submit it to the replica, and encode the response.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
 
+#include <cstdint>
+#include <functional>
+#include <map>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -10,6 +13,7 @@
 #include "absl/status/status.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/rpc/call.h"
 #include "server/node/runtime/unary_call.h"
 #include "storage/status.h"
 
@@ -67,6 +71,41 @@ template <class Response>
 auto RespondWith() {
   return RespondWith<Response>([](UnaryCall&, Response*) {});
 }
+
+// Helpers for streaming calls. Replies arrive on the replica's thread and are sent on the port's network thread.
+// A stream may close in between, so callbacks look it up by ID.
+
+// Queues a function for the port's thread. Functions run in order.
+using RunOnPort = std::function<void(std::function<void()>)>;
+
+// The open streams of one type, by ID. Used only on the port's thread.
+template <class Stream>
+class OpenStreams {
+ public:
+  void Add(std::uint64_t id, Stream* stream) { open_.emplace(id, stream); }
+  // Assigns a new ID, and returns it. Do not mix this with IDs from elsewhere.
+  std::uint64_t Add(Stream* stream) {
+    Add(++last_id_, stream);
+    return last_id_;
+  }
+  void Remove(std::uint64_t id) { open_.erase(id); }
+  // Returns null if the stream has closed.
+  Stream* Find(std::uint64_t id) const {
+    const auto found = open_.find(id);
+    return found == open_.end() ? nullptr : found->second;
+  }
+  // `visit` may close the stream that it is given.
+  template <class Visit>
+  void ForEach(Visit visit) const {
+    for (const auto& [id, stream] : std::map(open_)) {
+      visit(*stream);
+    }
+  }
+
+ private:
+  std::map<std::uint64_t, Stream*> open_;
+  std::uint64_t last_id_ = 0;
+};
 
 }  // namespace lockstep::server::etcd
 

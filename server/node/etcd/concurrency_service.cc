@@ -1,5 +1,3 @@
-#include "server/node/etcd/concurrency_service.h"
-
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -13,6 +11,7 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/services.h"
 
 namespace lockstep::server::etcd {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/node/etcd/kv_service.h"
+#include "server/node/native/kv_service.h"
 
 #include <algorithm>
 #include <functional>
@@ -13,7 +13,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
 #include "server/node/etcd/scans.h"
-#include "server/node/native/kv_service.h"
+#include "server/node/etcd/services.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {

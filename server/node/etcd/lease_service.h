@@ -6,7 +6,6 @@
 #include <cstdint>
 
 #include "server/node/etcd/call.h"
-#include "server/node/etcd/streams.h"
 
 namespace lockstep::server::etcd {
 

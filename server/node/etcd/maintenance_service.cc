@@ -1,5 +1,3 @@
-#include "server/node/etcd/maintenance_service.h"
-
 #include <array>
 #include <cstdint>
 #include <memory>
@@ -16,9 +14,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "core/replica.h"
-#include "server/node/base/etcd_version.h"
+#include "server/node/base/version.h"
 #include "server/node/etcd/errors.h"
-#include "server/node/native/node_status.h"
+#include "server/node/etcd/services.h"
+#include "server/node/native/cluster_service.h"
 
 namespace lockstep::server::etcd {
 namespace {

@@ -7,7 +7,6 @@ node_etcd_src = files(
   'kv_service.cc',
   'lease_service.cc',
   'maintenance_service.cc',
-  'member_changes.cc',
   'member_service.cc',
   'multi_step_call.cc',
   'scans.cc',

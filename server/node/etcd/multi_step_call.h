@@ -19,7 +19,6 @@
 #include "core/kv/mvcc/task.h"
 #include "core/watch.h"
 #include "server/node/etcd/call.h"
-#include "server/node/etcd/streams.h"
 
 namespace lockstep::server::etcd {
 

@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/backup/node_snapshot.h"
-#include "server/node/base/etcd_version.h"
+#include "server/node/base/version.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
 #include "storage/status.h"

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/etcd/streams.h"
+#include "server/node/etcd/call.h"
 #include "server/node/runtime/service_context.h"
 #include "server/node/runtime/unary_call.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/watch.h"
-#include "server/node/etcd/streams.h"
+#include "server/node/etcd/call.h"
 #include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/service_context.h"
 #include "server/node/runtime/unary_call.h"

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/etcd_files/bolt_format.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bolt {

@@ -9,11 +9,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/format/tables.h"
-#include "server/node/base/etcd_version.h"
-#include "server/node/etcd_files/auth_records.h"
+#include "server/node/base/version.h"
 #include "server/node/etcd_files/bolt_writer.h"
+#include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
-#include "server/node/etcd_files/sha256.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

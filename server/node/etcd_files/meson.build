@@ -1,5 +1,4 @@
 node_etcd_files_src = files(
-  'auth_records.cc',
   'bolt_reader.cc',
   'bolt_writer.cc',
   'export.cc',

@@ -17,8 +17,14 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/kv/auth/auth_rows.h"
 #include "core/kv/format/tables.h"
 #include "core/types.h"
+#include "net/proto/etcd/auth.pb.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/bolt_writer.h"
 
 namespace lockstep::server::etcd_files {
 
@@ -61,6 +67,14 @@ std::string ValueOf(const kv::KeyRowView& row);
 
 // Encodes a lease, with its TTL rounded up to whole seconds.
 std::string LeaseRecord(LeaseId lease, Duration time_to_live);
+
+void Encode(const kv::Permission& permission, authpb::Permission* out);
+
+// Writes the three auth buckets. Tokens and alarms are not exported.
+absl::Status WriteAuth(kv::AuthRows rows, bolt::Writer& writer);
+
+// Returns no rows if the database has never had a user or role. A DataLoss error names `file` and the corrupt record.
+absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::string& file);
 
 }  // namespace lockstep::server::etcd_files
 

@@ -14,7 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/checksums.h"
 #include "storage/file/little_endian.h"
 #include "storage/status.h"
 

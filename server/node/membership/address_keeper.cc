@@ -7,10 +7,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "net/srv.h"
-#include "server/node/auth/member_token.h"
+#include "server/node/auth/simple_token.h"
 #include "server/node/base/contact.h"
 #include "server/node/rpc/invoke.h"
-#include "server/node/runtime/promise.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 namespace {

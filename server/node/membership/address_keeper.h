@@ -25,8 +25,8 @@
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
-#include "server/node/runtime/periodic_task.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

@@ -7,6 +7,7 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
 
 #include <filesystem>
+#include <functional>
 #include <optional>
 #include <string>
 #include <variant>
@@ -16,11 +17,12 @@
 #include "absl/status/statusor.h"
 #include "core/types.h"
 #include "server/node/base/event_log.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/bootstrap_protocol.h"
 #include "server/node/membership/launcher.h"
+#include "server/node/rpc/call.h"
 
 namespace lockstep::server {
 
@@ -52,6 +54,13 @@ absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& se
 // Sets the advertised addresses that the settings leave unset: from the member list cached in the data directory, or
 // else as they were decided for `node` (0: not known yet).
 void SetAdvertised(FileSystem& files, NodeId node, Settings* settings, EventLog* log);
+
+// Called on the peer port's I/O thread with the caller's peer address, which may be empty. Must not block for long.
+// After an error the caller tries again.
+using GetBootstrapView = std::function<absl::StatusOr<BootstrapView>(const std::string& from)>;
+
+// Adds the service through which bootstrapping machines read each other's views (net/proto/forming.proto).
+void AddBootstrapService(GetBootstrapView get_view, rpc::Methods* methods);
 
 }  // namespace lockstep::server
 

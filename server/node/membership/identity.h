@@ -16,17 +16,22 @@
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_IDENTITY_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_IDENTITY_H_
 
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 
 #include "absl/status/status.h"
 #include "core/replica.h"
+#include "core/types.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/base/address.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/launcher.h"
+#include "server/node/runtime/service_context.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 
@@ -62,6 +67,29 @@ bool IsClaimedBy(const Status& own, const v1::StatusResponse& other);
 
 // Whether a member with this peer address has ever started.
 bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address);
+
+// Detects a claim: another cluster lists this node's address as that of its own member, so this node must not serve
+// clients. Queries the non-members that connect to this node, and sets PeerDirectory::claim().
+//
+// A claim lasts until the claimant responds without it, or until the process exits. If the claimant has no leader, it
+// may be a leftover node, and its claim also expires a minute after its last response.
+class ClaimMonitor {
+ public:
+  // `on_claimed` is called by the monitor's task. `node` must outlive the monitor.
+  ClaimMonitor(const ServiceContext* node, std::function<void()> on_claimed);
+
+ private:
+  void Check();
+
+  const ServiceContext& node_;
+  const std::function<void()> on_claimed_;
+
+  // Owned by the task.
+  std::map<std::string, Instant> claimants_;  // when each claim expires, by peer address
+  Instant next_query_;
+
+  PeriodicTask task_;
+};
 
 }  // namespace lockstep::server
 

@@ -8,8 +8,8 @@
 
 #include "core/raft/membership.h"
 #include "core/types.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/launcher.h"
 
 namespace lockstep::server {

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/membership/bootstrap.h"
 #include "server/node/membership/initial_cluster.h"

@@ -1,5 +1,5 @@
 // Gives a node its ID and its files: by joining a running cluster (--join), by bootstrapping one with others
-// (bootstrap.h), from etcd's --initial-cluster (initial_cluster.h), or by replacing itself after corruption (repair.h).
+// (bootstrap.h), from etcd's --initial-cluster (initial_cluster.h), or by replacing itself after corruption (start.h).
 //
 // Its progress is in the data directory's file `join`: first the incarnation (the random ID of the new files) and, for
 // a repair, where the corrupt files go; then the ID; then that its files were created. Each step is durable before the
@@ -12,8 +12,8 @@
 #include <variant>
 
 #include "core/types.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/launcher.h"
 
 namespace lockstep::server {

@@ -11,8 +11,8 @@
 
 #include "core/raft/membership.h"
 #include "net/proto/cluster.pb.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/launcher.h"
 
 namespace lockstep::server {

@@ -9,9 +9,9 @@
 
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
-#include "server/node/base/host.h"
+#include "server/node/base/exit_codes.h"
+#include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/rpc/call.h"
 
 namespace lockstep::server {

@@ -1,14 +1,25 @@
 #include "server/node/native/cluster_service.h"
 
+#include <algorithm>
+#include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "net/cluster_codec.h"
-#include "server/node/native/node_status.h"
+#include "net/kv_codec.h"
+#include "server/node/base/version.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/runtime/diagnostics.h"
+#include "storage/log/log_store.h"
+#include "storage/state/state_store.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -109,6 +120,93 @@ absl::Status ServeChange(CallPtr& call) {
   return absl::OkStatus();
 }
 
+// Adds the settings whose mismatch between members affects clients or elections. Any user may read them.
+void AddSharedSettings(const Settings& settings, v1::StatusResponse* response) {
+  const ReplicaConfig& core = settings.core;
+  const auto ms = [](Duration time) { return std::to_string(time.ns / Milliseconds(1).ns); };
+  const auto on = [](bool is_on) { return is_on ? "on" : "off"; };
+  const std::pair<const char*, std::string> shared[] = {
+      {"election-timeout-ms", ms(core.raft.election_timeout)},
+      {"heartbeat-ms", ms(core.raft.heartbeat_interval)},
+      {"lease-reads", on(core.raft.lease_reads)},
+      {"clock-drift-ppm", std::to_string(core.raft.clock_drift_ppm)},
+      {"key-bytes-max", std::to_string(core.limits.key_bytes_max)},
+      {"value-bytes-max", std::to_string(core.limits.value_bytes_max)},
+      {"transaction-operations-max", std::to_string(core.limits.transaction_operations_max)},
+      {"request-bytes-max", std::to_string(core.limits.request_bytes_max)},
+      {"history-age-ms", ms(core.history_age)},
+      {"history-bytes-max", std::to_string(core.history_bytes)},
+      {"data-bytes-max", std::to_string(core.data_bytes_max)},
+      {"client-cert-auth", on(settings.certificates_name_users())},
+      // The options are omitted, because they name key files.
+      {"auth-token", settings.auth_token.starts_with("jwt") ? "jwt" : "simple"},
+      {"auth-token-ttl-ms", ms(settings.auth_token_ttl)},
+  };
+  for (const auto& [name, value] : shared) {
+    v1::SettingValue& added = *response->add_shared_settings();
+    added.set_name(name);
+    added.set_value(value);
+  }
+}
+
+// Mirrors the limits of DiskReserve (core/disk_space.h).
+void AddSpace(const ReplicaConfig& core, const Status& status, v1::StatusResponse* response) {
+  const auto add = [response](const char* resource, std::uint64_t limit, std::uint64_t used,
+                              std::uint64_t low) {
+    v1::Space& space = *response->add_space();
+    space.set_resource(resource);
+    space.set_available_bytes(limit - std::min(limit, used));
+    space.set_low_bytes(low);
+  };
+  const std::uint64_t reserve = core.disk_reserve_bytes;
+  if (status.disk) {
+    add("data-dir", status.disk->free_bytes + status.disk->state_free_bytes, reserve,
+        std::max(reserve, response->state_db_bytes() / 4));
+    if (status.disk->log_free_bytes) {
+      add("wal-dir", *status.disk->log_free_bytes, reserve / 2, reserve);
+    }
+  }
+  if (core.data_bytes_max != 0) {
+    add("quota", core.data_bytes_max, status.data_bytes, core.data_bytes_max / 5);
+  }
+  if (core.index_bytes_max != 0) {
+    add("memory", core.index_bytes_max, status.index_bytes, core.index_bytes_max / 10);
+  }
+}
+
+// The base64 text of each certificate in a PEM file; none if the file cannot be read.
+std::set<std::string> CertificatesIn(FileSystem& files, const std::string& path) {
+  const std::string text = ReadFile(files, path).value_or("");
+  const std::vector<std::string> parts = absl::StrSplit(text, "-----");
+  std::set<std::string> certificates;
+  for (std::size_t i = 1; i < parts.size(); ++i) {
+    if (parts[i - 1].ends_with("BEGIN CERTIFICATE")) {
+      std::string base64 = parts[i];
+      std::erase_if(base64, absl::ascii_isspace);
+      certificates.insert(std::move(base64));
+    }
+  }
+  return certificates;
+}
+
+bool AcceptsClientsAsPeers(const ServiceContext& node) {
+  const Settings& settings = *node.settings;
+  if (settings.trusted_ca_file.empty() || !settings.peer_certificates.common_names.empty() ||
+      !settings.peer_certificates.hosts.empty()) {
+    return false;
+  }
+  const std::set<std::string> client_cas = CertificatesIn(*node.files, settings.trusted_ca_file);
+  const std::set<std::string> peer_cas = CertificatesIn(*node.files, settings.peer_trusted_ca_file);
+  return std::any_of(peer_cas.begin(), peer_cas.end(),
+                     [&client_cas](const std::string& each) { return client_cas.contains(each); });
+}
+
+bool IsLoopback(const Address& address) {
+  const std::string& host = address.host;
+  return host == "localhost" || host == "::1" ||
+         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
+}
+
 }  // namespace
 
 RpcTable ClusterRpcs(const BackupScheduler* backups) {
@@ -134,6 +232,108 @@ RpcTable ClusterRpcs(const BackupScheduler* backups) {
                     LeadershipTransferred>,
        rpc::kSlow},
   };
+}
+
+v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status) {
+  const DiskSpace disk = status.disk.value_or(DiskSpace());
+  const std::uint64_t quota = node.settings->core.data_bytes_max;
+  // Never 0, since alert rules divide by it.
+  const std::uint64_t total =
+      std::max<std::uint64_t>(quota != 0 ? status.data_bytes : node.state_db_bytes(), 1);
+  const std::uint64_t in_use = total - std::min(total - 1, quota != 0 ? 0 : disk.state_free_bytes);
+  const std::uint64_t left = std::min(status.room_left, disk.free_bytes + disk.state_free_bytes);
+  v1::DatabaseSize size;
+  size.set_total_bytes(total);
+  size.set_in_use_bytes(in_use);
+  size.set_quota_bytes(quota != 0 ? quota : in_use + left);
+  return size;
+}
+
+std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status) {
+  // During the replay it is not known whether authentication is enabled.
+  if (status.is_replaying || !node.dispatcher->auth_is_enabled() ||
+      (node.verifies_peers && !AcceptsClientsAsPeers(node))) {
+    return std::nullopt;
+  }
+  const Settings& settings = *node.settings;
+  v1::PeerPortRisk risk;
+  risk.set_cause(node.verifies_peers ? v1::PeerPortRisk::SHARED_CA
+                                     : v1::PeerPortRisk::NO_PEER_CERTIFICATES);
+  risk.set_local_only(status.membership.membership.members.size() == 1 &&
+                      IsLoopback(settings.peer_address()) &&
+                      std::all_of(settings.peer_urls.begin(), settings.peer_urls.end(),
+                                  [](const Url& url) { return IsLoopback(url.address); }));
+  return risk;
+}
+
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                google::protobuf::RepeatedPtrField<v1::Member>* members) {
+  const std::vector<PeerLinkStats> links = node.links();
+  for (const auto& [id, member] : membership.members) {
+    v1::Member& added = *members->Add();
+    net::EncodeMember(id, member, &added);
+    // The directory also knows what this node's configuration says.
+    added.set_peer_address(node.directory->PeerAddressOf(id, member));
+    added.set_client_address(node.directory->ClientAddressOf(id));
+    const PeerLinkStats* const link = FindLink(links, id);
+    if (link != nullptr && link->connected) {
+      added.set_reached_at(link->address);
+    }
+  }
+}
+
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status) {
+  const Settings& settings = *node.settings;
+  v1::StatusResponse response;
+  net::EncodeStatus(status, &response);
+  response.set_log_db_bytes(node.log_db_bytes());
+  response.set_state_db_bytes(node.state_db_bytes());
+  response.set_leader_address(node.directory->ClientAddressOf(status.leader));
+  AddMembers(node, status.membership.membership, response.mutable_members());
+  response.set_version(kVersion);
+  response.set_log_format_version(storage::kLogFormatVersion);
+  response.set_state_format_version(storage::kStateFormatVersion);
+  const Instant now = node.Now();
+  response.set_uptime_ns((now - node.started).ns);
+  response.set_origin(status.membership.membership.origin.value);
+  response.set_incarnation(node.incarnation.value);
+  response.set_own_peer_address(settings.advertised_peer_address().ToString());
+  const std::string claim = node.directory->claim();
+  response.set_other_cluster(!claim.empty() ||
+                             MatchCluster(settings, status) != ClusterMatch::kSameCluster);
+  response.set_replaying(status.is_replaying);
+  response.set_disk_stalled(status.is_disk_stalled || status.is_checkpoint_stalled);
+  response.set_inconsistent(!status.inconsistency.empty());
+  response.set_client_tls(settings.clients_use_tls());
+  response.set_peer_tls(settings.peers_use_tls());
+  for (const Diagnostic& diagnostic : DiagnoseNode(settings, status, node.links(), claim)) {
+    if (diagnostic.event != kDiskStalledEvent) {  // it has a field of its own
+      response.add_troubles(diagnostic.text);
+    }
+  }
+
+  response.set_election_timeout_ns(settings.core.raft.election_timeout.ns);
+  response.set_log_sync_median_ns(node.dispatcher->log_syncs().Median(now).ns);
+  response.set_log_sync_in_flight_ns(node.dispatcher->log_syncs().InFlight(now).ns);
+  AddSharedSettings(settings, &response);
+  AddSpace(settings.core, status, &response);
+  *response.mutable_database_size() = DescribeDatabase(node, status);
+  if (const std::optional<v1::PeerPortRisk> risk = FindPeerPortRisk(node, status)) {
+    *response.mutable_peer_port_risk() = *risk;
+  }
+  for (const kv::Alarm& alarm : status.alarms) {
+    v1::RaisedAlarm& added = *response.add_alarms();
+    added.set_node_id(alarm.member.value);
+    added.set_type(alarm.type == kv::Alarm::Type::kNoSpace ? "NOSPACE" : "CORRUPT");
+  }
+  if (node.certificate_expiries) {
+    for (const auto& [setting, expires_in] : node.certificate_expiries()) {
+      v1::CertificateExpiry& added = *response.add_certificates();
+      added.set_setting(setting);
+      added.set_expires_in_seconds(expires_in);
+    }
+  }
+  return response;
 }
 
 }  // namespace lockstep::server

@@ -3,13 +3,35 @@
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 
+#include <optional>
+
+#include "core/replica.h"
+#include "net/proto/cluster.pb.h"
 #include "server/node/backup/backup_scheduler.h"
+#include "server/node/runtime/service_context.h"
 #include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server {
 
 // Returns the service's methods, which the client port and the peer port may serve. `backups` must outlive them.
 RpcTable ClusterRpcs(const BackupScheduler* backups);
+
+// A node's response to Cluster.Status. The metrics for alerts are derived from it too.
+
+// Fills all fields but `backup`. It reads file sizes, so do not call it on the thread that runs the replica.
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
+
+// With a quota, the size is what the quota counts. Without one it is that of state.db, and the limit is
+// where writes would be refused. Reads file sizes.
+v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status);
+
+// Returns why non-members can use the peer port, or nullopt if they cannot or authentication is disabled. Reads the CA
+// files.
+std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);
+
+// Appends the members of `membership`, with the addresses that this node knows.
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                google::protobuf::RepeatedPtrField<v1::Member>* members);
 
 }  // namespace lockstep::server
 

@@ -1,5 +1,4 @@
 node_native_src = files(
   'cluster_service.cc',
   'kv_service.cc',
-  'node_status.cc',
 )

@@ -29,6 +29,26 @@
 
 namespace lockstep::server::rpc {
 
+// gRPC's message framing. All functions are thread-safe.
+//
+// The protocol: https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
+//
+// The prefix of each message: a compression flag, and the length in bytes.
+struct Prefix {
+  static constexpr std::size_t kBytes = 5;
+
+  bool compressed = false;
+  std::uint32_t length = 0;
+
+  static Prefix Read(const std::array<char, kBytes>& bytes);
+  // Writes kBytes bytes.
+  void Write(char* bytes) const;
+};
+
+// These append a prefix and the uncompressed `message` to `bytes`.
+void AppendMessage(const google::protobuf::MessageLite& message, std::string* bytes);
+void AppendMessage(std::string_view message, std::string* bytes);
+
 // The gRPC status of a finished call.
 struct Status {
   absl::StatusCode code = absl::StatusCode::kOk;  // numbered as in gRPC

@@ -9,7 +9,7 @@
 
 #include "core/replica.h"
 #include "server/node/base/settings.h"
-#include "server/node/runtime/peer_links.h"
+#include "server/node/runtime/peer_directory.h"
 
 namespace lockstep::server {
 

@@ -11,8 +11,8 @@
 #include "core/kv/format/digest.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
-#include "server/node/runtime/promise.h"
 #include "server/node/runtime/request_scheduler.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 namespace {

@@ -24,9 +24,9 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
-#include "server/node/runtime/promise.h"
 #include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

@@ -3,7 +3,19 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/node/base/overloaded.h"
+namespace lockstep {
+namespace {
+
+// Combines lambdas into one visitor for std::visit. Abseil has this only from a release after Debian 12's.
+template <class... Functions>
+struct Overloaded : Functions... {
+  using Functions::operator()...;
+};
+template <class... Functions>
+Overloaded(Functions...) -> Overloaded<Functions...>;
+
+}  // namespace
+}  // namespace lockstep
 
 namespace lockstep::server {
 namespace {

@@ -14,7 +14,7 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/runtime/dispatcher.h"
-#include "server/node/runtime/drain.h"
+#include "server/node/runtime/shutdown.h"
 #include "storage/state/state_jobs.h"
 
 namespace lockstep::server {

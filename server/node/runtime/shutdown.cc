@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "server/node/runtime/promise.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

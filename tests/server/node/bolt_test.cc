@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "server/node/etcd_files/bolt_format.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "server/shell/os/system_host.h"
 #include "sim/drills/bolt_files.h"
 

@@ -17,7 +17,7 @@
 #include "server/node/auth/password_queue.h"
 #include "server/node/etcd/fields.h"
 #include "server/node/etcd/kv_codec.h"
-#include "server/node/etcd/member_changes.h"
+#include "server/node/etcd/member_service.h"
 #include "server/node/etcd/multi_step_call.h"
 
 namespace lockstep::server::etcd {

@@ -19,7 +19,7 @@
 #include "server/node/datadir/node_files.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/bootstrap.h"
-#include "server/node/membership/repair.h"
+#include "server/node/membership/start.h"
 #include "server/shell/daemon/launcher.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"

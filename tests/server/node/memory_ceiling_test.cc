@@ -1,5 +1,3 @@
-#include "server/node/base/memory_ceiling.h"
-
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -7,6 +5,7 @@
 #include <fstream>
 #include <string>
 
+#include "server/node/base/settings.h"
 #include "server/shell/os/memory_limit.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -11,9 +11,9 @@
 #include <utility>
 
 #include "server/node/base/settings.h"
+#include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/export.h"
 #include "server/node/etcd_files/records.h"
-#include "server/node/etcd_files/sha256.h"
 #include "server/shell/os/system_host.h"
 #include "sim/drills/bolt_files.h"
 #include "storage/node_store.h"

@@ -1,5 +1,6 @@
-#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/markers.h"
 
+#include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -13,6 +14,7 @@
 #include "core/types.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -67,6 +69,24 @@ absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& di
   }
   // Sync even if there was no record: an earlier start may have removed it and then failed to sync.
   return files.SyncDirectory(directory);
+}
+
+absl::Status MarkDiverged(FileSystem& files, const std::filesystem::path& data_dir,
+                          const std::string& reason) {
+  return ReplaceFile(files, data_dir / kDivergedName, reason);
+}
+
+absl::StatusOr<std::optional<std::string>> ReadDivergence(FileSystem& files,
+                                                          const std::filesystem::path& data_dir) {
+  const std::filesystem::path path = data_dir / kDivergedName;
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, path));
+  if (!exists) {
+    return std::nullopt;
+  }
+  // The file counts even if the reason in it cannot be read.
+  std::string reason = ReadFile(files, path).value_or("diverged from the other members");
+  std::replace(reason.begin(), reason.end(), '\n', ' ');
+  return reason;
 }
 
 }  // namespace lockstep::server
