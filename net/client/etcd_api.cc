@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "net/client.h"
 #include "net/client/caller.h"
 #include "net/client/session_writer.h"
@@ -33,8 +34,7 @@ bool CanWrite(const pb::TxnRequest& request) {
     return operation.has_request_txn() ? CanWrite(operation.request_txn())
                                        : !operation.has_request_range();
   };
-  return std::any_of(request.success().begin(), request.success().end(), writes) ||
-         std::any_of(request.failure().begin(), request.failure().end(), writes);
+  return absl::c_any_of(request.success(), writes) || absl::c_any_of(request.failure(), writes);
 }
 
 // Extracts the response of a transaction's only operation, and gives it the transaction's header.

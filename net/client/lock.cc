@@ -1,6 +1,5 @@
 #include "net/client/lock.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"

@@ -2,10 +2,10 @@
 
 #include <arpa/inet.h>
 
-#include <algorithm>
 #include <charconv>
 #include <string>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 
@@ -19,9 +19,8 @@ absl::Status InvalidAddress(std::string_view text, const char* what) {
 
 // Only ASCII is allowed, as in /etc/hosts and DNS: internationalized names have an ASCII form (xn--...).
 bool IsHostName(std::string_view host) {
-  return std::all_of(host.begin(), host.end(), [](char c) {
-    return absl::ascii_isalnum(c) || c == '.' || c == '-' || c == '_';
-  });
+  return absl::c_all_of(
+      host, [](char c) { return absl::ascii_isalnum(c) || c == '.' || c == '-' || c == '_'; });
 }
 
 // Accepts an optional zone after %.

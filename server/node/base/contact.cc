@@ -1,7 +1,6 @@
 #include "server/node/base/contact.h"
 
-#include <algorithm>
-
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -54,9 +53,8 @@ absl::StatusOr<Url> ParseClientUrl(std::string_view text) {
 }
 
 const Url& ChoosePeerUrl(const std::vector<Url>& urls) {
-  return *std::min_element(urls.begin(), urls.end(), [](const Url& a, const Url& b) {
-    return a.address.ToString() < b.address.ToString();
-  });
+  return *absl::c_min_element(
+      urls, [](const Url& a, const Url& b) { return a.address.ToString() < b.address.ToString(); });
 }
 
 std::string ToText(const Contact& contact) {

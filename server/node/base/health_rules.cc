@@ -1,7 +1,6 @@
 #include "server/node/base/health_rules.h"
 
-#include <algorithm>
-
+#include "absl/algorithm/container.h"
 #include "core/raft/config.h"
 
 namespace lockstep::server {
@@ -62,8 +61,7 @@ VoterCount CountVoters(const v1::StatusResponse& status,
   for (const v1::Member& member : status.members()) {
     if (member.standing() == v1::Member::VOTER) {
       ++count.all;
-      if (std::find(unreachable.begin(), unreachable.end(), member.node_id()) ==
-          unreachable.end()) {
+      if (!absl::c_linear_search(unreachable, member.node_id())) {
         ++count.reachable;
       }
     }

@@ -60,7 +60,7 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
                                                       storage::Data data) {
   const std::string& directory = settings.data_dir;
   if (const absl::Status made = MakeDirectories(host.files, directory); !made.ok()) {
-    return StartFailure{ExitCode::kDataFolder, absl::StrCat("data-dir: ", made.message())};
+    return DataFailure(absl::StrCat("data-dir: ", made.message()));
   }
   const absl::StatusOr<std::optional<std::string>> divergence =
       ReadDivergence(host.files, directory);

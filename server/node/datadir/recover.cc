@@ -1,6 +1,5 @@
 #include "server/node/datadir/recover.h"
 
-#include <algorithm>
 #include <iterator>
 #include <memory>
 #include <string_view>
@@ -18,7 +17,6 @@
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/datadir/sealed_text.h"
 #include "server/node/datadir/wal_directory.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"

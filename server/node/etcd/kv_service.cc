@@ -1,11 +1,11 @@
 #include "server/node/native/kv_service.h"
 
-#include <algorithm>
 #include <functional>
 #include <string>
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "core/assert.h"
 #include "core/kv/command/requests.h"
 #include "net/kv_codec.h"
@@ -94,7 +94,7 @@ absl::Status ServePut(CallPtr& call, pb::PutRequest&& request) {
 }
 
 bool IsSerializable(const google::protobuf::RepeatedPtrField<pb::RequestOp>& operations) {
-  return std::all_of(operations.begin(), operations.end(), [](const pb::RequestOp& operation) {
+  return absl::c_all_of(operations, [](const pb::RequestOp& operation) {
     return operation.has_request_range() && operation.request_range().serializable();
   });
 }
@@ -103,8 +103,8 @@ bool HasNested(const kv::Transaction& transaction) {
   const auto is_nested = [](const kv::Operation& operation) {
     return std::holds_alternative<kv::Nested>(operation);
   };
-  return std::any_of(transaction.then.begin(), transaction.then.end(), is_nested) ||
-         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_nested);
+  return absl::c_any_of(transaction.then, is_nested) ||
+         absl::c_any_of(transaction.otherwise, is_nested);
 }
 
 // A read-only transaction without nesting bypasses the log.
@@ -147,11 +147,10 @@ absl::Status ServeCompact(CallPtr& call, const pb::CompactionRequest& request) {
 // A session saves each write's result by sequence number, for retries. Returns false for the result of a method outside
 // etcd's API, which a client gets if it reuses a number.
 bool IsOfEtcdApi(const kv::TransactionResult& result) {
-  return std::none_of(result.results.begin(), result.results.end(),
-                      [](const kv::OperationResult& one) {
-                        return std::holds_alternative<kv::GetResult>(one) ||
-                               std::holds_alternative<kv::DeleteResult>(one);
-                      });
+  return absl::c_none_of(result.results, [](const kv::OperationResult& one) {
+    return std::holds_alternative<kv::GetResult>(one) ||
+           std::holds_alternative<kv::DeleteResult>(one);
+  });
 }
 
 void RespondToExecute(const PrevKvFilter& filter, UnaryCall& call) {

@@ -7,14 +7,12 @@
 #include <set>
 #include <span>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/format/canonical_writer.h"
-#include "core/kv/format/tables.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"

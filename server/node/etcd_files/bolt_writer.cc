@@ -1,8 +1,5 @@
 #include "server/node/etcd_files/bolt_writer.h"
 
-#include <algorithm>
-#include <utility>
-
 #include "core/assert.h"
 #include "server/node/etcd_files/bolt_format.h"
 #include "storage/status.h"

@@ -140,7 +140,7 @@ class Bootstrapper {
         return Existing(*std::move(refusal));
       }
       if (is_held && !settings_.auto_join) {
-        return StartFailure{ExitCode::kDataFolder, backups};
+        return DataFailure(backups);
       }
       if (has_listened) {
         log_.WriteLimited(is_held ? LogLevel::kWarning : LogLevel::kInfo, "forming-waits",

@@ -123,6 +123,50 @@ std::string DescribeClaim(const Settings& settings, const std::string& claimant)
       settings.data_dir, ") away and replace the lost member");
 }
 
+// Whether a member with this peer address has ever started.
+bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address) {
+  return std::any_of(membership.members.begin(), membership.members.end(), [&](const auto& each) {
+    return each.second.peer_address == address && each.second.incarnation != Incarnation();
+  });
+}
+
+// Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.
+bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
+  const raft::Membership& membership = own.membership.membership;
+  // An old copy of a volume has the same origin. Its log conflicts, or its member was replaced since.
+  const raft::Member* const self = membership.Find(own.id);
+  const v1::Member* const at_own = self != nullptr ? MemberAt(other, self->peer_address) : nullptr;
+  // A follower sends nothing that could conflict, so one that was added since is judged by its leader.
+  const bool was_added_since = NodeId{other.node_id()} >= membership.next_id;
+  const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
+                           (was_added_since && own.strangers.contains(NodeId{other.leader_id()})) ||
+                           (at_own != nullptr && at_own->node_id() > own.id.value);
+  const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
+                                membership.origin != Origin() && other.origin() != 0 &&
+                                (Origin{other.origin()} != membership.origin || is_outdated);
+  // The list of a node that has moved is outdated. And where each cluster claims the other's node, that node has
+  // the wrong directory.
+  const v1::Member* const claimant = FindMember(other, other.node_id());
+  if (!is_other_cluster || claimant == nullptr ||
+      claimant->peer_address() != other.own_peer_address() ||
+      HasStartedMemberAt(membership, other.own_peer_address())) {
+    return false;
+  }
+  // A restored or recovered cluster is meant to succeed one that has lost its quorum.
+  if (own.last_index.value >= storage::kNumbersSkipped && other.leader_id() == 0) {
+    return false;
+  }
+  std::size_t voters = 0;
+  std::size_t claimed = 0;
+  for (const auto& [id, member] : membership.members) {
+    const v1::Member* const theirs = MemberAt(other, member.peer_address);
+    voters += member.voter ? 1 : 0;
+    claimed += member.voter && theirs != nullptr && theirs->incarnation() != 0 ? 1 : 0;
+  }
+  // A smaller overlap only means that addresses were reused.
+  return claimed > 0 && 2 * claimed >= voters;
+}
+
 }  // namespace
 
 std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& settings,
@@ -142,13 +186,12 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
       (IsDialable(configured) && !settings.etcd ? configured : settings.advertised_peer_address())
           .ToString();
   if (!settings.auto_move && own != self->peer_address) {
-    return StartFailure{
-        ExitCode::kDataFolder,
+    return DataFailure(
         absl::StrCat(settings.data_dir, ": belongs to node ", known->node.value, " at ",
                      self->peer_address, ", but this node's peer address is ", own,
                      ". If the member has moved and will never run at its old address again, "
                      "start once with auto-move on; if it has not, give the listed address as "
-                     "advertise-peer")};
+                     "advertise-peer"));
   }
   const std::string marker =
       absl::StrCat("only a copy of the data of the node at ", self->peer_address);
@@ -160,12 +203,11 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
     }
     marked = MarkDiverged(files, directory, marker);
   }
-  return StartFailure{
-      ExitCode::kDataFolder,
+  return DataFailure(
       absl::StrCat(settings.data_dir, ": is a copy of the data directory of node ",
                    known->node.value, ", which runs or was replaced at ", self->peer_address,
                    ". To make a separate cluster of it, run 'lockstepctl recover' on it",
-                   marked.ok() ? "" : "; ", marked.message())};
+                   marked.ok() ? "" : "; ", marked.message()));
 }
 
 absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
@@ -301,50 +343,7 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
       return ReportExpulsion(launcher, settings, why);
     }
   }
-  return backups.empty() ? std::nullopt
-                         : std::optional(StartFailure{ExitCode::kDataFolder, backups});
-}
-
-bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
-  const raft::Membership& membership = own.membership.membership;
-  // An old copy of a volume has the same origin. Its log conflicts, or its member was replaced since.
-  const raft::Member* const self = membership.Find(own.id);
-  const v1::Member* const at_own = self != nullptr ? MemberAt(other, self->peer_address) : nullptr;
-  // A follower sends nothing that could conflict, so one that was added since is judged by its leader.
-  const bool was_added_since = NodeId{other.node_id()} >= membership.next_id;
-  const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
-                           (was_added_since && own.strangers.contains(NodeId{other.leader_id()})) ||
-                           (at_own != nullptr && at_own->node_id() > own.id.value);
-  const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
-                                membership.origin != Origin() && other.origin() != 0 &&
-                                (Origin{other.origin()} != membership.origin || is_outdated);
-  // The list of a node that has moved is outdated. And where each cluster claims the other's node, that node has
-  // the wrong directory.
-  const v1::Member* const claimant = FindMember(other, other.node_id());
-  if (!is_other_cluster || claimant == nullptr ||
-      claimant->peer_address() != other.own_peer_address() ||
-      HasStartedMemberAt(membership, other.own_peer_address())) {
-    return false;
-  }
-  // A restored or recovered cluster is meant to succeed one that has lost its quorum.
-  if (own.last_index.value >= storage::kNumbersSkipped && other.leader_id() == 0) {
-    return false;
-  }
-  std::size_t voters = 0;
-  std::size_t claimed = 0;
-  for (const auto& [id, member] : membership.members) {
-    const v1::Member* const theirs = MemberAt(other, member.peer_address);
-    voters += member.voter ? 1 : 0;
-    claimed += member.voter && theirs != nullptr && theirs->incarnation() != 0 ? 1 : 0;
-  }
-  // A smaller overlap only means that addresses were reused.
-  return claimed > 0 && 2 * claimed >= voters;
-}
-
-bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address) {
-  return std::any_of(membership.members.begin(), membership.members.end(), [&](const auto& each) {
-    return each.second.peer_address == address && each.second.incarnation != Incarnation();
-  });
+  return backups.empty() ? std::nullopt : std::optional(DataFailure(backups));
 }
 
 ClaimMonitor::ClaimMonitor(const ServiceContext* node, std::function<void()> on_claimed)

@@ -62,12 +62,6 @@ std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
 // members, and blocks for up to a second for each that does not respond.
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings);
 
-// Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.
-bool IsClaimedBy(const Status& own, const v1::StatusResponse& other);
-
-// Whether a member with this peer address has ever started.
-bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address);
-
 // Detects a claim: another cluster lists this node's address as that of its own member, so this node must not serve
 // clients. Queries the non-members that connect to this node, and sets PeerDirectory::claim().
 //

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/base/contact.h"
@@ -113,9 +114,9 @@ class MemberLookup {
   }
 
   const v1::Member* FindSelf(const v1::StatusResponse& status) const {
-    const auto found =
-        std::find_if(status.members().begin(), status.members().end(),
-                     [this](const v1::Member& member) { return member.peer_address() == own_; });
+    const auto found = absl::c_find_if(status.members(), [this](const v1::Member& member) {
+      return member.peer_address() == own_;
+    });
     return found == status.members().end() ? nullptr : &*found;
   }
 
@@ -167,9 +168,8 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
     identity.initial_membership.next_id = identity.initial_membership.next_id.Next();
   }
   identity.cluster = ClusterIdFromName(hashed);
-  const auto duplicate = std::adjacent_find(
-      peers.begin(), peers.end(),
-      [](const auto& one, const auto& other) { return one.address == other.address; });
+  const auto duplicate = absl::c_adjacent_find(
+      peers, [](const auto& one, const auto& other) { return one.address == other.address; });
   if (duplicate != peers.end()) {
     return WrongFlags(
         absl::StrCat("--initial-cluster has two members at ", duplicate->address.ToString()));

@@ -15,7 +15,6 @@
 #include "server/node/membership/initial_cluster.h"
 #include "server/node/membership/join_client.h"
 #include "storage/node_store.h"
-#include "storage/sqlite/database_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -1,7 +1,6 @@
 #include "server/node/membership/join_client.h"
 
 #include <deque>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>

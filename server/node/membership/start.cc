@@ -7,7 +7,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -208,8 +207,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   if (const absl::Status forced =
           ForcesNewCluster(*settings) ? ForceNewCluster(host, *settings, log) : absl::OkStatus();
       !forced.ok()) {
-    return StartFailure{ExitCode::kDataFolder,
-                        absl::StrCat("--force-new-cluster: ", forced.message())};
+    return DataFailure(absl::StrCat("--force-new-cluster: ", forced.message()));
   }
   if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
     return DataFailure(learned);

@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -24,6 +25,23 @@
 
 namespace lockstep::server {
 namespace {
+
+// Appends the members of `membership`, with the addresses that this node knows.
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                google::protobuf::RepeatedPtrField<v1::Member>* members) {
+  const std::vector<PeerLinkStats> links = node.links();
+  for (const auto& [id, member] : membership.members) {
+    v1::Member& added = *members->Add();
+    net::EncodeMember(id, member, &added);
+    // The directory also knows what this node's configuration says.
+    added.set_peer_address(node.directory->PeerAddressOf(id, member));
+    added.set_client_address(node.directory->ClientAddressOf(id));
+    const PeerLinkStats* const link = FindLink(links, id);
+    if (link != nullptr && link->connected) {
+      added.set_reached_at(link->address);
+    }
+  }
+}
 
 void EncodeClusterResponse(const ServiceContext& node, const MembershipChanged& changed,
                            v1::MembersResponse* response) {
@@ -197,8 +215,8 @@ bool AcceptsClientsAsPeers(const ServiceContext& node) {
   }
   const std::set<std::string> client_cas = CertificatesIn(*node.files, settings.trusted_ca_file);
   const std::set<std::string> peer_cas = CertificatesIn(*node.files, settings.peer_trusted_ca_file);
-  return std::any_of(peer_cas.begin(), peer_cas.end(),
-                     [&client_cas](const std::string& each) { return client_cas.contains(each); });
+  return absl::c_any_of(
+      peer_cas, [&client_cas](const std::string& each) { return client_cas.contains(each); });
 }
 
 bool IsLoopback(const Address& address) {
@@ -259,27 +277,10 @@ std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, con
   v1::PeerPortRisk risk;
   risk.set_cause(node.verifies_peers ? v1::PeerPortRisk::SHARED_CA
                                      : v1::PeerPortRisk::NO_PEER_CERTIFICATES);
-  risk.set_local_only(status.membership.membership.members.size() == 1 &&
-                      IsLoopback(settings.peer_address()) &&
-                      std::all_of(settings.peer_urls.begin(), settings.peer_urls.end(),
-                                  [](const Url& url) { return IsLoopback(url.address); }));
+  risk.set_local_only(
+      status.membership.membership.members.size() == 1 && IsLoopback(settings.peer_address()) &&
+      absl::c_all_of(settings.peer_urls, [](const Url& url) { return IsLoopback(url.address); }));
   return risk;
-}
-
-void AddMembers(const ServiceContext& node, const raft::Membership& membership,
-                google::protobuf::RepeatedPtrField<v1::Member>* members) {
-  const std::vector<PeerLinkStats> links = node.links();
-  for (const auto& [id, member] : membership.members) {
-    v1::Member& added = *members->Add();
-    net::EncodeMember(id, member, &added);
-    // The directory also knows what this node's configuration says.
-    added.set_peer_address(node.directory->PeerAddressOf(id, member));
-    added.set_client_address(node.directory->ClientAddressOf(id));
-    const PeerLinkStats* const link = FindLink(links, id);
-    if (link != nullptr && link->connected) {
-      added.set_reached_at(link->address);
-    }
-  }
 }
 
 v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status) {

@@ -29,10 +29,6 @@ v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& stat
 // files.
 std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);
 
-// Appends the members of `membership`, with the addresses that this node knows.
-void AddMembers(const ServiceContext& node, const raft::Membership& membership,
-                google::protobuf::RepeatedPtrField<v1::Member>* members);
-
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_

@@ -1,11 +1,11 @@
 #include "server/node/native/kv_service.h"
 
-#include <algorithm>
 #include <string>
 #include <type_traits>
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
@@ -36,12 +36,11 @@ bool MatchesMethod(const kv::TransactionResult& result) {
     return is_machine_output && kIsApply;
   }
   if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
-    return std::all_of(result.results.begin(), result.results.end(),
-                       [](const kv::OperationResult& one) {
-                         return std::holds_alternative<kv::GetResult>(one) ||
-                                std::holds_alternative<kv::PutResult>(one) ||
-                                std::holds_alternative<kv::DeleteResult>(one);
-                       });
+    return absl::c_all_of(result.results, [](const kv::OperationResult& one) {
+      return std::holds_alternative<kv::GetResult>(one) ||
+             std::holds_alternative<kv::PutResult>(one) ||
+             std::holds_alternative<kv::DeleteResult>(one);
+    });
   } else if constexpr (std::is_same_v<Response, v1::PutResponse>) {
     return IsOnly<kv::PutResult>(result);
   } else if constexpr (std::is_same_v<Response, v1::DeleteResponse>) {

@@ -1,9 +1,9 @@
 #include "server/node/runtime/diagnostics.h"
 
-#include <algorithm>
 #include <set>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "server/node/base/health_rules.h"
@@ -75,8 +75,8 @@ Diagnostic DiagnoseNoMember(const Settings& settings, const Status& status) {
 
 // Returns a node of another cluster that is bootstrapped, or 0.
 NodeId ForeignNodeWithData(const Status& status) {
-  const auto found = std::find_if(status.strangers.begin(), status.strangers.end(),
-                                  [](const auto& each) { return each.second.origin != Origin(); });
+  const auto found = absl::c_find_if(
+      status.strangers, [](const auto& each) { return each.second.origin != Origin(); });
   return found == status.strangers.end() ? NodeId() : found->first;
 }
 
@@ -134,6 +134,12 @@ std::string DescribeForeignNode(const Settings& settings, const Status& status,
                       member != nullptr ? absl::StrCat(" --join-replaces ", id.value) : "");
 }
 
+// Describes a disconnected peer: "node 2 at 10.0.0.2:7101 (Connection refused)".
+std::string DescribeMissing(const PeerLinkStats& link) {
+  return absl::StrCat("node ", link.peer.value, " at ", absl::StrJoin(link.addresses, " or "),
+                      link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
+}
+
 Diagnostic DiagnoseNoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
@@ -163,16 +169,10 @@ Diagnostic DiagnoseNoMajority(const Status& status, const std::vector<PeerLinkSt
 
 }  // namespace
 
-std::string DescribeMissing(const PeerLinkStats& link) {
-  return absl::StrCat("node ", link.peer.value, " at ", absl::StrJoin(link.addresses, " or "),
-                      link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
-}
-
 ClusterMatch MatchCluster(const Settings& settings, const Status& status) {
   const auto& members = status.membership.membership.members;
-  const auto own = static_cast<std::size_t>(
-      std::count_if(members.begin(), members.end(),
-                    [&status](const auto& each) { return IsOfThisCluster(status, each.first); }));
+  const auto own = static_cast<std::size_t>(absl::c_count_if(
+      members, [&status](const auto& each) { return IsOfThisCluster(status, each.first); }));
   // Outdated settings may list many replaced nodes. That is no mismatch unless a foreign node has been seen.
   if (status.strangers.empty() || !status.waits.empty() ||
       own > NodesOutsideCluster(settings, status).size()) {

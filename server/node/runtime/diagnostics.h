@@ -36,9 +36,6 @@ enum class ClusterMatch : std::uint8_t {
 };
 ClusterMatch MatchCluster(const Settings& settings, const Status& status);
 
-// Describes a disconnected peer: "node 2 at 10.0.0.2:7101 (Connection refused)".
-std::string DescribeMissing(const PeerLinkStats& link);
-
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_NODE_RUNTIME_DIAGNOSTICS_H_

@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "core/assert.h"
 #include "core/base/buggify.h"
 #include "core/kv/command/payload.h"
 #include "core/kv/format/digest.h"

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "absl/strings/str_join.h"
-#include "core/kv/machine/sessions.h"
 #include "server/node/runtime/diagnostics.h"
 
 namespace lockstep::server {

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "server/node/base/contact.h"
 
 namespace lockstep::server {
@@ -108,8 +109,7 @@ std::string PeerDirectory::PeerAddressOf(NodeId node) const {
 std::vector<std::string> PeerDirectory::AddressesLocked(NodeId node) const {
   std::vector<std::string> addresses;
   const auto add = [&addresses](const std::string& address) {
-    if (!address.empty() &&
-        std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
+    if (!address.empty() && !absl::c_linear_search(addresses, address)) {
       addresses.push_back(address);
     }
   };

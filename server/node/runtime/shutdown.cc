@@ -1,7 +1,5 @@
 #include "server/node/runtime/shutdown.h"
 
-#include <optional>
-#include <utility>
 #include <variant>
 
 #include "server/node/runtime/tasks.h"
