@@ -39,7 +39,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
     if (inner_ == nullptr) {
       return;
     }
-    if (is_released_) {
+    if (is_admitted_) {
       inner_->OnMessage(std::move(message));
     } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
       messages_.push_back(std::move(message));
@@ -49,7 +49,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   }
   void OnHalfClosed() override {
     is_half_closed_ = true;
-    if (is_released_ && inner_ != nullptr) {
+    if (is_admitted_ && inner_ != nullptr) {
       inner_->OnHalfClosed();
     }
   }
@@ -60,8 +60,8 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   }
   bool takes_more() const override { return inner_ == nullptr || inner_->takes_more(); }
 
-  void Release() {
-    is_released_ = true;
+  void Admit() {
+    is_admitted_ = true;
     for (std::string& message : std::exchange(messages_, {})) {
       OnMessage(std::move(message));
     }
@@ -85,7 +85,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
   std::vector<std::string> messages_;
   std::size_t bytes_ = 0;
   bool is_half_closed_ = false;
-  bool is_released_ = false;
+  bool is_admitted_ = false;
 };
 
 // A token is checked even if authentication seems disabled: this member may not have applied AuthEnable yet. For
@@ -114,7 +114,8 @@ void AccessGuard::Authorize(Access access, kv::Credentials credentials, Instant 
        .credentials = std::move(credentials)});
 }
 
-std::optional<rpc::Status> AccessGuard::RefusalOf(Api api, int flags, bool requires_leader) const {
+std::optional<rpc::Status> AccessGuard::CheckAvailable(Api api, int flags,
+                                                       bool requires_leader) const {
   if (requires_leader && !node_.dispatcher->has_leader()) {
     return ToStatus(etcd::Error(Reason::kNoLeader));
   }
@@ -153,7 +154,7 @@ void AccessGuard::GuardUnary(Api api, bool checks_leader, rpc::Method& method) {
   method.serve = [this, api, checks_leader, access = method.access, flags = method.flags,
                   serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
     const bool requires_leader = checks_leader && call->metadata.requires_leader;
-    if (const std::optional<rpc::Status> refusal = RefusalOf(api, flags, requires_leader)) {
+    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, flags, requires_leader)) {
       return rpc::Refuse(std::move(call), *refusal);
     }
     call->credentials = authenticator_.Resolve(call->metadata);
@@ -178,7 +179,7 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
       [this, api, checks_leader, access = method.access, flags = method.flags,
        open = std::move(method.open)](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
     const bool requires_leader = checks_leader && client->Header("hasleader") == "true";
-    if (const std::optional<rpc::Status> refusal = RefusalOf(api, flags, requires_leader)) {
+    if (const std::optional<rpc::Status> refusal = CheckAvailable(api, flags, requires_leader)) {
       client->Finish(*refusal);
       return nullptr;
     }
@@ -194,7 +195,7 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
     stream->requires_leader = requires_leader;
     stream->needs_entries = (flags & rpc::kNeedsEntries) != 0;
     if (!NeedsAuthorization(access, credentials)) {
-      stream->Release();
+      stream->Admit();
       return stream;
     }
     Authorize(access, std::move(credentials), Instant::Never(),
@@ -204,12 +205,12 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
                   return;
                 }
                 // Here, a CommandResult is always a denial. A watch is denied in a response, as its client expects.
-                const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
+                const bool is_denied = std::holds_alternative<kv::CommandResult>(reply);
                 if (const std::optional<absl::Status> error = ErrorOf(reply);
-                    error && !(access == Access::kKnownToken && has_verdict)) {
+                    error && !(access == Access::kKnownToken && is_denied)) {
                   open_stream->Refuse(*error);
                 } else {
-                  open_stream->Release();
+                  open_stream->Admit();
                 }
               });
     return stream;
@@ -233,7 +234,7 @@ void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
                     serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
       // A new node must join the cluster that claims this address, not this node's.
       if (const std::optional<rpc::Status> refusal =
-              RefusalOf(Api::kNative, /*flags=*/0, /*requires_leader=*/false);
+              CheckAvailable(Api::kNative, /*flags=*/0, /*requires_leader=*/false);
           refusal && path == "/lockstep.v1.Cluster/JoinCluster") {
         return rpc::Refuse(std::move(call), *refusal);
       }

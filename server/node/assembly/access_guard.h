@@ -41,11 +41,11 @@ class AccessGuard {
   class GuardedStream;
 
   bool NeedsAuthorization(Access access, const kv::Credentials& credentials) const;
-  // Calls `next` on the port's thread with the replica's verdict.
+  // Calls `next` on the port's thread with the replica's reply.
   void Authorize(Access access, kv::Credentials credentials, Instant deadline,
                  std::function<void(const ReplyResult&)> next);
   // Returns a refusal if this member cannot serve a method with `flags` now.
-  std::optional<rpc::Status> RefusalOf(Api api, int flags, bool requires_leader) const;
+  std::optional<rpc::Status> CheckAvailable(Api api, int flags, bool requires_leader) const;
   void GuardUnary(Api api, bool checks_leader, rpc::Method& method);
   void GuardStream(Api api, bool checks_leader, rpc::Method& method);
 

@@ -27,8 +27,7 @@ absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& dir
                              const Replica& replica);
 
 // Sets `stored->applied_at_stop` if the record belongs to the files with the ID `incarnation`. Removes the record
-// durably:
-// it is wrong as soon as the node applies another entry.
+// durably: it is wrong as soon as the node applies another entry.
 absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& directory,
                               Incarnation incarnation, StoredState* stored);
 

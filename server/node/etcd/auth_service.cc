@@ -147,7 +147,7 @@ absl::StatusOr<pb::AuthUserAddResponse> AddUser(const UnaryCall& call,
   return Change<pb::AuthUserAddResponse>(call, std::move(change));
 }
 
-// As in etcd, a client may give a hash in place of the password. With neither, nobody can log in.
+// As in etcd, a client may give a hash in place of the password. With neither, the user cannot log in.
 absl::StatusOr<pb::AuthUserChangePasswordResponse> ChangePassword(
     const UnaryCall& call, const pb::AuthUserChangePasswordRequest& request) {
   kv::AuthChange change{.action = Action::kChangePassword, .user = request.name()};

@@ -52,7 +52,7 @@ absl::Status Submit(CallPtr& call, RequestBody&& body, Responder responder);
 template <class Response, class Encoder>
 auto RespondWith(Encoder encode) {
   return [encode = std::move(encode)](UnaryCall& call) {
-    if (call.FailIfRefused()) {
+    if (call.FailIfError()) {
       return;
     }
     Response response;

@@ -154,7 +154,7 @@ bool IsOfEtcdApi(const kv::TransactionResult& result) {
 }
 
 void RespondToExecute(const PrevKvFilter& filter, UnaryCall& call) {
-  if (call.FailIfRefused()) {
+  if (call.FailIfError()) {
     return;
   }
   const kv::TransactionResult& result = TransactionOf(*call.reply);

@@ -142,7 +142,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
                               .forwards = true,
                               .waits_for_leader = true,
                               .credentials = client_.credentials(),
-                              .client = ClientOf(client_.peer()),
+                              .client = ClientIdOf(client_.peer()),
                               .is_paced = true});
   }
 

@@ -199,7 +199,7 @@ absl::Status ServeAlarm(CallPtr& call) {
     return Unary(&ChangeAlarm)(call);
   }
   call->metric = "Status";
-  call->has_slow_method = true;
+  call->is_slow_method = true;
   return ServeFromStatus<pb::AlarmRequest, pb::AlarmResponse>(call);
 }
 

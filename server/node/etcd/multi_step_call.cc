@@ -83,8 +83,8 @@ void MultiStepCall::OnHalfClosed() {
 }
 
 void MultiStepCall::OnWritable() {
-  if (const std::uint64_t taken = std::exchange(unacknowledged_bytes_, 0); taken > 0) {
-    node().dispatcher->WatchTaken(id_, taken);
+  if (const std::uint64_t consumed = std::exchange(unacknowledged_bytes_, 0); consumed > 0) {
+    node().dispatcher->WatchTaken(id_, consumed);
   }
   Resume(awaits_writable_);
 }
@@ -108,7 +108,7 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
           orphaned(reply);
         }
       };
-  calls_.Submit(std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
+  calls_.Submit(std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
                 [calls = &calls_, on_reply](ReplyResult reply, ResponseBudget::Hold hold) {
                   // std::function requires copyable captures.
                   calls->run_([on_reply, reply = std::move(reply),

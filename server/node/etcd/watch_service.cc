@@ -179,8 +179,8 @@ class WatchService::Stream final : public rpc::Exchange {
   void OnHalfClosed() override {}  // the watches continue
   void OnWritable() override {
     client_.SetReadTimeout({});
-    if (const std::uint64_t taken = std::exchange(unacknowledged_bytes_, 0); taken > 0) {
-      service_.context_.dispatcher->WatchTaken(id_, taken);
+    if (const std::uint64_t consumed = std::exchange(unacknowledged_bytes_, 0); consumed > 0) {
+      service_.context_.dispatcher->WatchTaken(id_, consumed);
     }
   }
 

@@ -125,7 +125,7 @@ absl::Status ServeChange(CallPtr& call) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(auto body, DecodeClusterRequest(node, request));
   const auto respond = [](UnaryCall& done) {
-    if (!done.FailIfRefused()) {
+    if (!done.FailIfError()) {
       Response response;
       EncodeClusterResponse(done.node, std::get<Result>(*done.reply), &response);
       done.Succeed(response);

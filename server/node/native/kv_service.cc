@@ -110,7 +110,7 @@ absl::Status ServeKv(CallPtr& call) {
     body.is_buffered = true;
   }
   const auto respond = [](UnaryCall& done) {
-    if (!done.FailIfRefused()) {
+    if (!done.FailIfError()) {
       Response response;
       const absl::Status encoded = EncodeKvReply<Response, Result>(done, &response);
       encoded.ok() ? done.Succeed(response) : done.Fail(encoded);

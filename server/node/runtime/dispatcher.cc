@@ -120,7 +120,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
     request.done(Unserved::kStopping, {});
     return false;
   }
-  Queued& queued = QueueOf(request);
+  QueueSize& queued = QueueSizeOf(request);
   if (queued.requests.fetch_add(1) >=
           (request.is_paced ? limits_.paced_requests_max : limits_.queued_requests_max) ||
       Buggify(BuggifyPoint::kRefuseRequest)) {
@@ -134,7 +134,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
   const std::uint64_t bytes_max =
       request.is_paced ? limits_.paced_request_bytes_max : limits_.queued_request_bytes_max;
   if (before != 0 && before + request.bytes > bytes_max) {
-    Dequeued(request);
+    RemoveFromQueueSize(request);
     refused_.fetch_add(1);
     request.done(
         Refusal{.kind = RefusalKind::kOverloaded,
@@ -147,13 +147,13 @@ bool Dispatcher::Admit(ClientRequest& request) {
   return true;
 }
 
-void Dispatcher::Dequeued(const ClientRequest& request) {
-  QueueOf(request).requests.fetch_sub(1);
-  QueueOf(request).bytes.fetch_sub(request.bytes);
+void Dispatcher::RemoveFromQueueSize(const ClientRequest& request) {
+  QueueSizeOf(request).requests.fetch_sub(1);
+  QueueSizeOf(request).bytes.fetch_sub(request.bytes);
 }
 
 void Dispatcher::Reject(ClientRequest& request) {
-  Dequeued(request);
+  RemoveFromQueueSize(request);
   request.done(Unserved::kStopping, {});
 }
 
@@ -187,7 +187,7 @@ bool Dispatcher::CanRead(Duration timeout) {
 AdmissionCounts Dispatcher::admission() const {
   return {.requests = paced_.requests + unpaced_.requests,
           .request_bytes = paced_.bytes + unpaced_.bytes + background_.bytes,
-          .response_bytes = large_reads_.counted() + other_responses_.counted(),
+          .response_bytes = large_reads_.charged_bytes() + other_responses_.charged_bytes(),
           .responses_refused = responses_refused_,
           .refused = refused_};
 }
@@ -198,18 +198,18 @@ std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& 
   scheduler_->SetMembers(replica.node().membership().membership.members.size());
   const Instant now = environment_.Now();
   if (!scheduler_->CanStart(request) || Buggify(BuggifyPoint::kQueueRequest)) {
-    request.since = now;
-    scheduler_->Wait(std::move(request));
+    request.queued_at = now;
+    scheduler_->Enqueue(std::move(request));
     return std::nullopt;
   }
-  Dequeued(request);
+  RemoveFromQueueSize(request);
   return scheduler_->Start(request, now);
 }
 
 std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
   for (const ClientRequest& request : scheduler_->TakeExpired(now)) {
     refused_.fetch_add(1);
-    Drop(request, Unserved::kQueueFull);
+    FailWaiting(request, Unserved::kQueueFull);
   }
   std::vector<Request> started;
   while (started.size() < max) {
@@ -217,14 +217,14 @@ std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
     if (!next) {
       break;
     }
-    Dequeued(*next);
+    RemoveFromQueueSize(*next);
     started.push_back(scheduler_->Start(*next, now));
   }
   return started;
 }
 
-void Dispatcher::Drop(const ClientRequest& request, ReplyResult reply) {
-  Dequeued(request);
+void Dispatcher::FailWaiting(const ClientRequest& request, ReplyResult reply) {
+  RemoveFromQueueSize(request);
   request.done(std::move(reply), {});
 }
 
@@ -241,13 +241,14 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
              read == nullptr || read->consistency != Consistency::kSerializable;
          return each.cancellation.is_canceled() ||
                 (needs_leader && !has_leader && each.stuck_timeout != Duration() &&
-                 now >= each.since + each.stuck_timeout);
+                 now >= each.queued_at + each.stuck_timeout);
        })) {
     if (request.cancellation.is_canceled()) {
-      Drop(request, Unserved::kQueueFull);
+      FailWaiting(request, Unserved::kQueueFull);
     } else {
-      Drop(request,
-           Refusal{.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"});
+      FailWaiting(
+          request,
+          Refusal{.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"});
     }
   }
   return scheduler_->FindCanceled(now, WritesAreLostAfter(replica),
@@ -291,8 +292,8 @@ void Dispatcher::Respond(Reply reply) {
   // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
   auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes);
   if (reply.is_counted) {
-    hold = large_reads_.Take(bytes);
-    counted_.emplace_back(reply.id, hold->Observe());
+    hold = large_reads_.Charge(bytes);
+    unread_large_reads_.emplace_back(reply.id, hold->Observe());
   }
   if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
     responses_refused_.fetch_add(1);
@@ -308,15 +309,15 @@ void Dispatcher::Respond(Reply reply) {
 }
 
 std::vector<RequestId> Dispatcher::TakeConsumedReads() {
-  std::vector<RequestId> taken;
-  std::erase_if(counted_, [&taken](const auto& each) {
-    const bool is_taken = each.second.expired();
-    if (is_taken) {
-      taken.push_back(each.first);
+  std::vector<RequestId> consumed;
+  std::erase_if(unread_large_reads_, [&consumed](const auto& each) {
+    const bool is_consumed = each.second.expired();
+    if (is_consumed) {
+      consumed.push_back(each.first);
     }
-    return is_taken;
+    return is_consumed;
   });
-  return taken;
+  return consumed;
 }
 
 // Each sink gets its responses in order, in one batch.
@@ -352,7 +353,7 @@ void Dispatcher::AbandonInFlight() {
   }
 }
 // Sets the lowest bit because 0 means no client, whose unread responses the replica would not count.
-std::uint64_t ClientOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
+std::uint64_t ClientIdOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
 
 bool HasError(const ReplyResult& reply, kv::CommandError error) {
   const auto* found = std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply));

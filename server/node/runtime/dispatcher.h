@@ -95,7 +95,7 @@ class Dispatcher {
     kv::Credentials credentials = {};
     // No client waits for the request. Background requests have their own queue limit, so they displace no others.
     bool is_background = false;
-    std::uint64_t client = 1;  // ClientOf(); the node itself is one client
+    std::uint64_t client = 1;  // ClientIdOf(); the node itself is one client
     // The sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
     // On cancellation, a queued request is dropped, a read is stopped, and a write is no longer awaited if it was lost
@@ -104,8 +104,8 @@ class Dispatcher {
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
     // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
     Duration stuck_timeout = {};
-    std::size_t bytes = 0;  // set on admission
-    Instant since = {};     // when it was queued
+    std::size_t bytes = 0;   // set on admission
+    Instant queued_at = {};  // when it was queued
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -185,6 +185,7 @@ class Dispatcher {
     WatchRequest request;
     WatchSink* sink = nullptr;
   };
+  // The client of a watch stream has read this many bytes.
   struct ConsumedResponses {
     WatchStreamId stream;
     std::uint64_t bytes = 0;
@@ -234,7 +235,7 @@ class Dispatcher {
   // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
   std::vector<RequestId> TakeConsumedReads();
   // Returns the number of large reads that TakeConsumedReads() has yet to return.
-  std::size_t counted_responses() const { return counted_.size(); }
+  std::size_t counted_responses() const { return unread_large_reads_.size(); }
   void Notify(std::vector<WatchResponse> responses);
   // Updates term(), revision() and the other values that any thread may read.
   void Publish(const Replica& replica);
@@ -247,14 +248,14 @@ class Dispatcher {
  private:
   // Counts the request as queued, or fails it and returns false.
   bool Admit(ClientRequest& request);
-  void Dequeued(const ClientRequest& request);
+  void RemoveFromQueueSize(const ClientRequest& request);
   // Fails a request that was waiting for capacity.
-  void Drop(const ClientRequest& request, ReplyResult reply);
-  struct Queued {
+  void FailWaiting(const ClientRequest& request, ReplyResult reply);
+  struct QueueSize {
     std::atomic<std::size_t> requests = 0;
     std::atomic<std::size_t> bytes = 0;
   };
-  Queued& QueueOf(const ClientRequest& request) {
+  QueueSize& QueueSizeOf(const ClientRequest& request) {
     return request.is_background ? background_ : request.is_paced ? paced_ : unpaced_;
   }
 
@@ -265,7 +266,8 @@ class Dispatcher {
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
   Instant next_cancellation_;
-  std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;  // large reads; expire when read
+  std::vector<std::pair<RequestId, std::weak_ptr<void>>>
+      unread_large_reads_;  // large reads; expire when read
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
 
@@ -275,9 +277,9 @@ class Dispatcher {
   std::atomic<bool> has_leader_ = false;
   std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()
   std::atomic<bool> admitting_ = true;
-  Queued paced_;
-  Queued unpaced_;
-  Queued background_;
+  QueueSize paced_;
+  QueueSize unpaced_;
+  QueueSize background_;
   std::atomic<std::uint64_t> refused_ = 0;
   std::atomic<std::uint64_t> responses_refused_ = 0;
   ResponseBudget large_reads_;
@@ -285,7 +287,7 @@ class Dispatcher {
 };
 
 // Returns an ID for the connection from `peer`. It is always odd: the scheduler uses the lowest bit to mark reads.
-std::uint64_t ClientOf(const std::string& peer);
+std::uint64_t ClientIdOf(const std::string& peer);
 
 // Whether the replica has replied with this error.
 bool HasError(const ReplyResult& reply, kv::CommandError error);

@@ -33,8 +33,8 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
       replica_(std::move(replica)) {}
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
-  if (std::vector<RequestId> taken = TakeConsumedReads(); !taken.empty()) {
-    Step(TakenResponses{std::move(taken)});  // taken, consumed: both mean read by the client
+  if (std::vector<RequestId> consumed = TakeConsumedReads(); !consumed.empty()) {
+    Step(TakenResponses{std::move(consumed)});
   }
   for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
     Step(CanceledRequest{id});
@@ -121,7 +121,7 @@ void ReplicaLoop::Handle(Control& control) {
                           Accept(watch);
                           Step(std::move(watch));
                         },
-                        [this](ConsumedResponses& taken) { Step(taken); },
+                        [this](ConsumedResponses& consumed) { Step(consumed); },
                         [this](const Corruption& found) { Fail(found.error); },
                         [this](EndedWatch& ended) {
                           Accept(ended);
@@ -151,14 +151,14 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const DiskSpace& space) { replica_.DiskHas(space, now); },
           [&](Request& request) { replica_.Submit(std::move(request), now); },
           [&](const CanceledRequest& canceled) { replica_.Cancel(canceled.id, now); },
-          [&](const TakenResponses& taken) {
-            for (const RequestId id : taken.ids) {
+          [&](const TakenResponses& consumed) {
+            for (const RequestId id : consumed.ids) {
               replica_.ResponseTaken(id);
             }
           },
           [&](const WatchInput& watch) { replica_.Watch(watch.stream, watch.request, now); },
-          [&](const ConsumedResponses& taken) {
-            replica_.WatchTaken(taken.stream, taken.bytes, now);
+          [&](const ConsumedResponses& consumed) {
+            replica_.WatchTaken(consumed.stream, consumed.bytes, now);
           },
           [&](const EndedWatch& ended) { replica_.EndWatch(ended.stream); },
           [&](const CheckpointRequest&) { replica_.RequestCheckpoint(now); }},

@@ -40,7 +40,8 @@ class ReplicaLoop : public Dispatcher {
     std::vector<RequestId> ids;
   };
   struct CheckpointRequest {};
-  // Each alternative maps to one method of Replica. ConsumedResponses reports the bytes that a watch's client has read.
+  // Each alternative maps to one method of Replica.
+
   using ReplicaInput =
       std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
                    storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,

@@ -10,34 +10,34 @@ namespace lockstep::server {
 namespace {
 
 // An upper bound on the contents of a transaction's response.
-enum class Returns : std::uint8_t { kNothing, kFewValues, kRange };
+enum class ResponseSize : std::uint8_t { kNothing, kFewValues, kRange };
 
-Returns ReturnsOf(const kv::Transaction& transaction);
+ResponseSize ResponseSizeOf(const kv::Transaction& transaction);
 
-Returns ReturnsOf(const kv::Operation& operation) {
+ResponseSize ResponseSizeOf(const kv::Operation& operation) {
   constexpr std::uint64_t kFewKeys = 8;
   if (const auto* put = std::get_if<kv::Put>(&operation)) {
-    return put->without_previous ? Returns::kNothing : Returns::kFewValues;
+    return put->without_previous ? ResponseSize::kNothing : ResponseSize::kFewValues;
   }
   if (const auto* range = std::get_if<kv::Range>(&operation)) {
     const bool is_short = range->keys.end.empty() || range->count_only ||
                           (range->limit != 0 && range->limit <= kFewKeys);
-    return is_short ? Returns::kFewValues : Returns::kRange;
+    return is_short ? ResponseSize::kFewValues : ResponseSize::kRange;
   }
   if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
-    return removal->without_previous   ? Returns::kNothing
-           : removal->keys.end.empty() ? Returns::kFewValues
-                                       : Returns::kRange;
+    return removal->without_previous   ? ResponseSize::kNothing
+           : removal->keys.end.empty() ? ResponseSize::kFewValues
+                                       : ResponseSize::kRange;
   }
   const auto* nested = std::get_if<kv::Nested>(&operation);
-  return nested == nullptr ? Returns::kFewValues : ReturnsOf(nested->transaction.front());
+  return nested == nullptr ? ResponseSize::kFewValues : ResponseSizeOf(nested->transaction.front());
 }
 
-Returns ReturnsOf(const kv::Transaction& transaction) {
-  Returns most = Returns::kNothing;
+ResponseSize ResponseSizeOf(const kv::Transaction& transaction) {
+  ResponseSize most = ResponseSize::kNothing;
   for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
     for (const kv::Operation& operation : *branch) {
-      most = std::max(most, ReturnsOf(operation));
+      most = std::max(most, ResponseSizeOf(operation));
     }
   }
   return most;
@@ -84,12 +84,12 @@ RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
   // With an allowance for the command's encoding and credentials.
   Cost cost{.log_bytes = request.bytes + request.bytes / 16 + 256};
   const auto* transact = std::get_if<kv::Transact>(&request.body);
-  const Returns returns = transact == nullptr    ? Returns::kNothing
-                          : transact->invocation ? Returns::kFewValues
-                                                 : ReturnsOf(transact->transaction);
-  if (returns == Returns::kRange) {
+  const ResponseSize size = transact == nullptr    ? ResponseSize::kNothing
+                            : transact->invocation ? ResponseSize::kFewValues
+                                                   : ResponseSizeOf(transact->transaction);
+  if (size == ResponseSize::kRange) {
     cost.response_bytes = lane_bytes_max() / 2 + 1;  // one at a time
-  } else if (returns == Returns::kFewValues) {
+  } else if (size == ResponseSize::kFewValues) {
     cost.response_bytes = std::min(lane.expected_bytes, lane_bytes_max());
   }
   return cost;
@@ -100,7 +100,7 @@ bool RequestScheduler::FitsLane(const Cost& cost, const Lane& lane) const {
     return false;
   }
   const std::uint64_t used = lane.used_bytes();
-  const std::uint64_t used_by_all = responses_.counted() + total_.response_bytes;
+  const std::uint64_t used_by_all = responses_.charged_bytes() + total_.response_bytes;
   return used == 0 || cost.response_bytes == 0 ||
          (used + cost.response_bytes <= lane_bytes_max() &&
           used_by_all + cost.response_bytes <= limits_.response_bytes_max / 2);
@@ -145,7 +145,7 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
           request.client};
 }
 
-void RequestScheduler::Wait(ClientRequest request) {
+void RequestScheduler::Enqueue(ClientRequest request) {
   Lane& lane = LaneOf(request);
   if (lane.waiting.empty()) {
     turns_.push_back(&lane);
@@ -188,12 +188,12 @@ std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeExpired(Insta
 }
 
 std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeWaitingIf(
-    absl::FunctionRef<bool(const ClientRequest&)> is_taken) {
+    absl::FunctionRef<bool(const ClientRequest&)> matches) {
   std::vector<ClientRequest> taken;
   first_deadline_ = Instant::Never();
   for (Lane* const lane : turns_) {
     for (auto request = lane->waiting.begin(); request != lane->waiting.end();) {
-      if (is_taken(*request)) {
+      if (matches(*request)) {
         taken.push_back(std::move(*request));
         request = lane->waiting.erase(request);
       } else {
@@ -243,11 +243,11 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   if (bytes == 0) {
     return finished;
   }
-  if (lane.responses.counted() > lane_bytes_max() &&
-      responses_.counted() > limits_.response_bytes_max) {
+  if (lane.responses.charged_bytes() > lane_bytes_max() &&
+      responses_.charged_bytes() > limits_.response_bytes_max) {
     finished.hold.reset();
   } else {
-    finished.hold = lane.responses.Take(bytes);
+    finished.hold = lane.responses.Charge(bytes);
   }
   return finished;
 }

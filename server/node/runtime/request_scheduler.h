@@ -40,12 +40,12 @@ class RequestScheduler {
   // Returns the request to submit to the replica. It is in flight until Finish().
   Request Start(ClientRequest& request, Instant now);
   // Queues the request in its lane. Does not block.
-  void Wait(ClientRequest request);
+  void Enqueue(ClientRequest request);
   // Removes and returns the next waiting request that fits. The caller must Start() it next.
   std::optional<ClientRequest> TakeNext();
   // Removes and returns the waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
-  std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
+  std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> matches);
   // Returns the requests in flight that have been stuck (waiting for other members or a disk) for their stuck_timeout
   // in total, or were canceled. A canceled write is returned only `lost_after` its start, and never if that is nullopt.
   // The time since the previous call counts as stuck for each request that `may_be_stuck` now.
@@ -68,7 +68,7 @@ class RequestScheduler {
  private:
   struct Lane {
     explicit Lane(const ResponseBudget* all) : responses(all) {}
-    std::uint64_t used_bytes() const { return responses.counted() + reserved_bytes; }
+    std::uint64_t used_bytes() const { return responses.charged_bytes() + reserved_bytes; }
 
     std::list<ClientRequest> waiting;
     std::uint64_t in_flight = 0;

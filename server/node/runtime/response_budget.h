@@ -62,7 +62,7 @@ class ResponseBudget {
   explicit ResponseBudget(const ResponseBudget* parent = nullptr)
       : counter_(std::make_shared<Counter>(parent == nullptr ? nullptr : parent->counter_)) {}
 
-  Hold Take(std::uint64_t bytes) {
+  Hold Charge(std::uint64_t bytes) {
     for (Counter* counter = counter_.get(); counter != nullptr; counter = counter->parent.get()) {
       counter->bytes.fetch_add(bytes);
     }
@@ -72,7 +72,7 @@ class ResponseBudget {
   void SetContended(bool is_contended) { counter_->is_contended = is_contended; }
 
   // Returns the bytes that are currently held.
-  std::uint64_t counted() const { return counter_->bytes; }
+  std::uint64_t charged_bytes() const { return counter_->bytes; }
 
  private:
   const std::shared_ptr<Counter> counter_;

@@ -11,7 +11,7 @@
 
 namespace lockstep::server {
 
-// The first step of a graceful shutdown, before the requests in flight are drained.
+// The first step, before the requests in flight are drained.
 //
 // Transfers leadership if this node leads, so that the others need not detect its absence first. Blocks for up to
 // `timeout`.

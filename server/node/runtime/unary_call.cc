@@ -101,7 +101,7 @@ void UnaryCall::Fail(const absl::Status& error) {
                         : ToStatus(net::InvalidError(std::string(error.message()))));
 }
 
-bool UnaryCall::FailIfRefused() {
+bool UnaryCall::FailIfError() {
   const std::optional<rpc::Status> error = ErrorOf(*reply, api, node);
   if (error) {
     End(*error);
@@ -143,7 +143,7 @@ ReplyCallback ReturnWithReply(CallPtr& call, Responder responder) {
 void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder responder) {
   Batcher& batcher = *call->batcher;
   request.credentials = std::move(call->credentials);
-  request.client = call->peer == nullptr ? 1 : ClientOf(*call->peer);  // 1: the node itself
+  request.client = call->peer == nullptr ? 1 : ClientIdOf(*call->peer);  // 1: the node itself
   request.is_paced = call->has_flow_control;
   request.cancellation = call->cancellation;
   request.done = ReturnWithReply(call, std::move(responder));
@@ -157,7 +157,7 @@ void RespondFromStatus(CallPtr& call, std::function<void(UnaryCall&, const Statu
         CallPtr served(waiting);
         if (status == nullptr) {
           served->reply = Unserved::kStopping;
-          ReturnCall(served, &UnaryCall::FailIfRefused);
+          ReturnCall(served, &UnaryCall::FailIfError);
         } else {
           ReturnCall(served, [respond = std::move(respond), copy = *status](UnaryCall& done) {
             respond(done, copy);
@@ -181,7 +181,7 @@ rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext
       method.serve = [handler = row.handler,
                       flags = method.flags](std::unique_ptr<rpc::Call> made) {
         CallPtr call(static_cast<UnaryCall*>(made.release()));
-        call->has_slow_method = (flags & rpc::kSlow) != 0;
+        call->is_slow_method = (flags & rpc::kSlow) != 0;
         const absl::Status status = handler(call);
         CORE_ASSERT(status.ok() == (call == nullptr));
         if (!status.ok()) {

@@ -76,22 +76,20 @@ class UnaryCall final : public rpc::Call {
   // The native API reports `error` as an invalid request.
   void Fail(const absl::Status& error);
   // Ends the call and returns true if `reply` is an error.
-  bool FailIfRefused();
+  bool FailIfError();
 
   // Returns the deadline for the replica. The native API has a default, and etcd's is capped by the request timeout.
   Instant ReplyDeadline() const;
 
   void Complete() override;
-  bool is_slow() const override {
-    return has_slow_method || hold.bytes() >= ResponseBudget::kLarge;
-  }
-  bool blocks_others() const override { return !has_slow_method && hold.is_contended(); }
+  bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }
+  bool blocks_others() const override { return !is_slow_method && hold.is_contended(); }
 
   const ServiceContext& node;
   Batcher* const batcher;  // null on the peer port
   const Api api;
   Method metric;  // the `method` label of the request metrics
-  bool has_slow_method = false;
+  bool is_slow_method = false;
   Responder responder;
   std::optional<ReplyResult> reply;
   ResponseBudget::Hold hold;  // until the client has read the response

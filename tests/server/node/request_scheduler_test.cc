@@ -38,7 +38,7 @@ class RequestSchedulerTest : public ::testing::Test {
       if (scheduler().CanStart(request)) {
         started_.push_back(scheduler().Start(request, {}));
       } else {
-        scheduler().Wait(std::move(request));
+        scheduler().Enqueue(std::move(request));
       }
     }
   }
@@ -176,8 +176,8 @@ TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndDoNotBlockOthers) {
       ASSERT_TRUE(FinishOldest(kValue));
     }
   }
-  EXPECT_GT(responses_.counted(), limits_.response_bytes_max / 4);
-  EXPECT_LE(responses_.counted(), limits_.response_bytes_max / 2 + 10 * kValue);
+  EXPECT_GT(responses_.charged_bytes(), limits_.response_bytes_max / 4);
+  EXPECT_LE(responses_.charged_bytes(), limits_.response_bytes_max / 2 + 10 * kValue);
   Add(1, 101, Swap());
   EXPECT_EQ(StartWaiting(), Clients{101});
   unread_.clear();
