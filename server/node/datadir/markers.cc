@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
+#include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/stored_state.h"
 #include "core/types.h"

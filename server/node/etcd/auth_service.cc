@@ -1,3 +1,5 @@
+// Implements etcd's Auth service (services.h).
+
 #include <algorithm>
 #include <cstddef>
 #include <memory>

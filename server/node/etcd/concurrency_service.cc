@@ -1,3 +1,5 @@
+// Implements etcd's Lock and Election services (services.h).
+
 #include <cstdint>
 #include <memory>
 #include <optional>

@@ -1,3 +1,5 @@
+// Implements etcd's KV service (services.h).
+
 #include "server/node/native/kv_service.h"
 
 #include <functional>

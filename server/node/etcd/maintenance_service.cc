@@ -1,3 +1,5 @@
+// Implements etcd's Maintenance service (services.h).
+
 #include <array>
 #include <cstdint>
 #include <optional>

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace lockstep {
+namespace lockstep::server {
 namespace {
 
 // Combines lambdas into one visitor for std::visit. Abseil has this only from a release after Debian 12's.
@@ -13,12 +13,6 @@ struct Overloaded : Functions... {
 };
 template <class... Functions>
 Overloaded(Functions...) -> Overloaded<Functions...>;
-
-}  // namespace
-}  // namespace lockstep
-
-namespace lockstep::server {
-namespace {
 
 // Inputs between two flushes: enough for good batches, and few enough that a heartbeat does not wait for a whole
 // queue of requests.
