@@ -31,6 +31,16 @@ TEST(CtlOptionsTest, MembersAndLeadership) {
   EXPECT_EQ(Sent<v1::TransferLeadershipRequest>({"leader", "transfer", "2"}).node_id(), 2u);
 }
 
+TEST(CtlOptionsTest, OnlySnapshotSaveLooksUpEndpoints) {
+  const auto needs = [](const Arguments& line) {
+    return ParseCommandLine(line).value().command->needs();
+  };
+  EXPECT_EQ(needs({"snapshot", "save", "f"}), Command::Needs::kEndpoints);
+  EXPECT_EQ(needs({"snapshot", "status", "f"}), Command::Needs::kGlobalFlags);
+  EXPECT_EQ(needs({"snapshot", "restore", "f", "--data-dir=d", "--node-id=1", "--peer=1=n:1"}),
+            Command::Needs::kGlobalFlags);
+}
+
 // Keys and values are bytes: no word means anything else than itself, but for options and "-".
 TEST(CtlOptionsTest, WordsAreTakenAsTheyAre) {
   const auto keys = [](const Arguments& arguments) {

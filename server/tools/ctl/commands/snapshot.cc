@@ -319,7 +319,7 @@ absl::Status WithNextStep(const absl::Status& status) {
 
 class SnapshotStatusCommand final : public Command {
  public:
-  Needs needs() const override { return Needs::kEndpoints; }
+  Needs needs() const override { return Needs::kGlobalFlags; }
 
   void DeclareFlags(CLI::App& app) override {
     app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
@@ -339,7 +339,7 @@ class SnapshotStatusCommand final : public Command {
 
 class SnapshotRestoreCommand final : public Command {
  public:
-  Needs needs() const override { return Needs::kEndpoints; }
+  Needs needs() const override { return Needs::kGlobalFlags; }
 
   void DeclareFlags(CLI::App& app) override {
     app.add_option("FILE", file_, "Snapshot file of Lockstep or etcd.")->required();
