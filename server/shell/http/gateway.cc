@@ -509,11 +509,12 @@ class Gateway::UnaryResponse final : public HttpResponse {
 class Gateway::Stream final : public rpc::Client {
  public:
   Stream(Gateway* gateway, std::uint64_t stream_id, std::shared_ptr<Outbox> outbox,
-         HttpMetadata metadata)
+         const HttpRequest& head)
       : gateway_(*gateway),
         stream_id_(stream_id),
         outbox_(std::move(outbox)),
-        metadata_(std::move(metadata)) {}
+        peer_(head.peer),
+        metadata_(head.metadata) {}
 
   void Open(const rpc::Method& method) {
     counted_.emplace(method.counts);
@@ -542,10 +543,7 @@ class Gateway::Stream final : public rpc::Client {
     }
   }
 
-  const std::string& peer() const override {
-    static const std::string peer = "http";
-    return peer;
-  }
+  const std::string& peer() const override { return peer_; }
   std::string_view Header(std::string_view name) const override {
     const auto found = metadata_.find(name);
     return found == metadata_.end() ? std::string_view() : found->second;
@@ -578,6 +576,7 @@ class Gateway::Stream final : public rpc::Client {
   Gateway& gateway_;
   const std::uint64_t stream_id_;
   const std::shared_ptr<Outbox> outbox_;
+  const std::string peer_;
   const HttpMetadata metadata_;
   bool has_ended_ = false;
   std::optional<rpc::CountedCall> counted_;
@@ -846,8 +845,7 @@ void Gateway::Begin(const rpc::Method& method, std::uint64_t stream,
     return;  // the task that erases the stream may already have run
   }
   Stream& opened =
-      *streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, head.metadata))
-           .first->second;
+      *streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, head)).first->second;
   if (head.timeout) {
     opened.deadline = Driver::Now() + *head.timeout;
     next_expiry_ = std::min(next_expiry_, opened.deadline);

@@ -25,6 +25,7 @@
 #include "net/proto/kv.grpc.pb.h"
 #include "net/shell/call_status.h"
 #include "net/status.h"
+#include "server/shell/http/gateway.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/port.h"
@@ -589,6 +590,20 @@ TEST_F(NodeTest, AStoppedNodeComesBackWithItsData) {
   EXPECT_EQ(GetStatus().keys(), 1u);
   EXPECT_NE(digest, 0u);
   EXPECT_NE(log_text_.str().find("event=recovered log_entries="), std::string::npos);
+}
+
+TEST(GatewayTest, StreamReportsItsClientsAddress) {
+  std::string peer;
+  rpc::Methods methods;
+  methods["/etcdserverpb.Lease/LeaseKeepAlive"].open = [&peer](rpc::Client* client) {
+    peer = client->peer();
+    return std::unique_ptr<rpc::Exchange>();
+  };
+  etcd::Gateway gateway(
+      methods, [](const std::function<void()>& task) { task(); }, 1);
+  gateway.Api(0).serve(
+      {.method = "POST", .path = "/v3/lease/keepalive", .peer = "ipv4:127.0.0.1:4"}, [] {});
+  EXPECT_EQ(peer, "ipv4:127.0.0.1:4");
 }
 
 }  // namespace
