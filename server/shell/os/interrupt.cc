@@ -2,7 +2,7 @@
 
 #include <csignal>
 
-namespace lockstep::server::bench {
+namespace lockstep::server {
 namespace {
 
 volatile std::sig_atomic_t received_signal = 0;
@@ -23,4 +23,4 @@ absl::Status CheckInterrupted() {
 
 int InterruptedBy() { return received_signal; }
 
-}  // namespace lockstep::server::bench
+}  // namespace lockstep::server

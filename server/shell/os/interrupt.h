@@ -5,7 +5,7 @@
 
 #include "absl/status/status.h"
 
-namespace lockstep::server::bench {
+namespace lockstep::server {
 
 // Installs handlers that record SIGINT, SIGTERM and SIGHUP instead of terminating the process.
 void CatchInterrupts();
@@ -16,6 +16,6 @@ absl::Status CheckInterrupted();
 // Returns the recorded signal, or 0.
 int InterruptedBy();
 
-}  // namespace lockstep::server::bench
+}  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_SHELL_OS_INTERRUPT_H_

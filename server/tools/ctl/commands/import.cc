@@ -330,7 +330,7 @@ class Terminal final : public ImportConsole {
   }
 
   Request request() override {
-    const int signal = bench::InterruptedBy();
+    const int signal = InterruptedBy();
     // A closed terminal does not mean that the source's clients have been stopped.
     return signal == 0 ? Request::kNone : signal == SIGHUP ? Request::kAbort : Request::kFinish;
   }
@@ -351,7 +351,7 @@ Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json
   if (result.error) {
     Printed printed = PrintIncomplete(*result.error, result.has_changed_keys, json);
     if (result.error->kind == net::ErrorKind::kClosed) {
-      printed.code = static_cast<ExitCode>(128 + bench::InterruptedBy());
+      printed.code = static_cast<ExitCode>(128 + InterruptedBy());
     }
     if (result.is_unfinished) {
       printed.err +=
@@ -378,7 +378,7 @@ Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json
 Printed ImportFromCluster(const ImportOptions& options, const Context& context) {
   net::Client& target = *context.client;
   const bool nohup = IsIgnored(SIGHUP);
-  bench::CatchInterrupts();
+  CatchInterrupts();
   if (nohup) {
     std::signal(SIGHUP, SIG_IGN);
   }

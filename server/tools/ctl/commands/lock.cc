@@ -60,13 +60,13 @@ class Holder {
                            {.ttl_seconds = options_.time_to_live,
                             .wait = options_.wait,
                             .value = options_.value.value_or(""),
-                            .cancelled = [] { return bench::InterruptedBy() != 0; },
+                            .cancelled = [] { return InterruptedBy() != 0; },
                             .on_requeue =
                                 [](const net::Error& why) {
                                   Log("lost the place in the queue, queuing again: " + why.text);
                                 }});
     if (!acquired.done()) {
-      const int signal = bench::InterruptedBy();
+      const int signal = InterruptedBy();
       return signal != 0 ? Printed{static_cast<ExitCode>(128 + signal), "", ""}
                          : PrintFailure(acquired, json_);
     }
@@ -99,7 +99,7 @@ class Holder {
                         : Quoted(lock.key()))
               << "\n"
               << std::flush;
-    while (bench::InterruptedBy() == 0 && !lost_) {
+    while (InterruptedBy() == 0 && !lost_) {
       std::this_thread::sleep_for(kPollInterval);
       lost_ = MustStop(lock.lease());
     }
@@ -194,7 +194,7 @@ class HoldCommand final : public CommandWithOptions<HoldOptions> {
   }
 
   Printed Run(const Context& context) override {
-    bench::CatchInterrupts();
+    CatchInterrupts();
     return Holder(options_, context).Run();
   }
 

@@ -38,7 +38,7 @@ void CatchSignalsForJob() {
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
     sigaction(number, &action, nullptr);
   }
-  if (const int earlier = bench::InterruptedBy(); earlier != 0) {
+  if (const int earlier = InterruptedBy(); earlier != 0) {
     pending_signal = earlier;
   }
 }

@@ -16,7 +16,7 @@ namespace lockstep::server::ctl {
 // Returns the command's exit status once it and its descendants have exited. Meanwhile it polls
 // `deadlines` for the times of SIGTERM and SIGKILL, and forwards SIGINT, SIGTERM and SIGHUP. Unavailable: nothing was
 // started.
-// REQUIRES: bench::CatchInterrupts() was called.
+// REQUIRES: CatchInterrupts() was called.
 absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
                            const Program::Variables& variables,
                            const std::function<JobDeadlines()>& deadlines,
