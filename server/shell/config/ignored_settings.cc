@@ -1,6 +1,7 @@
 #include "server/shell/config/ignored_settings.h"
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "server/node/base/contact.h"
 #include "server/shell/config/table.h"
 
@@ -61,12 +62,8 @@ std::optional<Override> PeersOverride(const MemberState& state) {
   if (differences.empty() || state.settings.members.empty()) {
     return std::nullopt;
   }
-  std::string text = "the cluster's membership:";
-  for (const std::string& difference : differences) {
-    absl::StrAppend(&text, &difference == &differences.front() ? " " : "; ", difference);
-  }
   return Override{
-      text,
+      "the cluster's membership: " + absl::StrJoin(differences, "; "),
       "add members by starting them with --join, and remove them with 'lockstepctl member remove'; "
       "each node advertises its own addresses, or use 'lockstepctl member update'"};
 }

@@ -10,15 +10,22 @@
 namespace lockstep::server {
 namespace {
 
-using ValueList = std::vector<std::string>;
+// Returns a Setting::set that replaces `field` with a list, to which add(text, &list) appends each value.
+template <class List, class Add>
+auto ListSetter(List Settings::*field, Add add) {
+  return [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
+    List list;
+    for (const std::string& value : values) {
+      LOCKSTEP_RETURN_IF_ERROR(add(value, &list));
+    }
+    settings->*field = std::move(list);
+    return absl::OkStatus();
+  };
+}
 
-absl::StatusOr<Address> ParseDialed(const std::string& text) {
-  absl::StatusOr<Address> address = ParseAddress(text);
-  if (address.ok() && address->port == 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("'", text, "' is not a valid member address: its port is 0"));
-  }
-  return address;
+absl::Status AddDialed(const std::string& text, std::vector<Address>* addresses) {
+  LOCKSTEP_ASSIGN_OR_RETURN(addresses->emplace_back(), ParseDialed(text));
+  return absl::OkStatus();
 }
 
 absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* members) {
@@ -37,16 +44,13 @@ absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* member
   LOCKSTEP_ASSIGN_OR_RETURN(const Address peer, ParseDialed(addresses.substr(0, comma)));
   Member member{peer, std::nullopt};
   if (comma != std::string::npos) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const Address client, ParseDialed(addresses.substr(comma + 1)));
-    member.client = client;
+    LOCKSTEP_ASSIGN_OR_RETURN(member.client, ParseDialed(addresses.substr(comma + 1)));
   }
   if (!members->emplace(NodeId{*id}, member).second) {
     return absl::InvalidArgumentError(absl::StrCat("node ", *id, " is listed twice"));
   }
   return absl::OkStatus();
 }
-
-std::string ShowNothing(const Settings&) { return ""; }
 
 }  // namespace
 
@@ -60,6 +64,15 @@ absl::StatusOr<std::uint64_t> ParseNumber(const std::string& text, std::uint64_t
         absl::StrCat("'", text, "' is not a whole number from ", low, " to ", high));
   }
   return number;
+}
+
+absl::StatusOr<Address> ParseDialed(const std::string& text) {
+  absl::StatusOr<Address> address = ParseAddress(text);
+  if (address.ok() && address->port == 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("'", text, "' is not a valid member address: its port is 0"));
+  }
+  return address;
 }
 
 absl::StatusOr<bool> ParseWord(const std::string& text, const Word& first, const Word& second) {
@@ -88,93 +101,43 @@ absl::StatusOr<std::size_t> ParseWordIndex(const std::string& text,
 Setting Text(const char* name, const char* group, const char* value_name,
              absl::Status (*check)(const std::string& text), std::string Settings::*field,
              const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = value_name,
-          .help = help,
-          .kind = SettingKind::kText,
-          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            const absl::Status status = check(values.front());
-            if (status.ok()) {
-              settings->*field = values.front();
-            }
-            return status;
-          },
-          .show = [=](const Settings& settings) { return settings.*field; }};
+  const auto parse = [check](const std::string& text) -> absl::StatusOr<std::string> {
+    LOCKSTEP_RETURN_IF_ERROR(check(text));
+    return text;
+  };
+  return {name, group, value_name, help, SettingKind::kText, Setter(field, parse), field};
 }
 
 Setting Listen(const char* name, const char* group, const char* unset,
                std::optional<Address> Settings::*field, const char* help) {
   const bool may_be_off = std::string(unset) == "off";
-  return {.name = name,
-          .group = group,
-          .value_name = may_be_off ? "HOST:PORT|off" : "HOST:PORT",
-          .help = help,
-          .kind = SettingKind::kText,
-          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            if (may_be_off && values.front() == "off") {
-              settings->*field = std::nullopt;
-              return absl::OkStatus();
-            }
-            LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseAddress(values.front()));
-            settings->*field = address;
-            return absl::OkStatus();
-          },
-          .show = [=](const Settings& settings) -> std::string {
-            return settings.*field ? (settings.*field)->ToString() : unset;
-          }};
+  const auto parse = [=](const std::string& text) -> absl::StatusOr<std::optional<Address>> {
+    if (may_be_off && text == "off") {
+      return std::nullopt;
+    }
+    return ParseAddress(text);
+  };
+  const auto show = [=](const Settings& settings) {
+    return settings.*field ? (settings.*field)->ToString() : unset;
+  };
+  const char* const value_name = may_be_off ? "HOST:PORT|off" : "HOST:PORT";
+  return {name, group, value_name, help, SettingKind::kText, Setter(field, parse), show};
 }
 
 Setting Dialed(const char* name, const char* group, std::optional<Address> Settings::*field,
                const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = "HOST:PORT",
-          .help = help,
-          .kind = SettingKind::kText,
-          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseDialed(values.front()));
-            settings->*field = address;
-            return absl::OkStatus();
-          },
-          .show = &ShowNothing};
+  return {name, group, "HOST:PORT", help, SettingKind::kText, Setter(field, &ParseDialed)};
 }
 
 Setting DialedList(const char* name, const char* group, std::vector<Address> Settings::*field,
                    const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = "HOST:PORT",
-          .help = help,
-          .kind = SettingKind::kList,
-          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            std::vector<Address> addresses;
-            for (const std::string& value : values) {
-              LOCKSTEP_ASSIGN_OR_RETURN(const Address address, ParseDialed(value));
-              addresses.push_back(address);
-            }
-            settings->*field = std::move(addresses);
-            return absl::OkStatus();
-          },
-          .show = &ShowNothing};
+  return {name, group, "HOST:PORT", help, SettingKind::kList, ListSetter(field, &AddDialed)};
 }
 
 Setting MemberList(const char* name, const char* group, std::map<NodeId, Member> Settings::*field,
                    const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = "ID=PEER_ADDRESS[,CLIENT_ADDRESS]",
-          .help = help,
-          .kind = SettingKind::kList,
-          .set = [=](const ValueList& values, Settings* settings) -> absl::Status {
-            std::map<NodeId, Member> members;
-            for (const std::string& value : values) {
-              LOCKSTEP_RETURN_IF_ERROR(AddMember(value, &members));
-            }
-            settings->*field = std::move(members);
-            return absl::OkStatus();
-          },
-          .show = &ShowNothing};
+  const char* const value_name = "ID=PEER_ADDRESS[,CLIENT_ADDRESS]";
+  return {name, group, value_name, help, SettingKind::kList, ListSetter(field, &AddMember)};
 }
 
 }  // namespace lockstep::server

@@ -17,6 +17,7 @@
 #include "core/types.h"
 #include "server/node/base/settings.h"
 #include "server/shell/config/table.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 
@@ -52,30 +53,34 @@ inline std::uint64_t CountOf(std::integral auto field) { return static_cast<std:
 inline std::uint64_t CountOf(Duration field) { return static_cast<std::uint64_t>(field.ns); }
 inline std::uint64_t CountOf(NodeId field) { return field.value; }
 
+// These return InvalidArgument with a text that quotes `text`. ParseDialed() rejects port 0.
 absl::StatusOr<std::uint64_t> ParseNumber(const std::string& text, std::uint64_t low,
                                           std::uint64_t high);
+absl::StatusOr<Address> ParseDialed(const std::string& text);
+
+// Returns a Setting::set that stores the result of parse(text), a StatusOr, in `field`.
+template <class Struct, class Field, class Parse>
+auto Setter(Field Struct::*field, Parse parse) {
+  return [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
+    LOCKSTEP_ASSIGN_OR_RETURN(FieldOf(*settings, field), parse(values.front()));
+    return absl::OkStatus();
+  };
+}
 
 // A whole number of `unit` in [low, high]. A field below `low` means "not given".
 template <class Struct, class Field>
 Setting Number(const char* name, const char* group, Unit unit, std::uint64_t low,
                std::uint64_t high, Field Struct::*field, const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = unit.name,
-          .help = help,
-          .kind = SettingKind::kNumber,
-          .set = [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
-            const absl::StatusOr<std::uint64_t> number = ParseNumber(values.front(), low, high);
-            if (!number.ok()) {
-              return number.status();
-            }
-            SetCount(*number * unit.size, &FieldOf(*settings, field));
-            return absl::OkStatus();
-          },
-          .show = [=](const Settings& settings) -> std::string {
-            const std::uint64_t number = CountOf(FieldOf(settings, field)) / unit.size;
-            return number < low ? "" : std::to_string(number);
-          }};
+  const auto set = [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t number, ParseNumber(values.front(), low, high));
+    SetCount(number * unit.size, &FieldOf(*settings, field));
+    return absl::OkStatus();
+  };
+  const auto show = [=](const Settings& settings) {
+    const std::uint64_t number = CountOf(FieldOf(settings, field)) / unit.size;
+    return number < low ? "" : std::to_string(number);
+  };
+  return {name, group, unit.name, help, SettingKind::kNumber, set, show};
 }
 
 // A plain count. `counted` is its placeholder in --help.
@@ -95,22 +100,12 @@ absl::StatusOr<bool> ParseWord(const std::string& text, const Word& first, const
 template <class Struct>
 Setting Either(const char* name, const char* group, Word first, Word second, bool Struct::*field,
                const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = std::string(first.text) + "|" + second.text,
-          .help = help,
-          .kind = SettingKind::kText,
-          .set = [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
-            const absl::StatusOr<bool> meaning = ParseWord(values.front(), first, second);
-            if (!meaning.ok()) {
-              return meaning.status();
-            }
-            FieldOf(*settings, field) = *meaning;
-            return absl::OkStatus();
-          },
-          .show = [=](const Settings& settings) -> std::string {
-            return FieldOf(settings, field) == first.meaning ? first.text : second.text;
-          }};
+  const auto parse = [=](const std::string& text) { return ParseWord(text, first, second); };
+  const auto show = [=](const Settings& settings) {
+    return FieldOf(settings, field) == first.meaning ? first.text : second.text;
+  };
+  const std::string value_name = std::string(first.text) + "|" + second.text;
+  return {name, group, value_name, help, SettingKind::kText, Setter(field, parse), show};
 }
 
 // Returns the index of `text` in `words`. OneOf() uses the index as the enum's value.
@@ -120,22 +115,14 @@ absl::StatusOr<std::size_t> ParseWordIndex(const std::string& text,
 template <class Enum>
 Setting OneOf(const char* name, const char* group, const char* value_name,
               std::vector<std::string> words, Enum Settings::*field, const char* help) {
-  return {.name = name,
-          .group = group,
-          .value_name = value_name,
-          .help = help,
-          .kind = SettingKind::kText,
-          .set = [=](const std::vector<std::string>& values, Settings* settings) -> absl::Status {
-            const absl::StatusOr<std::size_t> index = ParseWordIndex(values.front(), words);
-            if (!index.ok()) {
-              return index.status();
-            }
-            settings->*field = static_cast<Enum>(*index);
-            return absl::OkStatus();
-          },
-          .show = [=](const Settings& settings) -> std::string {
-            return words[static_cast<std::size_t>(settings.*field)];
-          }};
+  const auto parse = [=](const std::string& text) -> absl::StatusOr<Enum> {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t index, ParseWordIndex(text, words));
+    return static_cast<Enum>(index);
+  };
+  const auto show = [=](const Settings& settings) {
+    return words[static_cast<std::size_t>(settings.*field)];
+  };
+  return {name, group, value_name, help, SettingKind::kText, Setter(field, parse), show};
 }
 
 // Any text that `check` accepts.

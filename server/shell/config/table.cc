@@ -1,15 +1,16 @@
 #include "server/shell/config/table.h"
 
-#include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/base/parsing.h"
 #include "core/kv/codec.h"
 #include "net/srv.h"
 #include "server/shell/config/rows.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -324,12 +325,6 @@ std::vector<Setting> MakeSettings() {
   };
 }
 
-std::string WithoutBlanks(std::string text) {
-  text.erase(std::remove_if(text.begin(), text.end(), [](char c) { return c == ' ' || c == '\t'; }),
-             text.end());
-  return text;
-}
-
 // Returns `amount` / `unit` if that is a whole number, or else `text`.
 std::string InUnits(std::optional<std::uint64_t> amount, std::uint64_t unit,
                     const std::string& text) {
@@ -363,7 +358,7 @@ std::string NormalizeValue(const Setting& setting, const std::string& text) {
   }
   if (form.find("HOST:PORT") != std::string_view::npos ||
       form.find("ADDRESS") != std::string_view::npos) {
-    const std::string address = WithoutBlanks(text);
+    const std::string address = absl::StrReplaceAll(text, {{" ", ""}, {"\t", ""}});
     return LowerCase(address) == "off" ? "off" : address;
   }
   return text;
@@ -391,11 +386,9 @@ absl::Status ApplySetting(const Setting& setting, const std::vector<std::string>
   for (const std::string& value : values) {
     normalized.push_back(NormalizeValue(setting, value));
   }
-  const absl::Status status = setting.set(normalized, settings);
-  if (status.ok()) {
-    settings->given[setting.name] = std::move(normalized);
-  }
-  return status;
+  LOCKSTEP_RETURN_IF_ERROR(setting.set(normalized, settings));
+  settings->given[setting.name] = std::move(normalized);
+  return absl::OkStatus();
 }
 
 }  // namespace lockstep::server

@@ -30,7 +30,7 @@ struct Setting {
   // Parses and stores one value, or one or more for kList. InvalidArgument gives the cause without the setting's name.
   std::function<absl::Status(const std::vector<std::string>& values, Settings* settings)> set;
   // Formats the value, which --help shows as the default; empty for none.
-  std::function<std::string(const Settings& settings)> show;
+  std::function<std::string(const Settings&)> show = [](const Settings&) { return ""; };
   OverrideRule override_rule = nullptr;  // null: the setting applies at every start
 
   // Returns this row with the rule that decides whether a node ignores the setting once it is a member.

@@ -287,10 +287,7 @@ class Translation {
       if (!metrics_use_tls) {
         return CheckPlaintext("", "listen-client-urls");
       }
-      if (absl::Status status = RefuseClientAuth("", "--listen-client-urls has http; use https");
-          !status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(RefuseClientAuth("", "--listen-client-urls has http; use https"));
     }
     if (values_.Get("cert-file").empty()) {
       settings_.auto_tls = values_.IsOn("auto-tls");
@@ -331,15 +328,14 @@ class Translation {
   }
 
   absl::Status TranslateClientProtocols() {
-    const absl::StatusOr<Duration> interval = DurationOf("grpc-keepalive-interval", Duration{1});
-    const absl::StatusOr<Duration> timeout = DurationOf("grpc-keepalive-timeout", Duration{1});
-    if (!interval.ok() || !timeout.ok()) {
-      return interval.ok() ? timeout.status() : interval.status();
-    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const Duration interval,
+                              DurationOf("grpc-keepalive-interval", Duration{1}));
+    LOCKSTEP_ASSIGN_OR_RETURN(const Duration timeout,
+                              DurationOf("grpc-keepalive-timeout", Duration{1}));
     // gRPC pings at most once a second.
-    const bool pings = *interval != Duration() && *timeout != Duration();
-    settings_.client_keepalive_interval = pings ? std::max(*interval, Seconds(1)) : Duration();
-    settings_.client_keepalive_timeout = *timeout;
+    const bool pings = interval != Duration() && timeout != Duration();
+    settings_.client_keepalive_interval = pings ? std::max(interval, Seconds(1)) : Duration();
+    settings_.client_keepalive_timeout = timeout;
     settings_.serves_json = values_.IsOn("enable-grpc-gateway");
     settings_.cors_origins = SplitList(values_.Get("cors"));
     settings_.allowed_hosts = SplitList(values_.Get("host-whitelist"));
@@ -525,9 +521,7 @@ class Translation {
     for (const char* const setting : {"request-bytes-max", "key-bytes-max", "value-bytes-max"}) {
       status.Update(SetClamped("max-request-bytes", setting, kRequestBytesMaxMax));
     }
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(status);
     if (IsActive(values_, "enable-v2")) {
       etcd().notes.emplace_back("--enable-v2 has no effect: only the v3 API is served");
     }
@@ -536,11 +530,8 @@ class Translation {
       return FlagError("quota-backend-bytes", "expected a whole number of bytes");
     }
     constexpr std::int64_t kQuotaMax = std::int64_t{1} << 40;
-    status = Set("quota-backend-bytes", "data-bytes-max",
-                 absl::StrCat(std::clamp<std::int64_t>(quota, 0, kQuotaMax)));
-    if (!status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Set("quota-backend-bytes", "data-bytes-max",
+                                 absl::StrCat(std::clamp<std::int64_t>(quota, 0, kQuotaMax))));
     if (!absl::SimpleAtoi(values_.Get("max-learners"), &etcd().learners_max)) {
       return FlagError("max-learners", "expected a whole number");
     }
@@ -681,36 +672,26 @@ absl::StatusOr<Settings> SettingsOf(const Values& values) { return Translation(v
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments,
                                             const std::vector<std::string>& environment) {
-  absl::StatusOr<Values> values = ReadFlags(arguments);
-  if (!values.ok()) {
-    return values.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(Values values, ReadFlags(arguments));
   Invocation invocation;
-  if (values->IsOn("help")) {
+  if (values.IsOn("help")) {
     invocation.print = DescribeFlags();
     return invocation;
   }
-  if (values->IsOn("version")) {
+  if (values.IsOn("version")) {
     invocation.print = DescribeEtcdVersion();
     return invocation;
   }
-  invocation.checks_only = values->IsOn("check-config");
-  LOCKSTEP_RETURN_IF_ERROR(AddVariables(environment, &*values));
-  if (const std::string file = values->Get("config-file"); !file.empty()) {
-    const Values replaced = *values;
-    values = ReadConfigFile(file);
-    if (!values.ok()) {
-      return values.status();
-    }
-    LOCKSTEP_RETURN_IF_ERROR(CheckNoSecurityLost(replaced, *values));
-    values->notes.push_back(absl::StrCat("all settings are read from ", file,
-                                         "; flags and environment variables are ignored"));
+  invocation.checks_only = values.IsOn("check-config");
+  LOCKSTEP_RETURN_IF_ERROR(AddVariables(environment, &values));
+  if (const std::string file = values.Get("config-file"); !file.empty()) {
+    const Values replaced = values;
+    LOCKSTEP_ASSIGN_OR_RETURN(values, ReadConfigFile(file));
+    LOCKSTEP_RETURN_IF_ERROR(CheckNoSecurityLost(replaced, values));
+    values.notes.push_back(absl::StrCat("all settings are read from ", file,
+                                        "; flags and environment variables are ignored"));
   }
-  absl::StatusOr<Settings> settings = SettingsOf(*values);
-  if (!settings.ok()) {
-    return settings.status();
-  }
-  invocation.settings = *std::move(settings);
+  LOCKSTEP_ASSIGN_OR_RETURN(invocation.settings, SettingsOf(values));
   return invocation;
 }
 

@@ -125,9 +125,7 @@ class Reader {
       }
       status.Update(CheckIgnored(is_first ? "unknown key; correct or remove it"
                                           : "only the first YAML document is read; move it there"));
-      if (!status.ok()) {
-        return status;
-      }
+      LOCKSTEP_RETURN_IF_ERROR(status);
     }
   }
 
@@ -178,17 +176,11 @@ class Reader {
       return key;
     }
     const bool is_client = *group->prefix == '\0';
-    const auto find = [&key](const auto& keys) -> std::string {
-      for (const GroupedKey& each : keys) {
-        if (key == each.key) {
-          return each.flag;
-        }
+    for (const GroupedKey& each :
+         is_client ? std::span<const GroupedKey>(kClientKeys) : kPeerKeys) {
+      if (key == each.key) {
+        return each.flag;
       }
-      return "";
-    };
-    const std::string named = is_client ? find(kClientKeys) : find(kPeerKeys);
-    if (!named.empty()) {
-      return named;
     }
     return key.starts_with(group->prefix) ? key : absl::StrCat(group->prefix, key);
   }
@@ -250,11 +242,8 @@ class Reader {
     Entries added;
     for (const yaml_node_item_t source :
          value.type == YAML_SEQUENCE_NODE ? ItemsOf(value) : std::span(&pair.value, 1)) {
-      absl::StatusOr<Entries> entries = Resolve(Node(source), depth + 1);
-      if (!entries.ok()) {
-        return entries.status();
-      }
-      added.merge(*entries);  // the first source wins
+      LOCKSTEP_ASSIGN_OR_RETURN(Entries entries, Resolve(Node(source), depth + 1));
+      added.merge(entries);  // the first source wins
     }
     for (const auto& [name, entry] : added) {
       // YAML's specification keeps the earlier value, and etcd's parser replaces it.

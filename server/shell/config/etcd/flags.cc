@@ -250,13 +250,6 @@ std::vector<Flag> MakeFlags() {
   };
 }
 
-const Flag* Find(std::string_view name) {
-  const std::vector<Flag>& flags = AllFlags();
-  const auto found = std::find_if(flags.begin(), flags.end(),
-                                  [name](const Flag& flag) { return name == flag.name; });
-  return found == flags.end() ? nullptr : &*found;
-}
-
 void AppendFlags(const char* heading, Use use, std::string* text) {
   absl::StrAppend(text, "\n", heading, "\n");
   for (const Flag& flag : AllFlags()) {
@@ -294,7 +287,12 @@ const Flag* FindFlag(std::string_view name) {
       name = renamed.now;
     }
   }
-  return Find(name);
+  for (const Flag& flag : AllFlags()) {
+    if (name == flag.name) {
+      return &flag;
+    }
+  }
+  return nullptr;
 }
 
 bool SuggestsSecurity(std::string_view name) {

@@ -1,5 +1,6 @@
 #include "server/shell/config/etcd/values.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -114,9 +115,7 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
       continue;
     }
     std::string flag = LowerCase(std::string_view(name).substr(sizeof(kVariablePrefix) - 1));
-    for (char& c : flag) {
-      c = c == '_' ? '-' : c;
-    }
+    std::replace(flag.begin(), flag.end(), '_', '-');
     if (flag == "ca-file" || flag == "peer-ca-file") {
       obsolete.emplace_back(name, flag == "ca-file" ? "trusted-ca-file" : "peer-trusted-ca-file");
     }
