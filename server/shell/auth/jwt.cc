@@ -122,21 +122,11 @@ std::optional<JwtKeys::Claims> ClaimsOf(nlohmann::json json) {
 
 }  // namespace
 
-struct JwtKeys::State {
-  const SigningMethod* method = nullptr;
-  Duration time_to_live = Seconds(300);
-  SharedKey signing;  // null if tokens are only verified
-  SharedKey verifying;
-};
-
-JwtKeys::JwtKeys(std::unique_ptr<State> state) : state_(std::move(state)) {}
-JwtKeys::~JwtKeys() = default;
-
 absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) {
   LOCKSTEP_ASSIGN_OR_RETURN(auto options, ParseOptions(text));
-  auto state = std::make_unique<State>();
-  state->method = SigningMethod::Find(options["sign-method"]);
-  if (state->method == nullptr) {
+  std::unique_ptr<JwtKeys> keys(new JwtKeys());
+  keys->method_ = SigningMethod::Find(options["sign-method"]);
+  if (keys->method_ == nullptr) {
     return absl::InvalidArgumentError(
         "sign-method must be EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512");
   }
@@ -145,47 +135,47 @@ absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) 
     if (!ttl || *ttl <= Duration()) {
       return absl::InvalidArgumentError("ttl is not a duration such as 10m");
     }
-    state->time_to_live = *ttl;
+    keys->time_to_live_ = *ttl;
   }
-  const SigningMethod& method = *state->method;
+  const SigningMethod& method = *keys->method_;
   const bool is_symmetric = method.family == SigningMethod::Family::kHmac;
   LOCKSTEP_ASSIGN_OR_RETURN(
-      state->signing,
+      keys->signing_,
       ReadKey(options["priv-key"], method, is_symmetric ? &ReadSecret : &rpc::ReadPrivateKey));
   if (!is_symmetric) {
-    LOCKSTEP_ASSIGN_OR_RETURN(state->verifying,
+    LOCKSTEP_ASSIGN_OR_RETURN(keys->verifying_,
                               ReadKey(options["pub-key"], method, &rpc::ReadPublicKey));
   }
-  if (state->verifying == nullptr) {
-    state->verifying = state->signing;
+  if (keys->verifying_ == nullptr) {
+    keys->verifying_ = keys->signing_;
   }
-  if (state->verifying == nullptr) {
+  if (keys->verifying_ == nullptr) {
     return absl::InvalidArgumentError(is_symmetric ? "priv-key is required"
                                                    : "pub-key or priv-key is required");
   }
-  if (state->signing != nullptr) {
-    const std::optional<std::string> signature = method.Sign(state->signing.get(), "trial");
+  if (keys->signing_ != nullptr) {
+    const std::optional<std::string> signature = method.Sign(keys->signing_.get(), "trial");
     if (!signature) {
       return UnsuitableKey(options["priv-key"]);
     }
-    if (!method.Verify(state->verifying.get(), "trial", *signature)) {
+    if (!method.Verify(keys->verifying_.get(), "trial", *signature)) {
       return absl::InvalidArgumentError(
           absl::StrCat(options["pub-key"], " does not match ", options["priv-key"]));
     }
   }
-  return std::unique_ptr<JwtKeys>(new JwtKeys(std::move(state)));
+  return keys;
 }
 
 absl::StatusOr<std::string> JwtKeys::Sign(const std::string& user, std::uint64_t revision) const {
-  if (state_->signing == nullptr) {
+  if (signing_ == nullptr) {
     return absl::UnknownError("auth: token signing attempted with verify-only key");
   }
   const auto expires =
-      static_cast<std::int64_t>(UnixSeconds() + static_cast<double>(state_->time_to_live.ns) / 1e9);
+      static_cast<std::int64_t>(UnixSeconds() + static_cast<double>(time_to_live_.ns) / 1e9);
   const std::string content =
-      absl::StrCat(EncodePart({{"alg", state_->method->name}, {"typ", "JWT"}}), ".",
+      absl::StrCat(EncodePart({{"alg", method_->name}, {"typ", "JWT"}}), ".",
                    EncodePart({{"username", user}, {"revision", revision}, {"exp", expires}}));
-  const std::optional<std::string> signature = state_->method->Sign(state_->signing.get(), content);
+  const std::optional<std::string> signature = method_->Sign(signing_.get(), content);
   if (!signature) {
     return absl::InternalError("the token cannot be signed");
   }
@@ -200,9 +190,9 @@ std::optional<JwtKeys::Claims> JwtKeys::Verify(const std::string& token) const {
   // The method is the configured one, so not even the header is decoded before the signature is verified.
   std::string signature;
   if (!absl::WebSafeBase64Unescape(parts[2], &signature) ||
-      !state_->method->Verify(state_->verifying.get(),
-                              std::string_view(token).substr(0, token.rfind('.')), signature) ||
-      !IsSupportedHeader(DecodePart(parts[0]), *state_->method)) {
+      !method_->Verify(verifying_.get(), std::string_view(token).substr(0, token.rfind('.')),
+                       signature) ||
+      !IsSupportedHeader(DecodePart(parts[0]), *method_)) {
     return std::nullopt;
   }
   return ClaimsOf(DecodePart(parts[1]));

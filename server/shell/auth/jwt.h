@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "core/types.h"
+#include "server/shell/auth/signing_method.h"
 
 namespace lockstep::server {
 
@@ -25,9 +26,6 @@ class JwtKeys {
   // `options` follow "jwt," in --auth-token: pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=5m.
   // InvalidArgument names the option or file and the cause.
   static absl::StatusOr<std::unique_ptr<JwtKeys>> Load(const std::string& options);
-  ~JwtKeys();
-  JwtKeys(const JwtKeys&) = delete;
-  JwtKeys& operator=(const JwtKeys&) = delete;
 
   // Fails without a private key.
   absl::StatusOr<std::string> Sign(const std::string& user, std::uint64_t revision) const;
@@ -36,10 +34,12 @@ class JwtKeys {
   std::optional<Claims> Verify(const std::string& token) const;
 
  private:
-  struct State;
-  explicit JwtKeys(std::unique_ptr<State> state);
+  JwtKeys() = default;
 
-  const std::unique_ptr<State> state_;
+  const SigningMethod* method_ = nullptr;
+  Duration time_to_live_ = Seconds(300);
+  std::shared_ptr<EVP_PKEY> signing_;  // null if tokens are only verified
+  std::shared_ptr<EVP_PKEY> verifying_;
 };
 
 }  // namespace lockstep::server

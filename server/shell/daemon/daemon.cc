@@ -282,22 +282,20 @@ int Run(Settings settings, NodeLog* log, Mailbox<StopReason>* stop_reasons, Outp
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);
   }
-  if (const auto* diverged = std::get_if<Diverged>(&received.front())) {
-    if (const absl::Status status =
-            MarkDiverged(SystemFileSystem(), settings.data_dir, diverged->why);
-        !status.ok()) {
+  const auto log_if_not_recorded = [log](const absl::Status& status) {
+    if (!status.ok()) {
       log->Write(LogLevel::kError, "divergence-not-noted",
                  {Field("error", std::string(status.message()))});
     }
+  };
+  if (const auto* diverged = std::get_if<Diverged>(&received.front())) {
+    log_if_not_recorded(MarkDiverged(SystemFileSystem(), settings.data_dir, diverged->why));
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);
   }
   const auto* removed = std::get_if<Removed>(&received.front());
   if (removed != nullptr) {
-    if (const absl::Status status = RecordExpulsion(SystemFileSystem(), settings); !status.ok()) {
-      log->Write(LogLevel::kError, "divergence-not-noted",
-                 {Field("error", std::string(status.message()))});
-    }
+    log_if_not_recorded(RecordExpulsion(SystemFileSystem(), settings));
     // The event is already logged; this line is for an operator at the terminal.
     output->error.Put("lockstepd: " + DescribeExpulsion(settings, removed->why));
   }

@@ -2,13 +2,11 @@
 
 #include <cstdint>
 #include <string>
-#include <tuple>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/str_cat.h"
 #include "server/node/rpc/health.h"
-#include "server/shell/os/listener.h"
+#include "server/shell/daemon/listeners.h"
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/node_transport.h"
 #include "server/shell/rpc/port.h"
@@ -18,10 +16,6 @@ namespace {
 
 constexpr std::uint64_t kReservedDescriptors = 64;  // not available to connections
 
-StartFailure ListenFailure(const char* setting, const absl::Status& why) {
-  return {ExitCode::kAddressInUse, absl::StrCat(setting, ": ", why.message())};
-}
-
 class SystemPorts final : public BootstrapPorts {
  public:
   SystemPorts() = default;
@@ -29,8 +23,8 @@ class SystemPorts final : public BootstrapPorts {
   SystemPorts& operator=(const SystemPorts&) = delete;
 
   ~SystemPorts() override {
-    peer_listener_.reset();
-    client_listener_.reset();
+    peer_listeners_.Stop();
+    client_listeners_.Stop();
     for (rpc::Port* const port : {peer_port_.get(), client_port_.get()}) {
       if (port != nullptr) {
         port->Stop(Milliseconds(200));
@@ -40,14 +34,12 @@ class SystemPorts final : public BootstrapPorts {
 
   std::optional<StartFailure> Start(const Settings& settings, rpc::Methods peer_methods,
                                     NodeLog* log) {
-    for (const auto& [setting, address, listener] :
-         {std::tuple("listen-peer", settings.peer_address(), &peer_listener_),
-          std::tuple("listen-client", settings.client_address(), &client_listener_)}) {
-      absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(address);
-      if (!bound.ok()) {
-        return ListenFailure(setting, bound.status());
-      }
-      *listener = *std::move(bound);
+    Address peer = settings.peer_address();
+    Address client = settings.client_address();
+    std::optional<StartFailure> failure = peer_listeners_.Bind(&peer, {});
+    failure = failure ? failure : client_listeners_.Bind(&client, {});
+    if (failure) {
+      return failure;
     }
 
     absl::StatusOr<std::unique_ptr<Certificates>> certificates = Certificates::Load(settings, log);
@@ -63,16 +55,11 @@ class SystemPorts final : public BootstrapPorts {
     peer_port_ = std::make_unique<rpc::Port>(std::move(peers));
     health_.AddTo(&clients.methods);
     client_port_ = std::make_unique<rpc::Port>(std::move(clients));
-    for (const auto& [setting, listener, port] :
-         {std::tuple("listen-peer", peer_listener_.get(), peer_port_.get()),
-          std::tuple("listen-client", client_listener_.get(), client_port_.get())}) {
-      if (const absl::Status started = listener->Start(
-              kReservedDescriptors, [port = port](int connection) { port->Serve(connection); });
-          !started.ok()) {
-        return ListenFailure(setting, started);
-      }
+    failure = peer_listeners_.Start([this](int socket, bool) { peer_port_->Serve(socket); });
+    if (failure) {
+      return failure;
     }
-    return std::nullopt;
+    return client_listeners_.Start([this](int socket, bool) { client_port_->Serve(socket); });
   }
 
  private:
@@ -80,8 +67,8 @@ class SystemPorts final : public BootstrapPorts {
   std::unique_ptr<Certificates> certificates_;
   std::unique_ptr<rpc::Port> peer_port_;
   std::unique_ptr<rpc::Port> client_port_;
-  std::unique_ptr<Listener> peer_listener_;
-  std::unique_ptr<Listener> client_listener_;
+  Listeners peer_listeners_{"listen-peer", kReservedDescriptors};
+  Listeners client_listeners_{"listen-client", kReservedDescriptors};
 };
 
 }  // namespace

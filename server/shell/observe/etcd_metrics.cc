@@ -115,38 +115,30 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
     const Status& status = *sample.status;
     const raft::Member* const self = status.membership.membership.Find(status.id);
     const v1::DatabaseSize& size = sample.described.database_size();
-    const struct {
-      const char* name;
-      const char* help;
-      double value;
-    } kGauges[] = {
-        {"etcd_server_has_leader", "1 if this node knows a leader.",
-         status.leader == NodeId() ? 0.0 : 1.0},
-        {"etcd_server_is_leader", "Same as lockstep_is_leader.",
-         status.role == Role::kLeader ? 1.0 : 0.0},
-        {"etcd_server_is_learner", "1 if this node is a learner.",
-         self != nullptr && self->learner ? 1.0 : 0.0},
-        {"etcd_server_proposals_committed_total", "Same as lockstep_commit_index.",
-         ToDouble(status.commit_index.value)},
-        {"etcd_server_proposals_applied_total", "Same as lockstep_applied_index.",
-         ToDouble(status.summary.applied_index.value)},
-        {"etcd_server_proposals_pending", "Same as lockstep_pending_requests.",
-         ToDouble(status.pending_requests)},
-        {"etcd_server_quota_backend_bytes",
-         "The quota data-bytes-max or, without one, the size in use at which writes are refused.",
-         ToDouble(size.quota_bytes())},
-        {"etcd_mvcc_db_total_size_in_bytes",
-         "Size of the data as the quota counts it or, without a quota, of state.db.",
-         ToDouble(size.total_bytes())},
-        {"etcd_mvcc_db_total_size_in_use_in_bytes", "The same, without the free pages of state.db.",
-         ToDouble(size.in_use_bytes())},
-        {"etcd_debugging_mvcc_current_revision", "Same as lockstep_revision.",
-         ToDouble(status.summary.revision.value)},
-        {"etcd_debugging_mvcc_keys_total", "Same as lockstep_keys.", ToDouble(status.keys)},
-    };
-    for (const auto& [name, help, value] : kGauges) {
-      scrape.Gauge(name, help, value);
-    }
+    scrape.Gauge("etcd_server_has_leader", "1 if this node knows a leader.",
+                 status.leader != NodeId());
+    scrape.Gauge("etcd_server_is_leader", "Same as lockstep_is_leader.",
+                 status.role == Role::kLeader);
+    scrape.Gauge("etcd_server_is_learner", "1 if this node is a learner.",
+                 self != nullptr && self->learner);
+    scrape.Gauge("etcd_server_proposals_committed_total", "Same as lockstep_commit_index.",
+                 status.commit_index.value);
+    scrape.Gauge("etcd_server_proposals_applied_total", "Same as lockstep_applied_index.",
+                 status.summary.applied_index.value);
+    scrape.Gauge("etcd_server_proposals_pending", "Same as lockstep_pending_requests.",
+                 status.pending_requests);
+    scrape.Gauge(
+        "etcd_server_quota_backend_bytes",
+        "The quota data-bytes-max or, without one, the size in use at which writes are refused.",
+        size.quota_bytes());
+    scrape.Gauge("etcd_mvcc_db_total_size_in_bytes",
+                 "Size of the data as the quota counts it or, without a quota, of state.db.",
+                 size.total_bytes());
+    scrape.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
+                 "The same, without the free pages of state.db.", size.in_use_bytes());
+    scrape.Gauge("etcd_debugging_mvcc_current_revision", "Same as lockstep_revision.",
+                 status.summary.revision.value);
+    scrape.Gauge("etcd_debugging_mvcc_keys_total", "Same as lockstep_keys.", status.keys);
   }
   scrape.Gauge("etcd_server_version",
                "Always 1; the label is the etcd version whose API is served.", 1,
@@ -156,56 +148,44 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
                "Always 1; the label is the etcd cluster version that is reported.", 1,
                {{"cluster_version", std::string(cluster.substr(0, cluster.rfind('.')))}});
   scrape.Gauge("etcd_debugging_mvcc_watcher_total", "Open watches of this node's clients.",
-               static_cast<double>(watches_.load()));
+               watches_.load());
   scrape.Gauge("etcd_debugging_mvcc_watch_stream_total",
-               "Open watch streams of this node's clients.",
-               static_cast<double>(watch_streams_.load()));
-  const struct {
-    const char* name;
-    const char* help;
-    double value;
-  } kCounts[] = {
-      {"etcd_server_leader_changes_seen_total", "Same as lockstep_leader_changes_total.",
-       counted.leader_changes},
-      {"etcd_server_proposals_failed_total",
-       "Writes that failed with UNAVAILABLE, ABORTED, DEADLINE_EXCEEDED or UNKNOWN.",
-       counted.failed_proposals},
-      {"etcd_server_health_success", "Successful /health checks.", ToDouble(healthy_)},
-      {"etcd_server_health_failures", "Failed /health checks.", ToDouble(unhealthy_)},
-      {"etcd_mvcc_put_total", "Puts by this node's clients, including those in transactions.",
-       ToDouble(puts_)},
-      {"etcd_mvcc_delete_total", "Deletes by this node's clients, including those in transactions.",
-       ToDouble(deletes_)},
-      {"etcd_mvcc_range_total", "Reads by this node's clients, including those in transactions.",
-       counted.ranges + ToDouble(ranges_)},
-      {"etcd_mvcc_txn_total", "Transactions of more than one operation by this node's clients.",
-       ToDouble(transactions_)},
-      {"etcd_debugging_lease_granted_total", "Leases granted to clients of this node.",
-       counted.leases_granted},
-      {"etcd_debugging_lease_revoked_total", "Leases revoked by clients of this node.",
-       counted.leases_revoked},
-      {"etcd_network_client_grpc_received_bytes_total", "Bytes received from gRPC clients.",
-       ToDouble(sample.received_bytes)},
-      {"etcd_network_client_grpc_sent_bytes_total", "Bytes sent to gRPC clients.",
-       ToDouble(sample.sent_bytes)},
-  };
-  for (const auto& [name, help, value] : kCounts) {
-    scrape.Count(name, help, value);
-  }
+               "Open watch streams of this node's clients.", watch_streams_.load());
+  scrape.Count("etcd_server_leader_changes_seen_total", "Same as lockstep_leader_changes_total.",
+               counted.leader_changes);
+  scrape.Count("etcd_server_proposals_failed_total",
+               "Writes that failed with UNAVAILABLE, ABORTED, DEADLINE_EXCEEDED or UNKNOWN.",
+               counted.failed_proposals);
+  scrape.Count("etcd_server_health_success", "Successful /health checks.", healthy_.load());
+  scrape.Count("etcd_server_health_failures", "Failed /health checks.", unhealthy_.load());
+  scrape.Count("etcd_mvcc_put_total",
+               "Puts by this node's clients, including those in transactions.", puts_.load());
+  scrape.Count("etcd_mvcc_delete_total",
+               "Deletes by this node's clients, including those in transactions.", deletes_.load());
+  scrape.Count("etcd_mvcc_range_total",
+               "Reads by this node's clients, including those in transactions.",
+               counted.ranges + ToDouble(ranges_.load()));
+  scrape.Count("etcd_mvcc_txn_total",
+               "Transactions of more than one operation by this node's clients.",
+               transactions_.load());
+  scrape.Count("etcd_debugging_lease_granted_total", "Leases granted to clients of this node.",
+               counted.leases_granted);
+  scrape.Count("etcd_debugging_lease_revoked_total", "Leases revoked by clients of this node.",
+               counted.leases_revoked);
+  scrape.Count("etcd_network_client_grpc_received_bytes_total", "Bytes received from gRPC clients.",
+               sample.received_bytes);
+  scrape.Count("etcd_network_client_grpc_sent_bytes_total", "Bytes sent to gRPC clients.",
+               sample.sent_bytes);
   for (const PeerLinkStats& link : sample.links) {
     scrape.Count("etcd_network_peer_sent_failures_total",
                  "Dropped messages and failed connections to a member.",
-                 ToDouble(link.dropped_messages + link.streams_failed), {{"To", Hex(link.peer)}});
-  }
-  for (const PeerLinkStats& link : sample.links) {
+                 link.dropped_messages + link.streams_failed, {{"To", Hex(link.peer)}});
     scrape.Count("etcd_network_peer_sent_bytes_total", "Bytes of Raft messages sent to a member.",
-                 ToDouble(link.sent_bytes), {{"To", Hex(link.peer)}});
-  }
-  for (const PeerLinkStats& link : sample.links) {
+                 link.sent_bytes, {{"To", Hex(link.peer)}});
     const auto received = sample.incoming.received_bytes.find(link.peer);
     scrape.Count("etcd_network_peer_received_bytes_total",
                  "Bytes of Raft messages received from a member.",
-                 received == sample.incoming.received_bytes.end() ? 0 : ToDouble(received->second),
+                 received == sample.incoming.received_bytes.end() ? 0 : received->second,
                  {{"From", Hex(link.peer)}});
   }
   DescribeCalls(scrape);
@@ -251,9 +231,7 @@ prometheus::MetricFamily EtcdMetrics::HandlingTimes(const std::vector<Histogram*
 void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
   for (const auto& [labels, counts] : calls_) {
     scrape.Count("grpc_server_started_total", "RPCs started by clients, including JSON requests.",
-                 ToDouble(counts->begun), labels);
-  }
-  for (const auto& [labels, counts] : calls_) {
+                 counts->begun.load(), labels);
     for (std::size_t code = 0; code < kGoCodeNames.size(); ++code) {
       const std::uint64_t ended = counts->ended[code];
       if (ended != 0 || code == 0) {  // most codes never occur
@@ -261,7 +239,7 @@ void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
         all.emplace("grpc_code", kGoCodeNames[code]);
         scrape.Count("grpc_server_handled_total",
                      "Completed RPCs, by status code. Redirected: a follower named the leader.",
-                     ToDouble(ended), all);
+                     ended, all);
       }
     }
   }

@@ -20,20 +20,18 @@ void AddQuorum(const v1::StatusResponse& status, Scrape& scrape) {
   scrape.Gauge("lockstep_fault_tolerance",
                "On the leader: how many more voters may fail without loss of the quorum.",
                voters.fault_tolerance());
-  const auto add_for_peers = [&](const char* name, const char* help, const auto& holds) {
-    for (const v1::Member& member : status.members()) {
-      if (member.node_id() != status.node_id()) {
-        scrape.Gauge(name, help, holds(member) ? 1 : 0,
-                     {{"peer", std::to_string(member.node_id())}});
-      }
+  for (const v1::Member& member : status.members()) {
+    if (member.node_id() == status.node_id()) {
+      continue;
     }
-  };
-  add_for_peers("lockstep_peer_unreachable",
-                "On the leader: 1 if a member has been silent for three election timeouts, or for "
-                "one without a connection.",
-                [&status](const v1::Member& member) { return IsUnreachable(status, member); });
-  add_for_peers("lockstep_peer_is_learner", "On the leader: 1 if a member is a learner.",
-                [](const v1::Member& member) { return member.standing() == v1::Member::LEARNER; });
+    const Scrape::Labels peer = {{"peer", std::to_string(member.node_id())}};
+    scrape.Gauge("lockstep_peer_unreachable",
+                 "On the leader: 1 if a member has been silent for three election timeouts, or for "
+                 "one without a connection.",
+                 IsUnreachable(status, member), peer);
+    scrape.Gauge("lockstep_peer_is_learner", "On the leader: 1 if a member is a learner.",
+                 member.standing() == v1::Member::LEARNER, peer);
+  }
 }
 
 void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
@@ -48,13 +46,11 @@ void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
     scrape.Gauge("lockstep_space_available_bytes",
                  "Space left in a resource (data-dir, wal-dir, quota or memory) until writes that "
                  "add data are refused.",
-                 ToDouble(space.available_bytes()), {{"resource", space.resource()}});
-  }
-  for (const v1::Space& space : status.space()) {
+                 space.available_bytes(), {{"resource", space.resource()}});
     scrape.Gauge(
         "lockstep_space_low_bytes",
         "Value of lockstep_space_available_bytes below which a resource counts as filling.",
-        ToDouble(space.low_bytes()), {{"resource", space.resource()}});
+        space.low_bytes(), {{"resource", space.resource()}});
   }
 }
 
@@ -87,7 +83,7 @@ void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
   scrape.Gauge("lockstep_uptime_seconds", "Time since this member began to serve.",
                SecondsOf(status.uptime_ns()));
   scrape.Gauge("lockstep_inconsistent", "1 if the members' data is known to differ.",
-               status.inconsistent() ? 1 : 0);
+               status.inconsistent());
   scrape.Gauge("lockstep_alarms", "Alarms that operators have raised in the cluster.",
                status.alarms_size());
   const auto troubles =
@@ -96,13 +92,12 @@ void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
   scrape.Gauge(
       "lockstep_troubles",
       "Problems that this member reports in 'lockstepctl status', other than having no leader.",
-      static_cast<double>(troubles));
+      troubles);
   for (const v1::CertificateExpiry& certificate : status.certificates()) {
     scrape.Gauge("lockstep_certificate_expiry_seconds",
                  "Time until the certificate in the file that a setting names expires; negative "
                  "afterwards. Of a CA bundle, the latest expiry.",
-                 static_cast<double>(certificate.expires_in_seconds()),
-                 {{"setting", certificate.setting()}});
+                 certificate.expires_in_seconds(), {{"setting", certificate.setting()}});
   }
   for (const v1::SettingValue& setting : status.shared_settings()) {
     scrape.Gauge("lockstep_setting_info", "1 for each setting that should be equal on all members.",

@@ -1,26 +1,19 @@
 #include "server/shell/observe/log.h"
 
 #include <algorithm>
-#include <ctime>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
+#include "absl/time/time.h"
 #include "server/node/base/text.h"
 
 namespace lockstep::server {
 namespace {
 
-// `digits` is the precision of the seconds: 3 or 6.
+// `digits` is the precision of the seconds.
 std::string FormatTime(std::chrono::system_clock::time_point time, int digits) {
-  const auto since_epoch =
-      std::chrono::duration_cast<std::chrono::microseconds>(time.time_since_epoch()).count();
-  const std::time_t seconds = static_cast<std::time_t>(since_epoch / 1'000'000);
-  const auto fraction = since_epoch % 1'000'000 / (digits == 3 ? 1000 : 1);
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  return absl::StrFormat("%04d-%02d-%02dT%02d:%02d:%02d.%0*dZ", utc.tm_year + 1900, utc.tm_mon + 1,
-                         utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, digits, fraction);
+  return absl::FormatTime(absl::StrCat("%Y-%m-%dT%H:%M:%E", digits, "SZ"), absl::FromChrono(time),
+                          absl::UTCTimeZone());
 }
 
 // The log messages that etcd's tools and tests wait for.

@@ -28,7 +28,6 @@ using prometheus::Counter;
 using prometheus::Family;
 using prometheus::Histogram;
 using prometheus::MetricFamily;
-using prometheus::MetricType;
 using Labels = Scrape::Labels;
 
 // In the order of ReadPath.
@@ -340,68 +339,58 @@ namespace {
 
 void AddStatus(const Status& status, Scrape& scrape) {
   const bool leads = status.role == Role::kLeader;
-  scrape.Gauge("lockstep_term", "The current term.", ToDouble(status.term.value));
-  scrape.Gauge("lockstep_is_leader", "1 if this node is the leader.", leads ? 1 : 0);
-  scrape.Gauge("lockstep_leader_id", "Node ID of the leader, 0 if unknown.",
-               ToDouble(status.leader.value));
+  scrape.Gauge("lockstep_term", "The current term.", status.term.value);
+  scrape.Gauge("lockstep_is_leader", "1 if this node is the leader.", leads);
+  scrape.Gauge("lockstep_leader_id", "Node ID of the leader, 0 if unknown.", status.leader.value);
   scrape.Gauge("lockstep_log_first_index", "Index of the first entry in the Raft log.",
-               ToDouble(status.first_index.value));
+               status.first_index.value);
   scrape.Gauge("lockstep_log_last_index", "Index of the last entry in the Raft log.",
-               ToDouble(status.last_index.value));
+               status.last_index.value);
   scrape.Gauge("lockstep_log_durable_index",
-               "Index of the last entry that is durable on this node.",
-               ToDouble(status.durable_index.value));
+               "Index of the last entry that is durable on this node.", status.durable_index.value);
   scrape.Gauge("lockstep_commit_index", "Index of the last entry known to be committed.",
-               ToDouble(status.commit_index.value));
+               status.commit_index.value);
   scrape.Gauge("lockstep_applied_index", "Index of the last applied entry.",
-               ToDouble(status.summary.applied_index.value));
+               status.summary.applied_index.value);
   scrape.Gauge("lockstep_checkpoint_index", "Index of the last entry included in a checkpoint.",
-               ToDouble(status.checkpoint_index.value));
+               status.checkpoint_index.value);
   scrape.Gauge("lockstep_apply_lag_entries", "Entries committed and not yet applied here.",
-               ToDouble(status.commit_index.value - status.summary.applied_index.value));
+               status.commit_index.value - status.summary.applied_index.value);
   scrape.Gauge("lockstep_revision", "Current revision of the key-value store.",
-               ToDouble(status.summary.revision.value));
-  scrape.Gauge("lockstep_keys", "Keys in the store.", ToDouble(status.keys));
-  scrape.Gauge("lockstep_sessions", "Open client sessions.", ToDouble(status.sessions));
+               status.summary.revision.value);
+  scrape.Gauge("lockstep_keys", "Keys in the store.", status.keys);
+  scrape.Gauge("lockstep_sessions", "Open client sessions.", status.sessions);
   scrape.Gauge("lockstep_index_bytes", "Memory of the index of keys, versions and leases.",
-               ToDouble(status.index_bytes));
-  scrape.Gauge("lockstep_cache_bytes", "Memory of cached values.", ToDouble(status.cache_bytes));
+               status.index_bytes);
+  scrape.Gauge("lockstep_cache_bytes", "Memory of cached values.", status.cache_bytes);
   scrape.Count("lockstep_values_loaded_total",
-               "Values read from state.db because they were not cached.",
-               ToDouble(status.loaded_values));
+               "Values read from state.db because they were not cached.", status.loaded_values);
   scrape.Gauge("lockstep_pending_requests", "Requests in flight in the replica.",
-               ToDouble(status.pending_requests));
+               status.pending_requests);
   scrape.Gauge("lockstep_log_memory_bytes", "Size of the log's entries in memory.",
-               ToDouble(status.log_bytes));
+               status.log_bytes);
   if (status.disk) {
     scrape.Gauge("lockstep_disk_free_bytes", "Free disk space available to the databases.",
-                 ToDouble(status.disk->free_bytes));
+                 status.disk->free_bytes);
     scrape.Gauge("lockstep_state_free_bytes",
                  "Free space inside state.db, reused before the file grows.",
-                 ToDouble(status.disk->state_free_bytes));
+                 status.disk->state_free_bytes);
   }
   scrape.Gauge("lockstep_no_space",
                "1 if this node refuses writes for lack of space, as with etcd's NOSPACE alarm.",
-               status.short_of_space ? 1 : 0);
+               status.short_of_space);
 }
 
 void AddPeers(const Status& status, Scrape& scrape) {
   for (const PeerStatus& peer : status.peers) {
     scrape.Gauge("lockstep_peer_match_index",
                  "On the leader: index of the last entry known to be durable on a follower.",
-                 ToDouble(peer.match_index.value), {{"peer", Text(peer.id)}});
-  }
-  for (const PeerStatus& peer : status.peers) {
+                 peer.match_index.value, {{"peer", Text(peer.id)}});
     scrape.Gauge("lockstep_peer_lag_entries", "On the leader: log entries that a follower lacks.",
-                 ToDouble(status.last_index.value - peer.match_index.value),
-                 {{"peer", Text(peer.id)}});
-  }
-  for (const PeerStatus& peer : status.peers) {
+                 status.last_index.value - peer.match_index.value, {{"peer", Text(peer.id)}});
     scrape.Gauge("lockstep_peer_in_flight",
                  "On the leader: unacknowledged AppendEntries requests to a follower.",
-                 ToDouble(peer.in_flight), {{"peer", Text(peer.id)}});
-  }
-  for (const PeerStatus& peer : status.peers) {
+                 peer.in_flight, {{"peer", Text(peer.id)}});
     if (peer.since_contact) {
       scrape.Gauge("lockstep_peer_since_contact_seconds",
                    "On the leader: time since a follower's last response.",
@@ -411,48 +400,30 @@ void AddPeers(const Status& status, Scrape& scrape) {
 }
 
 void AddLinks(const NodeSample& sample, Scrape& scrape) {
-  using Link = PeerLinkStats;
-  struct Row {
-    const char* name;
-    const char* help;
-    MetricType type;
-    double (*value)(const Link&);
-  };
-  static constexpr Row kRows[] = {
-      {"lockstep_peer_connected", "1 if the stream to a member is open.", MetricType::Gauge,
-       [](const Link& link) { return link.connected ? 1.0 : 0.0; }},
-      {"lockstep_peer_queued_messages", "Messages waiting to be sent to a member.",
-       MetricType::Gauge, [](const Link& link) { return ToDouble(link.queued_messages); }},
-      {"lockstep_peer_queued_bytes", "Bytes waiting to be sent to a member.", MetricType::Gauge,
-       [](const Link& link) { return ToDouble(link.queued_bytes); }},
-      {"lockstep_peer_sent_messages_total", "Messages sent to a member.", MetricType::Counter,
-       [](const Link& link) { return ToDouble(link.sent_messages); }},
-      {"lockstep_peer_dropped_messages_total", "Messages to a member dropped before sending.",
-       MetricType::Counter, [](const Link& link) { return ToDouble(link.dropped_messages); }},
-      {"lockstep_peer_streams_opened_total", "Streams opened to a member.", MetricType::Counter,
-       [](const Link& link) { return ToDouble(link.streams_opened); }},
-  };
-  for (const Row& row : kRows) {
-    for (const Link& link : sample.links) {
-      const Labels labels = {{"peer", Text(link.peer)}};
-      if (row.type == MetricType::Gauge) {
-        scrape.Gauge(row.name, row.help, row.value(link), labels);
-      } else {
-        scrape.Count(row.name, row.help, row.value(link), labels);
-      }
-    }
+  for (const PeerLinkStats& link : sample.links) {
+    const Labels peer = {{"peer", Text(link.peer)}};
+    scrape.Gauge("lockstep_peer_connected", "1 if the stream to a member is open.", link.connected,
+                 peer);
+    scrape.Gauge("lockstep_peer_queued_messages", "Messages waiting to be sent to a member.",
+                 link.queued_messages, peer);
+    scrape.Gauge("lockstep_peer_queued_bytes", "Bytes waiting to be sent to a member.",
+                 link.queued_bytes, peer);
+    scrape.Count("lockstep_peer_sent_messages_total", "Messages sent to a member.",
+                 link.sent_messages, peer);
+    scrape.Count("lockstep_peer_dropped_messages_total",
+                 "Messages to a member dropped before sending.", link.dropped_messages, peer);
+    scrape.Count("lockstep_peer_streams_opened_total", "Streams opened to a member.",
+                 link.streams_opened, peer);
   }
   scrape.Gauge("lockstep_incoming_streams", "Open streams from other members.",
-               ToDouble(sample.incoming.streams));
+               sample.incoming.streams);
   scrape.Count("lockstep_received_messages_total", "Messages from peers delivered to the replica.",
-               ToDouble(sample.incoming.delivered));
+               sample.incoming.delivered);
   constexpr char kRejectedName[] = "lockstep_rejected_messages_total";
   constexpr char kRejectedHelp[] = "Messages from peers that were rejected.";
-  scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.foreign),
-               {{"reason", "foreign"}});
-  scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.malformed),
-               {{"reason", "mangled"}});
-  scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.queues.peer_dropped),
+  scrape.Count(kRejectedName, kRejectedHelp, sample.incoming.foreign, {{"reason", "foreign"}});
+  scrape.Count(kRejectedName, kRejectedHelp, sample.incoming.malformed, {{"reason", "mangled"}});
+  scrape.Count(kRejectedName, kRejectedHelp, sample.queues.peer_dropped,
                {{"reason", "queue-full"}});
 }
 
@@ -464,44 +435,41 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
                                                           {"requests", queues.requests},
                                                           {"state", queues.state_jobs}};
   for (const auto& [queue, length] : kLengths) {
-    scrape.Gauge("lockstep_queue_length", "Items waiting in a queue of this node.",
-                 ToDouble(length), {{"queue", queue}});
+    scrape.Gauge("lockstep_queue_length", "Items waiting in a queue of this node.", length,
+                 {{"queue", queue}});
   }
   scrape.Gauge("lockstep_queued_peer_bytes", "Bytes of messages from peers waiting in the inbox.",
-               ToDouble(queues.peer_bytes));
+               queues.peer_bytes);
   scrape.Count("lockstep_refused_requests_total",
                "Requests refused because a queue was full, or expired while queued.",
-               ToDouble(queues.refused + queues.responses_refused));
+               queues.refused + queues.responses_refused);
 }
 
 void AddProcess(const NodeSample& sample, Scrape& scrape) {
   scrape.Gauge("lockstep_database_size_bytes",
-               "Size of a database's files, write-ahead log included.",
-               ToDouble(sample.log_db_bytes), {{"database", "log"}});
+               "Size of a database's files, write-ahead log included.", sample.log_db_bytes,
+               {{"database", "log"}});
   scrape.Gauge("lockstep_database_size_bytes",
-               "Size of a database's files, write-ahead log included.",
-               ToDouble(sample.state_db_bytes), {{"database", "state"}});
+               "Size of a database's files, write-ahead log included.", sample.state_db_bytes,
+               {{"database", "state"}});
   scrape.Count("lockstep_refused_connections_total",
-               "Connections refused for lack of file descriptors.",
-               ToDouble(sample.refused_connections));
+               "Connections refused for lack of file descriptors.", sample.refused_connections);
   scrape.Count("lockstep_log_lines_dropped_total",
-               "Log lines dropped because the log output was blocked.",
-               ToDouble(sample.dropped_log_lines));
+               "Log lines dropped because the log output was blocked.", sample.dropped_log_lines);
   // Formatted, so that the compiler does not inline the text: a test changes it in a copy of the program.
   scrape.Gauge("lockstep_build_info", "Always 1; the label is the Lockstep version.", 1,
                {{"version", absl::StrFormat("%s", kVersion)}});
   const ProcessStats process = ReadProcessStats();
   scrape.Count("process_cpu_seconds_total", "User and system CPU time.", process.cpu_seconds);
-  scrape.Gauge("process_resident_memory_bytes", "Resident memory.",
-               ToDouble(process.resident_bytes));
-  scrape.Gauge("process_virtual_memory_bytes", "Virtual memory.", ToDouble(process.virtual_bytes));
+  scrape.Gauge("process_resident_memory_bytes", "Resident memory.", process.resident_bytes);
+  scrape.Gauge("process_virtual_memory_bytes", "Virtual memory.", process.virtual_bytes);
   scrape.Gauge("process_start_time_seconds",
                "Start time of the process, in seconds since the Unix epoch.",
                process.start_time_seconds);
-  scrape.Gauge("process_threads", "Threads of the process.", ToDouble(process.threads));
-  scrape.Gauge("process_open_fds", "Open file descriptors.", ToDouble(process.open_files));
+  scrape.Gauge("process_threads", "Threads of the process.", process.threads);
+  scrape.Gauge("process_open_fds", "Open file descriptors.", process.open_files);
   scrape.Gauge("process_max_fds", "Maximum number of open file descriptors.",
-               ToDouble(process.open_files_max));
+               process.open_files_max);
 }
 
 void AddBackups(const BackupStatus& backups, Scrape& scrape) {
@@ -511,11 +479,11 @@ void AddBackups(const BackupStatus& backups, Scrape& scrape) {
   scrape.Gauge("lockstep_backup_interval_seconds", "Interval of scheduled backups.",
                ToSeconds(backups.interval));
   scrape.Gauge("lockstep_backup_size_bytes", "Size of the newest verified backup.",
-               ToDouble(backups.newest ? backups.newest->bytes : 0));
+               backups.newest ? backups.newest->bytes : 0);
   scrape.Gauge("lockstep_backup_failing", "1 if the last scheduled backup failed.",
                backups.error.empty() ? 0 : 1);
   scrape.Count("lockstep_backup_failures_total", "Scheduled backups that failed.",
-               ToDouble(backups.failures));
+               backups.failures);
 }
 
 std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& etcd,
@@ -528,10 +496,10 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
     scrape.Gauge("lockstep_other_cluster",
                  "1 if this node's data belongs to another cluster than most of its configured "
                  "peers; see lockstepctl status.",
-                 sample.described.other_cluster() ? 1 : 0);
+                 sample.described.other_cluster());
     scrape.Gauge("lockstep_strangers",
                  "Nodes of other clusters that have used a member's ID within the last minute.",
-                 ToDouble(sample.status->strangers.size()));
+                 sample.status->strangers.size());
   }
   if (sample.backups) {
     AddBackups(*sample.backups, scrape);

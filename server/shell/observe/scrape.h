@@ -5,6 +5,7 @@
 
 #include <prometheus/metric_family.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -17,12 +18,12 @@ class Scrape {
  public:
   using Labels = std::map<std::string, std::string>;
 
-  // Series of one family must be added one after the other. `name` and `help` are copied.
-  void Gauge(const char* name, const char* help, double value, const Labels& labels = {}) {
-    Add(prometheus::MetricType::Gauge, name, help, value, labels);
+  // `value` is a number or a bool. Families keep the order of their first series. `name` and `help` are copied.
+  void Gauge(const char* name, const char* help, auto value, const Labels& labels = {}) {
+    Add(prometheus::MetricType::Gauge, name, help, static_cast<double>(value), labels);
   }
-  void Count(const char* name, const char* help, double value, const Labels& labels = {}) {
-    Add(prometheus::MetricType::Counter, name, help, value, labels);
+  void Count(const char* name, const char* help, auto value, const Labels& labels = {}) {
+    Add(prometheus::MetricType::Counter, name, help, static_cast<double>(value), labels);
   }
 
   // Moves the collected metrics out. Call it once.
@@ -31,19 +32,16 @@ class Scrape {
  private:
   void Add(prometheus::MetricType type, const char* name, const char* help, double value,
            const Labels& labels) {
-    if (families_.empty() || families_.back().name != name) {
-      prometheus::MetricFamily family;
-      family.name = name;
-      family.help = help;
-      family.type = type;
-      families_.push_back(std::move(family));
+    auto family = std::find_if(families_.begin(), families_.end(),
+                               [name](const auto& each) { return each.name == name; });
+    if (family == families_.end()) {
+      family = families_.insert(family, {.name = name, .help = help, .type = type});
     }
-    prometheus::ClientMetric metric;
+    prometheus::ClientMetric& metric = family->metric.emplace_back();
     for (const auto& [label, text] : labels) {
       metric.label.push_back({label, text});
     }
     (type == prometheus::MetricType::Gauge ? metric.gauge.value : metric.counter.value) = value;
-    families_.back().metric.push_back(std::move(metric));
   }
 
   std::vector<prometheus::MetricFamily> families_;

@@ -303,12 +303,23 @@ void PeerLink::WaitUntilStopped(Clock::time_point deadline) {
   }
 }
 
-PeerLink::Stats PeerLink::stats() const {
+void PeerLink::AddStats(PeerLinkStats* stats) const {
   const net::MutexLock lock(mutex_);
-  return {address_,      target_.addresses, ready_ && mismatch_.empty(),
-          error_,        outbox_.stats(),   sent_messages_,
-          sent_batches_, streams_opened_,   streams_failed_,
-          sent_bytes_};
+  if (kind_ == LinkKind::kMessages) {
+    stats->address = address_;
+    stats->addresses = target_.addresses;
+    stats->connected = ready_ && mismatch_.empty();
+    stats->error = error_;
+  }
+  const net::Outbox::Stats outbox = outbox_.stats();
+  stats->queued_messages += outbox.queued_messages;
+  stats->queued_bytes += outbox.queued_bytes;
+  stats->dropped_messages += outbox.dropped;
+  stats->sent_messages += sent_messages_;
+  stats->sent_batches += sent_batches_;
+  stats->sent_bytes += sent_bytes_;
+  stats->streams_opened += streams_opened_;
+  stats->streams_failed += streams_failed_;
 }
 
 }  // namespace lockstep::server

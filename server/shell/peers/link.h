@@ -33,19 +33,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   using Clock = std::chrono::steady_clock;
 
-  struct Stats {
-    std::string address;
-    std::vector<std::string> addresses;
-    bool connected = false;
-    std::string error;
-    net::Outbox::Stats outbox;
-    std::uint64_t sent_messages = 0;
-    std::uint64_t sent_batches = 0;
-    std::uint64_t streams_opened = 0;
-    std::uint64_t streams_failed = 0;
-    std::uint64_t sent_bytes = 0;
-  };
-
   // `dependent` is another link to the same peer, which reconnects whenever this link's stream breaks.
   PeerLink(PeerTarget target, LinkKind kind, const PeerTransportOptions& options,
            net::Outbox::Limits limits, std::shared_ptr<PeerLink> dependent = nullptr);
@@ -70,7 +57,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Returns when the thread is done, or at `deadline`.
   void WaitUntilStopped(Clock::time_point deadline);
 
-  Stats stats() const;
+  // Adds the counters of this link to `stats`. A kMessages link also sets the addresses and the connection state.
+  void AddStats(PeerLinkStats* stats) const;
 
  private:
   // Ends the stream, if it is up, so that the next one gets a new connection.

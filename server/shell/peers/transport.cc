@@ -114,25 +114,9 @@ void PeerTransport::PeerAppeared(NodeId id) {
 std::vector<PeerLinkStats> PeerTransport::Stats() const {
   std::vector<PeerLinkStats> all;
   for (const std::shared_ptr<Peer>& peer : peers()) {
-    PeerLinkStats stats;
-    stats.peer = peer->id;
-    for (const auto& link : {peer->messages, peer->sequence}) {
-      const PeerLink::Stats link_stats = link->stats();
-      stats.queued_messages += link_stats.outbox.queued_messages;
-      stats.queued_bytes += link_stats.outbox.queued_bytes;
-      stats.sent_messages += link_stats.sent_messages;
-      stats.sent_batches += link_stats.sent_batches;
-      stats.dropped_messages += link_stats.outbox.dropped;
-      stats.streams_opened += link_stats.streams_opened;
-      stats.streams_failed += link_stats.streams_failed;
-      stats.sent_bytes += link_stats.sent_bytes;
-    }
-    const PeerLink::Stats messages = peer->messages->stats();
-    stats.address = messages.address;
-    stats.addresses = messages.addresses;
-    stats.connected = messages.connected;
-    stats.error = messages.error;
-    all.push_back(std::move(stats));
+    all.push_back({.peer = peer->id});
+    peer->messages->AddStats(&all.back());
+    peer->sequence->AddStats(&all.back());
   }
   return all;
 }

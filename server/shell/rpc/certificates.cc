@@ -29,18 +29,13 @@ absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
   return tls;
 }
 
-rpc::TlsPolicy PolicyOf(const Settings& settings) {
+rpc::TlsPolicy PolicyOf(const Settings& settings, const CertificateLimits& limits = {}) {
   return {.version_min = settings.tls_version_min,
           .version_max = settings.tls_version_max,
-          .cipher_suites = settings.cipher_suites};
-}
-
-rpc::TlsPolicy PolicyOf(const Settings& settings, const CertificateLimits& limits) {
-  rpc::TlsPolicy policy = PolicyOf(settings);
-  policy.crl_file = limits.crl_file;
-  policy.common_names = limits.common_names;
-  policy.hosts = limits.hosts;
-  return policy;
+          .cipher_suites = settings.cipher_suites,
+          .crl_file = limits.crl_file,
+          .common_names = limits.common_names,
+          .hosts = limits.hosts};
 }
 
 net::TlsFiles FilesToPeers(const Settings& settings) {
@@ -83,11 +78,8 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.client_ca_file = settings.trusted_ca_file;
     tls.requires_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
     tls.is_self_signed = settings.auto_tls;
-    auto loaded = LoadFor(certificates->clients_.setting, tls);
-    if (!loaded.ok()) {
-      return loaded.status();
-    }
-    certificates->clients_.tls = *std::move(loaded);
+    LOCKSTEP_ASSIGN_OR_RETURN(certificates->clients_.tls,
+                              LoadFor(certificates->clients_.setting, tls));
   }
   if (settings.peers_use_tls()) {
     tls.policy = PolicyOf(settings, settings.peer_certificates);
@@ -96,18 +88,10 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     tls.client_ca_file = settings.peer_trusted_ca_file;
     tls.requires_client_cert = !settings.peer_auto_tls;
     tls.is_self_signed = settings.peer_auto_tls;
-    auto loaded = LoadFor(certificates->peers_.setting, tls);
-    if (!loaded.ok()) {
-      return loaded.status();
-    }
-    certificates->peers_.tls = *std::move(loaded);
+    LOCKSTEP_ASSIGN_OR_RETURN(certificates->peers_.tls, LoadFor(certificates->peers_.setting, tls));
     certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
-  absl::StatusOr<OutgoingTls> outgoing = OutgoingTls::Load(settings);
-  if (!outgoing.ok()) {
-    return outgoing.status();
-  }
-  certificates->outgoing_ = *std::move(outgoing);
+  LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));
   certificates->clients_.is_from_file = !settings.cert_file.empty();
   certificates->peers_.is_from_file = !settings.peer_cert_file.empty();
   certificates->other_files_ = {{"trusted-ca-file", settings.trusted_ca_file},

@@ -19,6 +19,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
+#include "storage/status.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -185,6 +186,10 @@ void ClientCall::DeliverMessages() {
 }
 
 struct ClientConnection::Callbacks {
+  static ClientCall* CallOf(nghttp2_session* session, std::int32_t stream) {
+    return static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
+  }
+
   static ssize_t ReadRequest(nghttp2_session*, std::int32_t, std::uint8_t* buffer,
                              std::size_t length, std::uint32_t* flags, nghttp2_data_source* source,
                              void*) {
@@ -207,8 +212,7 @@ struct ClientConnection::Callbacks {
   static int OnHeader(nghttp2_session* session, const nghttp2_frame* frame,
                       const std::uint8_t* name, std::size_t name_size, const std::uint8_t* value,
                       std::size_t value_size, std::uint8_t, void*) {
-    auto* const call = static_cast<ClientCall*>(
-        nghttp2_session_get_stream_user_data(session, frame->hd.stream_id));
+    auto* const call = CallOf(session, frame->hd.stream_id);
     if (call == nullptr) {
       return 0;
     }
@@ -232,9 +236,7 @@ struct ClientConnection::Callbacks {
 
   static int OnData(nghttp2_session* session, std::uint8_t, std::int32_t stream,
                     const std::uint8_t* data, std::size_t size, void*) {
-    if (auto* const call =
-            static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
-        call != nullptr && !call->is_open_) {
+    if (auto* const call = CallOf(session, stream); call != nullptr && !call->is_open_) {
       call->response_.append(reinterpret_cast<const char*>(data), size);
       if (call->on_message_ != nullptr) {
         call->DeliverMessages();
@@ -245,8 +247,7 @@ struct ClientConnection::Callbacks {
 
   // HTTP/2 keeps a stream until both sides have ended it, but a call is over once the server has.
   static void OnResponseFrame(nghttp2_session* session, const nghttp2_frame_hd& frame) {
-    auto* const call =
-        static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, frame.stream_id));
+    auto* const call = CallOf(session, frame.stream_id);
     if (call == nullptr || !call->is_open_) {
       return;
     }
@@ -274,8 +275,7 @@ struct ClientConnection::Callbacks {
 
   static int OnClose(nghttp2_session* session, std::int32_t stream, std::uint32_t code,
                      void* user) {
-    auto* const call =
-        static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
+    auto* const call = CallOf(session, stream);
     if (call == nullptr) {
       return 0;
     }
@@ -328,17 +328,14 @@ bool ClientConnection::IsRefused(const absl::Status& status) {
 absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
     const Address& address, Duration timeout, const TlsClient* tls, OnCallEnded ended,
     const std::function<bool()>& cancelled) {
-  const absl::StatusOr<int> fd = Connect(address, timeout, cancelled);
-  if (!fd.ok()) {
-    return fd.status();
-  }
-  Socket::Tls session = tls == nullptr ? nullptr : tls->Start(*fd, address.host);
+  LOCKSTEP_ASSIGN_OR_RETURN(const int fd, Connect(address, timeout, cancelled));
+  Socket::Tls session = tls == nullptr ? nullptr : tls->Start(fd, address.host);
   if (tls != nullptr && session == nullptr) {
-    close(*fd);
+    close(fd);
     return absl::UnavailableError(absl::StrCat(address.ToString(), ": cannot start TLS"));
   }
   return std::unique_ptr<ClientConnection>(
-      new ClientConnection(*fd, std::move(session), address, std::move(ended)));
+      new ClientConnection(fd, std::move(session), address, std::move(ended)));
 }
 
 ClientConnection::ClientConnection(int fd, Socket::Tls tls, const Address& address,

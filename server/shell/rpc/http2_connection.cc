@@ -44,10 +44,6 @@ constexpr Duration kStreamStallTimeout = Seconds(60);
 // Applies instead while other clients wait for the response's memory.
 constexpr Duration kBlockingStallTimeout = Seconds(3);
 
-Status MakeStatus(absl::StatusCode code, std::string text) {
-  return {.code = code, .text = std::move(text)};
-}
-
 bool IsGrpc(std::string_view content_type) {
   constexpr std::string_view kType = "application/grpc";
   return content_type.substr(0, kType.size()) == kType &&
@@ -148,8 +144,7 @@ void Http2Connection::Tick(Instant now) {
   }
   for (auto& [id, stream] : streams_) {
     if (now >= stream->deadline && !stream->ignores_input) {
-      RespondError(*stream,
-                   MakeStatus(absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"));
+      RespondError(*stream, {absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"});
     }
     if (stream->read_timeout != Duration() && now - stream->last_progress > stream->read_timeout) {
       // The client sees INTERNAL, and must resume its watches on a new stream.
@@ -172,8 +167,8 @@ void Http2Connection::Tick(Instant now) {
     } else if (stream->api_request && !stream->ignores_input) {
       RespondHttpError(*stream, 408);
     } else if (!stream->ignores_input && is_unfinished) {
-      RespondError(*stream, MakeStatus(absl::StatusCode::kDeadlineExceeded,
-                                       "timed out waiting for the rest of the request"));
+      RespondError(*stream, {absl::StatusCode::kDeadlineExceeded,
+                             "timed out waiting for the rest of the request"});
     } else if ((stream->finished || stream->is_continued()) && stream->waiting_bytes() != 0) {
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
     }
@@ -185,8 +180,7 @@ void Http2Connection::Drain() {
   nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kDrainPing.data());
   for (auto& [id, stream] : streams_) {
     if (stream->exchange != nullptr && !stream->is_continued() && !stream->ignores_input) {
-      RespondError(*stream,
-                   MakeStatus(absl::StatusCode::kUnavailable, "the node is shutting down"));
+      RespondError(*stream, {absl::StatusCode::kUnavailable, "the node is shutting down"});
     } else if (stream->api_response != nullptr && stream->api_response->ends_with_client()) {
       stream->api_response.reset();
       stream->finished = true;
@@ -283,11 +277,11 @@ void Http2Connection::BeginCall(Stream& stream) {
     return;
   }
   if (stream.method == nullptr) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented, UnknownMethod(stream.path)));
+    RespondError(stream, {absl::StatusCode::kUnimplemented, UnknownMethod(stream.path)});
     return;
   }
   if (stream.has_invalid_timeout) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kInternal, "invalid grpc-timeout"));
+    RespondError(stream, {absl::StatusCode::kInternal, "invalid grpc-timeout"});
     return;
   }
   if (stream.method->open != nullptr) {
@@ -348,15 +342,15 @@ void Http2Connection::HandleData(Stream& stream, std::string_view data) {
       if (const std::size_t max = stream.method->message_bytes_max;
           max != 0 && stream.prefix.length > max) {
         const absl::Status error = MessageTooLarge(stream.prefix.length, max);
-        RespondError(stream, MakeStatus(error.code(), std::string(error.message())));
+        RespondError(stream, {error.code(), std::string(error.message())});
         break;
       }
       if (stream.prefix.length > dependencies_.message_bytes_max) {
         // Our clients look for these words (net/status.cc), as they are gRPC's own.
-        RespondError(stream, MakeStatus(absl::StatusCode::kResourceExhausted,
-                                        absl::StrCat("Received message larger than max (",
-                                                     stream.prefix.length, " vs. ",
-                                                     dependencies_.message_bytes_max, ")")));
+        RespondError(stream,
+                     {absl::StatusCode::kResourceExhausted,
+                      absl::StrCat("Received message larger than max (", stream.prefix.length,
+                                   " vs. ", dependencies_.message_bytes_max, ")")});
         break;
       }
       // A compressed message counts as the largest that it may be inflated to.
@@ -435,8 +429,8 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   std::size_t& all = dependencies_.receiving_bytes;
   if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kResourceExhausted,
-                                    absl::StrCat("too many requests in flight: ", all, " bytes")));
+    RespondError(stream, {absl::StatusCode::kResourceExhausted,
+                          absl::StrCat("too many requests in flight: ", all, " bytes")});
     return false;
   }
   all += bytes;
@@ -455,12 +449,12 @@ void Http2Connection::HandleMessage(Stream& stream) {
   std::string message = std::exchange(stream.message, {});
   if (stream.prefix.compressed) {
     if (stream.encoding != Stream::Encoding::kKnown) {
-      RespondError(stream,
-                   stream.encoding == Stream::Encoding::kNone
-                       ? MakeStatus(absl::StatusCode::kInternal,
-                                    "a compressed message without grpc-encoding")
-                       : MakeStatus(absl::StatusCode::kUnimplemented,
-                                    "unsupported grpc-encoding: use identity, gzip or deflate"));
+      RespondError(
+          stream,
+          stream.encoding == Stream::Encoding::kNone
+              ? Status{absl::StatusCode::kInternal, "a compressed message without grpc-encoding"}
+              : Status{absl::StatusCode::kUnimplemented,
+                       "unsupported grpc-encoding: use identity, gzip or deflate"});
       return;
     }
     absl::StatusOr<std::string> plain = Decompress(
@@ -471,9 +465,9 @@ void Http2Connection::HandleMessage(Stream& stream) {
     }
     if (!plain.ok()) {
       const bool too_large = absl::IsResourceExhausted(plain.status());
-      RespondError(stream, MakeStatus(too_large ? absl::StatusCode::kResourceExhausted
-                                                : absl::StatusCode::kInternal,
-                                      std::string(plain.status().message())));
+      RespondError(stream,
+                   {too_large ? absl::StatusCode::kResourceExhausted : absl::StatusCode::kInternal,
+                    std::string(plain.status().message())});
       return;
     }
     message = *std::move(plain);
@@ -483,8 +477,8 @@ void Http2Connection::HandleMessage(Stream& stream) {
     ReleaseReceived(stream, stream.prefix.length);
     stream.exchange->OnMessage(std::move(message));
   } else if (stream.messages > 1) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented,
-                                    "this method takes one request message, but received more"));
+    RespondError(stream, {absl::StatusCode::kUnimplemented,
+                          "this method takes one request message, but received more"});
   } else {
     // A request may wait here for long, so charge its decompressed size.
     ReleaseReceived(stream, stream.prefix.length);
@@ -509,13 +503,13 @@ void Http2Connection::EndRequest(Stream& stream) {
   if (stream.api_request) {
     ServeApi(stream);
   } else if (stream.prefix_size != 0) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kInternal,
-                                    "the request ends in the middle of a message"));
+    RespondError(stream,
+                 {absl::StatusCode::kInternal, "the request ends in the middle of a message"});
   } else if (stream.exchange != nullptr) {
     stream.exchange->OnHalfClosed();
   } else if (stream.messages == 0) {
-    RespondError(stream, MakeStatus(absl::StatusCode::kUnimplemented,
-                                    "this method takes one request message, but received none"));
+    RespondError(stream, {absl::StatusCode::kUnimplemented,
+                          "this method takes one request message, but received none"});
   } else if (waiting_.empty() && CanServe()) {
     Serve(stream);
   } else {

@@ -38,26 +38,29 @@ struct ServedLimits {
   std::size_t bytes = 256 << 20;
 };
 
-// The configuration and counters that all connections of a port share.
-struct Dependencies {
+// The options that all connections of a port share.
+struct ConnectionOptions {
   Methods methods;
   // Renders pages that are requested over HTTP/2. Called on other threads.
   Pages pages = nullptr;
   HttpApi api = {};  // the JSON gateway
-  // Schedules Http2Connection::Wake(). Thread-safe.
-  std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
-  CallReturn* returns = nullptr;  // receives served calls, and passes them to Respond()
-
   // The maximum size of a request message.
   std::size_t message_bytes_max = 4 << 20;
   // Limits the total size of requests being received. One request is always allowed.
   std::size_t receiving_bytes_max = 256 << 20;
-  std::size_t receiving_bytes = 0;
   // The initial HTTP/2 flow-control windows.
   std::uint32_t stream_window = 1 << 20;
   std::int32_t connection_window = 64 << 20;
-
   ServedLimits served = {};
+  AnonymousPolicy anonymous = {};  // limits connections that lack required credentials
+};
+
+// Adds the state that those connections share.
+struct Dependencies : ConnectionOptions {
+  // Schedules Http2Connection::Wake(). Thread-safe.
+  std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
+  CallReturn* returns = nullptr;  // receives served calls, and passes them to Respond()
+  std::size_t receiving_bytes = 0;
   std::size_t busy_connections = 0;  // connections with calls being served
   std::size_t serving_bytes = 0;     // the size of those calls' requests
 
@@ -65,7 +68,6 @@ struct Dependencies {
   std::size_t streams_max = 100'000;
   std::size_t streams = 0;
 
-  AnonymousPolicy anonymous = {};
   // Limits the bytes per second of requests with bad credentials that reach their method, to be denied and audited.
   DeniedRequestAllowance denied_requests;
   // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.

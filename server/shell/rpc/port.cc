@@ -124,20 +124,12 @@ struct Port::Connection {
 
 Port::Port(PortOptions options)
     : options_(std::move(options)),
+      dependencies_{options_},
       input_(kReadBytes),
       tick_(options_.keepalive_interval == Duration()
                 ? Seconds(1)
                 : std::clamp(options_.keepalive_interval / 4, Milliseconds(50), Seconds(1))) {
-  dependencies_.methods = std::move(options_.methods);
   dependencies_.returns = this;
-  dependencies_.message_bytes_max = options_.message_bytes_max;
-  dependencies_.receiving_bytes_max = options_.receiving_bytes_max;
-  dependencies_.stream_window = options_.stream_window;
-  dependencies_.connection_window = options_.connection_window;
-  dependencies_.served = options_.served;
-  dependencies_.anonymous = std::move(options_.anonymous);
-  dependencies_.pages = std::move(options_.pages);
-  dependencies_.api = std::move(options_.api);
   dependencies_.wake = [this](std::uint64_t id, std::int32_t stream) {
     Run([this, id, stream] {
       const auto found = connections_.find(id);

@@ -30,20 +30,10 @@
 
 namespace lockstep::server::rpc {
 
-struct PortOptions {
+struct PortOptions : ConnectionOptions {
   const char* name = "port";  // names the threads; at most 12 characters
-  Methods methods;
-  // The maximum size of a request message.
-  std::size_t message_bytes_max = 4 << 20;
-  // Limits the total size of requests being received. One request is always allowed.
-  std::size_t receiving_bytes_max = 256 << 20;
   // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
   std::size_t upload_budget_bytes = SIZE_MAX;
-  // The initial HTTP/2 flow-control windows.
-  std::uint32_t stream_window = 1 << 20;
-  std::int32_t connection_window = 64 << 20;
-  ServedLimits served = {};        // limits the unary calls in flight
-  AnonymousPolicy anonymous = {};  // limits connections that lack required credentials
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
   Duration keepalive_interval = Seconds(10);
   Duration keepalive_timeout = Seconds(5);
@@ -55,9 +45,6 @@ struct PortOptions {
   // Takes ownership of an HTTP/1.1 connection. If null, such connections are closed.
   std::function<void(int connection, const std::string& peer, bool is_encrypted)> serve_http =
       nullptr;
-  // The plain HTTP endpoints (such as /metrics) and etcd's JSON gateway, for clients that request them over HTTP/2.
-  Pages pages = nullptr;
-  HttpApi api = {};
   // Starts TLS on a new connection; null means plaintext. Called on the port's thread.
   std::function<Socket::Tls(int descriptor)> start_tls = nullptr;
   // A client's certificate must name the address that it connects from.
