@@ -4,7 +4,6 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -14,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/base/parsing.h"
+#include "server/shell/config/rows.h"
 #include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/output/json.h"
 #include "storage/status.h"
@@ -39,6 +39,10 @@ std::optional<std::string> ReadLine() {
 
 absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
 
+absl::Status Annotate(const std::string& what, const absl::Status& result) {
+  return result.ok() ? result : Invalid(absl::StrCat(what, ": ", result.message()));
+}
+
 absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text) {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
   if (!time || *time < Milliseconds(1) || *time > Seconds(86'400'000)) {
@@ -55,14 +59,7 @@ absl::StatusOr<std::int64_t> ParseSeconds(const std::string& what, const std::st
 
 absl::StatusOr<std::uint64_t> ParseNumber(const std::string& what, const std::string& text,
                                           std::uint64_t low, std::uint64_t high) {
-  std::uint64_t number = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number);
-  if (error != std::errc() || end != last || number < low || number > high) {
-    return Invalid(
-        absl::StrCat(what, ": '", text, "' is not a whole number from ", low, " to ", high));
-  }
-  return number;
+  return Annotate(what, server::ParseNumber(text, low, high));
 }
 
 absl::StatusOr<NodeId> ParseNodeId(const std::string& what, const std::string& text) {
@@ -91,12 +88,7 @@ absl::StatusOr<std::int64_t> ParseRevision(const std::string& what,
 
 absl::StatusOr<std::int64_t> ParseLease(const std::string& what,
                                         const std::optional<std::string>& text) {
-  if (!text) {
-    return 0;
-  }
-  absl::StatusOr<std::int64_t> lease = ReadLease(*text);
-  return lease.ok() ? lease
-                    : Invalid(absl::StrCat(what, ": ", std::string(lease.status().message())));
+  return text ? Annotate(what, ReadLease(*text)) : 0;
 }
 
 absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirms) {

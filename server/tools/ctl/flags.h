@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -18,6 +19,13 @@
 namespace lockstep::server::ctl {
 
 absl::Status Invalid(const std::string& text);
+
+// Returns `result`, with "WHAT: " in front of an error's message.
+absl::Status Annotate(const std::string& what, const absl::Status& result);
+template <class T>
+absl::StatusOr<T> Annotate(const std::string& what, absl::StatusOr<T> result) {
+  return result.ok() ? std::move(result) : Annotate(what, result.status());
+}
 
 // Parses a positive duration: "5s", "1m30s", or "5" for seconds.
 absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text);

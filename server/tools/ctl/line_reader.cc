@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/base/parsing.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -32,11 +33,7 @@ absl::StatusOr<LineReader> LineReader::Open(const std::string& path) {
   }
   // Read enough to detect a byte-order mark.
   for (bool more = true; more && reader.buffer_.size() < kLittleEndian.size();) {
-    const absl::StatusOr<bool> filled = reader.Fill();
-    if (!filled.ok()) {
-      return filled.status();
-    }
-    more = *filled;
+    LOCKSTEP_ASSIGN_OR_RETURN(more, reader.Fill());
   }
   const std::string_view first = std::string_view(reader.buffer_).substr(0, kLittleEndian.size());
   if (first == kLittleEndian || first == kBigEndian) {
@@ -99,11 +96,8 @@ absl::StatusOr<std::optional<std::string>> LineReader::Next() {
       if (seen > kLineMax) {
         return ReadError(name_, absl::StrCat("line ", number_ + 1, " is too long"));
       }
-      const absl::StatusOr<bool> filled = Fill();
-      if (!filled.ok()) {
-        return filled.status();
-      }
-      if (*filled) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const bool filled, Fill());
+      if (filled) {
         continue;
       }
       if (buffer_.empty()) {

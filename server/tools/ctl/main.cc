@@ -39,8 +39,7 @@ int WriteOutput(const Printed& printed) {
 int Usage(const absl::Status& status, bool json) {
   Printed printed = PrintError(status, ExitCode::kUsage);
   if (json) {
-    printed.out =
-        Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, true).out;
+    printed.out = PrintInvalid(status, true).out;
   }
   return WriteOutput(printed);
 }

@@ -10,6 +10,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
@@ -43,10 +44,7 @@ absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text)
   std::vector<std::string> endpoints;
   for (absl::string_view part : absl::StrSplit(text, ',')) {
     const std::string endpoint(absl::StripAsciiWhitespace(part));
-    const absl::StatusOr<Address> address = ParseAddress(endpoint);
-    if (!address.ok()) {
-      return Invalid(absl::StrCat("--endpoints: ", std::string(address.status().message())));
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Annotate("--endpoints", ParseAddress(endpoint).status()));
     endpoints.push_back(endpoint);
   }
   return endpoints;
@@ -57,11 +55,7 @@ struct GlobalFlags {
   std::string endpoints;
   std::string discovery_srv;
   std::string dns_server;
-  bool tls = false;
-  std::string ca_file;
-  std::string cert_file;
-  std::string key_file;
-  bool takes_any_certificate = false;
+  net::TlsFiles tls;
   std::string user;
   std::string timeout = "10s";
   bool json = false;
@@ -108,21 +102,21 @@ void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
       ->type_name("IP:PORT")
       ->envname("LOCKSTEP_DNS_SERVER");
   app.add_flag(
-         "--tls", arguments->tls,
+         "--tls", arguments->tls.enabled,
          "Connect with TLS, verified by the system's CAs. Implied by --cacert, --cert and --key.")
       ->envname("LOCKSTEP_TLS");
-  app.add_option("--cacert", arguments->ca_file,
+  app.add_option("--cacert", arguments->tls.ca_file,
                  "CA bundle (PEM) that verifies server certificates.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CACERT");
-  app.add_option("--cert", arguments->cert_file, "Client certificate (PEM) for mutual TLS.")
+  app.add_option("--cert", arguments->tls.cert_file, "Client certificate (PEM) for mutual TLS.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CERT");
-  app.add_option("--key", arguments->key_file,
+  app.add_option("--key", arguments->tls.key_file,
                  "Private key (PEM) of --cert. LOCKSTEP_KEY is used if LOCKSTEP_TLS_KEY is unset.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_TLS_KEY");
-  app.add_flag("--insecure-skip-tls-verify", arguments->takes_any_certificate,
+  app.add_flag("--insecure-skip-tls-verify", arguments->tls.takes_any_certificate,
                "Connect with TLS without verifying server certificates, as auto-tls requires. A "
                "man in the middle is not detected.");
   app.add_option(
@@ -142,9 +136,7 @@ void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
 // Sets the endpoints, or the DNS domain that lists them.
 absl::Status SetEndpoints(const GlobalFlags& a, Context* context) {
   if (!a.dns_server.empty()) {
-    if (const absl::Status status = net::CheckDnsServer(a.dns_server); !status.ok()) {
-      return Invalid(absl::StrCat("--dns-server: ", std::string(status.message())));
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Annotate("--dns-server", net::CheckDnsServer(a.dns_server)));
     context->dns.server = a.dns_server;
   }
   if (a.discovery_srv.empty()) {
@@ -157,9 +149,7 @@ absl::Status SetEndpoints(const GlobalFlags& a, Context* context) {
         "--endpoints and --discovery-srv are mutually exclusive; also check LOCKSTEP_ENDPOINTS and "
         "LOCKSTEP_DISCOVERY_SRV");
   }
-  if (const absl::Status status = net::CheckDomain(a.discovery_srv); !status.ok()) {
-    return Invalid(absl::StrCat("--discovery-srv: ", std::string(status.message())));
-  }
+  LOCKSTEP_RETURN_IF_ERROR(Annotate("--discovery-srv", net::CheckDomain(a.discovery_srv)));
   context->discovery_srv = a.discovery_srv;
   return absl::OkStatus();
 }
@@ -179,23 +169,13 @@ absl::Status SetUser(const std::string& text, Context* context) {
   return absl::OkStatus();
 }
 
-std::string OneLine(std::string text) {
-  for (char& c : text) {
-    c = c == '\n' ? ' ' : c;
-  }
-  return text;
-}
-
 absl::Status SetGlobalFlags(const GlobalFlags& parsed, Context* context) {
   context->json = parsed.json;
   LOCKSTEP_ASSIGN_OR_RETURN(context->timeout, ParseTime("--timeout", parsed.timeout));
   LOCKSTEP_RETURN_IF_ERROR(SetEndpoints(parsed, context));
-  context->tls = {.enabled = parsed.tls || !parsed.ca_file.empty() || !parsed.cert_file.empty() ||
-                             !parsed.key_file.empty() || parsed.takes_any_certificate,
-                  .ca_file = parsed.ca_file,
-                  .cert_file = parsed.cert_file,
-                  .key_file = parsed.key_file,
-                  .takes_any_certificate = parsed.takes_any_certificate};
+  net::TlsFiles& tls = context->tls = parsed.tls;
+  tls.enabled |= !tls.ca_file.empty() || !tls.cert_file.empty() || !tls.key_file.empty() ||
+                 tls.takes_any_certificate;
   LOCKSTEP_RETURN_IF_ERROR(net::Check(context->tls));
   return SetUser(parsed.user, context);
 }
@@ -262,7 +242,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     const auto unknown = std::find_if(extras.begin(), extras.end(),
                                       [](const std::string& word) { return word != "--"; });
     if (unknown == extras.end()) {
-      return Invalid(OneLine(error.what()));
+      return Invalid(absl::StrReplaceAll(error.what(), {{"\n", " "}}));
     }
     return Invalid(absl::StrCat("unknown argument '", *unknown, "'",
                                 unknown->starts_with('-')
@@ -274,7 +254,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     return invocation;
   }
   if (app.count("--key") == 0) {
-    parsed.key_file = TlsKeyOfKeyVariable();
+    parsed.tls.key_file = TlsKeyOfKeyVariable();
   }
   absl::StatusOr<std::unique_ptr<Command>> command = commands.TakeSelected(app);
   // An invalid global flag is reported before a missing command.

@@ -112,14 +112,12 @@ Printed PrintPermissions(const pb::AuthRoleGetResponse& role, bool json) {
 }
 
 Printed PrintAuthStatus(const pb::AuthStatusResponse& status, bool json) {
-  return {ExitCode::kOk,
-          json ? OkJson()
-                     .Bool("enabled", status.enabled())
-                     .Number("auth_revision", status.authrevision())
-                     .Line()
-               : absl::StrCat(status.enabled() ? "enabled" : "disabled", ", auth revision ",
-                              status.authrevision(), "\n"),
-          ""};
+  if (json) {
+    return PrintJson(
+        OkJson().Bool("enabled", status.enabled()).Number("auth_revision", status.authrevision()));
+  }
+  return PrintLine(absl::StrCat(status.enabled() ? "enabled" : "disabled", ", auth revision ",
+                                status.authrevision()));
 }
 
 // The positional arguments that a change begins with.

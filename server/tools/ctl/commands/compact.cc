@@ -34,11 +34,8 @@ class CompactCommand final : public Command {
     if (!outcome.done()) {
       return PrintFailure(outcome, context.json);
     }
-    if (context.json) {
-      const auto revision = static_cast<std::uint64_t>(revision_);
-      return PrintJson(OkJson().Number("compacted", revision));
-    }
-    return {ExitCode::kOk, absl::StrCat("compacted revision ", revision_, "\n"), ""};
+    return context.json ? PrintJson(OkJson().Number("compacted", revision_))
+                        : PrintLine(absl::StrCat("compacted revision ", revision_));
   }
 
  private:

@@ -161,14 +161,10 @@ std::string ForBash(const std::vector<Scope>& scopes) {
   for (std::size_t i = 1; i < scopes.size(); ++i) {
     absl::StrAppend(&script, "    ' ", scopes[i].path, "') words='", words(scopes[i]), "' ;;\n");
   }
-  std::vector<std::string> common;
-  for (const Option& option : scopes.front().options) {
-    common.insert(common.end(), option.names.begin(), option.names.end());
-  }
   return absl::StrCat(
       script, "    '') words='", words(scopes.front()), "' ;;\n  esac\n",
-      "  # The common flags may stand anywhere.\n  words=\"$words ", absl::StrJoin(common, " "),
-      "\"\n",
+      "  # The common flags may stand anywhere.\n  words=\"$words ",
+      words({.options = scopes.front().options}), "\"\n",
       "  mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\" | sort -u)\n"
       "  # A path, as import and put take one.\n"
       "  ((${#COMPREPLY[@]} > 0)) || mapfile -t COMPREPLY < <(compgen -f -- "
@@ -206,37 +202,29 @@ std::string ForZsh(const std::vector<Scope>& scopes) {
                     "return ;;\n");
   }
   absl::StrAppend(&script, "  esac\n  case $place in\n");
-  const auto add = [&script](const Scope& scope) {
-    const auto quoted = [](const std::string& name, const std::string& help) {
-      return ShellQuote(absl::StrCat(name, ":", help));
-    };
-    std::string commands;
-    std::string options;
-    for (const Subcommand& word : scope.commands) {
-      absl::StrAppend(&commands, " ", quoted(word.text, word.help));
-    }
+  const auto options = [](const Scope& scope) {
+    std::string text;
     for (const Option& option : scope.options) {
       for (const std::string& name : option.names) {
-        absl::StrAppend(&options, " ", quoted(name, option.help));
+        absl::StrAppend(&text, " ", ShellQuote(name + ":" + option.help));
       }
     }
-    absl::StrAppend(&script, "    (", scope.path.empty() ? "''" : ShellQuote(" " + scope.path),
-                    ")\n      commands=(", commands, " )\n      options=(", options, " ) ;;\n");
+    return text;
   };
   for (const Scope& scope : scopes) {
-    add(scope);
-  }
-  std::string common;
-  for (const Option& option : scopes.front().options) {
-    for (const std::string& name : option.names) {
-      absl::StrAppend(&common, " ", ShellQuote(absl::StrCat(name, ":", option.help)));
+    std::string commands;
+    for (const Subcommand& word : scope.commands) {
+      absl::StrAppend(&commands, " ", ShellQuote(word.text + ":" + word.help));
     }
+    absl::StrAppend(&script, "    (", scope.path.empty() ? "''" : ShellQuote(" " + scope.path),
+                    ")\n      commands=(", commands, " )\n      options=(", options(scope),
+                    " ) ;;\n");
   }
   return absl::StrCat(script,
                       "  esac\n"
                       "  # The common flags may stand anywhere.\n"
                       "  [[ -z $place ]] || options+=(",
-                      common,
+                      options(scopes.front()),
                       " )\n"
                       "  if [[ ${words[CURRENT]} == -* ]]; then\n"
                       "    _describe -o option options\n"

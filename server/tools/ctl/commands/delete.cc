@@ -68,8 +68,7 @@ class DeleteCommand final : public Command {
     printed.code = response.deleted() == 0 ? ExitCode::kNotFound : ExitCode::kOk;
     if (json) {
       Json object = OkJson();
-      object.Number("revision", static_cast<std::uint64_t>(response.header().revision()))
-          .Number("deleted", static_cast<std::uint64_t>(response.deleted()));
+      object.Number("revision", response.header().revision()).Number("deleted", response.deleted());
       if (previous_) {
         const auto to_json = [](const mvccpb::KeyValue& previous) {
           return ToJson(previous).Object();

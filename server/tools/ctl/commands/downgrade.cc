@@ -60,14 +60,11 @@ class DowngradeCommand final : public Command {
   Printed Run(const Context& context) override {
     const absl::StatusOr<std::string> release = Downgrade();
     if (!release.ok()) {
-      return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(release.status().message())},
-                   context.json);
+      return PrintInvalid(release.status(), context.json);
     }
-    Printed printed;
-    printed.out = context.json ? absl::StrCat("{\"ok\": true, \"release\": \"", *release, "\"}\n")
-                               : absl::StrCat("done: lockstepd ", *release, " can be started on ",
-                                              data_dir_, "\n");
-    return printed;
+    return PrintLine(context.json ? absl::StrCat("{\"ok\": true, \"release\": \"", *release, "\"}")
+                                  : absl::StrCat("done: lockstepd ", *release,
+                                                 " can be started on ", data_dir_));
   }
 
  private:

@@ -62,8 +62,8 @@ class KeyWriter {
     if (json_) {
       printed.out = absl::StrCat(begun_ ? "]," : "{\"keys\":[],",
                                  OkJson()
-                                     .Number("revision", static_cast<std::uint64_t>(read.revision))
-                                     .Number("count", static_cast<std::uint64_t>(read.count))
+                                     .Number("revision", read.revision)
+                                     .Number("count", read.count)
                                      .Bool("more", read.more)
                                      .Object()
                                      .substr(1),
@@ -85,9 +85,7 @@ Printed PrintCount(const net::PagesRead& read, bool json) {
   if (!json) {
     return {ExitCode::kOk, absl::StrCat(read.count, "\n"), ""};
   }
-  return PrintJson(OkJson()
-                       .Number("revision", static_cast<std::uint64_t>(read.revision))
-                       .Number("count", static_cast<std::uint64_t>(read.count)));
+  return PrintJson(OkJson().Number("revision", read.revision).Number("count", read.count));
 }
 
 void AddNumber(CLI::App& app, const char* names, std::optional<std::string>* text,

@@ -361,13 +361,12 @@ Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json
     return printed;
   }
   if (json) {
-    return PrintJson(
-        OkJson()
-            .Number("keys", result.keys)
-            .Number("source_revision", static_cast<std::uint64_t>(result.source_revision))
-            .Bool("source_changed", result.source_changed)
-            .Bool("revision_advanced", result.revision_advanced)
-            .Bool("unprotected", is_unprotected));
+    return PrintJson(OkJson()
+                         .Number("keys", result.keys)
+                         .Number("source_revision", result.source_revision)
+                         .Bool("source_changed", result.source_changed)
+                         .Bool("revision_advanced", result.revision_advanced)
+                         .Bool("unprotected", is_unprotected));
   }
   return {ExitCode::kOk,
           absl::StrCat("imported ", result.keys, " keys, up to revision ", result.source_revision,
@@ -385,8 +384,7 @@ Printed ImportFromCluster(const ImportOptions& options, const Context& context) 
   const net::ClientOptions source_options = SourceOf(options, context);
   const absl::StatusOr<std::unique_ptr<net::Client>> source = net::Client::Connect(source_options);
   if (!source.ok()) {
-    return {ExitCode::kUsage, "",
-            absl::StrCat("lockstepctl: --from: ", std::string(source.status().message()), "\n")};
+    return PrintError(Annotate("--from", source.status()), ExitCode::kUsage);
   }
   Terminal terminal;
   WarnIfUnprotected(source_options, target);
@@ -417,10 +415,7 @@ absl::Status ParseSource(const std::string& text, ImportOptions* options) {
       absl::ConsumePrefix(&part, "http://");
     }
     absl::ConsumeSuffix(&part, "/");
-    const absl::StatusOr<Address> address = ParseAddress(std::string(part));
-    if (!address.ok()) {
-      return Invalid(absl::StrCat("import --from: ", std::string(address.status().message())));
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Annotate("import --from", ParseAddress(std::string(part)).status()));
     options->endpoints.emplace_back(part);
   }
   return absl::OkStatus();
@@ -510,9 +505,7 @@ class ImportCommand final : public CommandWithOptions<ImportOptions> {
     net::TlsFiles& tls = options_.tls;
     tls.enabled |= !tls.ca_file.empty() || !tls.cert_file.empty() || !tls.key_file.empty();
     LOCKSTEP_RETURN_IF_ERROR(ParseSource(from_, &options_));
-    if (const absl::Status status = net::Check(tls); !status.ok()) {
-      return Invalid(absl::StrCat("import --from: ", std::string(status.message())));
-    }
+    LOCKSTEP_RETURN_IF_ERROR(Annotate("import --from", net::Check(tls)));
     const std::size_t colon = user_.find(':');
     if (!user_.empty() && (colon == 0 || colon == std::string::npos)) {
       return Invalid("import --from-user: expected NAME:PASSWORD");

@@ -21,7 +21,7 @@ namespace lockstep::server::ctl {
 namespace {
 
 Json LeaseJson(std::int64_t lease, std::int64_t ttl) {
-  return OkJson().Text("lease", LeaseDigits(lease)).Number("ttl", static_cast<std::uint64_t>(ttl));
+  return OkJson().Text("lease", LeaseDigits(lease)).Number("ttl", ttl);
 }
 
 // The JSON has "ok": true, because it is normal for a lease to expire.
@@ -160,8 +160,8 @@ class LeaseShowCommand final : public Command {
       const auto to_json = [](const std::string& key) { return Json().Bytes("key", key).Object(); };
       return PrintJson(OkJson()
                            .Text("lease", LeaseDigits(lease.id()))
-                           .Number("left", static_cast<std::uint64_t>(lease.ttl()))
-                           .Number("ttl", static_cast<std::uint64_t>(lease.grantedttl()))
+                           .Number("left", lease.ttl())
+                           .Number("ttl", lease.grantedttl())
                            .Raw("keys", JsonArray(lease.keys(), to_json)));
     }
     Printed printed;

@@ -94,7 +94,7 @@ class Holder {
     std::cout << (json_ ? OkJson()
                               .Bytes("key", lock.key())
                               .Text("lease", LeaseDigits(lock.lease().id()))
-                              .Number("revision", static_cast<std::uint64_t>(RevisionOf(lock)))
+                              .Number("revision", RevisionOf(lock))
                               .Object()
                         : Quoted(lock.key()))
               << "\n"

@@ -175,11 +175,9 @@ class MemberUpdateCommand final : public Command {
       if (!text) {
         continue;
       }
-      const absl::StatusOr<Address> address = ParseAddress(*text);
-      if (!address.ok()) {
-        return Invalid(absl::StrCat("member update: ", std::string(address.status().message())));
-      }
-      if (address->port == 0) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const Address address,
+                                Annotate("member update", ParseAddress(*text)));
+      if (address.port == 0) {
         return Invalid(absl::StrCat("member update: '", *text,
                                     "' has port 0; give the port that the member listens on"));
       }

@@ -23,14 +23,9 @@ constexpr char kValueHelp[] = "Value; - reads it from standard input.";
 
 // Replaces a `value` of "-" with the contents of standard input.
 absl::Status ResolveValue(const char* command, std::string* value) {
-  if (*value != "-") {
-    return absl::OkStatus();
+  if (*value == "-") {
+    LOCKSTEP_ASSIGN_OR_RETURN(*value, Annotate(command, ReadStandardInput()));
   }
-  absl::StatusOr<std::string> read = ReadStandardInput();
-  if (!read.ok()) {
-    return Invalid(absl::StrCat(command, ": ", std::string(read.status().message())));
-  }
-  *value = *std::move(read);
   return absl::OkStatus();
 }
 

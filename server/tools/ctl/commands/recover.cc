@@ -14,8 +14,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "server/node/base/address.h"
 #include "server/node/base/text.h"
+#include "server/shell/config/rows.h"
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command_table.h"
 #include "server/tools/ctl/flags.h"
@@ -139,14 +139,7 @@ class RecoverCommand final : public Command {
       return Invalid("recover: --new-cluster-name must differ from --cluster-name");
     }
     for (const std::string& text : {options_.peer_address, options_.client_address}) {
-      const absl::StatusOr<Address> address = ParseAddress(text);
-      if (!address.ok()) {
-        return Invalid(absl::StrCat("recover: ", std::string(address.status().message())));
-      }
-      if (address->port == 0) {
-        return Invalid(
-            absl::StrCat("recover: '", text, "' is not a valid member address: its port is 0"));
-      }
+      LOCKSTEP_RETURN_IF_ERROR(Annotate("recover", ParseDialed(text).status()));
     }
     if (!node_.empty()) {
       LOCKSTEP_ASSIGN_OR_RETURN(options_.node, ParseNodeId("recover: --node-id", node_));
@@ -157,12 +150,9 @@ class RecoverCommand final : public Command {
   Printed Run(const Context& context) override {
     options_.state_machine = context.state_machine;
     const bool json = context.json;
-    const auto fail = [json](const absl::Status& status) {
-      return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
-    };
     const absl::StatusOr<RecoverPlan> plan = PlanRecovery(SystemFileSystem(), options_);
     if (!plan.ok()) {
-      return fail(plan.status());
+      return PrintInvalid(plan.status(), json);
     }
     if (plan->unfinished.empty()) {
       ExplainRecovery(options_, *plan);
@@ -172,7 +162,7 @@ class RecoverCommand final : public Command {
     }
     const absl::StatusOr<std::filesystem::path> copy = Recover(SystemHost(), options_);
     if (!copy.ok()) {
-      return fail(copy.status());
+      return PrintInvalid(copy.status(), json);
     }
     const absl::StatusOr<storage::Losses> losses = ReadLosses(SystemFileSystem(), *copy);
     if (!losses.ok()) {

@@ -18,23 +18,18 @@ namespace lockstep::server::ctl {
 namespace {
 
 Printed PrintSessions(const v1::SessionsResponse& response, bool json) {
-  std::vector<const v1::SessionInfo*> sessions;
-  for (const v1::SessionInfo& session : response.sessions()) {
-    sessions.push_back(&session);
-  }
+  std::vector<v1::SessionInfo> sessions(response.sessions().begin(), response.sessions().end());
   std::stable_sort(sessions.begin(), sessions.end(),
-                   [](const v1::SessionInfo* a, const v1::SessionInfo* b) {
-                     return a->idle_ms() > b->idle_ms();
-                   });
+                   [](const auto& a, const auto& b) { return a.idle_ms() > b.idle_ms(); });
   if (json) {
-    const auto to_json = [](const v1::SessionInfo* session) {
+    const auto to_json = [](const v1::SessionInfo& session) {
       return Json()
-          .Number("session_id", session->session_id())
-          .Text("owner", session->owner())
-          .Number("idle_ms", static_cast<std::uint64_t>(session->idle_ms()))
-          .Number("time_to_live_ms", static_cast<std::uint64_t>(session->time_to_live_ms()))
-          .Number("replies", session->replies())
-          .Number("reply_bytes", session->reply_bytes())
+          .Number("session_id", session.session_id())
+          .Text("owner", session.owner())
+          .Number("idle_ms", session.idle_ms())
+          .Number("time_to_live_ms", session.time_to_live_ms())
+          .Number("replies", session.replies())
+          .Number("reply_bytes", session.reply_bytes())
           .Object();
     };
     return PrintJson(OkJson()
@@ -44,11 +39,11 @@ Printed PrintSessions(const v1::SessionsResponse& response, bool json) {
   const auto seconds = [](std::int64_t ms) { return absl::StrFormat("%.1f s", ms / 1000.0); };
   std::vector<std::vector<std::string>> rows = {
       {"SESSION", "IDLE", "ENDS AFTER", "REPLIES", "SIZE", "OWNER"}};
-  for (const v1::SessionInfo* session : sessions) {
-    rows.push_back({std::to_string(session->session_id()), seconds(session->idle_ms()),
-                    seconds(session->time_to_live_ms()), std::to_string(session->replies()),
-                    FormatSize(session->reply_bytes()),
-                    session->owner().empty() ? "-" : session->owner()});
+  for (const v1::SessionInfo& session : sessions) {
+    rows.push_back({std::to_string(session.session_id()), seconds(session.idle_ms()),
+                    seconds(session.time_to_live_ms()), std::to_string(session.replies()),
+                    FormatSize(session.reply_bytes()),
+                    session.owner().empty() ? "-" : session.owner()});
   }
   return {ExitCode::kOk,
           absl::StrCat(Table(rows), response.sessions_size(), " of ", response.sessions_max(),

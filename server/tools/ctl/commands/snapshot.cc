@@ -1,13 +1,11 @@
 // `lockstepctl snapshot`: saves all data to a file in etcd's format, verifies such a file, and restores a data
 // directory from it.
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <cerrno>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -15,7 +13,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -29,7 +27,6 @@
 #include "server/node/etcd_files/records.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/system_host.h"
-#include "server/shell/os/write_back.h"
 #include "server/tools/ctl/command_table.h"
 #include "server/tools/ctl/flags.h"
 #include "storage/status.h"
@@ -68,13 +65,9 @@ class PartialFile {
   explicit PartialFile(const fs::path& path)
       : path_(path),
         part_(path.string() + ".part"),
-        file_(open(part_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)),
-        error_(file_ < 0 ? errno : 0) {}
+        file_(SystemFileSystem().Create(part_, 0600)) {}
   ~PartialFile() {
-    if (file_ >= 0) {
-      close(file_);
-    }
-    if (!is_renamed_ && error_ == 0) {
+    if (!is_renamed_ && file_.ok()) {
       unlink(part_.c_str());
     }
   }
@@ -84,44 +77,30 @@ class PartialFile {
   const fs::path& part() const { return part_; }
   // Whether the file was renamed. If Commit() has failed, the rename may not be durable.
   bool is_renamed() const { return is_renamed_; }
-  absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
+  absl::Status status() const { return AsInternal(file_.status()); }
 
   absl::Status Write(std::string_view bytes) {
-    const std::size_t size = bytes.size();
-    while (!bytes.empty()) {
-      const ssize_t written = write(file_, bytes.data(), bytes.size());
-      if (written < 0 && errno != EINTR) {
-        return Failure(errno);
-      }
-      bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
-    }
-    if (const std::error_code error = write_back_.Written(file_, written_, size)) {
-      return Failure(error.value());
-    }
-    written_ += size;
-    return absl::OkStatus();
+    const std::uint64_t offset = std::exchange(written_, written_ + bytes.size());
+    LOCKSTEP_RETURN_IF_ERROR(AsInternal((*file_)->Write(offset, bytes)));
+    return AsInternal((*file_)->WriteBack(offset, bytes.size()));
   }
 
   absl::Status Commit() {
-    if (fsync(file_) != 0) {
-      return Failure(errno);
-    }
+    LOCKSTEP_RETURN_IF_ERROR(AsInternal((*file_)->Sync()));
     const absl::Status moved = MoveFile(SystemFileSystem(), part_, path_);
     is_renamed_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
-    return moved.ok() ? moved : absl::InternalError(moved.message());
+    return AsInternal(moved);
   }
 
  private:
-  absl::Status Failure(int error) const {
-    return absl::InternalError(absl::StrCat(
-        part_.string(), ": ", std::error_code(error, std::generic_category()).message()));
+  // A full local disk must not be reported as an overloaded cluster.
+  static absl::Status AsInternal(const absl::Status& status) {
+    return status.ok() ? status : absl::InternalError(status.message());
   }
 
   const fs::path path_;
   const fs::path part_;
-  const int file_;
-  const int error_;  // errno of open()
-  WriteBack write_back_;
+  const absl::StatusOr<std::unique_ptr<File>> file_;
   std::uint64_t written_ = 0;
   bool is_renamed_ = false;
 };

@@ -69,14 +69,13 @@ std::string EndpointJson(const EndpointStatus& response) {
       .Bool("inconsistent", status.inconsistent())
       .Bool("replaying", status.replaying())
       .Text("origin", std::to_string(status.origin()))
-      .Raw("troubles",
-           JsonArray(status.troubles(), [](const std::string& text) { return JsonString(text); }))
+      .Raw("troubles", JsonArray(status.troubles(), JsonString))
       .Bool("client_tls", status.client_tls())
       .Bool("peer_tls", status.peer_tls())
       .Text("version", status.version())
       .Number("log_format_version", status.log_format_version())
       .Number("state_format_version", status.state_format_version())
-      .Number("uptime_ms", static_cast<std::uint64_t>(status.uptime_ns() / 1'000'000));
+      .Number("uptime_ms", status.uptime_ns() / 1'000'000);
   return json.Object();
 }
 

@@ -12,6 +12,7 @@
 #include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/output/json.h"
 #include "server/tools/ctl/transaction_text.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -49,19 +50,12 @@ class TxnCommand final : public Command {
     if (text_.empty() == file_.empty()) {
       return Invalid("txn: expected either TEXT or --file");
     }
-    absl::StatusOr<std::string> text = text_;
     if (!file_.empty() || text_ == "-") {
-      text = file_.empty() ? ReadStandardInput() : ReadFile(file_);
-      if (!text.ok()) {
-        return Invalid(absl::StrCat("txn: ", std::string(text.status().message())));
-      }
-      *text = DecodeText(*text);
+      LOCKSTEP_ASSIGN_OR_RETURN(
+          text_, Annotate("txn", file_.empty() ? ReadStandardInput() : ReadFile(file_)));
+      text_ = DecodeText(text_);
     }
-    absl::StatusOr<kv::Transaction> transaction = ParseTransaction(*text);
-    if (!transaction.ok()) {
-      return Invalid(absl::StrCat("txn: ", std::string(transaction.status().message())));
-    }
-    transaction_ = *std::move(transaction);
+    LOCKSTEP_ASSIGN_OR_RETURN(transaction_, Annotate("txn", ParseTransaction(text_)));
     return absl::OkStatus();
   }
 

@@ -31,12 +31,12 @@ std::string EventJson(const mvccpb::Event& event, bool with_previous) {
   const mvccpb::KeyValue& current = event.kv();
   Json json;
   json.Text("event", NameOf(event))
-      .Number("revision", static_cast<std::uint64_t>(current.mod_revision()))
+      .Number("revision", current.mod_revision())
       .Bytes("key", current.key());
   if (event.type() != mvccpb::Event::DELETE) {
     json.Bytes("value", current.value())
-        .Number("create_revision", static_cast<std::uint64_t>(current.create_revision()))
-        .Number("version", static_cast<std::uint64_t>(current.version()));
+        .Number("create_revision", current.create_revision())
+        .Number("version", current.version());
     if (current.lease() != 0) {
       json.Text("lease", LeaseDigits(current.lease()));
     }

@@ -33,9 +33,9 @@ Json ToJson(const mvccpb::KeyValue& found, bool with_value) {
   if (with_value) {
     json.Bytes("value", found.value());
   }
-  json.Number("create_revision", static_cast<std::uint64_t>(found.create_revision()))
-      .Number("mod_revision", static_cast<std::uint64_t>(found.mod_revision()))
-      .Number("version", static_cast<std::uint64_t>(found.version()));
+  json.Number("create_revision", found.create_revision())
+      .Number("mod_revision", found.mod_revision())
+      .Number("version", found.version());
   if (found.lease() != 0) {
     json.Text("lease", LeaseDigits(found.lease()));
   }

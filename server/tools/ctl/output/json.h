@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_OUTPUT_JSON_H_
 
+#include <concepts>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -23,7 +24,7 @@ class Json {
   Json& Text(std::string_view name, std::string_view text);
   // Adds UTF-8 bytes as a string, and other bytes as base64 under NAME_base64.
   Json& Bytes(const std::string& name, std::string_view bytes);
-  Json& Number(std::string_view name, std::uint64_t number) {
+  Json& Number(std::string_view name, std::integral auto number) {
     return Raw(name, std::to_string(number));
   }
   Json& Bool(std::string_view name, bool value) { return Raw(name, value ? "true" : "false"); }

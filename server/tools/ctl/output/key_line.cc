@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/base/text.h"
 #include "server/tools/ctl/output/json.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -37,7 +38,7 @@ absl::StatusOr<std::string> ReadBytes(const Object& object, const std::string& n
 std::string WriteKeyLine(const mvccpb::KeyValue& found, std::int64_t time_to_live) {
   Json json = ToJson(found);
   if (found.lease() != 0) {
-    json.Number(kTimeToLive, static_cast<std::uint64_t>(time_to_live));
+    json.Number(kTimeToLive, time_to_live);
   }
   return json.Line();
 }
@@ -48,18 +49,12 @@ absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
     return absl::InvalidArgumentError(object.is_discarded() ? "invalid JSON"
                                                             : "expected an object");
   }
-  const absl::StatusOr<std::string> key = ReadBytes(object, "key");
-  if (!key.ok()) {
-    return key.status();
-  }
-  if (key->empty()) {
+  KeyLine read;
+  LOCKSTEP_ASSIGN_OR_RETURN(read.key, ReadBytes(object, "key"));
+  if (read.key.empty()) {
     return absl::InvalidArgumentError("the key is empty");
   }
-  const absl::StatusOr<std::string> value = ReadBytes(object, "value");
-  if (!value.ok()) {
-    return value.status();
-  }
-  KeyLine read{.key = *key, .value = *value, .lease = 0, .time_to_live = 0};
+  LOCKSTEP_ASSIGN_OR_RETURN(read.value, ReadBytes(object, "value"));
   const auto lease = object.find("lease");
   if (lease == object.end()) {
     return read;
@@ -71,15 +66,11 @@ absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
         absl::StrCat("expected \"lease\" as a string of hexadecimal digits, and \"", kTimeToLive,
                      "\" in seconds"));
   }
-  const absl::StatusOr<std::int64_t> id = ReadLease(lease->get<std::string>());
-  if (!id.ok()) {
-    return id.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(read.lease, ReadLease(lease->get<std::string>()));
   if (const auto created = object.find("create_revision");
       created != object.end() && created->is_number_integer()) {
     read.created = created->get<std::int64_t>();
   }
-  read.lease = *id;
   read.time_to_live = ttl->get<std::int64_t>();
   return read;
 }

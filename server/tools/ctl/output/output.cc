@@ -49,6 +49,10 @@ Printed Print(const net::Unknown& unknown, bool json) {
                       unknown.kind, unknown.reason, json);
 }
 
+Printed PrintInvalid(const absl::Status& status, bool json) {
+  return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
+}
+
 Printed PrintIncomplete(const net::Error& error, bool had_effect, bool json) {
   if (had_effect && !json) {
     return {ExitCode::kUnknown, "", "lockstepctl: only partly done: " + error.text + "\n"};

@@ -46,6 +46,8 @@ Printed PrintJson(const Json& json, ExitCode code = ExitCode::kOk);
 Printed PrintError(const absl::Status& status, ExitCode code);
 Printed Print(const net::NotDone& not_done, bool json);
 Printed Print(const net::Unknown& unknown, bool json);
+// Reports `status` as an invalid request that had no effect.
+Printed PrintInvalid(const absl::Status& status, bool json);
 
 // REQUIRES: !outcome.done()
 template <class T>
