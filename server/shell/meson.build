@@ -2,7 +2,7 @@
 
 # The real file system, for nodes and for tools.
 system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
-system_host_lib = static_library('system_host', files('os/memory_limit.cc', 'os/system_host.cc', 'os/write_back.cc'),
+system_host_lib = static_library('system_host', files('os/system_host.cc', 'os/write_back.cc'),
   include_directories : root_inc, dependencies : system_host_deps, override_options : unity)
 system_host_dep = declare_dependency(link_with : system_host_lib, dependencies : system_host_deps)
 
@@ -31,25 +31,21 @@ endif
 rpc_src = files(
   'os/listener.cc',
   'rpc/anonymous.cc',
-  'rpc/certificate.cc',
   'rpc/chain_verifier.cc',
   'rpc/client_connection.cc',
-  'rpc/counted_heap.cc',
   'rpc/encodings.cc',
   'rpc/frame_filter.cc',
   'rpc/http2_anonymous.cc',
-  'rpc/http2_api.cc',
   'rpc/http2_connection.cc',
   'rpc/http2_response.cc',
   'rpc/http_api.cc',
-  'rpc/pem_files.cc',
+  'rpc/x509.cc',
   'rpc/port.cc',
   'rpc/reflection.cc',
   'rpc/relay.cc',
   'rpc/san_verifier.cc',
   'rpc/socket.cc',
   'rpc/tls.cc',
-  'rpc/tls_context.cc',
   'rpc/upload_queue.cc',
 )
 rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
@@ -78,22 +74,18 @@ settings_dep = declare_dependency(link_with : settings_lib, dependencies : setti
 cli11_dep = dependency('CLI11')
 server_src = files(
   'auth/jwt.cc',
-  'auth/signing_method.cc',
   'auth/system_crypto.cc',
   'config/check.cc',
   'config/etcd/command_line.cc',
   'config/etcd/config_file.cc',
   'config/etcd/flags.cc',
   'config/etcd/values.cc',
-  'config/exit_code_help.cc',
   'config/file.cc',
   'config/flags.cc',
-  'daemon/client_endpoint.cc',
+  'daemon/endpoints.cc',
   'daemon/daemon.cc',
   'daemon/launcher.cc',
-  'daemon/listeners.cc',
   'daemon/node.cc',
-  'daemon/peer_endpoint.cc',
   'daemon/replica_runtime.cc',
   'http/gateway.cc',
   'http/json_writer.cc',
@@ -108,10 +100,8 @@ server_src = files(
   'observe/metrics.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
-  'observe/peer_port_warning.cc',
   'os/line_writer.cc',
-  'os/memory_purger.cc',
-  'os/notify.cc',
+  'os/memory.cc',
   'os/port_watch.cc',
   'os/process_stats.cc',
   'rpc/certificates.cc',

@@ -1,4 +1,4 @@
-#include "server/shell/config/check.h"
+// Checks that the settings do not contradict each other.
 
 #include <filesystem>
 #include <map>
@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "server/shell/config/command_line.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -29,6 +29,12 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
 // Reads `path` into `settings`. InvalidArgument has the form "FILE:LINE: what is wrong".
 absl::Status ReadConfigFile(const std::string& path, Settings* settings);
 
+// Validates the constraints between settings. InvalidArgument names the settings at fault.
+absl::Status Check(const Settings& settings);
+
+// Describes lockstepd's exit codes (server/node/base/exit_codes.h) for --help.
+std::string DescribeExitCodes();
+
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_SHELL_CONFIG_COMMAND_LINE_H_

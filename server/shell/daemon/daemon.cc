@@ -3,12 +3,15 @@
 #include <fcntl.h>
 #include <google/protobuf/stubs/logging.h>
 #include <pthread.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
@@ -17,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <utility>
 #include <variant>
@@ -42,14 +46,35 @@
 #include "server/shell/os/line_writer.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
-#include "server/shell/os/memory_limit.h"
-#include "server/shell/os/memory_purger.h"
-#include "server/shell/os/notify.h"
+#include "server/shell/os/memory.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
 
 namespace lockstep::server {
 namespace {
+
+// Sends a line of sd_notify(3), such as "READY=1". Does nothing without $NOTIFY_SOCKET. Never blocks.
+void NotifySupervisor(const std::string& state) {
+  const char* const given = std::getenv("NOTIFY_SOCKET");
+  const std::string_view path = given == nullptr ? "" : given;
+  sockaddr_un address{};
+  if (path.empty() || path.size() >= sizeof(address.sun_path)) {
+    return;
+  }
+  address.sun_family = AF_UNIX;
+  path.copy(address.sun_path, path.size());
+  if (path.front() == '@') {
+    address.sun_path[0] = '\0';  // unix(7): an abstract address
+  }
+  const int socket_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (socket_fd < 0) {
+    return;
+  }
+  const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path.size());
+  sendto(socket_fd, state.data(), state.size(), MSG_NOSIGNAL,
+         reinterpret_cast<const sockaddr*>(&address), length);
+  close(socket_fd);
+}
 
 constexpr char kEtcd[] = "etcd";
 

@@ -6,7 +6,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/node/rpc/health.h"
-#include "server/shell/daemon/listeners.h"
+#include "server/shell/daemon/endpoints.h"
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/node_transport.h"
 #include "server/shell/rpc/port.h"

@@ -23,7 +23,6 @@
 #include "net/shell/mutex.h"
 #include "server/shell/http/page_renderer.h"
 #include "server/shell/rpc/http_api.h"
-#include "server/shell/rpc/page.h"
 
 struct MHD_Connection;
 struct MHD_Daemon;

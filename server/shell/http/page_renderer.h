@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "net/shell/mutex.h"
-#include "server/shell/rpc/page.h"
+#include "server/shell/rpc/http_api.h"
 
 namespace lockstep::server {
 

@@ -1,10 +1,11 @@
-#include "server/shell/observe/health_metrics.h"
+// The metrics that correspond to the findings of `lockstepctl doctor`.
 
 #include <algorithm>
 #include <cstdint>
 #include <string>
 
 #include "server/node/base/health_rules.h"
+#include "server/shell/observe/scrape.h"
 
 namespace lockstep::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "core/replica.h"
-#include "server/shell/rpc/page.h"
+#include "server/shell/rpc/http_api.h"
 
 namespace lockstep::server {
 

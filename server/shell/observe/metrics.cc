@@ -17,7 +17,6 @@
 #include "net/shell/mutex.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
-#include "server/shell/observe/health_metrics.h"
 #include "server/shell/observe/scrape.h"
 #include "server/shell/os/process_stats.h"
 

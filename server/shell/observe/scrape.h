@@ -12,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/cluster.pb.h"
+
 namespace lockstep::server {
 
 class Scrape {
@@ -48,6 +50,9 @@ class Scrape {
 };
 
 inline double ToDouble(std::uint64_t number) { return static_cast<double>(number); }
+
+// Adds the metrics that let alert rules report the same findings as `lockstepctl doctor`.
+void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape);
 
 }  // namespace lockstep::server
 

@@ -10,6 +10,8 @@
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
 
+#include <nghttp2/nghttp2.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -70,6 +72,13 @@ class AnonymousMemory {
   std::map<std::uint64_t, Use> connections_;
   std::size_t bytes_ = 0;
 };
+
+// These two count the heap memory of C libraries, whose buffers a client can enlarge by announcing a length.
+// Returns an allocator that tracks its live bytes in `*bytes`, which must outlive the nghttp2 session.
+nghttp2_mem CountingAllocator(std::int64_t* bytes);
+
+// Returns the bytes that OpenSSL has allocated minus those freed on this thread. Only differences are meaningful.
+std::int64_t TlsBytesOfThread();
 
 }  // namespace lockstep::server::rpc
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/tls.h"
 #include "server/node/base/health_rules.h"
-#include "server/shell/rpc/pem_files.h"
+#include "server/shell/rpc/x509.h"
 #include "storage/status.h"
 
 namespace lockstep::server {

@@ -12,7 +12,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
-#include "server/shell/rpc/pem_files.h"
+#include "server/shell/rpc/x509.h"
 
 namespace lockstep::server::rpc {
 namespace {

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "server/shell/rpc/pem_files.h"
+#include "server/shell/rpc/x509.h"
 
 namespace lockstep::server::rpc {
 

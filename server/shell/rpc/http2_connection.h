@@ -27,7 +27,6 @@
 #include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/frame_filter.h"
 #include "server/shell/rpc/http_api.h"
-#include "server/shell/rpc/page.h"
 
 namespace lockstep::server::rpc {
 

@@ -1,5 +1,5 @@
-// The interface between an HTTP API (etcd's JSON gateway) and the HTTP/1.1 and HTTP/2 servers: requests with a body,
-// and responses that may be streamed.
+// The interface between the HTTP/1.1 and HTTP/2 servers and their content: read-only pages, and an API (etcd's JSON
+// gateway) whose requests have a body and whose responses may be streamed.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP_API_H_
@@ -18,6 +18,17 @@
 #include "core/types.h"
 
 namespace lockstep::server {
+
+// The complete response of a read-only HTTP endpoint, such as /metrics or /health.
+struct Page {
+  std::string content_type;
+  std::string text;
+  int code = 200;  // the HTTP status
+};
+
+// Returns the page for `target`, a path with an optional query ("/livez?verbose"), or nullopt if there is none. Ignores
+// unknown query parameters. Thread-safe.
+using Pages = std::function<std::optional<Page>(const std::string& target)>;
 
 // The gRPC metadata that services read: the headers "Grpc-Metadata-NAME", by NAME in lower case, and
 // "authorization".

@@ -18,8 +18,8 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "server/shell/os/deferred_wakes.h"
+#include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/chain_verifier.h"
-#include "server/shell/rpc/counted_heap.h"
 #include "server/shell/rpc/relay.h"
 
 namespace lockstep::server::rpc {

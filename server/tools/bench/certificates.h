@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "server/shell/rpc/certificate.h"
+#include "server/shell/rpc/x509.h"
 
 namespace lockstep::server::bench {
 

@@ -17,7 +17,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/tools/bench/clock.h"
+#include "server/tools/bench/usage.h"
 
 namespace lockstep::server::bench {
 namespace {

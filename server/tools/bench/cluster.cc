@@ -15,7 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
-#include "server/tools/bench/clock.h"
+#include "server/tools/bench/usage.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bench {

@@ -19,7 +19,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
-#include "server/tools/bench/clock.h"
+#include "server/tools/bench/usage.h"
 #include "server/tools/bench/watches.h"
 #include "server/tools/bench/workload.h"
 #include "storage/status.h"

@@ -1,6 +1,6 @@
 # lockstep-bench does not use the gRPC library, and links few of the project's libraries, so that it builds fast.
 
-bench_src = files('certificates.cc', 'child.cc', 'cluster.cc', 'commands.cc', 'comparison.cc',
+bench_src = files('certificates.cc', 'child.cc', 'cluster.cc', 'comparison.cc',
   'comparison_html.cc', 'etcd_api.cc', 'histogram.cc', 'load.cc', 'lockstep_api.cc', 'options.cc',
   'report.cc', 'scenarios.cc', 'usage.cc', 'watches.cc', 'workload.cc')
 bench_deps = [rpc_dep, nghttp2_dep, protobuf_dep, cli11_dep, net_client_dep, core_dep, absl_dep,

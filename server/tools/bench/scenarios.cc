@@ -13,7 +13,6 @@
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
-#include "server/tools/bench/clock.h"
 #include "server/tools/bench/usage.h"
 #include "server/tools/bench/watches.h"
 #include "storage/status.h"

@@ -7,7 +7,6 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/bench/clock.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bench {

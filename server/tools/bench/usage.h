@@ -1,18 +1,29 @@
-// Measures the CPU time, memory and disk writes of local processes during a load.
+// Measures elapsed time, and the CPU time, memory and disk writes of local processes during a load.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_BENCH_USAGE_H_
 #define LOCKSTEP_SERVER_TOOLS_BENCH_USAGE_H_
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "core/types.h"
 
 namespace lockstep::server::bench {
+
+// Reads this process's monotonic clock.
+inline Instant Now() {
+  return {std::chrono::duration_cast<std::chrono::nanoseconds>(
+              std::chrono::steady_clock::now().time_since_epoch())
+              .count()};
+}
+
+inline double ToSeconds(Duration duration) { return static_cast<double>(duration.ns) * 1e-9; }
 
 struct ServerProcess {
   std::string name;

@@ -13,7 +13,7 @@
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/shell/os/interrupt.h"
-#include "server/tools/bench/clock.h"
+#include "server/tools/bench/usage.h"
 #include "storage/status.h"
 
 namespace lockstep::server::bench {

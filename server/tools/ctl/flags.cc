@@ -14,8 +14,8 @@
 #include "absl/strings/str_join.h"
 #include "core/base/parsing.h"
 #include "server/shell/config/rows.h"
-#include "server/tools/ctl/import/key_range.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/import/requests.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

@@ -15,7 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "net/shell/mutex.h"
-#include "server/tools/ctl/job/supervisor.h"
+#include "server/tools/ctl/job/job.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/output.h"
 #include "storage/file/standard_files.h"

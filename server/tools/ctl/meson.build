@@ -1,5 +1,4 @@
-ctl_src = files('job/job.cc', 'job/key_variables.cc', 'job/process_tree.cc', 'job/program.cc', 'job/supervisor.cc',
-  'line_reader.cc', 'output/json.cc', 'output/key_line.cc', 'output/output.cc', 'transaction_text.cc',
+ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_line.cc', 'output/output.cc', 'transaction_text.cc',
   'command.cc', 'commands/auth.cc', 'commands/compact.cc', 'commands/completion.cc',
   'commands/delete.cc', 'commands/doctor.cc', 'commands/downgrade.cc', 'commands/export.cc', 'commands/get.cc',
   'commands/import.cc', 'commands/leader.cc', 'commands/lease.cc', 'commands/lock.cc', 'commands/member.cc',

@@ -14,9 +14,9 @@
 #include "absl/strings/str_split.h"
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/job/key_variables.h"
+#include "server/tools/ctl/job/program.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

@@ -1,4 +1,4 @@
-// Parses lockstepctl's command line: the global flags, and one command of command_table.h.
+// Parses lockstepctl's command line: the global flags, and one command of command.h.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_OPTIONS_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_OPTIONS_H_

@@ -24,7 +24,7 @@
 #include "server/node/base/contact.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"
-#include "server/shell/config/check.h"
+#include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/listener.h"

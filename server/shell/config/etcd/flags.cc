@@ -6,7 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "core/base/parsing.h"
-#include "server/shell/config/exit_code_help.h"
+#include "server/shell/config/command_line.h"
 
 namespace lockstep::server::etcd {
 namespace {

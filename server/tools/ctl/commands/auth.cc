@@ -13,9 +13,9 @@
 #include "core/kv/auth_types.h"
 #include "server/node/base/text.h"
 #include "server/node/etcd_files/auth_records.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

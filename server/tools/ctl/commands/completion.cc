@@ -11,7 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
 #include "storage/status.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/command_table.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/command.h"
+#include "server/tools/ctl/output/output.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -13,7 +13,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/shell/os/system_host.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
 #include "storage/node_store.h"
 #include "storage/status.h"

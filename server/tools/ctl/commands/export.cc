@@ -11,9 +11,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/import/key_range.h"
+#include "server/tools/ctl/import/requests.h"
 #include "server/tools/ctl/output/key_line.h"
 #include "storage/status.h"
 

@@ -19,14 +19,13 @@
 #include "absl/strings/strip.h"
 #include "server/node/base/address.h"
 #include "server/shell/os/interrupt.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/import/batch.h"
 #include "server/tools/ctl/import/imported_leases.h"
-#include "server/tools/ctl/import/key_range.h"
+#include "server/tools/ctl/import/requests.h"
 #include "server/tools/ctl/line_reader.h"
-#include "server/tools/ctl/output/json.h"
 #include "server/tools/ctl/output/key_line.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

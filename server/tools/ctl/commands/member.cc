@@ -10,10 +10,10 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/base/address.h"
 #include "server/node/base/health_rules.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/commands/status.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

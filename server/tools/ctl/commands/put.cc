@@ -10,9 +10,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/read_file.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

@@ -17,9 +17,9 @@
 #include "server/node/base/text.h"
 #include "server/shell/config/rows.h"
 #include "server/shell/os/system_host.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

@@ -27,7 +27,7 @@
 #include "server/node/etcd_files/records.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/system_host.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
 #include "storage/status.h"
 

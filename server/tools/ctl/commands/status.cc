@@ -11,9 +11,9 @@
 #include "absl/strings/str_format.h"
 #include "server/node/base/health_rules.h"
 #include "server/node/base/text.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/doctor/finding.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 
 namespace lockstep::server::ctl {
 namespace {

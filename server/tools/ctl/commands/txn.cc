@@ -8,9 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "core/base/parsing.h"
 #include "server/shell/os/read_file.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "server/tools/ctl/transaction_text.h"
 #include "storage/status.h"
 

@@ -13,11 +13,10 @@
 #include "absl/strings/str_cat.h"
 #include "net/client/watcher.h"
 #include "server/node/base/text.h"
-#include "server/tools/ctl/command_table.h"
+#include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
-#include "server/tools/ctl/job/key_variables.h"
 #include "server/tools/ctl/job/program.h"
-#include "server/tools/ctl/output/json.h"
+#include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {

@@ -1,4 +1,5 @@
-#include "server/tools/ctl/doctor/availability.h"
+// Findings about the quorum, and about members that are unreachable or lag. A survey holds the status of all members at
+// one time.
 
 #include <algorithm>
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "server/node/base/health_rules.h"
+#include "server/tools/ctl/doctor/doctor.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -4,8 +4,6 @@
 #include <utility>
 
 #include "server/node/base/health_rules.h"
-#include "server/tools/ctl/doctor/availability.h"
-#include "server/tools/ctl/doctor/member_checks.h"
 
 namespace lockstep::server::ctl {
 

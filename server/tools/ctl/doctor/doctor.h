@@ -13,6 +13,14 @@
 
 namespace lockstep::server::ctl {
 
+// Checks disks, space, certificates, backups and alarms, and compares digests (hashes of the data), versions and
+// settings.
+Findings CheckMembers(const Survey& survey);
+
+// Checks the quorum, and finds members that are unreachable or lag.
+// A voter lags if, in `latest`, it lacks entries that were committed in `first`.
+Findings CheckAvailability(const Survey& first, const Survey& latest);
+
 // Returns the findings in `latest`, critical ones first. The earlier survey `first` is the baseline for lag.
 Findings Diagnose(const Survey& first, const Survey& latest);
 

@@ -1,4 +1,4 @@
-#include "server/tools/ctl/doctor/member_checks.h"
+// Checks the status that each member reports. Fields that an earlier release lacks yield no finding.
 
 #include <algorithm>
 #include <cstdint>
@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "server/node/base/health_rules.h"
 #include "server/node/base/text.h"
+#include "server/tools/ctl/doctor/doctor.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -13,7 +13,7 @@
 #include "server/tools/ctl/import/copy_mark.h"
 #include "server/tools/ctl/import/copy_plan.h"
 #include "server/tools/ctl/import/imported_leases.h"
-#include "server/tools/ctl/import/key_range.h"
+#include "server/tools/ctl/import/requests.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -10,10 +10,29 @@
 
 #include "net/client.h"
 #include "net/error.h"
-#include "server/tools/ctl/import/batch.h"
-#include "server/tools/ctl/import/console.h"
+#include "server/tools/ctl/import/requests.h"
 
 namespace lockstep::server::ctl {
+
+// The user interface of an import: the terminal, or a simulated operator.
+class ImportConsole {
+ public:
+  enum class Request : std::uint8_t {
+    kNone,
+    kFinish,  // the source's clients were stopped; before the first copy is complete it aborts
+    kAbort,
+  };
+
+  virtual ~ImportConsole() = default;
+
+  virtual void Log(const std::string& text) = 0;
+  // Called often; may be dropped.
+  virtual void ShowProgress(const std::string& text) = 0;
+  // Polled between requests to the clusters.
+  virtual Request request() = 0;
+  // The import has accepted kFinish, and polls no more.
+  virtual void Finishing() = 0;
+};
 
 struct CopyOptions {
   std::string prefix;

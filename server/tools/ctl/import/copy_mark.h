@@ -11,8 +11,8 @@
 #include <string>
 
 #include "net/client.h"
-#include "server/tools/ctl/import/batch.h"
-#include "server/tools/ctl/import/console.h"
+#include "server/tools/ctl/import/copier.h"
+#include "server/tools/ctl/import/requests.h"
 
 namespace lockstep::server::ctl {
 

@@ -1,9 +1,13 @@
 #include "server/tools/ctl/job/job.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/types.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,19 +15,217 @@
 #include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <cstddef>
 #include <cstring>
+#include <fstream>
+#include <iostream>
+#include <map>
 #include <memory>
 #include <optional>
+#include <sstream>
+#include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "server/shell/os/interrupt.h"
-#include "server/tools/ctl/job/process_tree.h"
+#include "server/tools/ctl/job/program.h"
 
 namespace lockstep::server::ctl {
 namespace {
+
+// IDs are those of /proc, which may belong to an outer PID namespace.
+struct ProcessEntry {
+  pid_t id = 0;
+  pid_t parent = 0;
+  pid_t session = 0;
+  bool zombie = false;
+};
+
+std::optional<ProcessEntry> ReadProcess(const std::string& name) {
+  std::ifstream file(absl::StrCat("/proc/", name, "/stat"));
+  ProcessEntry process;
+  std::string rest;
+  if (!(file >> process.id) || !std::getline(file, rest, '\0')) {
+    return std::nullopt;
+  }
+  // The program's name comes first, in parentheses, and may contain any character.
+  std::istringstream fields(rest.substr(rest.rfind(')') + 1));
+  char state = 0;
+  pid_t group = 0;
+  if (!(fields >> state >> process.parent >> group >> process.session)) {
+    return std::nullopt;
+  }
+  process.zombie = state == 'Z';
+  return process;
+}
+
+// Returns nullopt if /proc is not mounted.
+std::optional<ProcessEntry> ThisProcess() { return ReadProcess("self"); }
+
+// Parents come before their children. `except` and their descendants are left out.
+std::vector<ProcessEntry> Descendants(const std::vector<ProcessEntry>& except) {
+  const std::optional<ProcessEntry> self = ThisProcess();
+  DIR* const directory = self ? opendir("/proc") : nullptr;
+  if (directory == nullptr) {
+    return {};
+  }
+  std::multimap<pid_t, ProcessEntry> by_parent;
+  while (const dirent* const entry = readdir(directory)) {
+    if (!absl::ascii_isdigit(static_cast<unsigned char>(entry->d_name[0]))) {
+      continue;
+    }
+    const std::optional<ProcessEntry> process = ReadProcess(entry->d_name);
+    if (process && std::none_of(except.begin(), except.end(), [&process](const ProcessEntry& one) {
+          return one.id == process->id;
+        })) {
+      by_parent.emplace(process->parent, *process);
+    }
+  }
+  closedir(directory);
+  std::vector<ProcessEntry> tree = {*self};
+  for (std::size_t i = 0; i < tree.size(); ++i) {
+    while (const auto child = by_parent.extract(tree[i].id)) {
+      tree.push_back(child.mapped());
+    }
+  }
+  tree.erase(tree.begin());
+  return tree;
+}
+
+// Skips processes that have exited or that this user may not signal.
+void SignalProcesses(const std::vector<ProcessEntry>& processes, int signal) {
+  const std::optional<ProcessEntry> self = ThisProcess();
+  const bool same_namespace = self && self->id == getpid();
+  for (const ProcessEntry& process : processes) {
+    if (same_namespace) {
+      kill(process.id, signal);
+    } else if (const int handle =
+                   open(absl::StrCat("/proc/", process.id).c_str(), O_RDONLY | O_CLOEXEC);
+               handle >= 0) {
+      syscall(SYS_pidfd_send_signal, handle, signal, nullptr, 0);
+      close(handle);
+    }
+  }
+}
+
+class Supervisor {
+ public:
+  Supervisor(int socket, const JobDeadlines& deadlines, pid_t command, pid_t session)
+      : socket_(socket), command_(command), session_(session), deadlines_(deadlines) {}
+
+  int Run() {
+    while (Reap()) {
+      ReceiveControls();
+      EnforceDeadlines();
+      if (!status_ || terminated_) {
+        continue;
+      }
+      if (interrupted_) {
+        // The background processes of a shell ignore SIGINT.
+        if (!sent_sigterm_) {
+          Signal(SIGTERM);
+        }
+      } else if (OnlyDaemonsRemain()) {
+        break;
+      }
+    }
+    Report(JobEvent::kFinished);
+    return status_.value_or(kProgramNotRun);
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  // Reaps exited children. Returns false if no descendant is left.
+  bool Reap() {
+    int status = 0;
+    pid_t child = 0;
+    while ((child = waitpid(-1, &status, WNOHANG)) > 0) {
+      if (child == command_ && !status_) {
+        status_ = ShellStatus(status);
+        interrupted_ = interrupted_ || WIFSIGNALED(status);
+      }
+    }
+    return child == 0;
+  }
+
+  // Waits for up to 10 ms.
+  void ReceiveControls() {
+    pollfd readable{.fd = abandoned_ ? -1 : socket_, .events = POLLIN, .revents = 0};
+    poll(&readable, 1, 10);
+    JobControl control;
+    ssize_t size = 0;
+    while ((size = recv(socket_, &control, sizeof(control), MSG_DONTWAIT)) > 0) {
+      if (!terminated_) {
+        deadlines_ = control.deadlines;
+      }
+      interrupted_ = interrupted_ || control.signal != 0;
+      if (control.signal != 0 && control.delivered == 0) {
+        Signal(control.signal);
+      }
+    }
+    abandoned_ = abandoned_ || size == 0 || errno != EAGAIN;
+  }
+
+  void EnforceDeadlines() {
+    const Clock::time_point now = Clock::now();
+    if (!terminated_ && (abandoned_ || now >= deadlines_.terminate)) {
+      terminated_ = true;
+      Signal(SIGTERM);
+      Report(JobEvent::kTerminated);
+    }
+    // Repeated, since a process may fork between the listing and the signal.
+    if (now >= deadlines_.kill) {
+      SignalProcesses(Descendants(), SIGKILL);
+    }
+  }
+
+  // A process in a session of its own (ssh-agent, a restarted service) is meant to outlive a command
+  // that exits normally. Waiting for it would hold the lock forever.
+  bool OnlyDaemonsRemain() {
+    if (Clock::now() < next_listing_) {
+      return false;
+    }
+    next_listing_ = Clock::now() + std::chrono::milliseconds(500);
+    if (++listings_ == 3) {
+      Report(JobEvent::kLingering);
+    }
+    const std::vector<ProcessEntry> rest = Descendants();
+    return !rest.empty() && std::none_of(rest.begin(), rest.end(), [this](const ProcessEntry& one) {
+      return one.session == session_;
+    });
+  }
+
+  void Signal(int signal) {
+    const std::vector<ProcessEntry> all = Descendants();
+    SignalProcesses(all, signal);
+    if (Clock::now() < deadlines_.kill) {
+      SignalProcesses(all, SIGCONT);  // a suspended process handles no signal
+    }
+    sent_sigterm_ = sent_sigterm_ || signal == SIGTERM;
+  }
+
+  // Fails only if lockstepctl is gone, which ReceiveControls() notices.
+  void Report(JobEvent event) const { send(socket_, &event, sizeof(event), MSG_NOSIGNAL); }
+
+  const int socket_;
+  const pid_t command_;
+  const pid_t session_;  // the session that the command started in
+  JobDeadlines deadlines_;
+  std::optional<int> status_;  // the command's exit status
+  bool abandoned_ = false;     // lockstepctl is gone
+  bool terminated_ = false;
+  bool interrupted_ = false;
+  bool sent_sigterm_ = false;
+  Clock::time_point next_listing_;
+  int listings_ = 0;
+};
 
 // The signal that is still to be forwarded. Negative for Ctrl-C, which the terminal sends to the whole
 // process group.
@@ -93,6 +295,35 @@ absl::Status CannotSupervise() {
 }
 
 }  // namespace
+
+int SuperviseJob(const std::vector<std::string>& arguments) {
+  for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+    std::signal(number, SIG_IGN);  // lockstepctl forwards them
+  }
+  prctl(PR_SET_NAME, "lockstep-job");
+  const std::optional<ProcessEntry> self = ThisProcess();
+  int socket = -1;
+  JobControl first;
+  if (!self || arguments.size() < 2 || !absl::SimpleAtoi(arguments.front(), &socket) ||
+      fcntl(socket, F_SETFD, FD_CLOEXEC) != 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 ||
+      recv(socket, &first, sizeof(first), MSG_DONTWAIT) != static_cast<ssize_t>(sizeof(first))) {
+    std::cerr << "lockstepctl: " << kSupervisorArgument << " is internal; use lock or elect\n";
+    return kProgramNotRun;
+  }
+  if (std::chrono::steady_clock::now() >= first.deadlines.kill) {
+    std::cerr
+        << "lockstepctl: the command could not be started within the lease's TTL; raise --ttl\n";
+    return kProgramNotRun;
+  }
+  const absl::StatusOr<std::unique_ptr<Program>> command =
+      Program::Start({arguments.begin() + 1, arguments.end()}, {}, std::nullopt);
+  if (!command.ok()) {
+    std::cerr << "lockstepctl: " << command.status().message() << "\n";
+    return absl::IsNotFound(command.status()) ? kProgramNotFound : kProgramNotRun;
+  }
+  setsid();  // out of reach of Ctrl-Z and of signals to the process group
+  return Supervisor(socket, first.deadlines, (*command)->pid(), self->session).Run();
+}
 
 absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
                            const Program::Variables& variables,

@@ -1,12 +1,16 @@
-#include "server/shell/daemon/client_endpoint.h"
+#include "server/shell/daemon/endpoints.h"
 
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdint>
+#include <string>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "net/client.h"
+#include "server/shell/observe/health_pages.h"
 #include "server/shell/rpc/reflection.h"
 
 namespace lockstep::server {
@@ -39,7 +43,62 @@ std::size_t ShareOfMemory(const Settings& settings, std::size_t divisor, std::si
              : std::min<std::size_t>(settings.memory_bytes_max / divisor, max);
 }
 
+// Load balancers use /version as a health check.
+std::optional<Page> FindPeerPage(const std::string& target) {
+  return target.substr(0, target.find('?')) == "/version" ? std::optional(VersionPage())
+                                                          : std::nullopt;
+}
+
 }  // namespace
+
+std::optional<StartFailure> Listeners::Bind(Address* first, const std::vector<Url>& urls) {
+  const Address wanted = *first;
+  // Without URLs, the port's TLS settings decide.
+  for (const Url& url :
+       urls.empty() ? std::vector<Url>{{.is_encrypted = true, .address = wanted}} : urls) {
+    absl::StatusOr<std::unique_ptr<Listener>> bound =
+        url.socket_path.empty() ? Listener::Bind(url.address) : Listener::BindUnix(url.socket_path);
+    if (!bound.ok()) {
+      return CannotListen(bound.status());
+    }
+    if (url.address == wanted) {
+      *first = (*bound)->address();
+    }
+    listeners_.push_back({*std::move(bound), !url.is_encrypted});
+  }
+  return std::nullopt;
+}
+
+std::optional<StartFailure> Listeners::Start(const std::function<void(int, bool)>& serve) {
+  for (const Bound& each : listeners_) {
+    const absl::Status started = each.listener->Start(
+        kept_descriptors_, [serve, is_plaintext = each.is_plaintext](int connection) {
+          serve(connection, is_plaintext);
+        });
+    if (!started.ok()) {
+      return CannotListen(started);
+    }
+  }
+  return std::nullopt;
+}
+
+void Listeners::Stop() {
+  for (const Bound& each : listeners_) {
+    each.listener->Stop();
+  }
+}
+
+std::uint64_t Listeners::refused() const {
+  std::uint64_t refused = 0;
+  for (const Bound& each : listeners_) {
+    refused += each.listener->refused();
+  }
+  return refused;
+}
+
+StartFailure Listeners::CannotListen(const absl::Status& why) const {
+  return {ExitCode::kAddressInUse, absl::StrCat(setting_, ": ", std::string(why.message()))};
+}
 
 std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   rpc::PortOptions options, Services* services,
@@ -162,6 +221,46 @@ void ClientEndpoint::StopHttp() {
   metrics_port_.reset();
   metrics_pages_.reset();
   gateway_.reset();
+}
+
+PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Listeners* listeners)
+    : listeners_(*listeners),
+      service_(
+          runtime->context().settings->cluster_id(), runtime->context().settings->node_id,
+          [runtime](std::vector<raft::Message> messages) {
+            runtime->driver().Receive(std::move(messages), Driver::Execution::kMayRunInline);
+          },
+          [runtime](const net::PeerAddress& peer, bool is_connected) {
+            runtime->context().directory->SetInbound(peer, is_connected);
+            if (is_connected) {
+              runtime->transport().PeerAppeared(peer.id);
+            }
+          },
+          runtime->context().incarnation),
+      port_(WithRaft(std::move(options))) {}
+
+rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
+  service_.AddTo(&options.methods);
+  options.after_turn = [this] { service_.Flush(); };
+  options.pages = &FindPeerPage;
+  options.serve_http = [this](int connection, const std::string&, bool) {
+    pages_->Serve(connection);
+  };
+  return options;
+}
+
+std::optional<StartFailure> PeerEndpoint::Listen() {
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(&FindPeerPage);
+  if (!pages.ok()) {
+    return listeners_.CannotListen(pages.status());
+  }
+  pages_ = *std::move(pages);
+  return listeners_.Start([this](int connection, bool) { port_.Serve(connection); });
+}
+
+void PeerEndpoint::Refuse() {
+  service_.Refuse();
+  listeners_.Stop();
 }
 
 }  // namespace lockstep::server

@@ -1,14 +1,19 @@
-// Returns freed memory to the system early while the process is near its ceiling.
+// Determines the process's memory limit, and returns freed memory to the system early near that limit.
 
-#ifndef LOCKSTEP_SERVER_SHELL_OS_MEMORY_PURGER_H_
-#define LOCKSTEP_SERVER_SHELL_OS_MEMORY_PURGER_H_
+#ifndef LOCKSTEP_SERVER_SHELL_OS_MEMORY_H_
+#define LOCKSTEP_SERVER_SHELL_OS_MEMORY_H_
 
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 
 #include "server/node/runtime/periodic_task.h"
 
 namespace lockstep::server {
+
+// Returns the minimum of the machine's memory and the limits of the process's cgroup and its ancestors (v1 or v2).
+// Reads /proc and /sys under `root`.
+std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
 // jemalloc keeps freed pages for seconds, which saves page faults. After a large delete they can be a third of a small
 // ceiling. The returned task releases them whenever more than three quarters of `ceiling_bytes` are resident.
@@ -17,4 +22,4 @@ std::unique_ptr<PeriodicTask> StartMemoryPurger(std::uint64_t ceiling_bytes);
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_SHELL_OS_MEMORY_PURGER_H_
+#endif  // LOCKSTEP_SERVER_SHELL_OS_MEMORY_H_

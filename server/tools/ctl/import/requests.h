@@ -1,7 +1,7 @@
-// Collects puts and deletes into one transaction, which is faster than writing them one by one.
+// Builds requests of etcd's API: key ranges, and batches of writes.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_REQUESTS_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_REQUESTS_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -9,12 +9,27 @@
 #include <string>
 #include <vector>
 
+#include "core/kv/types.h"
 #include "net/proto/etcd/rpc.pb.h"
 
 namespace lockstep::server::ctl {
 
+// Returns the range of keys that begin with `prefix`; all keys if it is empty.
+kv::KeyRange KeysWithPrefix(const std::string& prefix);
+
+// Returns the range of keys greater than or equal to `key`.
+kv::KeyRange KeysFrom(const std::string& key);
+
+// Sets `key` and `range_end` in a request of etcd's API.
+template <class Request>
+void SetKeys(const kv::KeyRange& keys, Request* request) {
+  request->set_key(keys.key);
+  request->set_range_end(keys.end);
+}
+
 namespace pb = etcdserverpb;
 
+// Collects puts and deletes into one transaction, which is faster than writing them one by one.
 class Batch {
  public:
   // This is well below the default limit of operations per transaction, in Lockstep and etcd.
@@ -56,4 +71,4 @@ class Batch {
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_REQUESTS_H_

@@ -1,4 +1,4 @@
-#include "server/tools/ctl/import/batch.h"
+#include "server/tools/ctl/import/requests.h"
 
 #include <algorithm>
 #include <utility>
@@ -9,6 +9,23 @@ namespace {
 constexpr std::size_t kBytesMax = 512 << 10;  // a third of the default limit
 
 }  // namespace
+
+kv::KeyRange KeysWithPrefix(const std::string& prefix) {
+  std::string end = prefix;
+  while (!end.empty() && end.back() == '\xFF') {
+    end.pop_back();
+  }
+  if (end.empty()) {
+    return KeysFrom(prefix);
+  }
+  end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
+  return {prefix, end};
+}
+
+kv::KeyRange KeysFrom(const std::string& key) {
+  const std::string no_end(kv::kNoEnd);
+  return {key.empty() ? no_end : key, no_end};
+}
 
 Batch::Change Batch::Put(const std::string& key, const std::string& value, std::int64_t lease) {
   Change change{
