@@ -66,9 +66,9 @@ class Node::Impl {
       return failure;
     }
     services_->StartTasks(&log_);
-    peer_port_warning_.emplace(&runtime_->context());
-    monitor_ = std::make_unique<Monitor>(&peers_->service(), &log_, certificates_.get(),
-                                         [this] { return refused_connections(); });
+    monitor_ =
+        std::make_unique<Monitor>(&runtime_->context(), &peers_->service(), certificates_.get(),
+                                  [this] { return refused_connections(); });
     std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer}};
     if (addresses_.client.port != 0) {  // else clients have only Unix sockets
       ports.push_back({"listen-client", addresses_.client});
@@ -105,7 +105,6 @@ class Node::Impl {
     }
     port_watch_.reset();
     monitor_.reset();
-    peer_port_warning_.reset();
     services_->StopTasks();
     if (timeout.ns > 0) {
       TransferLeadershipBeforeStop(runtime_->context(), log_, timeout / 2);
@@ -231,7 +230,6 @@ class Node::Impl {
   std::unique_ptr<Services> services_;
   std::unique_ptr<PeerEndpoint> peers_;
   std::unique_ptr<ClientEndpoint> clients_;
-  std::optional<PeerPortWarning> peer_port_warning_;
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<PortWatch> port_watch_;
 };

@@ -618,12 +618,10 @@ class Gateway::StreamResponse final : public HttpResponse {
     }
     gateway_.ParseBody(route_, std::move(body), outbox_,
                        [gateway = &gateway_, stream_id = stream_id_](Messages requests) {
-                         gateway->run_([gateway, stream_id, requests = std::move(requests)] {
-                           if (const auto found = gateway->streams_.find(stream_id);
-                               found != gateway->streams_.end()) {
-                             found->second->Receive(requests, /*has_more=*/true);
-                           }
-                         });
+                         gateway->WithStream(stream_id,
+                                             [requests = std::move(requests)](Stream& stream) {
+                                               stream.Receive(requests, /*has_more=*/true);
+                                             });
                        });
   }
 
@@ -637,8 +635,7 @@ class Gateway::StreamResponse final : public HttpResponse {
     }
     Outbox::Taken taken = outbox_->Take();
     if (taken.became_writable) {
-      gateway_.run_(
-          [gateway = &gateway_, stream_id = stream_id_] { gateway->NotifyWritable(stream_id); });
+      gateway_.WithStream(stream_id_, &Stream::OnWritable);
     }
     if (taken.message) {
       const bool is_large = taken.message->size() >= kLargeBodyBytes;
@@ -869,10 +866,12 @@ void Gateway::ExpireStreams() {
   }
 }
 
-void Gateway::NotifyWritable(std::uint64_t stream) {
-  if (const auto found = streams_.find(stream); found != streams_.end()) {
-    found->second->OnWritable();
-  }
+void Gateway::WithStream(std::uint64_t stream, std::function<void(Stream&)> action) {
+  run_([this, stream, action = std::move(action)] {
+    if (const auto found = streams_.find(stream); found != streams_.end()) {
+      action(*found->second);
+    }
+  });
 }
 
 }  // namespace lockstep::server::etcd

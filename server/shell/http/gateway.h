@@ -72,10 +72,11 @@ class Gateway {
   // `outbox` instead.
   void ParseBody(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
                  std::function<void(Messages)> done);
-  // These two run on the port's thread.
+  // Runs on the port's thread.
   void Begin(const rpc::Method& method, std::uint64_t stream, const std::shared_ptr<Outbox>& outbox,
              const HttpRequest& head, const Messages& requests);
-  void NotifyWritable(std::uint64_t stream);
+  // Runs `action` on the port's thread, unless the stream has ended by then.
+  void WithStream(std::uint64_t stream, std::function<void(Stream&)> action);
 
   const rpc::Methods methods_;
   const RunOnPort run_;

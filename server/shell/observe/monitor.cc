@@ -18,11 +18,13 @@ constexpr int kChecksUntilWarning = 2;
 
 }  // namespace
 
-Monitor::Monitor(PeerService* peer_service, NodeLog* log, Certificates* certificates,
+Monitor::Monitor(const ServiceContext* node, PeerService* peer_service, Certificates* certificates,
                  std::function<std::uint64_t()> refused_connections)
-    : peer_service_(peer_service),
-      log_(log),
+    : node_(*node),
+      peer_service_(peer_service),
       refused_connections_(std::move(refused_connections)),
+      peer_port_task_(*node->environment, "peer-port-risk", kRiskCheckInterval,
+                      PeriodicTask::First::kImmediately, [this] { CheckPeerPort(); }),
       task_(net::SystemEnvironment(), "monitor", kMonitorInterval,
             PeriodicTask::First::kImmediately, [this, certificates] {
               LogRejectedMessages();
@@ -34,7 +36,7 @@ void Monitor::LogRejectedMessages() {
   const PeerServiceStats stats = peer_service_->stats();
   const std::uint64_t rejected = stats.malformed + stats.foreign;
   if (rejected > rejected_) {
-    log_->WriteLimited(
+    node_.log->WriteLimited(
         LogLevel::kWarning, "rejected", kMonitorWarningInterval, "peer-messages-rejected",
         {Field("messages", rejected - rejected_), Field("last", peer_service_->last_rejection())});
     rejected_ = rejected;
@@ -44,7 +46,7 @@ void Monitor::LogRejectedMessages() {
 void Monitor::LogRefusedConnections() {
   const std::uint64_t refused = refused_connections_();
   if (refused > refused_) {
-    log_->WriteLimited(
+    node_.log->WriteLimited(
         LogLevel::kWarning, "refused", kMonitorWarningInterval, "connections-refused",
         {Field("connections", refused - refused_),
          Field("reason",
@@ -53,12 +55,7 @@ void Monitor::LogRefusedConnections() {
   }
 }
 
-PeerPortWarning::PeerPortWarning(const ServiceContext* node)
-    : node_(*node),
-      task_(*node->environment, "peer-port-risk", kRiskCheckInterval,
-            PeriodicTask::First::kImmediately, [this] { Check(); }) {}
-
-void PeerPortWarning::Check() {
+void Monitor::CheckPeerPort() {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
   if (!status) {
     return;

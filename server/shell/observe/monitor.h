@@ -1,4 +1,5 @@
-// Periodic checks of a running node that write to its log.
+// Periodically logs rejected peer messages, refused connections, certificates that were renewed or will expire, and a
+// peer port that bypasses authentication.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_MONITOR_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_MONITOR_H_
@@ -8,46 +9,33 @@
 
 #include "server/node/runtime/periodic_task.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/observe/log.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/rpc/certificates.h"
 
 namespace lockstep::server {
 
-// Logs rejected peer messages, refused connections, and certificates that were renewed or will expire.
 class Monitor {
  public:
   // The arguments must outlive the monitor. `refused_connections` returns a running total.
-  Monitor(PeerService* peer_service, NodeLog* log, Certificates* certificates,
+  Monitor(const ServiceContext* node, PeerService* peer_service, Certificates* certificates,
           std::function<std::uint64_t()> refused_connections);
 
  private:
   void LogRejectedMessages();
   void LogRefusedConnections();
-
-  PeerService* const peer_service_;
-  NodeLog* const log_;
-  const std::function<std::uint64_t()> refused_connections_;
-
-  // Owned by the task.
-  std::uint64_t rejected_ = 0;
-  std::uint64_t refused_ = 0;
-
-  PeriodicTask task_;
-};
-
-// Logs a warning when clients can bypass authentication on the peer port: after a start, and each time
-// authentication is enabled.
-class PeerPortWarning {
- public:
-  // `node` must outlive this.
-  explicit PeerPortWarning(const ServiceContext* node);
-
- private:
-  void Check();
+  // Warns after a start, and each time authentication is enabled.
+  void CheckPeerPort();
 
   const ServiceContext& node_;
-  int checks_with_risk_ = 0;  // in a row; owned by the task
+  PeerService* const peer_service_;
+  const std::function<std::uint64_t()> refused_connections_;
+
+  // Owned by the tasks.
+  std::uint64_t rejected_ = 0;
+  std::uint64_t refused_ = 0;
+  int checks_with_risk_ = 0;  // in a row
+
+  PeriodicTask peer_port_task_;  // separate, because it waits for the replica
   PeriodicTask task_;
 };
 

@@ -282,13 +282,13 @@ TEST(CtlProgramTest, ReceivesArgumentsEnvironmentAndInput) {
       Program::Start({"sh", "-c", script, "sh", "$(x) *"},
                      {{"A", "a b"}, {"B", std::string(200'000, 'b')}}, std::string(300'000, 'i'));
   ASSERT_TRUE(program.ok()) << program.status();
-  EXPECT_EQ((*program)->Wait(), 7);
+  EXPECT_EQ(program->Wait(), 7);
   std::ifstream file(directory / "out");
   const std::string out((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   EXPECT_EQ(out.substr(299'999), "i$(x) *|a b|none");
   const auto killed = Program::Start({"sh", "-c", "kill -TERM $$"}, {}, std::nullopt);
   ASSERT_TRUE(killed.ok());
-  EXPECT_EQ((*killed)->Wait(), 143);
+  EXPECT_EQ(killed->Wait(), 143);
   const auto absent = Program::Start({"there-is-no-such-program"}, {}, std::nullopt);
   EXPECT_TRUE(absl::IsNotFound(absent.status())) << absent.status();
 }

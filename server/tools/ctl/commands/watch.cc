@@ -4,7 +4,6 @@
 #include <chrono>
 #include <cstdint>
 #include <iostream>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -89,14 +88,14 @@ class ConnectionLogger {
 
 // Runs the program for one event. Returns an error only if it cannot be started; a failing exit status is logged.
 std::optional<Printed> RunProgramFor(const mvccpb::Event& event, const WatchOptions& options) {
-  const absl::StatusOr<std::unique_ptr<Program>> program =
+  const absl::StatusOr<Program> program =
       Program::Start(options.program, VariablesOf(event), EventJson(event, options.with_previous));
   if (!program.ok()) {
     return PrintError(program.status(),
                       static_cast<ExitCode>(absl::IsNotFound(program.status()) ? kProgramNotFound
                                                                                : kProgramNotRun));
   }
-  if (const int status = (*program)->Wait(); status != 0) {
+  if (const int status = program->Wait(); status != 0) {
     Log(absl::StrCat("the command exited with ", status, " for revision ",
                      event.kv().mod_revision()));
   }

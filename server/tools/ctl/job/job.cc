@@ -20,7 +20,6 @@
 #include <fstream>
 #include <iostream>
 #include <map>
-#include <memory>
 #include <optional>
 #include <sstream>
 #include <string>
@@ -315,14 +314,14 @@ int SuperviseJob(const std::vector<std::string>& arguments) {
         << "lockstepctl: the command could not be started within the lease's TTL; raise --ttl\n";
     return kProgramNotRun;
   }
-  const absl::StatusOr<std::unique_ptr<Program>> command =
+  const absl::StatusOr<Program> command =
       Program::Start({arguments.begin() + 1, arguments.end()}, {}, std::nullopt);
   if (!command.ok()) {
     std::cerr << "lockstepctl: " << command.status().message() << "\n";
     return absl::IsNotFound(command.status()) ? kProgramNotFound : kProgramNotRun;
   }
   setsid();  // out of reach of Ctrl-Z and of signals to the process group
-  return Supervisor(socket, first.deadlines, (*command)->pid(), self->session).Run();
+  return Supervisor(socket, first.deadlines, command->pid(), self->session).Run();
 }
 
 absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
@@ -349,14 +348,13 @@ absl::StatusOr<int> RunJob(const std::vector<std::string>& command,
                                         std::to_string(sockets[1])};
   arguments.insert(arguments.end(), command.begin(), command.end());
   CatchSignalsForJob();
-  const absl::StatusOr<std::unique_ptr<Program>> supervisor =
-      Program::Start(arguments, variables, std::nullopt);
+  const absl::StatusOr<Program> supervisor = Program::Start(arguments, variables, std::nullopt);
   std::move(close_theirs).Invoke();
   if (!supervisor.ok()) {
     return absl::UnavailableError(supervisor.status().message());
   }
   const bool finished = ControlSupervisor(sockets[0], deadlines, on_event);
-  const int status = (*supervisor)->Wait();
+  const int status = supervisor->Wait();
   if (!finished) {
     KillDescendants(inherited);
   }

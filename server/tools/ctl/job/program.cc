@@ -11,6 +11,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/base/text.h"
 
@@ -25,11 +26,8 @@ std::vector<std::string> EnvironmentWith(const Program::Variables& extra) {
   std::vector<std::string> all;
   for (char** one = environ; *one != nullptr; ++one) {
     const std::string_view text(*one);
-    bool replaced = false;
-    for (const auto& [name, value] : extra) {
-      replaced = replaced || text.substr(0, text.find('=')) == name;
-    }
-    if (!replaced) {
+    const std::string_view name = text.substr(0, text.find('='));
+    if (absl::c_none_of(extra, [name](const auto& variable) { return variable.first == name; })) {
       all.emplace_back(text);
     }
   }
@@ -79,9 +77,9 @@ std::string VariableOrEmpty(const char* name) {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::string>& command,
-                                                        const Variables& extra,
-                                                        const std::optional<std::string>& input) {
+absl::StatusOr<Program> Program::Start(const std::vector<std::string>& command,
+                                       const Variables& extra,
+                                       const std::optional<std::string>& input) {
   std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, exit statuses are discarded
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
@@ -116,14 +114,14 @@ absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::s
         absl::StrCat("cannot run ", Quoted(command.front()), ": ", std::strerror(error));
     return error == ENOENT ? absl::NotFoundError(text) : absl::UnavailableError(text);
   }
-  return std::unique_ptr<Program>(new Program(pid));
+  return Program(pid);
 }
 
 int ShellStatus(int wait_status) {
   return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
 }
 
-int Program::Wait() {
+int Program::Wait() const {
   int status = 0;
   while (waitpid(pid_, &status, 0) != pid_) {
     if (errno != EINTR) {

@@ -5,7 +5,6 @@
 
 #include <sys/types.h>
 
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -29,16 +28,13 @@ class Program {
   // Starts `command`: a program, searched in PATH, and its arguments. It inherits the environment plus `extra`, except
   // variables that are too long or contain a zero byte. `input`, if set, replaces its standard input. Returns NotFound
   // if the program does not exist, and Unavailable for other failures.
-  static absl::StatusOr<std::unique_ptr<Program>> Start(const std::vector<std::string>& command,
-                                                        const Variables& extra,
-                                                        const std::optional<std::string>& input);
-
-  Program(const Program&) = delete;
-  Program& operator=(const Program&) = delete;
+  static absl::StatusOr<Program> Start(const std::vector<std::string>& command,
+                                       const Variables& extra,
+                                       const std::optional<std::string>& input);
 
   pid_t pid() const { return pid_; }
   // Waits for the program to exit, and returns its ShellStatus(). Call it only once.
-  int Wait();
+  int Wait() const;
 
  private:
   explicit Program(pid_t pid) : pid_(pid) {}
