@@ -1,9 +1,9 @@
 #include "server/shell/config/rows.h"
 
-#include <algorithm>
 #include <charconv>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status.h"
 
@@ -36,8 +36,7 @@ absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* member
   }
   const absl::StatusOr<std::uint64_t> id = ParseNumber(text.substr(0, equals), 1, INT64_MAX);
   if (!id.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("in '", text, "': ", std::string(id.status().message())));
+    return absl::InvalidArgumentError(absl::StrCat("in '", text, "': ", id.status().message()));
   }
   const std::string addresses = text.substr(equals + 1);
   const std::size_t comma = addresses.find(',');
@@ -87,7 +86,7 @@ absl::StatusOr<bool> ParseWord(const std::string& text, const Word& first, const
 
 absl::StatusOr<std::size_t> ParseWordIndex(const std::string& text,
                                            const std::vector<std::string>& words) {
-  const auto found = std::find(words.begin(), words.end(), text);
+  const auto found = absl::c_find(words, text);
   if (found != words.end()) {
     return static_cast<std::size_t>(found - words.begin());
   }

@@ -1,9 +1,9 @@
 #include "server/shell/observe/health_pages.h"
 
-#include <algorithm>
 #include <string>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/node/base/etcd_version.h"
@@ -35,9 +35,7 @@ class Target {
   }
 
   const std::string& path() const { return path_; }
-  bool Has(const std::string& option) const {
-    return std::find(options_.begin(), options_.end(), option) != options_.end();
-  }
+  bool Has(const std::string& option) const { return absl::c_linear_search(options_, option); }
 
  private:
   std::string path_;
@@ -50,8 +48,8 @@ struct NamedCheck {
 };
 
 bool HasAlarm(const Status& status, kv::Alarm::Type type) {
-  return std::any_of(status.alarms.begin(), status.alarms.end(),
-                     [type](const kv::Alarm& alarm) { return alarm.type == type; });
+  return absl::c_any_of(status.alarms,
+                        [type](const kv::Alarm& alarm) { return alarm.type == type; });
 }
 
 std::string CorruptionOf(const Status& status) {

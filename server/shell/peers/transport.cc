@@ -1,9 +1,9 @@
 #include "server/shell/peers/transport.h"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "core/assert.h"
 #include "net/codec.h"
 #include "server/shell/peers/link.h"
@@ -74,7 +74,7 @@ void PeerTransport::SetPeers(const std::vector<PeerTarget>& targets) {
       peers.push_back(std::move(peer));
     }
     for (const std::shared_ptr<Peer>& peer : peers_) {
-      if (std::find(peers.begin(), peers.end(), peer) == peers.end()) {
+      if (!absl::c_linear_search(peers, peer)) {
         peer->Stop();
       }
     }
@@ -95,7 +95,7 @@ void PeerTransport::Send(std::vector<raft::Message> messages) {
     }
     PeerLink* const link = (net::GoesInSequence(message) ? peer->sequence : peer->messages).get();
     link->Queue(std::move(message));
-    if (std::find(links.begin(), links.end(), link) == links.end()) {
+    if (!absl::c_linear_search(links, link)) {
       links.push_back(link);
     }
   }
@@ -140,8 +140,7 @@ void PeerTransport::Shutdown() {
 
 std::shared_ptr<PeerTransport::Peer> PeerTransport::Find(
     const std::vector<std::shared_ptr<Peer>>& peers, NodeId id) {
-  const auto found =
-      std::find_if(peers.begin(), peers.end(), [id](const auto& peer) { return peer->id == id; });
+  const auto found = absl::c_find_if(peers, [id](const auto& peer) { return peer->id == id; });
   return found == peers.end() ? nullptr : *found;
 }
 

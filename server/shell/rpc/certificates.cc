@@ -23,8 +23,7 @@ absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
                                                         rpc::TlsServerSettings settings) {
   absl::StatusOr<std::unique_ptr<rpc::TlsServer>> tls = rpc::TlsServer::Load(std::move(settings));
   if (!tls.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(setting, ": ", std::string(tls.status().message())));
+    return absl::InvalidArgumentError(absl::StrCat(setting, ": ", tls.status().message()));
   }
   return tls;
 }

@@ -1,7 +1,6 @@
 #include "server/shell/rpc/http_api.h"
 
-#include <algorithm>
-
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "net/transport.h"
 #include "server/node/base/address.h"
@@ -28,9 +27,9 @@ void HttpRequest::TakeHeader(std::string_view name, std::string_view value) {
 }
 
 bool HttpApi::Allows(std::string_view origin) const {
-  return std::any_of(
-      cors_origins.begin(), cors_origins.end(),
-      [origin](const std::string& allowed) { return allowed == "*" || allowed == origin; });
+  return absl::c_any_of(cors_origins, [origin](const std::string& allowed) {
+    return allowed == "*" || allowed == origin;
+  });
 }
 
 bool HttpApi::AllowsCookie(std::string_view origin, std::string_view host,
@@ -38,14 +37,13 @@ bool HttpApi::AllowsCookie(std::string_view origin, std::string_view host,
   // Without TLS here, a proxy may have terminated it.
   return origin.empty() || origin == std::string("https://").append(host) ||
          (!is_encrypted && origin == std::string("http://").append(host)) ||
-         std::find(cors_origins.begin(), cors_origins.end(), origin) != cors_origins.end();
+         absl::c_linear_search(cors_origins, origin);
 }
 
 bool HttpApi::AllowsHost(std::string_view host) const {
   const absl::StatusOr<Address> address = ParseAddress(host);
   const std::string name = address.ok() ? address->host : std::string(host);
-  return allowed_hosts.empty() ||
-         std::any_of(allowed_hosts.begin(), allowed_hosts.end(), [&name](const std::string& each) {
+  return allowed_hosts.empty() || absl::c_any_of(allowed_hosts, [&name](const std::string& each) {
            return each == "*" || absl::EqualsIgnoreCase(each, name);
          });
 }

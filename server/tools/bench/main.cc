@@ -211,11 +211,10 @@ class Comparer {
     for (std::size_t store = 0; store < 2; ++store) {
       LOCKSTEP_ASSIGN_OR_RETURN(pair.at(store), Measure(*clusters_.at(store), options));
     }
-    const auto same = std::find_if(comparison_.loads.begin(), comparison_.loads.end(),
-                                   [&pair](const ComparedLoad& load) {
-                                     return load.first().workload == pair[0].workload &&
-                                            load.first().concurrency == pair[0].concurrency;
-                                   });
+    const auto same = absl::c_find_if(comparison_.loads, [&pair](const ComparedLoad& load) {
+      return load.first().workload == pair[0].workload &&
+             load.first().concurrency == pair[0].concurrency;
+    });
     (same == comparison_.loads.end() ? comparison_.loads.emplace_back() : *same)
         .pairs.push_back(std::move(pair));
     return absl::OkStatus();

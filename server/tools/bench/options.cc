@@ -174,8 +174,7 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
 absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
                         const std::vector<Mix>& mixes) {
   const auto has = [&mixes](Operation operation) {
-    return std::any_of(mixes.begin(), mixes.end(),
-                       [operation](const Mix& mix) { return mix.Has(operation); });
+    return absl::c_any_of(mixes, [operation](const Mix& mix) { return mix.Has(operation); });
   };
   for (const auto& [flag, is_given, operation] :
        {std::tuple("--range-keys", a.range_keys.has_value(), Operation::kRange),
@@ -191,8 +190,7 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
                                   " keys, and there are ", space.keys, " (--keys)"));
     }
   }
-  if (mixes.size() > 1 &&
-      std::any_of(mixes.begin(), mixes.end(), [](const Mix& mix) { return mix.is_kubernetes; })) {
+  if (mixes.size() > 1 && absl::c_any_of(mixes, [](const Mix& mix) { return mix.is_kubernetes; })) {
     return Invalid("--op: kubernetes has defaults of its own, and must be the only operation");
   }
   if (has(Operation::kTxn) && space.keys > kKeysOfTxnMax) {
@@ -377,7 +375,7 @@ absl::Status ParseEndpoints(const std::string& text, std::vector<Address>* endpo
   for (const absl::string_view part : absl::StrSplit(text, ',')) {
     const absl::StatusOr<Address> address = ParseAddress(std::string(part));
     if (!address.ok()) {
-      return Invalid(absl::StrCat("--endpoints: ", std::string(address.status().message())));
+      return Invalid(absl::StrCat("--endpoints: ", address.status().message()));
     }
     endpoints->push_back(*address);
   }

@@ -97,8 +97,7 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
           absl::StrCat("--", name, ": given twice, and the empty value would disable it"));
     }
     if (const absl::Status status = values.Set(name, value); !status.ok()) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("--", name, ": ", std::string(status.message())));
+      return absl::InvalidArgumentError(absl::StrCat("--", name, ": ", status.message()));
     }
   }
   return values;
@@ -131,7 +130,7 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
       values->notes.push_back(absl::StrCat(name, " has no effect: --", known->name, " is given"));
     } else if (const absl::Status status = values->Set(flag, variable.substr(equals + 1));
                !status.ok()) {
-      return absl::InvalidArgumentError(absl::StrCat(name, ": ", std::string(status.message())));
+      return absl::InvalidArgumentError(absl::StrCat(name, ": ", status.message()));
     }
   }
   for (const auto& [name, flag] : obsolete) {

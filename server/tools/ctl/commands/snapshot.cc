@@ -202,7 +202,7 @@ class SnapshotSaveCommand final : public Command {
     if (!up_to_date.ok()) {
       printed.err =
           absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
-                       std::string(up_to_date.status().message()), "\n");
+                       up_to_date.status().message(), "\n");
     }
     printed.out =
         json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
@@ -422,8 +422,7 @@ class SnapshotRestoreCommand final : public Command {
     }
     if (const absl::Status given = ApplySetting(*FindSetting(name), values, settings);
         !given.ok()) {
-      return Invalid(
-          absl::StrCat("snapshot restore: --", name, ": ", std::string(given.message())));
+      return Invalid(absl::StrCat("snapshot restore: --", name, ": ", given.message()));
     }
     for (const std::string& value : values) {
       absl::StrAppend(&start_flags_, start_flags_.empty() ? "" : " ", "--", name, " ", value);
