@@ -39,7 +39,6 @@ rpc_src = files(
   'rpc/http2_connection.cc',
   'rpc/http2_response.cc',
   'rpc/http_api.cc',
-  'rpc/x509.cc',
   'rpc/port.cc',
   'rpc/reflection.cc',
   'rpc/relay.cc',
@@ -47,6 +46,7 @@ rpc_src = files(
   'rpc/socket.cc',
   'rpc/tls.cc',
   'rpc/upload_queue.cc',
+  'rpc/x509.cc',
 )
 rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
 rpc_deps = [node_base_dep, process_dep] + rpc_system_deps

@@ -1,4 +1,5 @@
-ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_line.cc', 'output/output.cc', 'transaction_text.cc',
+ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_line.cc', 'output/output.cc',
+  'transaction_text.cc',
   'command.cc', 'commands/auth.cc', 'commands/compact.cc', 'commands/completion.cc',
   'commands/delete.cc', 'commands/doctor.cc', 'commands/downgrade.cc', 'commands/export.cc', 'commands/get.cc',
   'commands/import.cc', 'commands/leader.cc', 'commands/lease.cc', 'commands/lock.cc', 'commands/member.cc',

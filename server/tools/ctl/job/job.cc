@@ -68,7 +68,7 @@ std::optional<ProcessEntry> ReadProcess(const std::string& name) {
 std::optional<ProcessEntry> ThisProcess() { return ReadProcess("self"); }
 
 // Parents come before their children. `except` and their descendants are left out.
-std::vector<ProcessEntry> Descendants(const std::vector<ProcessEntry>& except) {
+std::vector<ProcessEntry> Descendants(const std::vector<ProcessEntry>& except = {}) {
   const std::optional<ProcessEntry> self = ThisProcess();
   DIR* const directory = self ? opendir("/proc") : nullptr;
   if (directory == nullptr) {
@@ -112,6 +112,13 @@ void SignalProcesses(const std::vector<ProcessEntry>& processes, int signal) {
     }
   }
 }
+
+// A message to the supervisor. The end of the stream stops the job.
+struct JobControl {
+  JobDeadlines deadlines;
+  int signal = 0;     // a signal that lockstepctl has received, or 0
+  int delivered = 0;  // 1: the terminal has sent it to the job, too
+};
 
 class Supervisor {
  public:

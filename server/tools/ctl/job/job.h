@@ -28,13 +28,6 @@ struct JobDeadlines {
   friend bool operator==(const JobDeadlines&, const JobDeadlines&) = default;
 };
 
-// A message to the supervisor. The end of the stream stops the job.
-struct JobControl {
-  JobDeadlines deadlines;
-  int signal = 0;     // a signal that lockstepctl has received, or 0
-  int delivered = 0;  // 1: the terminal has sent it to the job, too
-};
-
 // A message from the supervisor, which does not print while the job runs: that could block.
 enum class JobEvent : char {
   kLingering,   // the command has exited, and some of its descendants have not
