@@ -20,8 +20,7 @@ sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc
 subdir('hunt')
 
 # CLI11 is heavy to compile: it is in program.cc alone.
-sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc', 'cli/shrink_command.cc',
-  'cli/stop_at.cc')
+sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc')
 sim_cli_lib = static_library('sim_cli', sim_cli_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [sim_hunt_dep, dependency('CLI11')], override_options : unity)

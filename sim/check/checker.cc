@@ -14,7 +14,6 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddReplicationCheckers();
   AddReadCheckers();
   AddCommandCheckers();
-  AddAuditCheckers();
   AddRefusalCheckers();
   AddWatchCheckers();
   AddSessionCheckers();
@@ -27,7 +26,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddWriteCheckers();
   AddOutageCheckers();
   AddResourceCheckers();
-  AddIdlenessCheckers();
+  AddProbes();
 }
 
 bool Checker::MustAccept(const SimNode& node, const raft::Message& message) const {

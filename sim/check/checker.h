@@ -11,7 +11,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
-#include "sim/base/liveness_phase.h"
+#include "sim/base/phases.h"
 #include "sim/check/fail.h"
 #include "sim/check/model/judge.h"
 #include "sim/check/model/majorities.h"
@@ -79,7 +79,6 @@ class Checkers {
   void AddReplicationCheckers();
   void AddReadCheckers();
   void AddCommandCheckers();
-  void AddAuditCheckers();
   void AddRefusalCheckers();
   void AddWatchCheckers();
   void AddSessionCheckers();
@@ -92,7 +91,7 @@ class Checkers {
   void AddWriteCheckers();
   void AddOutageCheckers();
   void AddResourceCheckers();
-  void AddIdlenessCheckers();
+  void AddProbes();
 
   const CheckContext context_;
   std::vector<std::unique_ptr<NodeListener>> all_;

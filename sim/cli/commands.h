@@ -34,8 +34,6 @@ struct PlanSource {
   Budget budget = Budget::kWithin;    // for `seed`: whether faults stay within the fault model
   const Application* application = nullptr;
 };
-// Throws UsageError if the file cannot be read or parsed.
-Plan LoadPlan(const PlanSource& source);
 
 struct RunCommand {
   PlanSource plan;

@@ -18,9 +18,9 @@
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/subject.h"
 #include "sim/hunt/version.h"
-#include "sim/plan/format/reference_page.h"
+#include "sim/plan/format/text.h"
 #include "sim/simulator.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 #include "storage/file/standard_files.h"
 
 namespace lockstep::sim {

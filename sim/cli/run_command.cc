@@ -1,24 +1,33 @@
-// `lockstep-sim run` and `benchmark`.
+// The commands that run given plans: `lockstep-sim run`, `benchmark` and `shrink`.
+
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <csignal>
+#include <cstdint>
 #include <cstdio>
 #include <cstring>
+#include <fstream>
 #include <map>
+#include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "sim/cli/commands.h"
-#include "sim/cli/stop_at.h"
 #include "sim/faults/faults.h"
 #include "sim/history/file.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/hunt_record.h"
+#include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
+#include "sim/trace/event.h"
+#include "sim/trace/trace.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
@@ -127,8 +136,48 @@ class OutputFile {
   std::FILE* file_ = nullptr;
 };
 
-}  // namespace
+// See proc(5).
+bool IsTraced() {
+  std::ifstream status("/proc/self/status");
+  for (std::string word; status >> word;) {
+    if (word == "TracerPid:") {
+      return status >> word && word != "0";
+    }
+  }
+  return false;
+}
 
+// Implements `run --stop-at`: stops the process for a debugger, in the call stack that emits a trace event.
+class StopAt final : public story::Listener {
+ public:
+  // Events count from 1, as in the HTML report and in verdicts.
+  explicit StopAt(std::uint64_t event) : event_(event) {}
+
+  // Raises SIGTRAP under a debugger. Otherwise raises SIGSTOP, so that a debugger can attach.
+  void Hear(const story::Event& event) override {
+    if (++events_ != event_) {
+      return;
+    }
+    const bool is_traced = IsTraced();
+    std::string text = absl::StrCat("stopped at event ", event_, ": ", FormatTime(event.at), " ",
+                                    story::Who(event), " ", event.text, "\n");
+    if (!is_traced) {
+      absl::StrAppend(&text, "to debug: gdb -p ", getpid(), "; to continue: kill -CONT ", getpid(),
+                      "\n");
+    }
+    std::fflush(stdout);
+    std::fputs(text.c_str(), stderr);
+    std::raise(is_traced ? SIGTRAP : SIGSTOP);
+  }
+
+  std::uint64_t events() const { return events_; }
+
+ private:
+  const std::uint64_t event_;
+  std::uint64_t events_ = 0;
+};
+
+// Throws UsageError if the file cannot be read or parsed.
 Plan LoadPlan(const PlanSource& source) {
   if (!source.file.has_value()) {
     return DrawPlan(*source.seed, source.budget, source.application);
@@ -140,6 +189,8 @@ Plan LoadPlan(const PlanSource& source) {
   }
   return *std::move(plan);
 }
+
+}  // namespace
 
 int Run(const RunCommand& command, const std::string& program) {
   const bool has_application = command.plan.application != nullptr;
@@ -241,6 +292,47 @@ int Benchmark(const BenchmarkCommand& command) {
   absl::PrintF("events      %d, %.0f a second\n", total.events,
                static_cast<double>(total.events) / seconds);
   absl::PrintF("seeds       %.0f a minute on one processor\n", seeds * 60 / seconds);
+  return kExitClean;
+}
+
+int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
+  const Plan plan = LoadPlan(command.plan);
+  const std::string origin =
+      command.plan.file.has_value() ? *command.plan.file : NameOf(*plan.origin);
+  CatchInterrupts();
+  ShrinkOptions options{.jobs = command.jobs, .time = command.time};
+  if (command.double_check) {
+    options.run = RunPlanTwice;
+  }
+  options.progress = [](const std::string& line) { absl::FPrintF(stderr, "%s\n", line); };
+  options.stop = Interrupted;
+  const std::optional<ShrinkResult> result = Shrink(plan, options);
+  if (!result.has_value()) {
+    if (Interrupted()) {
+      return kExitInterrupted;
+    }
+    throw UsageError(origin + " does not fail: there is nothing to shrink");
+  }
+  const std::string to_repeat =
+      ToRepeat(command.out_file.value_or("FILE"), result->failure, program);
+  const std::string text = DescribeShrunkPlan(*result, origin, to_repeat);
+  if (command.out_file.has_value()) {
+    std::ofstream file(*command.out_file, std::ios::binary);
+    file << text;
+    file.close();
+    if (!file) {
+      throw UsageError("cannot write " + *command.out_file);
+    }
+  }
+  if (command.json) {
+    absl::PrintF("%s\n", ToJson(*result));
+  } else if (command.out_file.has_value()) {
+    absl::PrintF("breaks: %s\n%s\nto repeat: %s\n", result->failure.property, Describe(*result),
+                 to_repeat);
+  } else {
+    std::fputs(text.c_str(), stdout);
+    absl::FPrintF(stderr, "breaks: %s\n%s\n", result->failure.property, Describe(*result));
+  }
   return kExitClean;
 }
 

@@ -11,7 +11,6 @@
 #include "server/node/datadir/node_files.h"
 #include "server/node/membership/identity.h"
 #include "server/node/membership/start.h"
-#include "sim/machine/launcher.h"
 
 namespace lockstep::sim {
 namespace {

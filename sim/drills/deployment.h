@@ -22,7 +22,7 @@
 #include "core/random.h"
 #include "server/node/base/settings.h"
 #include "server/node/rpc/invoke.h"
-#include "sim/base/fault_free_period.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/scheduler.h"

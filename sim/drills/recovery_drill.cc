@@ -29,10 +29,10 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
-#include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "sim/machine/standalone_node.h"
+#include "sim/trace/describe.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 

@@ -16,9 +16,9 @@
 #include "core/kv/machine/machine.h"
 #include "core/kv/machine/recovered_state.h"
 #include "server/node/base/settings.h"
-#include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
+#include "sim/trace/describe.h"
 #include "storage/node_store.h"
 #include "storage/sqlite/sqlite.h"
 

@@ -15,8 +15,8 @@ namespace {
 
 std::vector<FaultRow> AllRows() {
   std::vector<FaultRow> rows;
-  for (const auto subject : {ProcessFaults, NetworkFaults, ClockFaults, DiskFaults, RevertFaults,
-                             ClientFaults, OperatorFaults, DrillFaults}) {
+  for (const auto subject : {ProcessFaults, NetworkFaults, ClockFaults, DiskFaults, ClientFaults,
+                             OperatorFaults, DrillFaults}) {
     const std::vector<FaultRow> more = subject();
     rows.insert(rows.end(), more.begin(), more.end());
   }

@@ -70,7 +70,6 @@ std::vector<FaultRow> ProcessFaults();
 std::vector<FaultRow> NetworkFaults();
 std::vector<FaultRow> ClockFaults();
 std::vector<FaultRow> DiskFaults();
-std::vector<FaultRow> RevertFaults();
 std::vector<FaultRow> ClientFaults();
 std::vector<FaultRow> OperatorFaults();
 std::vector<FaultRow> DrillFaults();

@@ -8,6 +8,4 @@ sim_src += files(
   'network.cc',
   'operators.cc',
   'processes.cc',
-  'reverts.cc',
-  'triggers.cc',
 )

@@ -13,7 +13,6 @@
 #include "sim/hunt/subject.h"
 #include "sim/hunt/worker_pool.h"
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {

@@ -8,7 +8,6 @@
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/trace/describe.h"
-#include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
 namespace {

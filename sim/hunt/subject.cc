@@ -9,7 +9,7 @@
 #include "core/base/parsing.h"
 #include "sim/hunt/version.h"
 #include "sim/plan/format/text.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 #include "sim/workload/scripts/counters.h"
 
 namespace lockstep::sim {

@@ -9,7 +9,7 @@
 
 #include "sim/application.h"
 #include "sim/plan/plan.h"
-#include "sim/trace/provenance.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 

@@ -9,7 +9,7 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/machine/node_services.h"
-#include "sim/trace/trace_sink.h"
+#include "sim/trace/describe.h"
 #include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {

@@ -15,8 +15,9 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "server/node/base/start_failure.h"
+#include "server/node/membership/launcher.h"
 #include "sim/base/clock.h"
-#include "sim/base/fault_free_period.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/scheduler.h"
@@ -38,7 +39,6 @@ namespace lockstep::sim {
 
 class NodeServices;
 class RpcNetwork;
-class SimLauncher;
 struct ServiceLimits;
 
 // The parts of a simulated world that all machines share.
@@ -156,7 +156,7 @@ class Machine {
   std::uint32_t restart_count() const { return restart_count_; }
   Process& process() { return *process_; }
   const Process& process() const { return *process_; }
-  SimLauncher& launcher() { return *launcher_; }
+  server::Launcher& launcher() { return *launcher_; }
   NodeServices& services() { return *services_; }
   const NodeServices& services() const { return *services_; }
 
@@ -184,7 +184,7 @@ class Machine {
   int pauses_ = 0;
   Duration wall_clock_error_;
   std::unique_ptr<Process> process_;
-  std::unique_ptr<SimLauncher> launcher_;
+  std::unique_ptr<server::Launcher> launcher_;
   std::unique_ptr<server::MemberFileKeeper> member_file_;
   std::unique_ptr<NodeServices> services_;
 };

@@ -1,12 +1,10 @@
 sim_src += files(
   'driver.cc',
   'first_release.cc',
-  'launcher.cc',
   'standalone_node.cc',
   'machine.cc',
   'network.cc',
   'node.cc',
-  'node_probes.cc',
   'node_services.cc',
   'node_start.cc',
   'rpc_network.cc',

@@ -15,7 +15,7 @@
 #include "core/raft/message.h"
 #include "core/random.h"
 #include "core/types.h"
-#include "sim/base/fault_free_period.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/plan/plan.h"

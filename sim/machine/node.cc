@@ -15,11 +15,9 @@
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
 #include "sim/machine/first_release.h"
-#include "sim/machine/launcher.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/standalone_node.h"
 #include "sim/trace/describe.h"
-#include "sim/trace/trace_sink.h"
 
 namespace lockstep::sim {
 namespace {

@@ -10,7 +10,6 @@
 #include "server/node/runtime/shutdown.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
-#include "sim/machine/launcher.h"
 
 namespace lockstep::sim {
 namespace {

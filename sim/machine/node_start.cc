@@ -15,7 +15,6 @@
 #include "server/node/membership/start.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
-#include "sim/machine/launcher.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/server_settings.h"

@@ -2,7 +2,6 @@ sim_src += files(
   'format/edit.cc',
   'format/reference_page.cc',
   'format/text.cc',
-  'format/validate.cc',
   'generate/application.cc',
   'generate/draw.cc',
   'generate/membership.cc',

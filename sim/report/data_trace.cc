@@ -8,10 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
-#include "sim/check/kv/watch_events.h"
+#include "sim/check/kv/watch_responses.h"
 #include "sim/history/history.h"
 #include "sim/trace/describe.h"
-#include "sim/trace/user_text.h"
 
 namespace lockstep::sim::story {
 namespace {

@@ -1,6 +1,5 @@
 sim_src += files(
   'data_trace.cc',
-  'difference.cc',
   'lines.cc',
   'proof.cc',
   'trace_recorder.cc',

@@ -1,16 +1,20 @@
 #include "sim/trace/describe.h"
 
+#include <algorithm>
+#include <cstddef>
 #include <optional>
 #include <variant>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/kv/auth/audit.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "net/error.h"
 #include "sim/history/history.h"
-#include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
 namespace {
@@ -453,6 +457,43 @@ std::string Describe(const Reply& reply) {
     return "leadership handed to " + NodeName(transferred->target);
   }
   return VariantText(std::get<kv::CommandResult>(reply.result));
+}
+
+std::string Printable(std::string_view text) {
+  std::string line;
+  for (const char c : text) {
+    line += absl::ascii_iscntrl(static_cast<unsigned char>(c)) ? absl::CEscape(std::string(1, c))
+                                                               : std::string(1, c);
+  }
+  return line;
+}
+
+std::string Quoted(std::string_view bytes) {
+  constexpr std::size_t kBytesMax = 200;
+  return absl::StrCat("\"", absl::CHexEscape(std::string(bytes.substr(0, kBytesMax))),
+                      bytes.size() > kBytesMax ? "\"..." : "\"");
+}
+
+std::string ShellQuoted(std::string_view text) {
+  const auto is_plain = [](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
+           std::string_view("_-+./:,@").find(c) != std::string_view::npos;
+  };
+  if (!text.empty() && std::all_of(text.begin(), text.end(), is_plain)) {
+    return std::string(text);
+  }
+  return absl::StrCat("'", absl::StrReplaceAll(std::string(text), {{"'", "'\\''"}}), "'");
+}
+
+std::string KeyValueText(const std::string& key, const std::optional<kv::KeyValue>& state) {
+  if (!state.has_value()) {
+    return "no key " + key;
+  }
+  return absl::StrCat(state->key, " = ", history::Quote(std::string(state->value.view())),
+                      " (create revision ", state->create_revision.value, ", mod revision ",
+                      state->mod_revision.value, ", version ", state->version,
+                      state->lease == LeaseId() ? "" : absl::StrCat(", lease ", state->lease.value),
+                      ")");
 }
 
 }  // namespace lockstep::sim

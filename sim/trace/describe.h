@@ -4,12 +4,16 @@
 #define LOCKSTEP_SIM_TRACE_DESCRIBE_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "core/raft/event.h"
 #include "core/raft/message.h"
+#include "core/raft/state_sink.h"
 #include "core/replica.h"
+#include "core/types.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
@@ -42,6 +46,31 @@ const char* Name(raft::Role role);
 const char* Name(raft::Event::Kind kind);
 // "AppendEntries"; without entries "Heartbeat".
 std::string NameOf(const raft::Message& message);
+
+// Hashes Raft's messages and state into a trace. A payload contributes only its size: index and term determine the
+// content, since Log Matching is checked.
+class TraceSink final : public raft::StateSink {
+ public:
+  explicit TraceSink(Trace& trace) : trace_(trace) {}
+
+  void Number(std::uint64_t number) override { trace_.Add(number); }
+  void Node(NodeId node) override { trace_.Add(node.value); }
+  void Text(std::string_view text) override { trace_.Add(text.size()); }
+  void Section(NodeId node) override { trace_.Add(node.value); }
+
+ private:
+  Trace& trace_;
+};
+
+// Escapes control characters, so that the result is one line.
+std::string Printable(std::string_view text);
+// Returns `bytes` as a C string literal. A long value is truncated.
+std::string Quoted(std::string_view bytes);
+// Quotes `text` as one word of a POSIX shell.
+std::string ShellQuoted(std::string_view text);
+
+// `k0 = "v" (create revision 2, mod revision 3, version 2)`, or `no key k0`. A long value is truncated.
+std::string KeyValueText(const std::string& key, const std::optional<kv::KeyValue>& state);
 
 }  // namespace lockstep::sim
 

@@ -2,5 +2,4 @@ sim_src += files(
   'describe.cc',
   'event.cc',
   'trace.cc',
-  'user_text.cc',
 )

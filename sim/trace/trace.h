@@ -6,6 +6,7 @@
 
 #include <bit>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -71,6 +72,16 @@ class Trace {
 
 // As seconds with six decimals.
 std::string FormatTime(SimTime time);
+
+// The source of a run, so that the reader of a report can replay it.
+// Reports omit empty fields.
+struct Provenance {
+  // The seed that generated the plan. It may differ from Plan::seed, which shrinking changes.
+  std::optional<std::uint64_t> seed{};
+  std::string version{};
+  std::string command{};  // replays this run
+  std::string program = "Lockstep";
+};
 
 }  // namespace lockstep::sim
 

@@ -11,7 +11,7 @@ namespace {
 
 std::vector<ActionRow> CollectActionRows() {
   std::vector<ActionRow> rows;
-  for (const auto workload : {KeyActions, TransactionActions, StoreActions, ApiActions}) {
+  for (const auto workload : {KeyActions, StoreActions, ApiActions}) {
     const std::vector<ActionRow> more = workload();
     rows.insert(rows.end(), more.begin(), more.end());
   }

@@ -92,7 +92,6 @@ struct ActionRow {
 inline constexpr std::size_t kKeysMax = 16;  // per operation
 
 std::vector<ActionRow> KeyActions();
-std::vector<ActionRow> TransactionActions();
 std::vector<ActionRow> StoreActions();
 std::vector<ActionRow> ApiActions();
 

@@ -13,7 +13,7 @@
 
 #include "core/random.h"
 #include "google/protobuf/message_lite.h"
-#include "sim/base/liveness_phase.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/check/membership/member_responses.h"

@@ -22,9 +22,7 @@ sim_src += files(
   'scripts/lock_scripts.cc',
   'scripts/maintenance_scripts.cc',
   'scripts/watch_scripts.cc',
-  'sessions.cc',
   'store.cc',
-  'transactions.cc',
   'user.cc',
   'users.cc',
 )

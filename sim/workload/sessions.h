@@ -29,25 +29,60 @@ class ClientSession {
   }
   // Drops the session without closing it. The next command needs a new one.
   void Reset() { session_.reset(); }
+
   // Called when the cluster reports `session` as unknown.
-  void OnUnknownSession(SessionId session);
+  void OnUnknownSession(SessionId session) {
+    if (session_ == session) {
+      session_.reset();
+    }
+  }
+
   // Occasionally drops the current session, even with commands in flight, and returns it for the caller to close.
-  std::optional<SessionId> MaybeRelease();
+  std::optional<SessionId> MaybeRelease() {
+    return session_.has_value() && closings_.Chance(1, 50) ? std::exchange(session_, std::nullopt)
+                                                           : std::nullopt;
+  }
 
   // Returns the next command, with a sequence number if sessions are used. REQUIRES: !is_used() || is_open().
-  kv::Transact Begin(kv::Transaction transaction);
+  kv::Transact Begin(kv::Transaction transaction) {
+    kv::Transact command;
+    if (is_used_) {
+      command.session = *session_;
+      command.sequence = ++last_sequence_;
+      in_flight_.emplace(command.session, command.sequence);
+    }
+    command.transaction = std::move(transaction);
+    return command;
+  }
+
   // Whether the next command would be so far ahead of the oldest one in flight that its response might not be kept.
-  bool IsFull() const;
+  bool IsFull() const {
+    if (!session_.has_value()) {
+      return false;
+    }
+    const auto first = in_flight_.lower_bound({*session_, 0});
+    return first != in_flight_.end() && first->first == *session_ &&
+           last_sequence_ + 1 - first->second >= kSequenceWindow;
+  }
 
   // Marks `command` as finished. It may belong to any session, or to none.
-  void Finish(const kv::Transact& command);
+  void Finish(const kv::Transact& command) {
+    in_flight_.erase({command.session, command.sequence});
+  }
+
   // Returns the lowest sequence number in flight in the session of `command`. REQUIRES: `command` is in flight.
-  std::uint64_t OldestInFlight(const kv::Transact& command) const;
+  std::uint64_t OldestInFlight(const kv::Transact& command) const {
+    return in_flight_.lower_bound({command.session, 0})->second;
+  }
+
   bool IsOvertaking(const kv::Transact& command) const {
     return is_used_ && OldestInFlight(command) < command.sequence;
   }
 
  private:
+  // The maximum distance between a new command and the oldest one in flight.
+  static constexpr std::uint64_t kSequenceWindow = 512;
+
   bool is_used_;
   Random closings_;
   std::optional<SessionId> session_;  // for new commands; older ones may use earlier sessions

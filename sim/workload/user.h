@@ -20,7 +20,7 @@
 
 #include "core/random.h"
 #include "net/transport.h"
-#include "sim/base/liveness_phase.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/check/model/etcd_model.h"

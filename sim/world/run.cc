@@ -1,5 +1,6 @@
 #include "sim/world/run.h"
 
+#include <algorithm>
 #include <ctime>
 #include <utility>
 #include <vector>
@@ -7,10 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/report/difference.h"
 #include "sim/report/html/page.h"
 #include "sim/report/lines.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 #include "sim/workload/scripts/counters.h"
 #include "sim/world/world.h"
 
@@ -104,16 +104,24 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   return result;
 }
 
-// Also truncates `first` after the first event that differs.
+// Also truncates `first` after the first event that differs. REQUIRES: each run ends with its verdict.
 std::string DescribeDifference(const std::vector<story::Event>& second,
                                std::vector<story::Event>* first) {
-  const std::optional<story::Divergence> difference = story::FirstDifference(*first, second);
-  if (!difference.has_value()) {
+  const auto is_same = [](const story::Event& a, const story::Event& b) {
+    return a.at == b.at && a.kind == b.kind && a.node == b.node && a.client == b.client &&
+           a.text == b.text && a.entries == b.entries;
+  };
+  const auto [one, other] = std::ranges::mismatch(*first, second, is_same);
+  if (one == first->end() || other == second.end()) {
     return "two runs of the same plan have different trace hashes, but no event of the trace "
            "differs";
   }
-  first->resize(difference->position + 1);
-  return difference->text;
+  const auto line = [](const story::Event& event) {
+    return absl::StrCat("[", FormatTime(event.at), " ", Who(event), " ", event.text, "]");
+  };
+  first->erase(one + 1, first->end());
+  return absl::StrCat("two runs of the same plan first differ at event ", first->size(), ": it is ",
+                      line(*one), " in the first run, but ", line(*other), " in the second");
 }
 
 }  // namespace

@@ -13,7 +13,6 @@
 #include "sim/base/probes.h"
 #include "sim/history/history.h"
 #include "sim/plan/plan.h"
-#include "sim/trace/provenance.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
 

@@ -1,14 +1,20 @@
 #include "sim/world/world.h"
 
 #include <algorithm>
+#include <variant>
 
 #include "absl/cleanup/cleanup.h"
+#include "core/base/buggify.h"
 #include "core/kv/machine/machine.h"
+#include "core/raft/message.h"
 #include "core/raft/node.h"
+#include "core/random.h"
 #include "sim/base/violation.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
 #include "sim/history/linearizability_proof.h"
+#include "sim/machine/machine.h"
+#include "sim/machine/node_listener.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/actions.h"
 #include "sim/world/liveness.h"
@@ -27,6 +33,101 @@ enum Stream : std::uint64_t {
   kUsers,
   kRefusedConnections,
   kBuggify,
+};
+
+// Notifies nodes that a peer refuses connections, as lockstepd's transport does after the peer's process has exited.
+// Settings::fast_failover selects the mode: 0 is off, 1 sends true reports, and 2 adds false ones about healthy peers.
+// Listens to all nodes. All arguments must outlive it.
+class RefusedConnections final : public NodeListener {
+ public:
+  RefusedConnections(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
+                     const Network& network, Scheduler& scheduler, Random random)
+      : settings_(settings),
+        nodes_(nodes),
+        network_(network),
+        scheduler_(scheduler),
+        random_(random) {}
+
+  // Called when a process exits. Schedules the reports to its peers.
+  void Stops(const SimNode& node, bool /*power_cut*/) override {
+    if (settings_.fast_failover == 0) {
+      return;
+    }
+    for (const std::unique_ptr<SimNode>& other : nodes_) {
+      if (other.get() != &node) {
+        Connect(other.get(), &node, static_cast<int>(random_.Below(5)));
+      }
+    }
+  }
+
+  // Called after `node` has processed `message`. May schedule a false report about the sender.
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    // If heartbeats are often half an interval late, false reports to several nodes could depose a healthy leader.
+    const bool is_punctual = settings_.delay_spread_us * 4 <= settings_.heartbeat_interval_us &&
+                             settings_.clock_drift_ppm <= 10'000;
+    const bool has_faults = scheduler_.now() < SimTime{} + Microseconds(settings_.fault_phase_us);
+    if (settings_.fast_failover != 2 || !has_faults || (!is_punctual && node.id() != NodeId{1}) ||
+        !std::holds_alternative<raft::AppendEntries>(message.body) || !random_.Chance(1, 4)) {
+      return;
+    }
+    SimNode* const receiver = nodes_[node.id().value - 1].get();
+    scheduler_.Call(WithinAHeartbeat(), [receiver, peer = message.from] {
+      receiver->Deliver(SimDriver::RefusedConnection{peer});
+    });
+  }
+
+ private:
+  // `node` makes `attempts` connection attempts, each within a heartbeat interval, while `peer` is down.
+  void Connect(SimNode* node, const SimNode* peer, int attempts) {
+    if (attempts == 0) {
+      return;
+    }
+    scheduler_.Call(WithinAHeartbeat(), [=, this] {
+      if (peer->running()) {
+        return;
+      }
+      if (!network_.IsCut(node->id(), peer->id())) {
+        node->Deliver(SimDriver::RefusedConnection{peer->id()});
+      }
+      Connect(node, peer, attempts - 1);
+    });
+  }
+
+  SimTime WithinAHeartbeat() {
+    return scheduler_.now() + Microseconds(random_.Between(0, settings_.heartbeat_interval_us));
+  }
+
+  const Settings& settings_;
+  const std::vector<std::unique_ptr<SimNode>>& nodes_;
+  const Network& network_;
+  Scheduler& scheduler_;
+  Random random_;
+};
+
+// Decides when Buggify() points fire. Each point forces the product onto a rare but legal code path.
+class SimBuggifier final : public Buggifier {
+ public:
+  // `points` has a bit for each point that is enabled.
+  SimBuggifier(std::int64_t points, const Random& random, MachineContext world)
+      : points_(points), random_(random), world_(world) {}
+
+  bool Fires(BuggifyPoint point) override {
+    const bool is_costly = point == BuggifyPoint::kStepDown || point == BuggifyPoint::kSlowLoad;
+    if ((points_ >> static_cast<int>(point) & 1) == 0 ||
+        !random_.Chance(1, is_costly                                 ? 32
+                           : point == BuggifyPoint::kShortestTimeout ? 2
+                                                                     : 10)) {
+      return false;
+    }
+    world_.probes.Count(Probe::kBuggified);
+    world_.fault_free.Disturbed(world_.scheduler.now());
+    return true;
+  }
+
+ private:
+  const std::int64_t points_;
+  Random random_;
+  MachineContext world_;
 };
 
 }  // namespace
@@ -48,16 +149,14 @@ World::World(const Plan& plan, Trace& trace)
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, liveness_, identities_,
-                 Random(plan.seed).Child(kOperators),
-                 MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
-                 recorder_),
+                 Random(plan.seed).Child(kOperators), context_, recorder_),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
                trace, recorder_, fault_free_),
-      refused_(plan.settings, nodes_, network_, scheduler_,
-               Random(plan.seed).Child(kRefusedConnections)),
-      buggifier_(plan.settings.buggify, Random(plan.seed).Child(kBuggify),
-                 MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_}) {
+      refused_(std::make_unique<RefusedConnections>(plan.settings, nodes_, network_, scheduler_,
+                                                    Random(plan.seed).Child(kRefusedConnections))),
+      buggifier_(std::make_unique<SimBuggifier>(plan.settings.buggify,
+                                                Random(plan.seed).Child(kBuggify), context_)) {
   judge_.Begin(InitialMembership(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.Host(StateMachineOf(plan.settings));
@@ -70,19 +169,17 @@ World::World(const Plan& plan, Trace& trace)
   SeedSqlite(Random(plan.seed).Child(kSqlite).Next());
   const Random nodes = Random(plan.seed).Child(kNodes);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {
-    nodes_.push_back(std::make_unique<SimNode>(
-        NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
-        MachineContext{scheduler_, network_, trace_, probes_, fault_free_, calls_},
-        std::vector<NodeListener*>{&recorder_, &identities_}));
+    nodes_.push_back(
+        std::make_unique<SimNode>(NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
+                                  context_, std::vector<NodeListener*>{&recorder_, &identities_}));
   }
   checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), judge_, fault_free_,
                                  liveness_, probes_, nodes_},
                     judge_);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    for (NodeListener* const listener : std::initializer_list<NodeListener*>{
-             &node_probes_.emplace_back(probes_), &operators_, &triggers_, &refused_}) {
-      node->AddListener(listener);
-    }
+    node->AddListener(&operators_);
+    node->AddListener(&triggers_);
+    node->AddListener(refused_.get());
     node->machine().ClockChanged();
   }
 }
@@ -169,7 +266,7 @@ void World::Step() {
     // Buggify points must not fire in drills, which run in fault events.
     const bool is_of_cluster =
         event.kind == EventKind::kDeliver || event.kind == EventKind::kCallback;
-    current_buggifier = is_of_cluster && !healed_ ? &buggifier_ : nullptr;
+    current_buggifier = is_of_cluster && !healed_ ? buggifier_.get() : nullptr;
     const absl::Cleanup reset = [] { current_buggifier = nullptr; };
     Dispatch(event);
   }

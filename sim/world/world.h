@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,20 +14,17 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/buggify.h"
 #include "core/types.h"
-#include "sim/base/fault_free_period.h"
-#include "sim/base/liveness_phase.h"
+#include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/check/checker.h"
 #include "sim/check/membership/identities.h"
 #include "sim/check/model/judge.h"
-#include "sim/faults/buggifier.h"
 #include "sim/faults/nemesis.h"
-#include "sim/faults/triggers.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
-#include "sim/machine/node_probes.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
 #include "sim/report/trace_recorder.h"
@@ -37,7 +33,6 @@
 #include "sim/workload/operator.h"
 #include "sim/workload/users.h"
 #include "sim/world/backups.h"
-#include "sim/world/refused_connections.h"
 
 namespace lockstep::sim {
 
@@ -144,7 +139,7 @@ class World {
   LivenessPhase liveness_;
   Network network_;
   RpcNetwork calls_;
-  std::deque<NodeProbes> node_probes_;  // by ID - 1
+  const MachineContext context_{scheduler_, network_, trace_, probes_, fault_free_, calls_};
   Triggers triggers_{probes_};
   std::optional<Checkers> checkers_;
   Nodes nodes_;
@@ -154,8 +149,8 @@ class World {
   Identities identities_;
   Operator operators_;
   Nemesis nemesis_;
-  RefusedConnections refused_;
-  SimBuggifier buggifier_;
+  const std::unique_ptr<NodeListener> refused_;  // reports refused connections
+  const std::unique_ptr<Buggifier> buggifier_;
 
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;

@@ -12,8 +12,7 @@
 #include "core/kv/command/requests.h"
 #include "net/error.h"
 #include "sim/check/checker.h"
-#include "sim/check/model/key_value_text.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {

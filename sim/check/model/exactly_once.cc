@@ -7,7 +7,6 @@
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
-#include "sim/check/model/key_value_text.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

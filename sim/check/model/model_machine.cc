@@ -9,7 +9,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine_marker.h"
 #include "sim/base/violation.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {

@@ -7,7 +7,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {

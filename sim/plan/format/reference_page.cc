@@ -1,4 +1,4 @@
-#include "sim/plan/format/reference_page.h"
+// Generates the reference of the plan format from the tables that define it.
 
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +10,7 @@
 #include "sim/base/probes.h"
 #include "sim/base/property.h"
 #include "sim/faults/faults.h"
+#include "sim/plan/format/text.h"
 #include "sim/plan/plan.h"
 #include "sim/workload/actions.h"
 

@@ -21,6 +21,12 @@ std::string WritePlan(const Plan& plan);
 std::optional<Plan> ReadPlan(std::string_view text, std::string* error,
                              const Application* application = nullptr);
 
+// Returns an error message, or an empty string if `plan` is valid.
+std::string Validate(const Plan& plan);
+
+// Returns the reference of the plan format, as Markdown. A test compares it with docs/simulator/plans.md.
+std::string PlanReferencePage();
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_

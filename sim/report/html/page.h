@@ -10,7 +10,7 @@
 
 #include "sim/plan/plan.h"
 #include "sim/trace/event.h"
-#include "sim/trace/provenance.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim::story {
 

@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/report/traced_transport.h"
-#include "sim/trace/user_text.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "sim/check/kv/watch_events.h"
+#include "sim/check/kv/watch_responses.h"
 #include "sim/workload/user.h"
 
 namespace lockstep::sim {

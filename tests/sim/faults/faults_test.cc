@@ -10,7 +10,6 @@
 #include <string>
 
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
 #include "sim/world/run.h"
 #include "tests/sim/helpers.h"

@@ -19,7 +19,6 @@
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {

@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {

@@ -9,7 +9,6 @@
 
 #include "sim/faults/faults.h"
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/workload/actions.h"
 

@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "core/kv/command/requests.h"
-#include "sim/check/kv/watch_events.h"
 #include "sim/check/kv/watch_responses.h"
 #include "sim/plan/format/text.h"
 #include "sim/report/data_trace.h"

@@ -11,7 +11,7 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
 #include "sim/machine/node_services.h"
-#include "sim/plan/format/validate.h"
+#include "sim/plan/format/text.h"
 #include "sim/world/liveness.h"
 
 namespace lockstep {

@@ -22,7 +22,6 @@
 #include "sim/gtest.h"
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/rapidcheck.h"
 #include "sim/world/run.h"

@@ -13,7 +13,6 @@
 
 #include "sim/faults/faults.h"
 #include "sim/plan/format/text.h"
-#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
 #include "sim/world/run.h"
 

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/plan/format/validate.h"
+#include "sim/plan/format/text.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"

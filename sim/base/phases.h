@@ -1,8 +1,7 @@
-// The liveness phase is the part of a run in which a healthy quorum must make progress (docs/simulator/model.md). This
-// class gives clients the nodes to call, and decides which requests must succeed in time.
+// Tracks the parts of a run in which more than safety is checked.
 
-#ifndef LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
-#define LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
+#ifndef LOCKSTEP_SIM_BASE_PHASES_H_
+#define LOCKSTEP_SIM_BASE_PHASES_H_
 
 #include <algorithm>
 #include <cstddef>
@@ -16,6 +15,28 @@
 
 namespace lockstep::sim {
 
+// Tracks how long a run has been free of faults. Checks for wasted work or memory apply only in such a period.
+class FaultFreePeriod {
+ public:
+  // Mark the start and the end of a lasting disturbance: a fault or an operator's request. Calls nest.
+  void BeginDisturbance() { ++active_; }
+  void EndDisturbance(SimTime now) {
+    --active_;
+    Disturbed(now);
+  }
+  // Records a brief disturbance, such as a lost or late message, whose effect is over at `until`.
+  void Disturbed(SimTime until) { since_ = std::max(since_, until); }
+
+  // Whether there has been no disturbance for `time`.
+  bool HasLasted(Duration time, SimTime now) const { return active_ == 0 && now >= since_ + time; }
+
+ private:
+  int active_ = 0;
+  SimTime since_;
+};
+
+// The liveness phase is the part of a run in which a healthy quorum must make progress (docs/simulator/model.md). This
+// class gives clients the nodes to call, and decides which requests must succeed in time.
 class LivenessPhase {
  public:
   explicit LivenessPhase(std::size_t nodes) {
@@ -51,4 +72,4 @@ class LivenessPhase {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
+#endif  // LOCKSTEP_SIM_BASE_PHASES_H_
