@@ -48,9 +48,7 @@ class LivenessPhase {
   // Sets the nodes that clients call. REQUIRES: `nodes` is not empty.
   void SetTargets(std::vector<NodeId> nodes) { targets_ = std::move(nodes); }
   const std::vector<NodeId>& targets() const { return targets_; }
-  bool IsTarget(NodeId node) const {
-    return std::find(targets_.begin(), targets_.end(), node) != targets_.end();
-  }
+  bool IsTarget(NodeId node) const { return std::ranges::find(targets_, node) != targets_.end(); }
   NodeId DrawTarget(Random& random) const { return targets_[random.Below(targets_.size())]; }
 
   // Unless `is_strict`, the phase covers no request. REQUIRES: the targets are the healthy members.

@@ -13,7 +13,7 @@ const char* Name(Probe probe) {
 
 std::string NameInPlans(Probe probe) {
   std::string name = Name(probe);
-  std::replace(name.begin(), name.end(), ' ', '-');
+  std::ranges::replace(name, ' ', '-');
   return name;
 }
 

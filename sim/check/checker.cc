@@ -45,8 +45,8 @@ const raft::Progress* Checker::SenderProgress(const SimNode& node,
 }
 
 bool HasEvent(const Effects& effects, raft::Event::Kind kind) {
-  return std::any_of(effects.events.begin(), effects.events.end(),
-                     [kind](const raft::Event& event) { return event.kind == kind; });
+  return std::ranges::any_of(effects.events,
+                             [kind](const raft::Event& event) { return event.kind == kind; });
 }
 
 bool IsLive(const raft::Node& leader, NodeId member) {

@@ -67,8 +67,8 @@ class BackupRotationDrill : public DrillMachine {
   // The next backup fits only if expired ones are deleted first.
   void LowerRetentionOnFullDisk() {
     const Names before = Backups();
-    if (std::count_if(before.begin(), before.end(),
-                      [this](const auto& name) { return !corrupted_.contains(name); }) < 2) {
+    if (std::ranges::count_if(
+            before, [this](const auto& name) { return !corrupted_.contains(name); }) < 2) {
       return;
     }
     keep_ = 1;
@@ -176,15 +176,14 @@ class BackupRotationDrill : public DrillMachine {
            name < NameAt(now_ + interval);
   }
   bool HasCurrent(const Names& names) const {
-    return std::any_of(names.begin(), names.end(),
-                       [this](const auto& name) { return IsCurrent(name); });
+    return std::ranges::any_of(names, [this](const auto& name) { return IsCurrent(name); });
   }
 
   void CheckOutcome(std::uint64_t member, const Names& before, bool must_add) {
     const Names after = Backups();
-    const auto added = std::count_if(after.begin(), after.end(),
-                                     [&](const auto& name) { return !before.contains(name); });
-    const auto retained = std::count_if(after.begin(), after.end(), [&](const auto& name) {
+    const auto added =
+        std::ranges::count_if(after, [&](const auto& name) { return !before.contains(name); });
+    const auto retained = std::ranges::count_if(after, [&](const auto& name) {
       return !corrupted_.contains(name) && name < NameAt(now_ + Seconds(1));
     });
     if (added != (must_add ? 1 : 0) || (must_add && static_cast<std::uint64_t>(retained) > keep_)) {
@@ -219,9 +218,8 @@ class BackupRotationDrill : public DrillMachine {
     for (const std::string& name : before) {
       const Names newer(after.upper_bound(name),
                         after.upper_bound(std::max(name, NameAt(now_ + Seconds(1)))));
-      const bool has_good = std::any_of(newer.begin(), newer.end(), [this](const auto& each) {
-        return !corrupted_.contains(each);
-      });
+      const bool has_good = std::ranges::any_of(
+          newer, [this](const auto& each) { return !corrupted_.contains(each); });
       if (!after.contains(name) && (newer.size() < keep_ || !has_good)) {
         Fail(name, " may be deleted only when ", keep_, " are newer and one of them is good, but (",
              absl::StrJoin(after, ", "), ") remain");

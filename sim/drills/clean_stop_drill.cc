@@ -2,7 +2,6 @@
 // clean-stop record, the node needs no leader to serve the state that it had applied. It never serves an older state,
 // and never uses a record twice or after the log has changed.
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
@@ -103,20 +102,20 @@ class CleanStopDrill : public DrillMachine {
     const Status after = replica->GetStatus(Instant());
     if (after.summary.applied_index > applied) {
       if (after.checkpoint_index < after.summary.applied_index) {
-        Fail("it applied index ", after.summary.applied_index.value,
-             " on restart, but had applied only index ", applied.value, " before the stop");
+        Fail("it applied index ", after.summary.applied_index,
+             " on restart, but had applied only index ", applied, " before the stop");
       }
     } else if (!is_stored) {
       return;
     } else if (!after.is_replaying && (before_.is_replaying || after.summary != before_.summary)) {
-      Fail("it serves the state of index ", after.summary.applied_index.value, ", but ",
+      Fail("it serves the state of index ", after.summary.applied_index, ", but ",
            before_.is_replaying ? "had not finished its replay"
                                 : absl::StrCat("had a different state, of index ", applied.value),
            " before the stop");
     } else if (after.is_replaying && is_recorded && !before_.is_replaying && applied != Index() &&
                replica->machine().membership().membership.Find(after.id) != nullptr) {
-      Fail("it is still replaying at index ", after.summary.applied_index.value,
-           ", but must serve at once because it recorded the stop at index ", applied.value);
+      Fail("it is still replaying at index ", after.summary.applied_index,
+           ", but must serve at once because it recorded the stop at index ", applied);
     }
   }
 
@@ -131,8 +130,8 @@ class CleanStopDrill : public DrillMachine {
     disk().Replace(kRecord, record);
     if (const std::optional<server::OpenedFiles> files = Open();
         files && files->stored.applied_at_stop) {
-      Fail("it accepted the clean-stop record of term ", before_.term.value,
-           ", but its log has since reached term ", before_.term.Next().value);
+      Fail("it accepted the clean-stop record of term ", before_.term,
+           ", but its log has since reached term ", before_.term.Next());
     }
   }
 

@@ -237,8 +237,8 @@ class CorruptionDrill : public DrillMachine {
                                              started->settings.node_id};
                found != identity_ ||
                started->files.store.incarnation() != node_.config().raft.incarnation) {
-      Fail("a start with the wrong flags ran as node ", found.node.value, " of cluster ",
-           found.cluster.value, ", but must keep the identity and incarnation of its files");
+      Fail("a start with the wrong flags ran as node ", found.node, " of cluster ", found.cluster,
+           ", but must keep the identity and incarnation of its files");
     }
   }
 

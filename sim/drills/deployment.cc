@@ -1,6 +1,5 @@
 #include "sim/drills/deployment.h"
 
-#include <cstdint>
 #include <utility>
 #include <variant>
 

@@ -289,7 +289,7 @@ void DrillMachine::CheckLease(const char* name, const kv::Machine& data,
   const Duration ttl = expected.time_to_live;
   expected.ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)};
   if (data.FindLease(expected.lease) != expected) {
-    Fail(name, " ", expected.lease.value, " is missing or changed, but must keep its ",
+    Fail(name, " ", expected.lease, " is missing or changed, but must keep its ",
          expected.keys.size(), " keys and get its full TTL of ", ttl.ns / 1'000'000, " ms");
   }
 }

@@ -17,7 +17,6 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/str_cat.h"
 #include "core/random.h"
 #include "core/types.h"
 #include "net/environment.h"
@@ -27,6 +26,7 @@
 #include "server/node/base/settings.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/file_system.h"
 #include "sim/disk/vfs.h"
@@ -127,7 +127,7 @@ class DrillMachine : private net::Environment {
   // Throws a violation whose text is the concatenation of `why`.
   template <class... Pieces>
   [[noreturn]] void Fail(const Pieces&... why) const {
-    throw failure_(absl::StrCat(why...));
+    throw failure_(Sentence(why...));
   }
   // Throws Violation unless the argument is OK.
   void Check(const absl::Status& status) const;

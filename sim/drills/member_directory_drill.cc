@@ -11,7 +11,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 #include <variant>
 #include <vector>
 
@@ -427,14 +426,14 @@ class MemberDirectoryDrill : public DrillMachine {
       if (found.identity.cluster.value != (restore->cluster & INT64_MAX) || self == nullptr ||
           self->peer_address != "m:2380" || members.members.size() != restore->hosts.size() ||
           found.identity.node.value != (restore->hosts.size() + 1) / 2) {
-        Fail("the node started as node ", found.identity.node.value, " of ", members.members.size(),
+        Fail("the node started as node ", found.identity.node, " of ", members.members.size(),
              " at '", self == nullptr ? "" : self->peer_address, "' in cluster ",
-             found.identity.cluster.value, ", but the restore makes it node ",
+             found.identity.cluster, ", but the restore makes it node ",
              (restore->hosts.size() + 1) / 2, " of ", restore->hosts.size(),
              " at 'm:2380' in cluster ", restore->cluster & INT64_MAX);
       }
     } else if (found.term != Term() || found.applied != Index()) {
-      Fail("the node started at term ", found.term.value, " and index ", found.applied.value,
+      Fail("the node started at term ", found.term, " and index ", found.applied,
            ", but must start empty");
     }
     current_ = datasets_.size();
@@ -522,9 +521,8 @@ class MemberDirectoryDrill : public DrillMachine {
       }
     }
     if (!missing.empty()) {
-      Fail("the data of incarnation ", missing.front().incarnation.value, " at index ",
-           missing.front().applied.value,
-           " is gone, but must be in use or in a replaced-* directory");
+      Fail("the data of incarnation ", missing.front().incarnation, " at index ",
+           missing.front().applied, " is gone, but must be in use or in a replaced-* directory");
     }
   }
 

@@ -172,9 +172,9 @@ class RecoveryDrill : public DrillMachine {
       }
       if (plan->node != node_ ||
           (plan->unfinished.empty() && (plan->last != old_.last || plan->keys != old_.keys))) {
-        Fail("the recovery plan names node ", plan->node.value, " with last index ",
-             plan->last.index.value, " and ", plan->keys, " keys, but the files have last index ",
-             old_.last.index.value, " and ", old_.keys, " keys");
+        Fail("the recovery plan names node ", plan->node, " with last index ", plan->last.index,
+             " and ", plan->keys, " keys, but the files have last index ", old_.last.index, " and ",
+             old_.keys, " keys");
       }
       return server::Recover(host(), options).status();
     };
@@ -182,7 +182,7 @@ class RecoveryDrill : public DrillMachine {
   }
 
   bool HoldsOldFiles(const std::string& directory) {
-    return std::all_of(old_files_.begin(), old_files_.end(), [&](const auto& file) {
+    return std::ranges::all_of(old_files_, [&](const auto& file) {
       const std::string path = absl::StrCat(directory, "/", file.first);
       return disk().Exists(path) && disk().Content(path) == file.second;
     });
@@ -190,8 +190,8 @@ class RecoveryDrill : public DrillMachine {
 
   bool HasCopyOfOldFiles() {
     const std::vector<std::string> names = NamesIn(kDirectory);
-    return std::any_of(names.begin(), names.end(),
-                       [this](const std::string& name) { return HoldsOldFiles(PathOf(name)); });
+    return std::ranges::any_of(
+        names, [this](const std::string& name) { return HoldsOldFiles(PathOf(name)); });
   }
 
   // A supervisor starts the node after an interrupted recovery.
@@ -221,7 +221,7 @@ class RecoveryDrill : public DrillMachine {
       Fail("the recovery completed, but left no copy of the old files");
     }
     const std::vector<std::string> names = NamesIn(kDirectory);
-    if (std::count_if(names.begin(), names.end(), [](const std::string& name) {
+    if (std::ranges::count_if(names, [](const std::string& name) {
           return name.starts_with("before-recovery");
         }) > 1) {
       Fail(
@@ -246,8 +246,8 @@ class RecoveryDrill : public DrillMachine {
     old_last_index_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
     // A log that an installed snapshot has superseded does not count.
     const kv::Summary& data = stored.image.summary;
-    const bool is_superseded = std::any_of(
-        stored.log.entries.begin(), stored.log.entries.end(), [&](const raft::Entry& entry) {
+    const bool is_superseded =
+        std::ranges::any_of(stored.log.entries, [&](const raft::Entry& entry) {
           return entry.index == data.applied_index && entry.term != data.applied_term;
         });
     if (!stored.log.entries.empty() && !is_superseded) {
@@ -282,12 +282,12 @@ class RecoveryDrill : public DrillMachine {
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
         members.next_id < old_.members.next_id || members.next_id <= node_) {
       Fail("the new cluster has the configuration (", raft::ToText(members), ") and next node ID ",
-           members.next_id.value, ", but must have only node ", node_.value,
-           " and a next ID of at least ", std::max(old_.members.next_id, node_.Next()).value);
+           members.next_id, ", but must have only node ", node_, " and a next ID of at least ",
+           std::max(old_.members.next_id, node_.Next()));
     }
     if (members.origin == Origin() || members.origin == old_.members.origin) {
-      Fail("the new cluster has origin ", members.origin.value,
-           ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin.value);
+      Fail("the new cluster has origin ", members.origin,
+           ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin);
     }
     const Index begin = replica.machine().applied_index();
     node.RunUntil([&] { return replica.node().commit_index() > begin; });
@@ -317,7 +317,7 @@ class RecoveryDrill : public DrillMachine {
       const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = lost});
       if (!std::holds_alternative<kv::CommandError>(read) ||
           !std::holds_alternative<WatchCanceled>(responses.back().said)) {
-        Fail("revision ", lost.value,
+        Fail("revision ", lost,
              " can be read or watched, but must be compacted because the old cluster "
              "may have used it");
       }
@@ -343,12 +343,12 @@ class RecoveryDrill : public DrillMachine {
     const std::vector<WatchResponse> responses = node->Watch({.keys = {"k"}, .start = first});
     const auto* events = std::get_if<WatchEvents>(&responses.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
-      Fail("the new cluster wrote key k at revisions ", first.value, " and ", second.value,
-           ", but a watch or a read from revision ", first.value, " does not return those writes");
+      Fail("the new cluster wrote key k at revisions ", first, " and ", second,
+           ", but a watch or a read from revision ", first, " does not return those writes");
     }
     if (!std::holds_alternative<kv::Compacted>(node->Execute(kv::Compact{second})) ||
         !read_first().empty()) {
-      Fail("a compaction at revision ", second.value, " must make revision ", first.value,
+      Fail("a compaction at revision ", second, " must make revision ", first,
            " unreadable, but failed or had no effect");
     }
   }
@@ -370,8 +370,8 @@ class RecoveryDrill : public DrillMachine {
 
   void CheckData(const kv::Machine& machine) {
     if (old_.image.summary.applied_index != old_last_index_) {
-      Fail("the recovered data is that of index ", old_.image.summary.applied_index.value,
-           ", but the old files end at index ", old_last_index_.value);
+      Fail("the recovered data is that of index ", old_.image.summary.applied_index,
+           ", but the old files end at index ", old_last_index_);
     }
     CheckKeys(machine);
     const CanonicalLog& committed = judge_.canonical();
@@ -386,8 +386,8 @@ class RecoveryDrill : public DrillMachine {
       const kv::KeyValue found = *machine.Find(key);
       if (found.mod_revision > reference.revision() &&
           found.mod_revision <= old_.image.summary.revision && !MayHaveDiverged()) {
-        Fail("key ", key, " kept mod revision ", found.mod_revision.value,
-             ", but the old cluster committed only up to revision ", reference.revision().value);
+        Fail("key ", key, " kept mod revision ", found.mod_revision,
+             ", but the old cluster committed only up to revision ", reference.revision());
       }
       if (found.mod_revision <= reference.revision() && !MayHaveDiverged() &&
           reference.store().Find(found.key, found.mod_revision) != found) {
@@ -410,14 +410,14 @@ class RecoveryDrill : public DrillMachine {
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
       Fail("opening a session ",
            session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
-           ", but must return an ID above ", judge_.canonical().last_index().value,
+           ", but must return an ID above ", judge_.canonical().last_index(),
            ", the highest that the old cluster can have used");
     }
     const std::vector<kv::Command> in_flight = CommandsInFlight();
     const std::vector<kv::CommandResult> responses = node->Execute(in_flight);
     for (std::size_t i = 0; i < responses.size(); ++i) {
       if (responses[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
-        Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session.value,
+        Fail("the new cluster knows session ", std::get<kv::Transact>(in_flight[i]).session,
              " of the old cluster, but must reject it as unknown");
       }
     }
@@ -429,8 +429,7 @@ class RecoveryDrill : public DrillMachine {
     if (result == nullptr || result->revision <= judge_.reference().revision()) {
       Fail("the first write ",
            result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-           ", but must get a revision above the old cluster's ",
-           judge_.reference().revision().value);
+           ", but must get a revision above the old cluster's ", judge_.reference().revision());
     }
   }
 

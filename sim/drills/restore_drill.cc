@@ -76,8 +76,8 @@ class RestoreDrill : public DrillMachine {
     server::bolt::Buckets buckets = Check(server::bolt::Read(snapshot_));
     BuildModel(buckets[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
     if (model_.revision() < at_least) {
-      Fail("the snapshot is at revision ", model_.revision().value,
-           ", but its member had applied revision ", at_least.value, " before the request");
+      Fail("the snapshot is at revision ", model_.revision(),
+           ", but its member had applied revision ", at_least, " before the request");
     }
     DrawOptions();
     TryCorruptFile();
@@ -106,8 +106,8 @@ class RestoreDrill : public DrillMachine {
   void BuildModel(const std::string& consistent_index) {
     const Index index{etcd_files::ReadBigEndian(consistent_index).value_or(~std::uint64_t{0})};
     if (index > judge_.canonical().last_index()) {
-      Fail("the snapshot is at index ", index.value, ", but the highest committed index is ",
-           judge_.canonical().last_index().value);
+      Fail("the snapshot is at index ", index, ", but the highest committed index is ",
+           judge_.canonical().last_index());
     }
     model_.SetBounds(ReplicaConfigOf(settings_, NodeId{1}).bounds);
     model_.Host(StateMachineOf(settings_));
@@ -290,10 +290,10 @@ class RestoreDrill : public DrillMachine {
     const std::size_t leases = ExpectedLeases().size();
     if (reported_->revision != ExpectedRevision() || reported_->compacted != ExpectedCompaction() ||
         reported_->keys != keys || reported_->leases != leases) {
-      Fail("the restore reported revisions ", reported_->compacted.value, " to ",
-           reported_->revision.value, " with ", reported_->keys, " keys and ", reported_->leases,
-           " leases, but the snapshot gives revisions ", ExpectedCompaction().value, " to ",
-           ExpectedRevision().value, " with ", keys, " keys and ", leases, " leases");
+      Fail("the restore reported revisions ", reported_->compacted, " to ", reported_->revision,
+           " with ", reported_->keys, " keys and ", reported_->leases,
+           " leases, but the snapshot gives revisions ", ExpectedCompaction(), " to ",
+           ExpectedRevision(), " with ", keys, " keys and ", leases, " leases");
     }
   }
 
@@ -308,8 +308,8 @@ class RestoreDrill : public DrillMachine {
     const absl::StatusOr<storage::Identity> identity =
         server::IdentityOfDirectory(files(), options_.data_dir, "", NodeId());
     if (identity.value_or(storage::Identity()) != options_.identity) {
-      Fail("the file 'members' must name node ", options_.identity.node.value, " of cluster ",
-           options_.identity.cluster.value, ", but ",
+      Fail("the file 'members' must name node ", options_.identity.node, " of cluster ",
+           options_.identity.cluster, ", but ",
            identity.ok() ? absl::StrCat("names node ", identity->node.value, " of cluster ",
                                         identity->cluster.value)
                          : "cannot be read: " + identity.status().ToString());
@@ -329,21 +329,20 @@ class RestoreDrill : public DrillMachine {
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
       Fail("the restored node started ",
            data == nullptr ? "empty" : absl::StrCat("at index ", data->applied_index().value),
-           ", but must start above the old cluster's last index ",
-           judge_.canonical().last_index().value);
+           ", but must start above the old cluster's last index ", judge_.canonical().last_index());
     }
     LoadValues(node);
     const raft::Membership& members = data->membership().membership;
     if (members.members != options_.members.members || members.origin == Origin()) {
       Fail("the restored cluster has the configuration (", raft::ToText(members), ") and origin ",
-           members.origin.value, ", but must have exactly the requested members (",
+           members.origin, ", but must have exactly the requested members (",
            raft::ToText(options_.members), ") and an origin other than 0");
     }
     if (data->revision() != ExpectedRevision() ||
         data->store().history().compacted() != ExpectedCompaction()) {
-      Fail("the restored node has revisions ", data->store().history().compacted().value, " to ",
-           data->revision().value, ", but the snapshot and the options give ",
-           ExpectedCompaction().value, " to ", ExpectedRevision().value);
+      Fail("the restored node has revisions ", data->store().history().compacted(), " to ",
+           data->revision(), ", but the snapshot and the options give ", ExpectedCompaction(),
+           " to ", ExpectedRevision());
     }
     const Revision oldest = std::max(ExpectedCompaction(), Revision{1});
     for (const Revision revision : {oldest, ExpectedRevision()}) {
@@ -361,8 +360,7 @@ class RestoreDrill : public DrillMachine {
     }
     if (const std::string held = expected.DifferenceFrom(auth, false); !held.empty()) {
       Fail("the restored node has ", held,
-           ", but must have the auth state that was committed at index ",
-           model_.last_index().value);
+           ", but must have the auth state that was committed at index ", model_.last_index());
     }
     // The old cluster kept running after the snapshot, and may have changed users since this drill began.
     constexpr std::uint64_t kLaterChanges = 1000;
@@ -382,10 +380,10 @@ class RestoreDrill : public DrillMachine {
     all.revision = std::min(revision, DataRevision());
     const auto* result = std::get_if<kv::RangeResult>(&read);
     if (result == nullptr || *result != model_.store().Select(all, all.revision)) {
-      Fail("a read of all restored keys at revision ", revision.value, " ",
+      Fail("a read of all restored keys at revision ", revision, " ",
            result == nullptr ? "failed" : absl::StrCat("returned ", result->found.size(), " keys"),
            ", but must return exactly the ", model_.store().Select(all, all.revision).found.size(),
-           " keys committed at revision ", all.revision.value);
+           " keys committed at revision ", all.revision);
     }
   }
 
@@ -403,8 +401,8 @@ class RestoreDrill : public DrillMachine {
       return row.id.revision == change.id.revision && row.key_value.key == change.key &&
              (change.key_value ? row.key_value == *change.key_value : row.key_value.version == 0);
     };
-    if (!std::equal(rows.begin(), rows.end(), changes.begin(), changes.end(), is_same)) {
-      Fail("the restored history has ", rows.size(), " changes after revision ", compacted.value,
+    if (!std::ranges::equal(rows, changes, is_same)) {
+      Fail("the restored history has ", rows.size(), " changes after revision ", compacted,
            ", but they differ from the ", changes.size(), " committed ones");
     }
   }
@@ -441,11 +439,11 @@ class RestoreDrill : public DrillMachine {
     if (!known) {
       Fail("the restore of a second member must write the file 'members', but left no valid one");
     } else if (differs && known->membership.origin == origin) {
-      Fail("two members restored from different data both have origin ", origin.value,
+      Fail("two members restored from different data both have origin ", origin,
            ", but must have different ones");
     } else if (!differs && known->membership.origin != origin) {
-      Fail("two members restored from the same data have origins ", origin.value, " and ",
-           known->membership.origin.value, ", but must have the same one");
+      Fail("two members restored from the same data have origins ", origin, " and ",
+           known->membership.origin, ", but must have the same one");
     }
   }
 
@@ -459,7 +457,7 @@ class RestoreDrill : public DrillMachine {
     if (result == nullptr || result->revision != ExpectedRevision().Next()) {
       Fail("the first write after the restore ",
            result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-           ", but must get revision ", ExpectedRevision().Next().value);
+           ", but must get revision ", ExpectedRevision().Next());
     }
   }
 

@@ -514,8 +514,7 @@ class VolumeDrill : public Deployment {
       return member.standing() == v1::Member::VOTER && member.incarnation() != 0;
     };
     return list.ok() && static_cast<std::size_t>(list->members_size()) == size_ &&
-           std::all_of(list->members().begin(), list->members().end(), is_voter) &&
-           Get(Node(number)) == value_;
+           std::ranges::all_of(list->members(), is_voter) && Get(Node(number)) == value_;
   }
 
   void AwaitHealthy(const Subset& harmed = {}) {

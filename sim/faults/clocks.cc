@@ -10,9 +10,8 @@ namespace lockstep::sim {
 
 namespace {
 
-std::int64_t DrawWallClockStep(Random& random, const Settings&) {
-  return Pick(random, {1'000'000, -1'000'000, -10'000'000, kHour, -kHour});
-}
+constexpr FaultRow::Amount kWallClockOffset = {
+    "by_us", -kHour, kHour, DrawOneOf<1'000'000, -1'000'000, -10'000'000, kHour, -kHour>};
 
 }  // namespace
 
@@ -56,10 +55,7 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The node's clock runs at another rate.",
        .node = true,
        .lasts = true,
-       .amount = {"ppm", -900'000, 1'000'000,
-                  [](Random& random, const Settings&) {
-                    return random.Between(-500'000, 1'000'000);
-                  }},
+       .amount = {"ppm", -900'000, 1'000'000, DrawBetween<-500'000, 1'000'000>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -92,7 +88,7 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The node's time of day steps, and steps back at the end.",
        .node = true,
        .lasts = true,
-       .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
+       .amount = kWallClockOffset,
        .begin =
            [](ActiveFault& active) {
              active.targets.probes.Count(Probe::kWallClockStepped);
@@ -107,7 +103,7 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The client's time of day steps, and steps back at the end.",
        .client = true,
        .lasts = true,
-       .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
+       .amount = kWallClockOffset,
        .begin =
            [](ActiveFault& active) {
              active.targets.probes.Count(Probe::kWallClockStepped);

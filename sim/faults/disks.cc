@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <iterator>
 #include <map>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -91,10 +90,10 @@ void RestoreSpace(ActiveFault& active) {
 // it. Such nodes must also stay a minority of the initial members, or they would form a separate cluster.
 bool MayRestartEmpty(const Targets& targets, NodeId id) {
   const Nodes& nodes = targets.nodes;
-  const auto others = std::count_if(nodes.begin(), nodes.end(),
-                                    [](const auto& each) { return each->has_foreign_identity(); });
+  const auto others =
+      std::ranges::count_if(nodes, [](const auto& each) { return each->has_foreign_identity(); });
   return 2 * (others + 1) < targets.plan.settings.nodes - targets.plan.settings.spares &&
-         std::all_of(nodes.begin(), nodes.end(), [&](const auto& each) {
+         std::ranges::all_of(nodes, [&](const auto& each) {
            return each->id() == id || each->given_up() || targets.judge.Knows(each->id(), id);
          });
 }
@@ -126,8 +125,6 @@ void PutForeignLog(ActiveFault& active) {
   CORE_ASSERT(is_made);
   node.disk().ReplaceDatabase("log.db", other);
 }
-
-std::int64_t DrawRead(Random& random, const Settings&) { return random.Between(1, 50); }
 
 // `node` crashes, and the sector in which its `amount`-th most recent write ended is corrupted.
 template <Corruption how>
@@ -168,7 +165,7 @@ bool IsSafeToRevert(const ActiveFault& active) {
   const auto& members = raft.membership().membership.members;
   return HardStateOf(raft) == active.copy.hard_state && raft.commit_index() == last &&
          last > active.copy.last_index && raft.membership().index <= active.copy.last_index &&
-         std::all_of(members.begin(), members.end(), [&](const auto& member) {
+         std::ranges::all_of(members, [&](const auto& member) {
            return active.targets.judge.Holds(member.first, raft.log().last());
          });
 }
@@ -202,11 +199,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "Every write of the node takes longer.",
        .node = true,
        .lasts = true,
-       .amount = {"by_us", 1, kHour,
-                  [](Random& random, const Settings& settings) {
-                    const std::int64_t timeout = settings.election_timeout_us;
-                    return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
-                  }},
+       .amount = {"by_us", 1, kHour, DrawDelay},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) { active.node().machine().latency.SlowDown(active.Time()); },
@@ -219,8 +212,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "The n-th disk operation from now fails, and the node stops.",
        .node = true,
        .lasts = true,
-       .amount = {"operation", 1, kMany,
-                  [](Random& random, const Settings&) { return random.Between(1, 300); }},
+       .amount = {"operation", 1, kMany, DrawBetween<1, 300>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -231,7 +223,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "A crash; the n-th read of the next start fails.",
        .node = true,
        .lasts = true,
-       .amount = {"read", 1, kMany, DrawRead},
+       .amount = {"read", 1, kMany, DrawBetween<1, 50>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -242,10 +234,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "The n-th sync from now fails, and the node stops.",
        .node = true,
        .lasts = true,
-       .amount = {"sync", 1, kMany,
-                  [](Random& random, const Settings&) {
-                    return Pick(random, {1, 1, 2, 3, 5, 8, 20});
-                  }},
+       .amount = {"sync", 1, kMany, DrawOneOf<1, 1, 2, 3, 5, 8, 20>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -257,8 +246,7 @@ std::vector<FaultRow> DiskFaults() {
                "syncs succeed.",
        .node = true,
        .lasts = true,
-       .amount = {"operation", 1, kMany,
-                  [](Random& random, const Settings&) { return random.Between(1, 50); }},
+       .amount = {"operation", 1, kMany, DrawBetween<1, 50>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -318,7 +306,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "A crash; the n-th read of the next start has a flipped bit.",
        .node = true,
        .lasts = true,
-       .amount = {"read", 1, kMany, DrawRead},
+       .amount = {"read", 1, kMany, DrawBetween<1, 50>},
        .harms_node = true,
        .corrupts_files = true,
        .begin =
@@ -343,8 +331,7 @@ std::vector<FaultRow> DiskFaults() {
        .name = "bit-rot",
        .help = "One bit of the node's files flips, at this fraction of their length.",
        .node = true,
-       .amount = {"millionth", 0, 999'999,
-                  [](Random& random, const Settings&) { return random.Between(0, 999'999); }},
+       .amount = {"millionth", 0, 999'999, DrawBetween<0, 999'999>},
        .harms_node = true,
        .corrupts_files = true,
        .begin =
@@ -362,8 +349,7 @@ std::vector<FaultRow> DiskFaults() {
        .help = "While the node runs, the first sector of the n-th page of `state.db` gets random "
                "bytes.",
        .node = true,
-       .amount = {"page", 0, kMany,
-                  [](Random& random, const Settings&) { return random.Between(0, 999); }},
+       .amount = {"page", 0, kMany, DrawBetween<0, 999>},
        .harms_node = true,
        .corrupts_files = true,
        .begin = CorruptPage},

@@ -2,7 +2,6 @@
 
 #include "sim/drills/drills.h"
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -77,8 +76,7 @@ FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool has_n
           .name = name,
           .help = help,
           .node = has_node,
-          .amount = {amount, 1, kMany,
-                     [](Random& random, const Settings&) { return random.Between(1, 1'000'000); }},
+          .amount = {amount, 1, kMany, DrawBetween<1, 1'000'000>},
           .is_drill = true,
           .begin = begin};
 }

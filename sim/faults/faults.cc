@@ -20,8 +20,7 @@ std::vector<FaultRow> AllRows() {
     const std::vector<FaultRow> more = subject();
     rows.insert(rows.end(), more.begin(), more.end());
   }
-  std::sort(rows.begin(), rows.end(),
-            [](const FaultRow& a, const FaultRow& b) { return a.kind < b.kind; });
+  std::ranges::sort(rows, {}, &FaultRow::kind);
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CORE_ASSERT(static_cast<std::size_t>(rows[i].kind) == i + 1);  // each kind has one row
   }
@@ -36,6 +35,11 @@ const std::vector<FaultRow>& FaultRows() {
 }
 
 const FaultRow& RowOf(FaultKind kind) { return FaultRows()[static_cast<std::size_t>(kind) - 1]; }
+
+std::int64_t DrawDelay(Random& random, const Settings& settings) {
+  const std::int64_t timeout = settings.election_timeout_us;
+  return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
+}
 
 std::string Describe(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);

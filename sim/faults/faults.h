@@ -14,6 +14,7 @@
 
 #include "core/random.h"
 #include "core/types.h"
+#include "sim/base/pick.h"
 #include "sim/plan/fault.h"
 
 namespace lockstep::sim {
@@ -65,6 +66,17 @@ struct FaultRow {
   // Null if there is nothing to undo. For a crash or a stop, Fault::lasts is the node's downtime.
   void (*end)(ActiveFault& active) = nullptr;
 };
+
+// Generators for FaultRow::Amount::draw. DrawDelay() scales with the election timeout.
+template <std::int64_t kMin, std::int64_t kMax>
+std::int64_t DrawBetween(Random& random, const Settings&) {
+  return random.Between(kMin, kMax);
+}
+template <std::int64_t... kChoices>
+std::int64_t DrawOneOf(Random& random, const Settings&) {
+  return Pick(random, {kChoices...});
+}
+std::int64_t DrawDelay(Random& random, const Settings& settings);
 
 std::vector<FaultRow> ProcessFaults();
 std::vector<FaultRow> NetworkFaults();

@@ -193,7 +193,7 @@ void Nemesis::RepeatLastingFaults() {
 }
 
 bool Nemesis::IsKeptDown(NodeId id) const {
-  return healed_ && std::any_of(faults_.begin(), faults_.end(), [id](const ActiveFault& active) {
+  return healed_ && std::ranges::any_of(faults_, [id](const ActiveFault& active) {
            return IsLasting(active) && active.fault.kind == FaultKind::kCrash && active.id == id;
          });
 }
@@ -225,7 +225,7 @@ void Nemesis::ApplyPendingCrashes() {
 bool Nemesis::NeedsUpgrade(const SimNode& node) const {
   return targets_.plan.settings.upgrade != 0 && node.running() &&
          (node.RunsFirstRelease() || node.RunsRelease02()) &&
-         std::any_of(targets_.nodes.begin(), targets_.nodes.end(), [&node](const auto& each) {
+         std::ranges::any_of(targets_.nodes, [&node](const auto& each) {
            return each->running() && each->replica().node().IsOutdated(node.id());
          });
 }
@@ -251,8 +251,7 @@ void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
   targets_.probes.Count(down < Microseconds(targets_.plan.settings.election_timeout_us)
                             ? Probe::kRestartWithinElectionTimeout
                             : Probe::kRestartAfterElectionTimeout);
-  if (std::none_of(targets_.nodes.begin(), targets_.nodes.end(),
-                   [](const auto& each) { return each->running(); })) {
+  if (std::ranges::none_of(targets_.nodes, [](const auto& each) { return each->running(); })) {
     targets_.probes.Count(Probe::kWholeClusterDown);
   }
   targets_.scheduler.After(healed_ ? pause : down, EventKind::kRestart,

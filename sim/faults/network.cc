@@ -99,11 +99,6 @@ void CutNextSnapshot(ActiveFault& active) {
   });
 }
 
-std::int64_t DrawDelay(Random& random, const Settings& settings) {
-  const std::int64_t timeout = settings.election_timeout_us;
-  return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
-}
-
 }  // namespace
 
 std::vector<FaultRow> NetworkFaults() {
@@ -161,10 +156,7 @@ std::vector<FaultRow> NetworkFaults() {
        .name = "loss",
        .help = "More messages are lost on all links.",
        .lasts = true,
-       .amount = {"permille", 1, 1000,
-                  [](Random& random, const Settings&) {
-                    return Pick(random, {50, 200, 500, 900});
-                  }},
+       .amount = {"permille", 1, 1000, DrawOneOf<50, 200, 500, 900>},
        .begin = [](ActiveFault& active) { active.targets.network.AddLoss(active.fault.amount); },
        .end = [](ActiveFault& active) { active.targets.network.AddLoss(-active.fault.amount); }},
       {.kind = FaultKind::kDelay,
@@ -215,10 +207,7 @@ std::vector<FaultRow> NetworkFaults() {
        .node = true,
        .peer = true,
        .lasts = true,
-       .amount = {"bytes_per_second", 1000, kMany,
-                  [](Random& random, const Settings&) {
-                    return Pick(random, {20'000, 200'000, 2'000'000});
-                  }},
+       .amount = {"bytes_per_second", 1000, kMany, DrawOneOf<20'000, 200'000, 2'000'000>},
        .begin =
            [](ActiveFault& active) {
              active.targets.network.Narrow(active.id, NodeId{active.fault.peer}, active.Count());

@@ -11,6 +11,15 @@ void SubmitToOperator(ActiveFault& active) {
   active.targets.operators.Submit(active.fault.kind, active.id, active.fault.group);
 }
 
+FaultRow NodeRequestRow(FaultKind kind, const char* name, const char* help) {
+  return {.kind = kind,
+          .name = name,
+          .help = help,
+          .node = true,
+          .only_in_scenarios = true,
+          .begin = SubmitToOperator};
+}
+
 }  // namespace
 
 std::vector<FaultRow> OperatorFaults() {
@@ -25,30 +34,11 @@ std::vector<FaultRow> OperatorFaults() {
        .help = "An operator adds the next spare machine, by `--join` or by etcd's `MemberAdd`.",
        .only_in_scenarios = true,
        .begin = SubmitToOperator},
-      {.kind = FaultKind::kReplace,
-       .name = "replace",
-       .help = "An operator replaces the node with the next spare machine.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
-      {.kind = FaultKind::kLeave,
-       .name = "leave",
-       .help = "An operator removes the node.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
-      {.kind = FaultKind::kDemote,
-       .name = "demote",
-       .help = "An operator makes the node a learner.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
-      {.kind = FaultKind::kPromote,
-       .name = "promote",
-       .help = "An operator makes the node a voter.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
+      NodeRequestRow(FaultKind::kReplace, "replace",
+                     "An operator replaces the node with the next spare machine."),
+      NodeRequestRow(FaultKind::kLeave, "leave", "An operator removes the node."),
+      NodeRequestRow(FaultKind::kDemote, "demote", "An operator makes the node a learner."),
+      NodeRequestRow(FaultKind::kPromote, "promote", "An operator makes the node a voter."),
       {.kind = FaultKind::kTransfer,
        .name = "transfer",
        .help = "An operator transfers leadership to the node; with `node=leader`, to the best "
@@ -59,18 +49,9 @@ std::vector<FaultRow> OperatorFaults() {
            [](ActiveFault& active) {
              active.targets.operators.Submit(active.fault.kind, NodeId{active.fault.node}, 0);
            }},
-      {.kind = FaultKind::kPrefer,
-       .name = "prefer",
-       .help = "An operator gives the node another priority.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
-      {.kind = FaultKind::kMove,
-       .name = "move",
-       .help = "An operator restarts the node with another peer port.",
-       .node = true,
-       .only_in_scenarios = true,
-       .begin = SubmitToOperator},
+      NodeRequestRow(FaultKind::kPrefer, "prefer", "An operator gives the node another priority."),
+      NodeRequestRow(FaultKind::kMove, "move",
+                     "An operator restarts the node with another peer port."),
       {.kind = FaultKind::kReshape,
        .name = "reshape",
        .help = "An operator makes the group voters and all other members learners, in one step.",

@@ -35,8 +35,7 @@ std::vector<FaultRow> ProcessFaults() {
        .help = "A crash at the n-th change of the node's disk from now.",
        .node = true,
        .lasts = true,
-       .amount = {"change", 1, kMany,
-                  [](Random& random, const Settings&) { return random.Between(1, 40); }},
+       .amount = {"change", 1, kMany, DrawBetween<1, 40>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -100,8 +99,7 @@ std::vector<FaultRow> ProcessFaults() {
        .help = "A crash, and another one at the n-th change of the disk in the next start.",
        .node = true,
        .lasts = true,
-       .amount = {"change", 1, kMany,
-                  [](Random& random, const Settings&) { return random.Between(1, 60); }},
+       .amount = {"change", 1, kMany, DrawBetween<1, 60>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {
@@ -115,8 +113,7 @@ std::vector<FaultRow> ProcessFaults() {
                "snapshot chunk.",
        .node = true,
        .lasts = true,
-       .amount = {"change", 1, kMany,
-                  [](Random& random, const Settings&) { return random.Between(1, 20); }},
+       .amount = {"change", 1, kMany, DrawBetween<1, 20>},
        .harms_node = true,
        .begin =
            [](ActiveFault& active) {

@@ -64,7 +64,7 @@ class Problem::Compiler {
   void Require(Form& form, Slot slot, const ValueView& value, bool equal = true) {
     if (mentioning_) values_[slot].Mention(value);
     const Guard guard = {slot, Id(slot, value), equal};
-    if (std::find(form.guards.begin(), form.guards.end(), guard) == form.guards.end()) {
+    if (std::ranges::find(form.guards, guard) == form.guards.end()) {
       form.guards.push_back(guard);
     }
   }
@@ -227,8 +227,8 @@ class Problem::Compiler {
                 .called_at = operation.called_at,
                 .returned_at = operation.returned_at,
                 .required = operation.outcome == Outcome::kOk};
-    entry.looks_only = std::all_of(forms.begin(), forms.end(),
-                                   [](const Form& form) { return form.changes.empty(); });
+    entry.looks_only =
+        std::ranges::all_of(forms, [](const Form& form) { return form.changes.empty(); });
     if (!entry.required && entry.looks_only) return;
     entry.sort = SortOf(forms);
     if (entry.sort == problem_.sorts_.size())

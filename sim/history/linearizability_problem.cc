@@ -139,8 +139,7 @@ void Problem::NarrowOperations() {
     entry.returned_at = entry.required ? windows[i].latest : kNever;
   }
   operations_.resize(count);
-  std::stable_sort(operations_.begin(), operations_.end(),
-                   [](const Entry& a, const Entry& b) { return a.called_at < b.called_at; });
+  std::ranges::stable_sort(operations_, {}, &Entry::called_at);
 }
 
 void Problem::OrderDemands() {

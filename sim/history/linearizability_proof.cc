@@ -18,7 +18,7 @@ bool Writes(const Operation& operation, const std::string& key, const Value& val
   const bool ok = operation.outcome == Outcome::kOk;
   if (IsTransaction(operation)) {
     const std::vector<Step>& steps = ok ? ExecutedSteps(operation) : operation.steps;
-    return std::any_of(steps.begin(), steps.end(), [&](const Step& step) {
+    return std::ranges::any_of(steps, [&](const Step& step) {
       return step.kind != Step::Kind::kRead && step.key == key && (!value || step.value == value);
     });
   }
@@ -49,7 +49,7 @@ std::vector<KeyAndValue> ReadsOf(const Operation& operation) {
 std::vector<std::size_t> ProofOf(const History& history, const Violation& violation) {
   std::vector<std::size_t> proof = {violation.misplaced};
   const auto add = [&](std::size_t position) {
-    if (std::find(proof.begin(), proof.end(), position) == proof.end()) {
+    if (std::ranges::find(proof, position) == proof.end()) {
       proof.push_back(position);
     }
   };

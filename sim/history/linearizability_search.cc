@@ -314,7 +314,7 @@ class Search {
       const auto may_help = [&](Op op) { return problem_.MayBring(op, blockers); };
       const bool can_unblock =
           AnyInFlight(writers_, [&](Place place) { return may_help(at_place_[place]); }) ||
-          std::any_of(kinds_.begin(), kinds_.end(), [&](const UnknownKind& kind) {
+          std::ranges::any_of(kinds_, [&](const UnknownKind& kind) {
             return IsAvailable(kind) && may_help(kind.members.front());
           });
       if (!can_unblock) return;

@@ -380,7 +380,7 @@ const StateWrite* SimDriver::storing_state() const {
 }
 
 bool SimDriver::reads_chunks() const {
-  return std::any_of(state_queue_.begin(), state_queue_.end(), [](const storage::StateJob& job) {
+  return std::ranges::any_of(state_queue_, [](const storage::StateJob& job) {
     return !std::holds_alternative<StateWrite>(job) && !std::holds_alternative<Maintenance>(job);
   });
 }
@@ -406,7 +406,7 @@ void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
   if (!Succeeded(loaded.status(), "loading values")) {
     return;
   }
-  if (std::find(loaded->values.begin(), loaded->values.end(), Bytes()) != loaded->values.end()) {
+  if (std::ranges::find(loaded->values, Bytes()) != loaded->values.end()) {
     machine_.world.probes.Count(Probe::kLoadMissed);
   }
   machine_.process().Post(machine_.latency.DrawLoad(),

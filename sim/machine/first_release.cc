@@ -40,10 +40,9 @@ bool IsReadable(const raft::SnapshotPart& chunk) {
   }
   const std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
   return image->membership.membership.IsPlain() && contents.has_value() &&
-         std::all_of(contents->sessions.begin(), contents->sessions.end(),
-                     [](const kv::SessionRow& session) {
-                       return session.forgotten.empty() && session.owner.empty();
-                     });
+         std::ranges::all_of(contents->sessions, [](const kv::SessionRow& session) {
+           return session.forgotten.empty() && session.owner.empty();
+         });
 }
 
 [[noreturn]] void FailUnreadable(const raft::Message& message, const std::string& what,
@@ -86,9 +85,9 @@ void CheckFirstReleaseReads(const raft::Message& message) {
 void CheckRelease02Reads(const raft::Message& message) {
   bool is_readable = true;
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
-    is_readable = std::all_of(
-        append->entries.begin(), append->entries.end(),
-        [](const raft::Entry& entry) { return IsReadable(entry, raft::kRulesOfRelease02); });
+    is_readable = std::ranges::all_of(append->entries, [](const raft::Entry& entry) {
+      return IsReadable(entry, raft::kRulesOfRelease02);
+    });
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     std::string error;
     const std::optional<kv::Image> image = storage::UnpackChunk(snapshot->part, &error);

@@ -386,7 +386,7 @@ void Network::Narrow(NodeId from, NodeId to, std::uint64_t bytes_per_second) {
 
 void Network::Widen(NodeId from, NodeId to, std::uint64_t bytes_per_second) {
   std::vector<std::uint64_t>& rates = Changing(from, to).rates;
-  const auto found = std::find(rates.begin(), rates.end(), bytes_per_second);
+  const auto found = std::ranges::find(rates, bytes_per_second);
   CORE_ASSERT(found != rates.end());
   rates.erase(found);
 }

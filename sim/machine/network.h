@@ -123,10 +123,6 @@ class Network {
   void Narrow(NodeId from, NodeId to, std::uint64_t bytes_per_second);
   void Widen(NodeId from, NodeId to, std::uint64_t bytes_per_second);
 
-  // When all that goes in sequence on the link has left its sender. That is at once, and so in the
-  // past, where links carry whatever comes.
-  SimTime BusyUntil(NodeId from, NodeId to) const { return LinkOf(from, to).free_at; }
-
   // Counts how often faults have changed the link.
   std::uint64_t changes(NodeId from, NodeId to) const { return LinkOf(from, to).changes; }
 

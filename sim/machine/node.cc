@@ -312,7 +312,7 @@ void SimNode::OnEffects(const Effects& effects) {
   if (effects.diverged.has_value()) {
     return Diverged(*effects.diverged);
   }
-  if (std::any_of(effects.events.begin(), effects.events.end(), [](const raft::Event& event) {
+  if (std::ranges::any_of(effects.events, [](const raft::Event& event) {
         return event.kind == raft::Event::Kind::kSnapshotInstalled;
       })) {
     SetAltered(false);  // the snapshot has replaced all data

@@ -197,9 +197,9 @@ std::string NodeServices::HeldResources() const {
 std::vector<server::PeerLinkStats> NodeServices::Stats() const {
   std::vector<server::PeerLinkStats> links;
   for (const server::PeerTarget& peer : peers_) {
-    const auto reached = std::find_if(
-        peer.addresses.begin(), peer.addresses.end(),
-        [&](const std::string& address) { return machine_.owner.IsConnected(peer.id, address); });
+    const auto reached = std::ranges::find_if(peer.addresses, [&](const std::string& address) {
+      return machine_.owner.IsConnected(peer.id, address);
+    });
     const bool connected = reached != peer.addresses.end();
     links.push_back({.peer = peer.id,
                      .address = connected ? *reached : peer.addresses.front(),

@@ -1,6 +1,5 @@
 // The startup of a SimNode. It goes through server::StartMember(), as lockstepd does.
 
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>

@@ -156,8 +156,8 @@ bool HasAction(const Plan& plan, ClientAction action) {
 }
 
 bool HasFault(const Plan& plan, FaultKind kind) {
-  return std::any_of(plan.faults.begin(), plan.faults.end(),
-                     [kind](const Fault& fault) { return fault.kind == kind; });
+  return std::ranges::any_of(plan.faults,
+                             [kind](const Fault& fault) { return fault.kind == kind; });
 }
 
 }  // namespace lockstep::sim

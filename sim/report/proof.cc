@@ -27,7 +27,7 @@ struct Pattern {
   std::function<bool(const Event&)> also{};  // any other condition
 
   bool Matches(const Event& event) const {
-    return (kinds.empty() || std::find(kinds.begin(), kinds.end(), event.kind) != kinds.end()) &&
+    return (kinds.empty() || std::ranges::find(kinds, event.kind) != kinds.end()) &&
            what.value_or(event.what) == event.what && node.value_or(event.node) == event.node &&
            term.value_or(event.term) == event.term && index.value_or(event.index) == event.index &&
            number.value_or(event.number) == event.number && at.value_or(event.at) == event.at &&
@@ -64,7 +64,7 @@ std::optional<NodeId> NodeOrAny(const Evidence& evidence) {
 Positions WritesOf(const std::vector<Event>& events, std::optional<NodeId> node, Index index,
                    Term term) {
   const auto holds_entry = [&](const Event& event) {
-    return std::any_of(event.entries.begin(), event.entries.end(), [&](const LogEntry& entry) {
+    return std::ranges::any_of(event.entries, [&](const LogEntry& entry) {
       return entry.index == index && (term == Term{} || entry.term == term);
     });
   };

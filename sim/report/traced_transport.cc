@@ -68,7 +68,7 @@ class TracedMethod {
   // "KV.Range".
   std::string name() const {
     std::string name = path_.substr(path_.rfind('.') + 1);
-    std::replace(name.begin(), name.end(), '/', '.');
+    std::ranges::replace(name, '/', '.');
     return name;
   }
   std::string Request(std::string_view bytes) const { return Text(bytes, /*is_request=*/true); }
@@ -87,7 +87,7 @@ class TracedMethod {
   std::string Text(std::string_view bytes, bool is_request) const {
     constexpr std::size_t kTextMax = 400;
     std::string full_name = path_.substr(path_.starts_with('/') ? 1 : 0);
-    std::replace(full_name.begin(), full_name.end(), '/', '.');
+    std::ranges::replace(full_name, '/', '.');
     const protobuf::MethodDescriptor* const method =
         protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
     if (method == nullptr) {

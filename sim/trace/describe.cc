@@ -479,7 +479,7 @@ std::string ShellQuoted(std::string_view text) {
     return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
            std::string_view("_-+./:,@").find(c) != std::string_view::npos;
   };
-  if (!text.empty() && std::all_of(text.begin(), text.end(), is_plain)) {
+  if (!text.empty() && std::ranges::all_of(text, is_plain)) {
     return std::string(text);
   }
   return absl::StrCat("'", absl::StrReplaceAll(std::string(text), {{"'", "'\\''"}}), "'");

@@ -52,8 +52,7 @@ constexpr KindRow kKindRows[] = {
 static_assert(std::size(kKindRows) == static_cast<std::size_t>(Kind::kVerdict));
 
 const KindRow& RowOfKind(Kind kind) {
-  return *std::find_if(std::begin(kKindRows), std::end(kKindRows),
-                       [kind](const KindRow& row) { return row.kind == kind; });
+  return *std::ranges::find_if(kKindRows, [kind](const KindRow& row) { return row.kind == kind; });
 }
 
 }  // namespace

@@ -15,8 +15,7 @@ std::vector<ActionRow> CollectActionRows() {
     const std::vector<ActionRow> more = workload();
     rows.insert(rows.end(), more.begin(), more.end());
   }
-  std::sort(rows.begin(), rows.end(),
-            [](const ActionRow& a, const ActionRow& b) { return a.action < b.action; });
+  std::ranges::sort(rows, {}, &ActionRow::action);
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CORE_ASSERT(static_cast<std::size_t>(rows[i].action) == i + 1);  // each action has one row
   }

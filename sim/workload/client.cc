@@ -19,18 +19,13 @@ constexpr char kNativeTxn[] = "/lockstep.v1.Kv/Txn";
 bool IsUnique(const kv::Transact& command) {
   const auto& operations = command.transaction.then;
   return command.session != SessionId() ||
-         std::any_of(operations.begin(), operations.end(), [](const kv::Operation& operation) {
+         std::ranges::any_of(operations, [](const kv::Operation& operation) {
            return std::holds_alternative<kv::Put>(operation);
          });
 }
 
-template <class Response>
-Response ParseAs(const std::string& bytes) {
-  Response response;
-  if (!response.ParseFromString(bytes)) {
-    throw Violation("response-format", response.GetTypeName() + " cannot be parsed");
-  }
-  return response;
+bool DrawForwarding(Random& random, const Settings& settings) {
+  return random.Chance(static_cast<std::uint64_t>(settings.forward_permille), 1000);
 }
 
 }  // namespace
@@ -80,9 +75,9 @@ void Clients::StartNext(Client& client) {
   const std::int64_t in_flight_max = client.session.is_used() ? settings().in_flight_max : 1;
   while (client.pauses == 0 && std::cmp_less(client.tasks.size(), in_flight_max)) {
     const bool may_write = !client.session.IsFull() && !client.opens_session;
-    const auto next = std::find_if(
-        client.queue.begin(), client.queue.end(),
-        [&](const PlannedOperation* each) { return may_write || !RowOf(each->action).writes; });
+    const auto next = std::ranges::find_if(client.queue, [&](const PlannedOperation* each) {
+      return may_write || !RowOf(each->action).writes;
+    });
     if (next == client.queue.end()) {
       return;
     }
@@ -160,8 +155,7 @@ bool Clients::OpenSession(Client& client, Task& task) {
   v1::OpenSessionRequest request;
   request.set_time_to_live_ms((settings().session_ttl_us + 999) / 1000);
   request.set_owner(std::string(static_cast<std::size_t>(settings().session_owner_bytes), 'o'));
-  request.set_forward(
-      client.random.Chance(static_cast<std::uint64_t>(settings().forward_permille), 1000));
+  request.set_forward(DrawForwarding(client.random, settings()));
   client.opens_session = true;
   const std::optional<std::string> response = Send(client, task,
                                                    {.method = "/lockstep.v1.Kv/OpenSession",
@@ -273,8 +267,7 @@ bool Clients::PerformUnrecorded(Client& client, Task& task, User& user) {
     return Send(client, task,
                 {.method = method,
                  .request = *request,
-                 .to_any_member = client.random.Chance(
-                     static_cast<std::uint64_t>(settings().forward_permille), 1000),
+                 .to_any_member = DrawForwarding(client.random, settings()),
                  .is_repeatable = !row.writes || method != kEtcdTxn})
         .has_value();
   }
@@ -304,8 +297,7 @@ std::optional<std::string> Clients::Transact(Client& client, Task& task,
 v1::Session* Clients::JoinSession(Client& client, Task& task, v1::Session* session) {
   session->set_id(task.command->session.value);
   session->set_sequence(task.command->sequence);
-  session->set_forward(
-      client.random.Chance(static_cast<std::uint64_t>(settings().forward_permille), 1000));
+  session->set_forward(DrawForwarding(client.random, settings()));
   return session;
 }
 
@@ -530,9 +522,8 @@ void Clients::GiveUp() {
 // ---- Results
 
 bool Clients::idle() const {
-  return std::all_of(clients_.begin(), clients_.end(), [](const Client& client) {
-    return client.tasks.empty() && client.queue.empty();
-  });
+  return std::ranges::all_of(
+      clients_, [](const Client& client) { return client.tasks.empty() && client.queue.empty(); });
 }
 
 SimTime Clients::waiting_since() const {

@@ -15,20 +15,10 @@
 namespace lockstep::sim {
 namespace {
 
-namespace pb = etcdserverpb;
 using raft::Membership;
 
 constexpr char kNativeClusterService[] = "/lockstep.v1.Cluster/";
 constexpr char kEtcdClusterService[] = "/etcdserverpb.Cluster/";
-
-template <class Response>
-Response ParseResponse(const net::CallResult& result) {
-  Response response;
-  if (!response.ParseFromString(result.response)) {
-    throw Violation("response-format", "not a " + response.GetTypeName());
-  }
-  return response;
-}
 
 std::string DescribeChange(const std::string& method, NodeId id) {
   return method + " of node " + std::to_string(id.value);
@@ -45,23 +35,17 @@ bool IsVoter(const Membership& members, NodeId id) {
 
 }  // namespace
 
-MemberClient::MemberClient(const Settings& settings,
-                           const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
-                           const LivenessPhase& liveness, Process& process, RpcNetwork& calls,
-                           ProbeCounts& probes, story::TraceRecorder& recorder,
-                           const Random& random, std::function<bool()> should_retry)
-    : settings_(settings),
-      nodes_(nodes),
-      judge_(judge),
-      liveness_(liveness),
+MemberClient::MemberClient(const UserWorld& world, Process& process, const Random& random,
+                           std::function<bool()> should_retry)
+    : world_(world),
       process_(process),
-      transport_(calls, process, {}, recorder),
-      probes_(probes),
+      transport_(world.calls, process, {}, world.recorder),
       random_(random),
       should_retry_(std::move(should_retry)) {}
 
 bool MemberClient::DrawEtcd() {
-  return random_.Chance(static_cast<std::uint64_t>(settings_.member_api_etcd_permille), 1000);
+  return random_.Chance(static_cast<std::uint64_t>(world_.plan.settings.member_api_etcd_permille),
+                        1000);
 }
 
 void MemberClient::Remove(NodeId id) {
@@ -109,12 +93,12 @@ void MemberClient::SetPriority(NodeId id, bool clears) {
   v1::UpdateMemberRequest request;
   request.set_node_id(id.value);
   request.set_priority(static_cast<std::uint32_t>(1 + random_.Below(4)));
-  const raft::Member* const listed = judge_.committed_membership().Find(id);
+  const raft::Member* const listed = world_.judge.committed_membership().Find(id);
   if (clears || (listed != nullptr && listed->priority != 0 && random_.Chance(1, 4))) {
     request.set_priority(0);
   }
   // Send only addresses that will not change again, because the request may arrive late.
-  const SimNode& machine = *nodes_[id.value - 1];
+  const SimNode& machine = *world_.nodes[id.value - 1];
   if (machine.has_started() && !machine.flags().etcd.has_value() && random_.Chance(1, 2)) {
     request.set_client_address(machine.addresses().client.ToString());
   }
@@ -140,7 +124,7 @@ void MemberClient::TransferLeadership(NodeId id) {
     request.set_node_id(id.value);
     result = Call(std::string(kNativeClusterService) + "TransferLeadership", request);
     if (result.status.ok() && id != NodeId() &&
-        ParseResponse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
+        ParseAs<v1::TransferLeadershipResponse>(result.response).node_id() != id.value) {
       throw Violation(
           "membership-change",
           "the response to " + DescribeChange("TransferLeadership", id) + " names another node",
@@ -148,7 +132,7 @@ void MemberClient::TransferLeadership(NodeId id) {
     }
   }
   if (result.status.ok()) {
-    probes_.Count(Probe::kLeadershipTransferred);
+    world_.probes.Count(Probe::kLeadershipTransferred);
   }
 }
 
@@ -157,7 +141,7 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
   request.add_peerurls("http://" + peer_address);
   request.set_islearner(random_.Chance(1, 3));
   const MemberResponses responses(
-      judge_, DescribeChange("MemberAdd", id), [&](const Membership& members) {
+      world_.judge, DescribeChange("MemberAdd", id), [&](const Membership& members) {
         const raft::Member* const member = members.Find(id);
         return member != nullptr && member->peer_address == peer_address && member->learner &&
                member->promote != request.islearner();
@@ -166,7 +150,7 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
   if (!result.status.ok()) {
     return false;
   }
-  const auto response = ParseResponse<pb::MemberAddResponse>(result);
+  const auto response = ParseAs<pb::MemberAddResponse>(result.response);
   responses.Succeeded(response.members());
   if (response.member().id() != id.value || !response.member().name().empty()) {
     throw Violation("membership-change",
@@ -175,7 +159,7 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
                         "'",
                     transport_.LastCall());
   }
-  probes_.Count(Probe::kMembershipChangedAsEtcd);
+  world_.probes.Count(Probe::kMembershipChangedAsEtcd);
   return true;
 }
 
@@ -223,10 +207,10 @@ void MemberClient::Reshape(std::uint64_t group) {
             {id, is_to_vote ? raft::Standing::kVoter : raft::Standing::kLearner});
       }
     }
-    const Duration timeout = Microseconds(settings_.attempt_timeout_us);
+    const Duration timeout = Microseconds(world_.plan.settings.attempt_timeout_us);
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
-        change, PrivilegedCredentials(settings_), machine->LocalTime() + timeout,
+        change, PrivilegedCredentials(world_.plan.settings), machine->LocalTime() + timeout,
         [reply](server::ReplyResult result, const server::ResponseBudget::Hold&) {
           *reply = std::move(result);
         });
@@ -238,30 +222,32 @@ void MemberClient::Reshape(std::uint64_t group) {
       continue;
     }
     if (std::holds_alternative<MembershipChanged>(**reply)) {
-      return probes_.Count(Probe::kMembershipChanged);
+      return world_.probes.Count(Probe::kMembershipChanged);
     }
     if (const auto* refusal = std::get_if<Refusal>(&**reply)) {
       if (refusal->kind == RefusalKind::kInvalid) {
-        return probes_.Count(Probe::kMembershipChangeInvalid);
+        return world_.probes.Count(Probe::kMembershipChangeInvalid);
       }
       leader_ = refusal->leader;
     }
   }
 }
 
-void MemberClient::Pause() { process_.Sleep(Microseconds(1 + settings_.election_timeout_us / 4)); }
+void MemberClient::Pause() {
+  process_.Sleep(Microseconds(1 + world_.plan.settings.election_timeout_us / 4));
+}
 
 const SimNode* MemberClient::PickMachine() {
   std::vector<const SimNode*> running;
-  for (const std::unique_ptr<SimNode>& node : nodes_) {
+  for (const std::unique_ptr<SimNode>& node : world_.nodes) {
     if (node->running() && !node->ran_standalone() &&
-        (node->id() == leader_ || liveness_.IsTarget(node->id()))) {
+        (node->id() == leader_ || world_.liveness.IsTarget(node->id()))) {
       running.push_back(node.get());
     }
   }
   const NodeId leader = std::exchange(leader_, NodeId());
-  const auto found = std::find_if(running.begin(), running.end(),
-                                  [leader](const SimNode* node) { return node->id() == leader; });
+  const auto found =
+      std::ranges::find_if(running, [leader](const SimNode* node) { return node->id() == leader; });
   if (found != running.end()) {
     return *found;
   }
@@ -274,14 +260,14 @@ net::CallResult MemberClient::CallOnce(const std::string& method,
   if (machine == nullptr) {
     return {{.code = absl::StatusCode::kUnavailable, .was_sent = false}};
   }
-  net::CallResult result =
-      transport_.Call(machine->addresses().client.ToString(), method, request.SerializeAsString(),
-                      {.deadline = process_.Now() + Microseconds(settings_.attempt_timeout_us)});
+  net::CallResult result = transport_.Call(
+      machine->addresses().client.ToString(), method, request.SerializeAsString(),
+      {.deadline = process_.Now() + Microseconds(world_.plan.settings.attempt_timeout_us)});
   if (!result.status.ok()) {
     const net::Error error = net::ErrorOf(result.status);
     leader_ = error.leader;
     if (error.kind == net::ErrorKind::kNotReady) {
-      probes_.Count(Probe::kMembershipChangeRefused);
+      world_.probes.Count(Probe::kMembershipChangeRefused);
     }
   }
   return result;
@@ -292,7 +278,7 @@ net::CallResult MemberClient::Call(const std::string& method,
   while (true) {
     net::CallResult result = CallOnce(method, request);
     if (IsFinal(result.status.code)) {
-      probes_.Count(Probe::kMembershipChangeInvalid);
+      world_.probes.Count(Probe::kMembershipChangeInvalid);
     }
     if (result.status.ok() || IsFinal(result.status.code) || !should_retry_()) {
       return result;
@@ -303,11 +289,11 @@ net::CallResult MemberClient::Call(const std::string& method,
 
 void MemberClient::Change(const std::string& method, const google::protobuf::MessageLite& request,
                           NodeId id, MemberResponses::Condition is_done) {
-  const MemberResponses responses(judge_, DescribeChange(method, id), std::move(is_done));
+  const MemberResponses responses(world_.judge, DescribeChange(method, id), std::move(is_done));
   if (const net::CallResult result = Call(kNativeClusterService + method, request);
       result.status.ok()) {
-    responses.Succeeded(ParseResponse<v1::MembersResponse>(result));
-    probes_.Count(Probe::kMembershipChanged);
+    responses.Succeeded(ParseAs<v1::MembersResponse>(result.response));
+    world_.probes.Count(Probe::kMembershipChanged);
   }
 }
 
@@ -315,11 +301,11 @@ template <class Response>
 void MemberClient::ChangeAsEtcd(const std::string& method,
                                 const google::protobuf::MessageLite& request, NodeId id,
                                 MemberResponses::Condition is_done) {
-  const MemberResponses responses(judge_, DescribeChange(method, id), std::move(is_done));
+  const MemberResponses responses(world_.judge, DescribeChange(method, id), std::move(is_done));
   const net::CallResult result = Call(kEtcdClusterService + method, request);
   if (result.status.ok()) {
-    responses.Succeeded(ParseResponse<Response>(result).members());
-    probes_.Count(Probe::kMembershipChangedAsEtcd);
+    responses.Succeeded(ParseAs<Response>(result.response).members());
+    world_.probes.Count(Probe::kMembershipChangedAsEtcd);
   } else if (result.status.code == absl::StatusCode::kNotFound) {
     responses.NotFound(id);
   }

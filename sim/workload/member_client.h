@@ -7,31 +7,23 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <string>
-#include <vector>
 
 #include "core/random.h"
 #include "google/protobuf/message_lite.h"
-#include "sim/base/phases.h"
-#include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/check/membership/member_responses.h"
-#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
-#include "sim/machine/rpc_network.h"
-#include "sim/plan/plan.h"
 #include "sim/report/traced_transport.h"
+#include "sim/workload/user.h"
 
 namespace lockstep::sim {
 
 class MemberClient {
  public:
   // REQUIRES: all referenced objects outlive this.
-  MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
-               const Judge& judge, const LivenessPhase& liveness, Process& process,
-               RpcNetwork& calls, ProbeCounts& probes, story::TraceRecorder& recorder,
-               const Random& random, std::function<bool()> should_retry);
+  MemberClient(const UserWorld& world, Process& process, const Random& random,
+               std::function<bool()> should_retry);
 
   // Decides randomly whether the next request uses etcd's API.
   bool DrawEtcd();
@@ -67,13 +59,9 @@ class MemberClient {
   void ChangeAsEtcd(const std::string& method, const google::protobuf::MessageLite& request,
                     NodeId id, MemberResponses::Condition is_done);
 
-  const Settings& settings_;
-  const std::vector<std::unique_ptr<SimNode>>& nodes_;
-  const Judge& judge_;
-  const LivenessPhase& liveness_;
+  const UserWorld& world_;
   Process& process_;
   TracedTransport transport_;
-  ProbeCounts& probes_;
   Random random_;
   const std::function<bool()> should_retry_;
   NodeId leader_;  // hint from the last response, or 0

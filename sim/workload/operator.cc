@@ -15,21 +15,20 @@ constexpr NodeId kUnusedNodeId{1000};
 
 }  // namespace
 
-Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
-                   const LivenessPhase& liveness, Identities& identities, const Random& random,
-                   MachineContext world, story::TraceRecorder& recorder)
-    : settings_(settings),
-      nodes_(nodes),
-      judge_(judge),
+Operator::Operator(const UserWorld& world, Identities& identities, FaultFreePeriod& fault_free,
+                   const Random& random)
+    : settings_(world.plan.settings),
+      nodes_(world.nodes),
+      judge_(world.judge),
       identities_(identities),
       random_(random.Child(kTasks)),
       dns_random_(random.Child(kDns)),
       world_(world),
+      fault_free_(fault_free),
       process_(world.scheduler, nullptr, random.Child(kProcess)),
-      client_(settings, nodes, judge, liveness, process_, world.calls, world.probes, recorder,
-              random.Child(kRequests),
+      client_(world, process_, random.Child(kRequests),
               [this] { return (is_essential_ || !healed_) && process_.Now() < deadline_; }),
-      next_spare_{InitialMemberCount(settings) + 1} {
+      next_spare_{InitialMemberCount(settings_) + 1} {
   world.calls.SetLookUp(
       [this](const std::string& service, const std::string&) { return LookUp(service); });
 }
@@ -62,7 +61,7 @@ void Operator::Queue(const Task& task) {
   queue_.push_back(task);
   if (!is_busy_) {
     is_busy_ = true;
-    world_.fault_free.BeginDisturbance();
+    fault_free_.BeginDisturbance();
     // Start in a separate event, because a node may be in the middle of its start.
     process_.Post({}, [this] { process_.Start([this] { Run(); }); });
   }
@@ -77,7 +76,7 @@ void Operator::Run() {
     Do(task);
   }
   is_busy_ = false;
-  world_.fault_free.EndDisturbance(world_.scheduler.now());
+  fault_free_.EndDisturbance(world_.scheduler.now());
 }
 
 void Operator::Do(const Task& task) {
@@ -179,7 +178,7 @@ void Operator::Rejoin(SimNode& machine) {
 
 // At most one machine moves, so that the others can always find each other.
 void Operator::Move(SimNode& machine) {
-  const bool all_have_started = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+  const bool all_have_started = std::ranges::all_of(nodes_, [&](const auto& each) {
     return each->has_started() || each->id().value > InitialMemberCount(settings_);
   });
   if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_have_started ||
@@ -219,7 +218,7 @@ NodeId Operator::Removable(NodeId id) const {
 
 // An initial member is certain to know only the addresses of the other initial members.
 bool Operator::HasOtherInitialMember(NodeId id) const {
-  return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+  return std::ranges::any_of(nodes_, [&](const auto& each) {
     return each->id() != id && each->id().value <= InitialMemberCount(settings_) &&
            IsMember(each->id()) && !each->given_up() && !each->has_foreign_identity() &&
            !each->has_moved();

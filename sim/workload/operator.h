@@ -32,9 +32,8 @@ using Nodes = std::vector<std::unique_ptr<SimNode>>;
 class Operator final : public NodeListener {
  public:
   // REQUIRES: all referenced objects outlive this.
-  Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
-           const LivenessPhase& liveness, Identities& identities, const Random& random,
-           MachineContext world, story::TraceRecorder& recorder);
+  Operator(const UserWorld& world, Identities& identities, FaultFreePeriod& fault_free,
+           const Random& random);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
@@ -80,12 +79,13 @@ class Operator final : public NodeListener {
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
 
   const Settings& settings_;
-  Nodes& nodes_;
+  const Nodes& nodes_;
   const Judge& judge_;
   Identities& identities_;
   Random random_;
   Random dns_random_;
-  MachineContext world_;
+  const UserWorld& world_;
+  FaultFreePeriod& fault_free_;
   Process process_;
   MemberClient client_;
 

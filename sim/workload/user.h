@@ -12,7 +12,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -23,6 +22,7 @@
 #include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
+#include "sim/base/violation.h"
 #include "sim/check/model/etcd_model.h"
 #include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
@@ -75,6 +75,16 @@ struct Called {
 
   bool ok() const { return status.ok(); }
 };
+
+// Throws Violation if `bytes` cannot be parsed.
+template <class Response>
+Response ParseAs(const std::string& bytes) {
+  Response response;
+  if (!response.ParseFromString(bytes)) {
+    throw Violation("response-format", response.GetTypeName() + " cannot be parsed");
+  }
+  return response;
+}
 
 class User {
  public:

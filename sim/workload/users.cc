@@ -15,7 +15,7 @@ Users::Users(UserWorld& world, Trace& trace, const Random& random)
       watchers_(world.scheduler, nullptr, Random(0)),
       clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
   if (world_.plan.settings.application != nullptr) {
-    application_.emplace(world_, world.calls, trace);
+    application_.emplace(world_, trace);
   }
   for (Client& client : clients_) {
     StartProcess(client);
@@ -43,8 +43,7 @@ void Users::CheckApplication() {
   const Plan& plan = world_.plan;
   if (world_.scheduler.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
       plan.operations.empty() || world_.scheduler.now() <= plan.operations.back().at ||
-      std::any_of(clients_.begin(), clients_.end(),
-                  [](const Client& client) { return client.scripts > 0; })) {
+      std::ranges::any_of(clients_, [](const Client& client) { return client.scripts > 0; })) {
     return;
   }
   for (std::size_t client = 0; client < clients_.size(); ++client) {
@@ -125,8 +124,8 @@ std::string Users::DescribeLateWatch(Revision revision) const {
 }
 
 bool Users::idle() const {
-  return std::all_of(clients_.begin(), clients_.end(),
-                     [](const Client& client) { return client.process->task_count() == 0; });
+  return std::ranges::all_of(
+      clients_, [](const Client& client) { return client.process->task_count() == 0; });
 }
 
 void Users::CheckEnd() {

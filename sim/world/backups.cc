@@ -1,15 +1,13 @@
 #include "sim/world/backups.h"
 
-#include <cstdint>
 #include <iterator>
 #include <vector>
 
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/node/datadir/directory.h"
 #include "sim/base/process.h"
-#include "sim/base/violation.h"
+#include "sim/check/checker.h"
 #include "sim/drills/drills.h"
 #include "sim/world/world.h"
 
@@ -65,10 +63,8 @@ void Backups::Check(const World& world, const SimNode& node, const std::string& 
   const auto later = committed_.lower_bound(name.time);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
       !world.judge().HasSeenAlteredData() && !HasFault(world.plan(), FaultKind::kWallClockStep)) {
-    throw Violation("backup",
-                    absl::StrCat("node ", node.id().value, " wrote ", path, ", but revision ",
-                                 std::prev(later)->second.value, " was committed before that time"),
-                    {{.kind = Evidence::Kind::kStored, .node = node.id()}});
+    Fail<kAtWrite>("backup", node, "wrote ", path, ", but revision ", std::prev(later)->second,
+                   " was committed before that time");
   }
   Random random = Random(world.plan().seed).Child(world.events());
   if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten() &&
@@ -93,11 +89,9 @@ bool Backups::AreCurrent(const World& world, SimTime since) const {
       continue;
     }
     if (world.now() > since + interval * 3 + world.SettlingBound()) {
-      throw Violation("backup",
-                      absl::StrCat("node ", id.value,
-                                   " should write a backup in each interval, but has written none "
-                                   "in three intervals of a healthy cluster"),
-                      {{.kind = Evidence::Kind::kStarted, .node = id}});
+      Fail<kAtStart>("backup", world.node(id),
+                     "should write a backup in each interval, but has written none in three "
+                     "intervals of a healthy cluster");
     }
     return false;
   }

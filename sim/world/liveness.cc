@@ -7,6 +7,7 @@
 #include "core/raft/node.h"
 #include "server/node/base/contact.h"
 #include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
@@ -20,20 +21,15 @@ std::string NodeLine(const World& world, const SimNode& node) {
     return text + (node.stop_reason().empty() ? "" : ", stopped: " + node.stop_reason()) + "\n";
   }
   const raft::Node& raft = node.replica().node();
-  text += std::string(Name(raft.role())) + (node.paused() ? ", paused" : "") + ", term " +
-          std::to_string(raft.current_term().value) + ", leader " +
-          std::to_string(raft.leader().value) + ", log (" +
-          std::to_string(raft.log().base().index.value) + ", " +
-          std::to_string(raft.log().last_index().value) + "], durable " +
-          std::to_string(raft.durable_index().value) + ", commit " +
-          std::to_string(raft.commit_index().value) + ", applied " +
-          std::to_string(node.replica().machine().applied_index().value) +
-          (raft.installing() ? ", installing" : "");
+  text += Sentence(
+      Name(raft.role()), node.paused() ? ", paused" : "", ", term ", raft.current_term(),
+      ", leader ", raft.leader(), ", log (", raft.log().base().index, ", ", raft.log().last_index(),
+      "], durable ", raft.durable_index(), ", commit ", raft.commit_index(), ", applied ",
+      node.replica().machine().applied_index(), raft.installing() ? ", installing" : "");
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
     if (const raft::Progress* progress = raft.progress(NodeId{i}); progress != nullptr) {
-      text += "; " + NodeName(NodeId{i}) + " has " + std::to_string(progress->match_index().value) +
-              ", next " + std::to_string(progress->next_index().value) + ", " +
-              std::to_string(progress->in_flight()) + " in flight";
+      text += Sentence("; ", NodeName({i}), " has ", progress->match_index(), ", next ",
+                       progress->next_index(), ", ", progress->in_flight(), " in flight");
     }
   }
   return text + "\n";
@@ -156,13 +152,10 @@ bool AddressesAreListed(const World& world, SimTime since) {
       continue;
     }
     if (world.now() > since + bound) {
-      throw Violation(
-          "catch-up",
-          absl::StrCat("node ", id.value, " listens at ", node.addresses().peer.ToString(),
-                       " (peers) and ", node.addresses().client.ToString(),
-                       " (clients), but the committed configuration lists it as '",
-                       member.peer_address, "' and '", member.client_address, "'"),
-          {{.kind = Evidence::Kind::kStarted, .node = id}});
+      Fail<kAtStart>("catch-up", node, "listens at ", node.addresses().peer.ToString(),
+                     " (peers) and ", node.addresses().client.ToString(),
+                     " (clients), but the committed configuration lists it as '",
+                     member.peer_address, "' and '", member.client_address, "'");
     }
     return false;
   }

@@ -247,9 +247,8 @@ bool World::Settled() const {
     return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
   };
   const auto& members = leading.membership().membership.members;
-  return std::all_of(nodes_.begin(), nodes_.end(), has_settled) && !leading.is_transferring() &&
-         std::all_of(members.begin(), members.end(),
-                     [](const auto& each) { return each.second.priority == 0; }) &&
+  return std::ranges::all_of(nodes_, has_settled) && !leading.is_transferring() &&
+         std::ranges::all_of(members, [](const auto& each) { return each.second.priority == 0; }) &&
          HasLatestVersionIfPossible() && users_.DescribeLateWatch(store.revision()).empty();
 }
 
@@ -285,9 +284,10 @@ bool World::IsStranded(const SimNode& node) const {
   const auto is_lost = [](const auto& each) {
     return each->given_up() || each->has_foreign_identity();
   };
-  return std::any_of(initial_members.begin(), initial_members.end(), is_lost) &&
-         std::none_of(initial_members.begin(), initial_members.end(),
-                      [&](const auto& each) { return each->has_started() && !is_lost(each); });
+  return std::ranges::any_of(initial_members, is_lost) &&
+         std::ranges::none_of(initial_members, [&](const auto& each) {
+           return each->has_started() && !is_lost(each);
+         });
 }
 
 bool World::HasLatestVersionIfPossible() const {
@@ -296,7 +296,7 @@ bool World::HasLatestVersionIfPossible() const {
     return members.rules == raft::kRulesKnown;
   }
   return !nemesis_.lasting().empty() ||
-         std::any_of(members.members.begin(), members.members.end(), [this](const auto& member) {
+         std::ranges::any_of(members.members, [this](const auto& member) {
            if (member.first.value > nodes_.size()) {
              return true;
            }
@@ -311,13 +311,12 @@ bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
     return excluded.contains(each.id()) || each.given_up() || each.has_foreign_identity() ||
            each.has_altered_data() || IsStranded(each);
   };
-  if (std::none_of(nodes_.begin(), nodes_.end(),
-                   [&](const auto& each) { return is_lost(*each); })) {
+  if (std::ranges::none_of(nodes_, [&](const auto& each) { return is_lost(*each); })) {
     return true;
   }
   const auto is_left = [&](NodeId id) { return !is_lost(node(id)); };
   return LacksMajority(judge_.committed_membership(), is_left).empty() &&
-         std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+         std::ranges::all_of(nodes_, [&](const auto& each) {
            if (!each->running() || each->has_foreign_identity()) {
              return true;
            }

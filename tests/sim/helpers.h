@@ -33,8 +33,7 @@ inline std::string Broken(const std::function<void()>& act) { return ViolationOf
 // Adds `fault`, and keeps the plan's faults sorted by time.
 inline void InsertFault(Plan& plan, const Fault& fault) {
   plan.faults.push_back(fault);
-  std::stable_sort(plan.faults.begin(), plan.faults.end(),
-                   [](const Fault& a, const Fault& b) { return a.at < b.at; });
+  std::ranges::stable_sort(plan.faults, {}, &Fault::at);
 }
 
 }  // namespace lockstep::sim

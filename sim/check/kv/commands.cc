@@ -114,8 +114,7 @@ class AuditChecker : public Checker {
       if (const std::vector<std::string> expected = Expected(checked_);
           records_[checked_] != expected) {
         Fail("audit-log", node, "recorded {", absl::StrJoin(records_[checked_], "; "),
-             "} for index ", checked_.value, ", but should record {", absl::StrJoin(expected, "; "),
-             "}");
+             "} for index ", checked_, ", but should record {", absl::StrJoin(expected, "; "), "}");
       }
       records_.erase(checked_);
     }

@@ -8,7 +8,6 @@
 #define LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <utility>

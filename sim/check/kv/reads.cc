@@ -249,8 +249,7 @@ class ReadChecker : public Checker {
     if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
       FailResult(node, result, ", but did not return the requested sessions of its state");
     }
-    if (leases != LeasesFor(read, machine) ||
-        !std::is_sorted(leases.begin(), leases.end(), by_expiry) ||
+    if (leases != LeasesFor(read, machine) || !std::ranges::is_sorted(leases, by_expiry) ||
         (read.leases && leases.size() != machine.store().leases().size())) {
       FailResult(node, result,
                  ", but did not return the requested leases of its state, sorted by expiry");
@@ -294,7 +293,7 @@ class ReadChecker : public Checker {
                            : error == kv::CommandError::kFutureRevision &&
                                  (may_lag || revision > pending.committed));
     };
-    if (std::none_of(wanted.begin(), wanted.end(), explains)) {
+    if (std::ranges::none_of(wanted, explains)) {
       Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",
                         net::FromCommandError(error).text, "\", but it names only revisions from ",
                         store.compacted(), " to ", pending.committed, ", which are readable");
@@ -327,11 +326,11 @@ class ReplayChecker : public Checker {
     const auto is_read = [](const Reply& reply) {
       return std::holds_alternative<ReadResult>(reply.result);
     };
-    const char* const what =
-        std::any_of(effects.replies.begin(), effects.replies.end(), is_read) ? "served a read"
-        : !effects.watch_answers.empty()                                     ? "served a watch"
-        : !node.replica().GetStatus({}).is_replaying ? "reported its replay as complete"
-                                                     : nullptr;
+    const char* const what = std::ranges::any_of(effects.replies, is_read) ? "served a read"
+                             : !effects.watch_answers.empty()              ? "served a watch"
+                             : !node.replica().GetStatus({}).is_replaying
+                                 ? "reported its replay as complete"
+                                 : nullptr;
     if (what != nullptr) {
       Fail<kAtStart>("read-freshness", node, what, " at index ", applied,
                      ", but had applied index ", highest_, " before its restart");

@@ -135,8 +135,8 @@ bool QuorumLacksSpace(const raft::Node& leader) {
     return leader.progress(id) == nullptr || !leader.progress(id)->short_of_space();
   };
   const raft::Membership& membership = leader.membership().membership;
-  return std::any_of(membership.members.begin(), membership.members.end(),
-                     [&](const auto& each) { return !has_space(each.first); }) &&
+  return std::ranges::any_of(membership.members,
+                             [&](const auto& each) { return !has_space(each.first); }) &&
          !LacksMajority(membership, has_space).empty();
 }
 
@@ -204,7 +204,7 @@ class RefusalChecker : public Checker {
             : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
                   LeaderHasReason(node, command.value(), credentials, kind, arrival);
     if (!is_justified) {
-      Fail("refusal-reason", node, "refused a command of node ", message.to.value, " with \"",
+      Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
            reply->text, "\", but that reason never held while the command waited");
     }
   }
@@ -239,13 +239,13 @@ class RefusalChecker : public Checker {
   void Responds(const SimNode& node, const Reply& reply) override {
     const auto found = state_.pending.extract(reply.id);
     if (found.empty()) {
-      Fail("response-format", node, "responded to request ", reply.id.value,
+      Fail("response-format", node, "responded to request ", reply.id,
            ", but that request was already answered or never sent");
     }
     const Pending& pending = found.mapped();
     const auto* refusal = std::get_if<Refusal>(&reply.result);
     if (pending.is_invalid && (refusal == nullptr || refusal->kind != RefusalKind::kInvalid)) {
-      Fail("request-validation", node, "did not refuse request ", reply.id.value,
+      Fail("request-validation", node, "did not refuse request ", reply.id,
            " as invalid, but it is malformed or exceeds the request limits");
     }
     if (refusal == nullptr) {
@@ -267,7 +267,7 @@ class RefusalChecker : public Checker {
 
     if (!is_justified || has_wrong_leader || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
-      Fail("refusal-reason", node, "refused request ", reply.id.value, " with \"", text, "\", but ",
+      Fail("refusal-reason", node, "refused request ", reply.id, " with \"", text, "\", but ",
            !is_justified ? "that reason never held while the request waited"
            : has_wrong_leader
                ? absl::StrCat("named node ", leader.value, " as leader instead of node ",

@@ -366,9 +366,9 @@ class BoundedWorkChecker : public Checker {
     const Index stored = node.replica().GetStatus(Instant{}).checkpoint_index;
     if (applied.value - stored.value > node.config().checkpoint_entries &&
         std::exchange(overdue_at_, applied).value_or(applied) != applied) {
-      Fail("resource-bounds", node, "began another entry after index ", applied.value,
-           " with its last checkpoint at index ", stored.value,
-           ", but must start a checkpoint every ", node.config().checkpoint_entries, " entries");
+      Fail("resource-bounds", node, "began another entry after index ", applied,
+           " with its last checkpoint at index ", stored, ", but must start a checkpoint every ",
+           node.config().checkpoint_entries, " entries");
     }
   }
 

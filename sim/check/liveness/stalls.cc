@@ -5,7 +5,6 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <span>
 #include <utility>
 #include <variant>
 
@@ -28,7 +27,7 @@ bool IsClientTransaction(const raft::Entry& entry) {
 
 bool HasLiveSuccessor(const raft::Node& leader) {
   const auto& members = leader.membership().membership.members;
-  return std::any_of(members.begin(), members.end(), [&leader](const auto& each) {
+  return std::ranges::any_of(members, [&leader](const auto& each) {
     return each.second.voter && each.first != leader.config().id && IsLive(leader, each.first);
   });
 }
@@ -97,7 +96,7 @@ class BacklogChecker : public Checker {
     state_.backlog_since =
         HasBacklog(node) ? std::min(state_.backlog_since, raft.now()) : Instant::Never();
     if (state_.withholds_after.has_value() && raft.durable_index() > *state_.withholds_after) {
-      Fail("disk-stall", node, "took index ", raft.durable_index().value,
+      Fail("disk-stall", node, "took index ", raft.durable_index(),
            " as stored, but has applied more than twice ", node.config().backlog_bytes_max,
            " bytes since its checkpoint began");
     }
@@ -116,8 +115,7 @@ class BacklogChecker : public Checker {
 
   void CheckBlocked(const SimNode& node, const Effects& effects) {
     const raft::Node& raft = RaftOf(node);
-    if (effects.write && std::any_of(effects.write->entries.begin(), effects.write->entries.end(),
-                                     IsClientTransaction)) {
+    if (effects.write && std::ranges::any_of(effects.write->entries, IsClientTransaction)) {
       Fail("disk-stall", node, "appended a transaction, but has applied more than ",
            node.config().backlog_bytes_max, " bytes since its checkpoint began");
     }
@@ -188,7 +186,7 @@ class StalledLogChecker : public Checker {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
     if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled &&
         !MayReachBacklog()) {
-      Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id.value,
+      Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id,
                         " for a stalled disk, but its disk was not stalled");
     }
   }
@@ -196,7 +194,7 @@ class StalledLogChecker : public Checker {
   void StepDone(const SimNode& node) override {
     for (const auto& [id, must_be_refused] : met_stall_) {
       if (must_be_refused) {
-        Fail<kAtWrite>("disk-stall", node, "accepted the linearizable read ", id.value,
+        Fail<kAtWrite>("disk-stall", node, "accepted the linearizable read ", id,
                        ", but its disk is stalled");
       }
     }

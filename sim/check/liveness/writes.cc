@@ -45,13 +45,12 @@ class WriteTimeoutChecker : public Checker {
       return;
     }
     if (state_.is_progressing) {
-      Fail("progress", node, "timed out write ", id.value, ", but is applying committed entries");
+      Fail("progress", node, "timed out write ", id, ", but is applying committed entries");
     }
     // Otherwise clients that leave could fill the leader's log, and others would be refused.
     if (RaftOf(node).leader() != NodeId() && !state_.has_changed_clock &&
         node.LocalTime() < write->second + node.config().raft.election_timeout) {
-      Fail("resource-bounds", node, "released write ", id.value,
-           ", which may be on its way to the log");
+      Fail("resource-bounds", node, "released write ", id, ", which may be on its way to the log");
     }
   }
 
@@ -110,7 +109,7 @@ class LostWriteChecker : public Checker {
     const Duration waited = raft.now() - std::max(arrival, since_);
     if (waited > ForwardingTimeout(raft.config()) + raft.config().election_timeout &&
         HasAppliedLogOfLeader(node)) {
-      Fail("progress", node, "has held write ", id.value, " for ", waited.ns / 1'000'000,
+      Fail("progress", node, "has held write ", id, " for ", waited.ns / 1'000'000,
            " ms, although it has applied all entries of its leader");
     }
   }
@@ -153,8 +152,8 @@ class DeposedWriteChecker : public Checker {
   void StepDone(const SimNode& node) override {
     const Index applied = node.replica().machine().applied_index();
     if (!terms_.empty() && RaftOf(node).log().TermAt(applied) > terms_.begin()->second) {
-      Fail("progress", node, "still holds write ", terms_.begin()->first.value, " of term ",
-           terms_.begin()->second.value, ", but has applied an entry of a later term");
+      Fail("progress", node, "still holds write ", terms_.begin()->first, " of term ",
+           terms_.begin()->second, ", but has applied an entry of a later term");
     }
   }
 

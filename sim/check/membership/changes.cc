@@ -146,8 +146,8 @@ class MemberChangeChecker : public Checker {
     if (change == nullptr && !std::holds_alternative<TransferLeadership>(request.body)) {
       return;
     }
-    const bool is_alone = std::none_of(pending_.begin(), pending_.end(),
-                                       [](const auto& each) { return each.second.is_deferred; });
+    const bool is_alone =
+        std::ranges::none_of(pending_, [](const auto& each) { return each.second.is_deferred; });
     pending_.insert_or_assign(
         request.id, Pending{.request = request,
                             .before = raft.membership(),
@@ -218,10 +218,9 @@ class MemberChangeChecker : public Checker {
                              raft.log().TermAt(raft.commit_index()) != raft.current_term();
     const std::optional<Membership> requested = RequestedMembership(before, change);
     if (raft.membership().index == pending.before.index) {
-      const bool promotes =
-          std::any_of(change.standings.begin(), change.standings.end(), [&](const auto& each) {
-            return each.standing == Standing::kVoter && !before.IsVoter(each.id);
-          });
+      const bool promotes = std::ranges::any_of(change.standings, [&](const auto& each) {
+        return each.standing == Standing::kVoter && !before.IsVoter(each.id);
+      });
       pending.is_invalid = !requested.has_value();
       pending.is_busy |= is_changing || raft.AwaitsVersion() ||
                          (requested.has_value() && (promotes || !HasLiveQuorum(raft, *requested)));
@@ -248,7 +247,7 @@ class MemberChangeChecker : public Checker {
     const auto& members = pending.before.membership.members;
     pending.is_invalid = target != NodeId() &&
                          StandingOf(pending.before.membership.Find(target)) != Standing::kVoter;
-    pending.is_busy |= std::none_of(members.begin(), members.end(), [&](const auto& each) {
+    pending.is_busy |= std::ranges::none_of(members, [&](const auto& each) {
       return each.second.voter && each.first != raft.config().id &&
              (target == NodeId() || each.first == target) && IsLive(raft, each.first);
     });

@@ -81,7 +81,7 @@ void Identities::CheckFilesKept(const SimNode& node) const {
   const std::vector<std::string> present = node.disk().List();
   for (const std::string& name : machines_.at(node.id()).corrupt_files) {
     if (!node.disk().may_have_forgotten() &&
-        std::none_of(present.begin(), present.end(), [&](const std::string& path) {
+        std::ranges::none_of(present, [&](const std::string& path) {
           return path.starts_with("damaged-") && path.ends_with("/" + name);
         })) {
       FailMachine("join", node, "deleted its corrupt ", name,
@@ -154,7 +154,7 @@ void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
   };
   if (effects.membership.has_value() && !node.has_foreign_identity() &&
       effects.membership->membership.next_id > last_id_.Next() &&
-      std::none_of(machines_.begin(), machines_.end(), may_have_joined_twice)) {
+      std::ranges::none_of(machines_, may_have_joined_twice)) {
     FailMachine("join", node, "has a configuration that assigned node IDs up to ",
                 effects.membership->membership.next_id.value - 1,
                 ", but machines exist only for IDs up to ", last_id_);

@@ -1,7 +1,6 @@
 #include "sim/check/membership/member_responses.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -30,9 +29,9 @@ bool IsSameMember(const etcdserverpb::Member& reported,
 
 template <class Members>
 bool ListsMembers(const Members& reported, const raft::Membership& committed) {
-  return std::equal(reported.begin(), reported.end(), committed.members.begin(),
-                    committed.members.end(),
-                    [](const auto& one, const auto& other) { return IsSameMember(one, other); });
+  return std::ranges::equal(reported, committed.members, [](const auto& one, const auto& other) {
+    return IsSameMember(one, other);
+  });
 }
 
 }  // namespace

@@ -66,7 +66,7 @@ class Validator {
       const auto covers = [&key](const kv::KeyRange& range) {
         return ModelStore::IsIn(key, range);
       };
-      if (puts_.count(key) > 1 || std::any_of(deletes_.begin(), deletes_.end(), covers)) {
+      if (puts_.count(key) > 1 || std::ranges::any_of(deletes_, covers)) {
         errors_.possible.insert(EtcdError::kDuplicateKey);
       }
     }
@@ -212,9 +212,8 @@ class Executor {
     if (keys.empty()) {
       return compare.target() != pb::Compare::VALUE && Satisfies(mvccpb::KeyValue(), compare);
     }
-    return std::all_of(keys.begin(), keys.end(), [&compare](const kv::KeyValue& key) {
-      return Satisfies(ToProto(key), compare);
-    });
+    return std::ranges::all_of(
+        keys, [&compare](const kv::KeyValue& key) { return Satisfies(ToProto(key), compare); });
   }
 
   // Includes the transaction's changes so far.
@@ -244,9 +243,8 @@ class Executor {
   }
 
   void Execute(const pb::TxnRequest& request, pb::TxnResponse* response) {
-    response->set_succeeded(
-        std::all_of(request.compare().begin(), request.compare().end(),
-                    [this](const pb::Compare& compare) { return Holds(compare); }));
+    response->set_succeeded(std::ranges::all_of(
+        request.compare(), [this](const pb::Compare& compare) { return Holds(compare); }));
     for (const pb::RequestOp& operation :
          response->succeeded() ? request.success() : request.failure()) {
       pb::ResponseOp& result = *response->add_responses();

@@ -5,9 +5,7 @@
 #define LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_
 
 #include <cstdint>
-#include <optional>
 #include <set>
-#include <string>
 #include <vector>
 
 #include "net/proto/etcd/rpc.pb.h"

@@ -7,9 +7,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "core/kv/machine/machine.h"

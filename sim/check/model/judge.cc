@@ -135,13 +135,12 @@ bool Judge::Knows(NodeId id, NodeId other) const {
 }
 
 bool Judge::HasSeenAlteredData() const {
-  return std::any_of(nodes_.begin(), nodes_.end(),
-                     [](const Node& node) { return node.was_altered; });
+  return std::ranges::any_of(nodes_, [](const Node& node) { return node.was_altered; });
 }
 
 bool Judge::AlteredDataMayCount() const {
   const auto was_altered = [this](NodeId id) { return At(id).was_altered; };
-  return std::any_of(nodes_.begin(), nodes_.end(), [&](const Node& node) {
+  return std::ranges::any_of(nodes_, [&](const Node& node) {
     return !node.membership.members.empty() && LacksMajority(node.membership, was_altered).empty();
   });
 }

@@ -123,11 +123,11 @@ bool ModelAuth::Covers(const std::string& user, const Need& need) const {
     }
   }
   const auto is_granted = [&granted](const std::string& key) {
-    return std::any_of(granted.begin(), granted.end(),
-                       [&key](const kv::KeyRange& each) { return ModelStore::IsIn(key, each); });
+    return std::ranges::any_of(
+        granted, [&key](const kv::KeyRange& each) { return ModelStore::IsIn(key, each); });
   };
   return is_granted(need.keys.key.empty() ? std::string(1, '\0') : need.keys.key) &&
-         std::all_of(granted.begin(), granted.end(), [&](const kv::KeyRange& each) {
+         std::ranges::all_of(granted, [&](const kv::KeyRange& each) {
            const std::string after = each.end.empty() ? each.key + '\0' : each.end;
            return each.end == kv::kNoEnd || !ModelStore::IsIn(after, need.keys) ||
                   is_granted(after);
@@ -280,7 +280,7 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
     return std::nullopt;
   }
   std::vector<kv::Permission>& all = roles.at(change.role);
-  const auto same = std::find_if(all.begin(), all.end(), [&permission](const kv::Permission& each) {
+  const auto same = std::ranges::find_if(all, [&permission](const kv::Permission& each) {
     return each.key == permission.key && each.end == permission.end;
   });
   if (change.action == AuthAction::kRevokePermission) {

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <exception>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"

@@ -82,7 +82,7 @@ kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Inde
   const auto is_foreign = [this](SessionId session) {
     const std::vector<kv::SessionInfo> open =
         auth_.IsRoot(sender_) ? std::vector<kv::SessionInfo>() : sessions();
-    return std::any_of(open.begin(), open.end(), [&](const kv::SessionInfo& each) {
+    return std::ranges::any_of(open, [&](const kv::SessionInfo& each) {
       return each.id == session && session_users_.at(session) != auth_.NameOf(sender_);
     });
   };

@@ -97,7 +97,7 @@ class TransferChecker : public Checker {
       return entry.kind == raft::EntryKind::kCommand;
     };
     if (was_transferring && effects.write.has_value() &&
-        std::any_of(effects.write->entries.begin(), effects.write->entries.end(), is_command)) {
+        std::ranges::any_of(effects.write->entries, is_command)) {
       Fail("leadership-transfer", node,
            "appended a command, but must refuse commands during a leadership transfer");
     }

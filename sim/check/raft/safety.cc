@@ -109,8 +109,8 @@ void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
     const Term term = appended.entry.term;
     const Term previous = *log.TermAt(index.Previous());
     std::vector<Seen>& seen = seen_[index.value];
-    const auto same = std::find_if(seen.begin(), seen.end(),
-                                   [&](const Seen& other) { return other.term == term; });
+    const auto same =
+        std::ranges::find_if(seen, [&](const Seen& other) { return other.term == term; });
     if (same == seen.end()) {
       seen.push_back({term, previous, appended.hash, node});
       continue;

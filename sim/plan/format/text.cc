@@ -205,7 +205,7 @@ PlannedOperation ReadOperation(LineWords words) {
 LineWords WordsOfLine(const std::string& line) {
   LineWords words = absl::StrSplit(line, absl::ByAnyChar(" \t\r"), absl::SkipEmpty());
   const auto is_comment = [](const std::string& word) { return word.front() == '#'; };
-  words.erase(std::find_if(words.begin(), words.end(), is_comment), words.end());
+  words.erase(std::ranges::find_if(words, is_comment), words.end());
   return words;
 }
 
@@ -336,8 +336,8 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
 
 bool DefinesAction(const Application* application, const std::string& name) {
   return application != nullptr &&
-         std::any_of(application->actions.begin(), application->actions.end(),
-                     [&name](const ApplicationAction& each) { return each.name == name; });
+         std::ranges::any_of(application->actions,
+                             [&name](const ApplicationAction& each) { return each.name == name; });
 }
 
 std::string ValidateOperation(const Plan& plan, const PlannedOperation& operation) {

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <vector>
 
 #include "sim/base/pick.h"
 #include "sim/plan/generate/draft.h"

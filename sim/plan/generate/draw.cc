@@ -375,7 +375,7 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   for (std::int64_t left = Pick(random, {0, 0, 5, 20, 40}); left > 0; --left) {
     const FaultKind kind = random.Chance(1, 2) ? kSudden[random.Below(std::size(kSudden))]
                                                : FaultRows()[random.Below(FaultRows().size())].kind;
-    const bool is_request = std::count(std::begin(kRequests), std::end(kRequests), kind) != 0;
+    const bool is_request = std::ranges::count(kRequests, kind) != 0;
     if (is_request ? settings.nodes == 1
                    : !IsPossible(kind, settings, no_victims, Budget::kWithin)) {
       continue;
@@ -412,8 +412,7 @@ void CorrelateFaults(Random random, Draft& plan) {
 
 template <typename Planned>  // faults or operations
 void SortByTime(std::vector<Planned>& planned) {
-  std::stable_sort(planned.begin(), planned.end(),
-                   [](const Planned& a, const Planned& b) { return a.at < b.at; });
+  std::ranges::stable_sort(planned, {}, &Planned::at);
 }
 
 Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>& benchmark,

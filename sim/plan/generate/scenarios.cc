@@ -19,9 +19,9 @@ bool SetsClocks(FaultKind kind) {
 
 // Estimates the clients' write rate without faults.
 std::int64_t BytesPerSecond(const Draft& plan) {
-  const auto writes =
-      std::count_if(plan.operations.begin(), plan.operations.end(),
-                    [](const PlannedOperation& each) { return each.action != ClientAction::kGet; });
+  const auto writes = std::ranges::count_if(plan.operations, [](const PlannedOperation& each) {
+    return each.action != ClientAction::kGet;
+  });
   const std::int64_t seconds = 1 + plan.settings.fault_phase_us / 1'000'000;
   return 2 * writes * plan.settings.value_bytes / seconds;  // some write two keys
 }
@@ -394,8 +394,9 @@ void AddUsers(Random random, Draft& plan) {
 // In some runs, lowers the limits of requests, sessions and responses so far that clients reach them.
 void ShrinkBounds(Random random, Draft& plan) {
   Settings& settings = plan.settings;
-  if (std::any_of(plan.operations.begin(), plan.operations.end(),
-                  [](const PlannedOperation& each) { return RowOf(each.action).is_script(); })) {
+  if (std::ranges::any_of(plan.operations, [](const PlannedOperation& each) {
+        return RowOf(each.action).is_script();
+      })) {
     ShrinkResponses(random.Child(0), plan);  // scripts need the other default limits
     return;
   }
@@ -449,8 +450,8 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
                                          kOneWay,  kDiskStall, kDiskStall, kDiskStall,
                                          kCutLink, kCutLink,   kCutLink};
   const Settings& settings = plan.settings;
-  const bool has_lasting = std::any_of(plan.faults.begin(), plan.faults.end(),
-                                       [](const Fault& fault) { return fault.lasts == kForever; });
+  const bool has_lasting =
+      std::ranges::any_of(plan.faults, [](const Fault& fault) { return fault.lasts == kForever; });
   if (Minority(settings) == 0 || has_lasting || !random.Chance(3, 4)) {
     return;
   }

@@ -21,12 +21,11 @@ constexpr std::size_t kNotesInEvidence = 8;
 // Makes each request part of the trace hash: one that differs between two runs may never reach the log.
 class ApplicationTransport final : public net::StreamingTransport {
  public:
-  ApplicationTransport(const UserWorld& world, RpcNetwork& calls, Process& process,
-                       std::size_t client, Trace& trace)
+  ApplicationTransport(const UserWorld& world, Process& process, std::size_t client, Trace& trace)
       : world_(world),
         process_(process),
         trace_(trace),
-        transport_(calls, process, {.client = client}, world.recorder) {}
+        transport_(world.calls, process, {.client = client}, world.recorder) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
@@ -157,9 +156,8 @@ class ApplicationRun::Task final : public Actor {
   Random random_;
 };
 
-ApplicationRun::ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace)
+ApplicationRun::ApplicationRun(UserWorld& world, Trace& trace)
     : world_(world),
-      calls_(calls),
       trace_(trace),
       application_(*world.plan.settings.application),
       workload_(application_.workload()) {}
@@ -201,7 +199,7 @@ net::Client& ApplicationRun::ClientOf(std::size_t client, Process& process) {
     options.discovery_srv = "cluster.test";
     auto created = net::Client::Create(
         std::move(options), &process,
-        std::make_shared<ApplicationTransport>(world_, calls_, process, client, trace_));
+        std::make_shared<ApplicationTransport>(world_, process, client, trace_));
     if (!created.ok()) {
       throw std::invalid_argument("configure_client: " + std::string(created.status().message()));
     }

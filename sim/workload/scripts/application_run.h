@@ -25,7 +25,7 @@ namespace lockstep::sim {
 class ApplicationRun {
  public:
   // REQUIRES: the run has an application, and all arguments outlive this.
-  ApplicationRun(UserWorld& world, RpcNetwork& calls, Trace& trace);
+  ApplicationRun(UserWorld& world, Trace& trace);
 
   // Must be called from a task of `process`.
   void Perform(const PlannedOperation& operation, Process& process);
@@ -51,7 +51,6 @@ class ApplicationRun {
   void CheckTimeouts() const;
 
   UserWorld& world_;
-  RpcNetwork& calls_;
   Trace& trace_;
   const Application& application_;
   std::map<std::size_t, std::uint64_t> restarts_;

@@ -106,8 +106,7 @@ void SendChange(User& user, AuthChecker& checker, const kv::AuthChange& change,
     if (!result) {
       expected.push_back(Comparable(after));
     }
-    return error ? result == error
-                 : std::count(expected.begin(), expected.end(), Comparable(auth)) > 0;
+    return error ? result == error : std::ranges::count(expected, Comparable(auth)) > 0;
   });
   user.Require(fits, kPermissionsHold, called.start,
                name + " for '" + change.user + "' and '" + change.role +

@@ -8,7 +8,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "core/kv/types.h"
 #include "sim/check/model/model_auth.h"

@@ -100,10 +100,9 @@ class DoctorCheck {
   std::string AddressOf(NodeId id) const { return user_.node(id).addresses().client.ToString(); }
 
   bool Has(const ctl::FindingKind& kind, NodeId node = {}) const {
-    return std::any_of(diagnosis_.findings.begin(), diagnosis_.findings.end(),
-                       [&](const ctl::Finding& each) {
-                         return each.kind == &kind && (node == NodeId() || each.node == node.value);
-                       });
+    return std::ranges::any_of(diagnosis_.findings, [&](const ctl::Finding& each) {
+      return each.kind == &kind && (node == NodeId() || each.node == node.value);
+    });
   }
 
   void Expect(bool holds, const std::string& truth) const {
@@ -129,12 +128,10 @@ class DoctorCheck {
     const v1::StatusResponse& view = *diagnosis_.survey.View();
     return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
            std::cmp_equal(view.members_size(), membership_.members.size()) &&
-           std::all_of(view.members().begin(), view.members().end(),
-                       [this](const v1::Member& seen) {
-                         const raft::Member* const member = membership_.Find({seen.node_id()});
-                         return member != nullptr &&
-                                member->voter == (seen.standing() == v1::Member::VOTER);
-                       });
+           std::ranges::all_of(view.members(), [this](const v1::Member& seen) {
+             const raft::Member* const member = membership_.Find({seen.node_id()});
+             return member != nullptr && member->voter == (seen.standing() == v1::Member::VOTER);
+           });
   }
 
   void CheckDownMembersAreReported() const {
@@ -192,9 +189,9 @@ class DoctorCheck {
     const auto& members = membership_.members;
     return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
            terms_led_ == judge_.terms_led() && !user_.HasTinyLimits() &&
-           std::all_of(members.begin(), members.end(), is_at_its_address) &&
-           user_.MustProgress(start_) && user_.world.liveness.targets().size() == members.size() &&
-           std::all_of(members.begin(), members.end(), agrees);
+           std::ranges::all_of(members, is_at_its_address) && user_.MustProgress(start_) &&
+           user_.world.liveness.targets().size() == members.size() &&
+           std::ranges::all_of(members, agrees);
   }
 
   // Whether the plan gives a settled cluster cause for this finding.
@@ -240,8 +237,8 @@ class DoctorCheck {
   }
 
   std::int64_t Voters() const {
-    return std::count_if(membership_.members.begin(), membership_.members.end(),
-                         [](const auto& each) { return each.second.voter; });
+    return std::ranges::count_if(membership_.members,
+                                 [](const auto& each) { return each.second.voter; });
   }
 
   void CheckSettledCluster() const {

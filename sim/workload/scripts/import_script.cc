@@ -177,9 +177,8 @@ class TargetTransport final : public ImportTransport {
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
-    const Translation* const translation =
-        std::find_if(std::begin(kTranslations), std::end(kTranslations),
-                     [method](const Translation& one) { return method.ends_with(one.method); });
+    const Translation* const translation = std::ranges::find_if(
+        kTranslations, [method](const Translation& one) { return method.ends_with(one.method); });
     if (translation == std::end(kTranslations)) {
       return {{.code = absl::StatusCode::kUnimplemented}};
     }
@@ -279,9 +278,7 @@ void CheckEqual(const User& user, const ctl::CopyResult& result, Revision end) {
   const ModelStore& store = user.store();
   std::vector<kv::KeyValue> source =
       KeysAt(store, {"u", "v"}, {static_cast<std::uint64_t>(result.source_revision)});
-  std::stable_sort(source.begin(), source.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
-    return a.create_revision < b.create_revision;
-  });
+  std::ranges::stable_sort(source, {}, &kv::KeyValue::create_revision);
   std::size_t copies = 0;
   Revision last_leased;
   for (const kv::KeyValue& key : source) {
@@ -332,10 +329,9 @@ void Import(User& user) {
   options.pages.first_page_keys = Pick(user.random, {1, 100});
   const std::vector<kv::KeyValue> present =
       KeysAt(user.store(), {InTarget("u"), InTarget("v")}, start);
-  const bool must_refuse = !resumes && !options.overwrite &&
-                           std::any_of(present.begin(), present.end(), [](const kv::KeyValue& key) {
-                             return key.lease == LeaseId();
-                           });
+  const bool must_refuse =
+      !resumes && !options.overwrite &&
+      std::ranges::any_of(present, [](const kv::KeyValue& key) { return key.lease == LeaseId(); });
   const CallStart call = user.Begin(user.DrawMember());
   const std::vector<CallStart> source_starts = source.Begin();
   const std::vector<CallStart> target_starts = target.Begin();

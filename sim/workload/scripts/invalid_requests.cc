@@ -101,7 +101,7 @@ constexpr const char* kParsingMethods[] = {
 std::string Encode(User& user, const InvalidRequest& invalid, const SimNode& member) {
   namespace protobuf = google::protobuf;
   std::string name = absl::StrCat("lockstep.v1.", invalid.method);
-  std::replace(name.begin(), name.end(), '/', '.');
+  std::ranges::replace(name, '/', '.');
   const std::unique_ptr<protobuf::Message> request(
       protobuf::MessageFactory::generated_factory()
           ->GetPrototype(

@@ -97,10 +97,10 @@ bool IsSerializable(const pb::TxnRequest& txn) {
 
 bool HasSameChanges(const std::vector<ModelStore::Change>& expected,
                     std::span<const ModelStore::Change> committed) {
-  return std::equal(expected.begin(), expected.end(), committed.begin(), committed.end(),
-                    [](const ModelStore::Change& a, const ModelStore::Change& b) {
-                      return a.key == b.key && a.key_value == b.key_value;
-                    });
+  return std::ranges::equal(expected, committed,
+                            [](const ModelStore::Change& a, const ModelStore::Change& b) {
+                              return a.key == b.key && a.key_value == b.key_value;
+                            });
 }
 
 void CheckExecuted(User& user, const pb::TxnRequest& request,
@@ -109,8 +109,8 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
   const Revision after =
       user.CheckHeader(called.start, called.response.header(), !IsSerializable(request));
   if (IsSerializable(request) &&
-      std::any_of(request.compare().begin(), request.compare().end(),
-                  [](const pb::Compare& compare) { return compare.lease() < 0; })) {
+      std::ranges::any_of(request.compare(),
+                          [](const pb::Compare& compare) { return compare.lease() < 0; })) {
     return;  // a member that lags may still compare leases as unsigned numbers
   }
   pb::TxnResponse response = called.response;
@@ -118,9 +118,8 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
   // The transaction either created the header's revision or changed nothing.
   const auto explains = [&](Revision before) {
     const EtcdExecution execution = Execute(request, store, before);
-    const bool has_revisions =
-        std::all_of(execution.revisions_read.begin(), execution.revisions_read.end(),
-                    [before](Revision read) { return read <= before; });
+    const bool has_revisions = std::ranges::all_of(
+        execution.revisions_read, [before](Revision read) { return read <= before; });
     return has_revisions && !execution.lacks_key &&
            execution.changes.empty() == (before == after) &&
            HasSameChanges(execution.changes, store.ChangesBetween(before, after)) &&
@@ -157,22 +156,21 @@ bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start,
       revisions.push_back(change.id.revision);
     }
   }
-  return std::any_of(revisions.begin(), revisions.end(), [&](Revision revision) {
+  return std::ranges::any_of(revisions, [&](Revision revision) {
     const EtcdExecution execution = Execute(request, store, revision);
     const auto& reads = execution.revisions_read;
     switch (error) {
       case EtcdError::kKeyNotFound:
         return execution.lacks_key;
       case EtcdError::kCompacted:
-        return std::any_of(reads.begin(), reads.end(), [&](Revision read) {
+        return std::ranges::any_of(reads, [&](Revision read) {
           return !store.CanRead(read) || !start.has_latest_version;
         });
       case EtcdError::kFutureRevision:
-        return std::any_of(reads.begin(), reads.end(),
-                           [&](Revision read) { return read > revision; });
+        return std::ranges::any_of(reads, [&](Revision read) { return read > revision; });
       case EtcdError::kLeaseNotFound:
-        return std::any_of(execution.leases_used.begin(), execution.leases_used.end(),
-                           [&](LeaseId lease) { return !store.leases().contains(lease); });
+        return std::ranges::any_of(execution.leases_used,
+                                   [&](LeaseId lease) { return !store.leases().contains(lease); });
       default:
         return false;
     }

@@ -79,8 +79,7 @@ void QueryTimeToLive(User& user) {
                 response.grantedttl(), " s for lease ", request.id(), ", but it",
                 LeaseState(granted));
   }
-  if (response.id() != request.id() ||
-      !std::equal(keys.begin(), keys.end(), response.keys().begin(), response.keys().end())) {
+  if (response.id() != request.id() || !std::ranges::equal(keys, response.keys())) {
     FailOnLease(user, request.id(), "got the keys [", absl::StrJoin(response.keys(), ", "),
                 "] of lease ", response.id(), ", but lease ", request.id(), " had [",
                 absl::StrJoin(keys, ", "), "] at revision ", revision);
@@ -102,9 +101,8 @@ void ListLeases(User& user) {
   }
   const auto& listed = called.response.leases();
   for (const auto& [id, existed] : known) {
-    const bool is_listed =
-        std::any_of(listed.begin(), listed.end(),
-                    [id = id](const pb::LeaseStatus& each) { return each.id() == id; });
+    const bool is_listed = std::ranges::any_of(
+        listed, [id = id](const pb::LeaseStatus& each) { return each.id() == id; });
     if (is_listed ? !existed : TtlOf(user, id) != 0) {
       FailOnLease(user, id, "got a list of leases ", is_listed ? "with" : "without", " lease ", id,
                   ", but it", LeaseState(TtlOf(user, id)));

@@ -124,8 +124,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
     if (is_disconnected) {
       return false;
     }
-    return !reaches_only_endpoints ||
-           std::find(endpoints.begin(), endpoints.end(), address) != endpoints.end();
+    return !reaches_only_endpoints || std::ranges::find(endpoints, address) != endpoints.end();
   }
 
   User& user_;

@@ -371,8 +371,7 @@ class LibraryWatch {
     }
     const std::vector<CallStart> starts = library_.Begin();
     const auto is_complete = [&] {
-      return watcher_.from() != 0 &&
-             std::all_of(expected_.begin(), expected_.end(), [&](PendingEvents& one) {
+      return watcher_.from() != 0 && std::ranges::all_of(expected_, [&](PendingEvents& one) {
                const std::optional<Revision> next = one.NextRevision();
                return !next.has_value() || *next > starts.front().revision;
              });
@@ -414,8 +413,8 @@ class LibraryWatch {
       }
     }
     for (const mvccpb::Event& event : events) {
-      const auto range = std::find_if(expected_.begin(), expected_.end(),
-                                      [&](const PendingEvents& one) { return one.Covers(event); });
+      const auto range = std::ranges::find_if(
+          expected_, [&](const PendingEvents& one) { return one.Covers(event); });
       Require(user_, range != expected_.end(), kResumes, "nobody watches " + ToText(event));
       range->Consume(event);
     }

@@ -57,9 +57,8 @@ class Contender {
               "progress", "a wait for " + name_ + " has failed early: " + error.text);
       const std::vector<kv::KeyValue> queue =
           KeysAt(user_.store(), {name_ + "/", name_ + "0"}, user_.store().revision());
-      const bool is_queued =
-          std::any_of(queue.begin(), queue.end(),
-                      [this](const kv::KeyValue& key) { return key.value.view() == value_; });
+      const bool is_queued = std::ranges::any_of(
+          queue, [this](const kv::KeyValue& key) { return key.value.view() == value_; });
       Require(user_, !is_queued || !library_.IsHealthy(starts), kLockProgress,
               "it has given up, and is still in the queue of " + name_);
       return;
@@ -175,12 +174,13 @@ class Contender {
     }
     const auto changes = user_.store().ChangesBetween(before, user_.store().revision());
     Require(user_,
-            std::any_of(changes.begin(), changes.end(),
-                        [&](const ModelStore::Change& change) {
-                          return change.key_value.has_value() &&
-                                 change.key_value->value.view() == value &&
-                                 FirstInQueue(user_, name_, change.id.revision) == change.key_value;
-                        }),
+            std::ranges::any_of(changes,
+                                [&](const ModelStore::Change& change) {
+                                  return change.key_value.has_value() &&
+                                         change.key_value->value.view() == value &&
+                                         FirstInQueue(user_, name_, change.id.revision) ==
+                                             change.key_value;
+                                }),
             kLibraryElections, "a proclamation was reported as done, and no leader has it");
   }
 

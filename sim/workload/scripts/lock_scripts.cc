@@ -312,7 +312,7 @@ std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& na
                                          Revision revision) {
   const std::vector<kv::KeyValue> keys = KeysAt(user.store(), {name + "/", name + "0"}, revision);
   const auto first =
-      std::min_element(keys.begin(), keys.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
+      std::ranges::min_element(keys, [](const kv::KeyValue& a, const kv::KeyValue& b) {
         return a.create_revision < b.create_revision;
       });
   return first == keys.end() ? std::nullopt : std::optional(*first);

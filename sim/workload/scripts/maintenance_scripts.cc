@@ -1,11 +1,9 @@
 #include <algorithm>
-#include <set>
 
 #include "core/raft/node.h"
 #include "net/proto/health.pb.h"
 #include "server/node/assembly/services.h"
 #include "server/node/etcd_files/sha256.h"
-#include "sim/base/pick.h"
 #include "sim/drills/drills.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -43,8 +41,8 @@ void QueryStatus(User& user) {
   const pb::StatusResponse& status = called.response;
   const Reference& reference = user.world.judge.reference();
   const Revision revision = user.CheckHeader(called.start, status.header(), false);
-  const bool lacks_leader = std::find(status.errors().begin(), status.errors().end(),
-                                      "etcdserver: no leader") != status.errors().end();
+  const bool lacks_leader =
+      std::ranges::find(status.errors(), "etcdserver: no leader") != status.errors().end();
   user.Require(status.raftappliedindex() <= status.raftindex() &&
                    status.raftindex() <= reference.last_index().value &&
                    reference.RevisionAt({status.raftappliedindex()}) == revision &&
@@ -134,9 +132,8 @@ void ListMembers(User& user) {
   }
   const raft::Membership& committed = user.world.judge.committed_membership();
   const auto& listed = called.response.members();
-  const bool is_right = std::equal(
-      listed.begin(), listed.end(), committed.members.begin(), committed.members.end(),
-      [](const pb::Member& a, const auto& b) {
+  const bool is_right =
+      std::ranges::equal(listed, committed.members, [](const pb::Member& a, const auto& b) {
         return a.id() == b.first.value && a.islearner() == (b.second.learner && !b.second.promote);
       });
   user.Require(is_right || !user.MustProgress(called.start), kStatusProperty, called.start,

@@ -121,11 +121,11 @@ TEST_F(ClientEventsTest, ClientsUsersAndOperatorsMakeCalls) {
   for (const char* action : {"range", "grant", "compact", "Lock.Lock", "Watch.Watch", "Txn"}) {
     EXPECT_FALSE(All(Kind::kCall, action).empty()) << action;
   }
-  EXPECT_TRUE(std::any_of(events().begin(), events().end(), [](const Event& event) {
+  EXPECT_TRUE(std::ranges::any_of(events(), [](const Event& event) {
     return event.kind == Kind::kCall && !event.client.has_value();
   }));
   const std::vector<Event> requests = All(Kind::kNote, "request");
-  EXPECT_TRUE(std::any_of(requests.begin(), requests.end(), [](const Event& event) {
+  EXPECT_TRUE(std::ranges::any_of(requests, [](const Event& event) {
     return event.text.starts_with("-> Lock.Lock { name: \"a-lock0\"");
   }));
   EXPECT_FALSE(All(Kind::kServe, "").empty());

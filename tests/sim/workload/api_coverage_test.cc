@@ -26,7 +26,7 @@ using google::protobuf::Message;
 // `path` is "/package.Service/Method".
 const Descriptor* RequestOf(std::string_view path) {
   std::string name(path.substr(1));
-  std::replace(name.begin(), name.end(), '/', '.');
+  std::ranges::replace(name, '/', '.');
   const auto* const method =
       google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
   return method == nullptr ? nullptr : method->input_type();

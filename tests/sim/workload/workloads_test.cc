@@ -6,7 +6,6 @@
 #include <string>
 
 #include "core/kv/command/requests.h"
-#include "sim/base/violation.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/sessions.h"
 
