@@ -73,7 +73,6 @@ class Checkers {
 
  private:
   // Each is defined in the file of its subject.
-  void AddJudge(Judge& judge);
   void AddElectionCheckers();
   void AddLeadershipCheckers();
   void AddReplicationCheckers();

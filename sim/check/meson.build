@@ -20,7 +20,6 @@ sim_src += files(
   'model/etcd_model.cc',
   'model/exactly_once.cc',
   'model/judge.cc',
-  'model/judge_feed.cc',
   'model/model_sessions.cc',
   'model/log_shadow.cc',
   'model/majorities.cc',

@@ -64,8 +64,8 @@ DrillFailure FailureOf(Property property) {
 
 DrillFailure FailureOf(Property property, const char* situation, NodeId node) {
   return [=](const std::string& why) {
-    return Violation(property, absl::StrCat(situation, " of node ", node.value, ", ", why),
-                     {{.kind = Evidence::Kind::kStored, .node = node}});
+    return Violation(property, Sentence(situation, " of node ", node, ", ", why),
+                     {when::Stored(node)});
   };
 }
 

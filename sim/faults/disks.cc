@@ -132,13 +132,11 @@ FaultRow CorruptionRow(FaultKind kind, const char* name, const char* help) {
   return {.kind = kind,
           .name = name,
           .help = help,
-          .node = true,
           .lasts = true,
           .amount = {"write", 1, Disk::kRecentWrites,
                      [](Random& random, const Settings&) {
                        return random.Between(1, Pick(random, {1, 4, 16, Disk::kRecentWrites}));
                      }},
-          .harms_node = true,
           .corrupts_files = true,
           .begin = [](ActiveFault& active) {
             if (active.node().running()) {
@@ -193,14 +191,12 @@ void RevertWhenHarmless(ActiveFault& active) {
 }  // namespace
 
 std::vector<FaultRow> DiskFaults() {
-  return {
+  std::vector<FaultRow> rows = {
       {.kind = FaultKind::kSlowDisk,
        .name = "slow-disk",
        .help = "Every write of the node takes longer.",
-       .node = true,
        .lasts = true,
        .amount = {"by_us", 1, kHour, DrawDelay},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) { active.node().machine().latency.SlowDown(active.Time()); },
        .end =
@@ -210,10 +206,8 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kDiskError,
        .name = "disk-error",
        .help = "The n-th disk operation from now fails, and the node stops.",
-       .node = true,
        .lasts = true,
        .amount = {"operation", 1, kMany, DrawBetween<1, 300>},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              Arm(active, {.kinds = OperationKinds::All(), .nth = active.Count()});
@@ -221,10 +215,8 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kReadError,
        .name = "read-error",
        .help = "A crash; the n-th read of the next start fails.",
-       .node = true,
        .lasts = true,
        .amount = {"read", 1, kMany, DrawBetween<1, 50>},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              FailInStart(active, {.kinds = {OperationKind::kRead}, .nth = active.Count()});
@@ -232,10 +224,8 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kSyncError,
        .name = "sync-error",
        .help = "The n-th sync from now fails, and the node stops.",
-       .node = true,
        .lasts = true,
        .amount = {"sync", 1, kMany, DrawOneOf<1, 1, 2, 3, 5, 8, 20>},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              Arm(active, {.kinds = {OperationKind::kSync}, .nth = active.Count()});
@@ -244,10 +234,8 @@ std::vector<FaultRow> DiskFaults() {
        .name = "write-back-error",
        .help = "The n-th write or sync fails once, and the file's unsynced data is lost. Later "
                "syncs succeed.",
-       .node = true,
        .lasts = true,
        .amount = {"operation", 1, kMany, DrawBetween<1, 50>},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              Arm(active, {.kinds = {OperationKind::kWrite, OperationKind::kSync},
@@ -257,15 +245,12 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kDiskFull,
        .name = "disk-full",
        .help = "No file can be created or grow.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .begin = [](ActiveFault& active) { LimitSpace(active, 0); },
        .end = RestoreSpace},
       {.kind = FaultKind::kDiskShort,
        .name = "disk-short",
        .help = "The disk has only `kib` KiB free, and reports that to the node.",
-       .node = true,
        .lasts = true,
        .amount = {"kib", 0, kMany,
                   [](Random& random, const Settings& settings) {
@@ -273,7 +258,6 @@ std::vector<FaultRow> DiskFaults() {
                     // touch it.
                     return settings.disk_reserve_bytes / 1024 * Pick(random, {1, 3, 4, 5}) / 4;
                   }},
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              LimitSpace(active, active.Count() << 10);
@@ -283,9 +267,7 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kDiskStall,
        .name = "disk-stall",
        .help = "No write of the node completes until the fault ends.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              active.targets.probes.Count(Probe::kDiskStalled);
@@ -294,9 +276,7 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kStateStall,
        .name = "state-stall",
        .help = "No write to `state.db` completes until the fault ends. The log still works.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .begin =
            [](ActiveFault& active) {
              active.node().machine().latency.StallState(active.now() + active.fault.lasts);
@@ -304,10 +284,8 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kReadRot,
        .name = "read-rot",
        .help = "A crash; the n-th read of the next start has a flipped bit.",
-       .node = true,
        .lasts = true,
        .amount = {"read", 1, kMany, DrawBetween<1, 50>},
-       .harms_node = true,
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
@@ -318,21 +296,17 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kPageRot,
        .name = "page-rot",
        .help = "A crash; the n-th bit of the pages that SQLite reads in the next start is flipped.",
-       .node = true,
        .lasts = true,
        .amount = {"bit", 0, kMany,
                   [](Random& random, const Settings&) {
                     return random.Between(0, 20 * 8 * 4096 - 1);  // 20 to 160 pages
                   }},
-       .harms_node = true,
        .corrupts_files = true,
        .begin = FlipBitInPageRead},
       {.kind = FaultKind::kBitRot,
        .name = "bit-rot",
        .help = "One bit of the node's files flips, at this fraction of their length.",
-       .node = true,
        .amount = {"millionth", 0, 999'999, DrawBetween<0, 999'999>},
-       .harms_node = true,
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
@@ -348,9 +322,7 @@ std::vector<FaultRow> DiskFaults() {
        .name = "garbage-page",
        .help = "While the node runs, the first sector of the n-th page of `state.db` gets random "
                "bytes.",
-       .node = true,
        .amount = {"page", 0, kMany, DrawBetween<0, 999>},
-       .harms_node = true,
        .corrupts_files = true,
        .begin = CorruptPage},
       CorruptionRow<Corruption::kGarbage>(
@@ -365,18 +337,14 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kForeignLog,
        .name = "foreign-log",
        .help = "A crash; `log.db` is replaced by that of another installation of the same member.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .begin = PutForeignLog},
       {.kind = FaultKind::kRevertDisk,
        .name = "revert-disk",
        .help = "A follower crashes, and its disk is replaced by an earlier copy. It waits "
                "until that loses no vote, and no entry that another member lacks.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .begin = RevertWhenHarmless,
        .tick = RevertWhenHarmless,
@@ -384,27 +352,21 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",
        .help = "The disk acknowledges syncs without performing them.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .is_beyond_model = true,
        .begin = [](ActiveFault& active) { active.node().disk().LieAboutSyncs(true); },
        .end = [](ActiveFault& active) { active.node().disk().LieAboutSyncs(false); }},
       {.kind = FaultKind::kWipe,
        .name = "wipe",
        .help = "The disk is replaced by an empty one.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .begin = [](ActiveFault& active) { active.Crash(&SimNode::Wipe); }},
       {.kind = FaultKind::kWipeAndStartFresh,
        .name = "start-anew",
        .help = "A wipe, after which the node is started as a new one under its old ID. It waits "
                "until all others know the member's files.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
@@ -416,9 +378,7 @@ std::vector<FaultRow> DiskFaults() {
        .name = "lose-volume",
        .help = "A wipe, after which the node starts with `auto-join` and replaces itself under the "
                "ID of a spare. Needs `repair`.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .only_in_scenarios = true,
        .begin =
@@ -431,9 +391,7 @@ std::vector<FaultRow> DiskFaults() {
        .name = "alter-memory",
        .help = "A crash; in the next start the node's memory gets a key that nobody wrote. The "
                "checksums of its files are right.",
-       .node = true,
        .lasts = true,
-       .harms_node = true,
        .corrupts_files = true,
        .begin =
            [](ActiveFault& active) {
@@ -441,6 +399,11 @@ std::vector<FaultRow> DiskFaults() {
              active.Crash();
            }},
   };
+  // Every disk fault targets one node, and harms its machine.
+  for (FaultRow& row : rows) {
+    row.node = row.harms_node = true;
+  }
+  return rows;
 }
 
 }  // namespace lockstep::sim

@@ -69,12 +69,6 @@ Network::Link& Network::LinkOf(NodeId from, NodeId to) {
   return const_cast<Link&>(std::as_const(*this).LinkOf(from, to));
 }
 
-Network::Link& Network::Changing(NodeId from, NodeId to) {
-  Link& link = LinkOf(from, to);
-  ++link.changes;
-  return link;
-}
-
 Duration Network::DrawDelay(Random& random) {
   Duration delay = settings_.delay_min;
   if (settings_.delay_spread > Duration{}) {
@@ -340,21 +334,21 @@ std::optional<Duration> Network::CallTransit(NodeId from, NodeId to, Random& ran
   return DrawDelay(random) + link.slower;
 }
 
-void Network::Cut(NodeId from, NodeId to) { ++Changing(from, to).cuts; }
+void Network::Cut(NodeId from, NodeId to) { ++LinkOf(from, to).cuts; }
 
 void Network::Mend(NodeId from, NodeId to) {
   CORE_ASSERT(IsCut(from, to));
-  Link& link = Changing(from, to);
+  Link& link = LinkOf(from, to);
   --link.cuts;
   if (link.cuts == 0 && link.lost_in_sequence) {
     NoticeLossAt(scheduler_.now() + settings_.delay_min, from, to);
   }
 }
 
-void Network::Clog(NodeId from, NodeId to) { ++Changing(from, to).clogs; }
+void Network::Clog(NodeId from, NodeId to) { ++LinkOf(from, to).clogs; }
 
 void Network::Unclog(NodeId from, NodeId to) {
-  Link& link = Changing(from, to);
+  Link& link = LinkOf(from, to);
   CORE_ASSERT(link.clogs > 0);
   --link.clogs;
   if (link.clogs == 0) {
@@ -376,16 +370,16 @@ void Network::MendClient(std::size_t client) {
 bool Network::IsCut(NodeId from, NodeId to) const { return LinkOf(from, to).cuts > 0; }
 
 void Network::SlowDown(NodeId from, NodeId to, Duration by) {
-  Link& link = Changing(from, to);
+  Link& link = LinkOf(from, to);
   link.slower = link.slower + by;
 }
 
 void Network::Narrow(NodeId from, NodeId to, std::uint64_t bytes_per_second) {
-  Changing(from, to).rates.push_back(bytes_per_second);
+  LinkOf(from, to).rates.push_back(bytes_per_second);
 }
 
 void Network::Widen(NodeId from, NodeId to, std::uint64_t bytes_per_second) {
-  std::vector<std::uint64_t>& rates = Changing(from, to).rates;
+  std::vector<std::uint64_t>& rates = LinkOf(from, to).rates;
   const auto found = std::ranges::find(rates, bytes_per_second);
   CORE_ASSERT(found != rates.end());
   rates.erase(found);

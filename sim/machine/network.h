@@ -123,9 +123,6 @@ class Network {
   void Narrow(NodeId from, NodeId to, std::uint64_t bytes_per_second);
   void Widen(NodeId from, NodeId to, std::uint64_t bytes_per_second);
 
-  // Counts how often faults have changed the link.
-  std::uint64_t changes(NodeId from, NodeId to) const { return LinkOf(from, to).changes; }
-
   // Holds back what is sent on the link until it is unclogged; then all of it arrives. Clogs nest.
   void Clog(NodeId from, NodeId to);
   void Unclog(NodeId from, NodeId to);
@@ -173,12 +170,10 @@ class Network {
     SimTime free_at;                   // all that goes in sequence has left the sender by then
     bool refuses = false;              // what goes in sequence, until there is room
     bool lost_in_sequence = false;     // with the link, since it was last whole
-    std::uint64_t changes = 0;
   };
 
   const Link& LinkOf(NodeId from, NodeId to) const;
   Link& LinkOf(NodeId from, NodeId to);
-  Link& Changing(NodeId from, NodeId to);
   std::uint64_t RateOf(const Link& link) const;
   bool Queue(Link& link, const raft::Message& message, SimTime& leaves);
   void NoticeLossAt(SimTime time, NodeId from, NodeId to);

@@ -41,21 +41,6 @@ std::string UniqueValues::At(std::size_t position) const {
   return value;
 }
 
-std::string KeyName(std::uint64_t key) { return "k" + std::to_string(key); }
-
-history::Value ValueOf(const std::optional<kv::KeyValue>& key_value) {
-  return key_value.has_value() ? history::Value(key_value->value) : std::nullopt;
-}
-
-void RememberReadValues(const ResponseContext& context) {
-  const std::vector<kv::OperationResult>& results = context.result.results;
-  for (std::size_t i = 0; i < results.size(); ++i) {
-    if (const auto* get = std::get_if<kv::GetResult>(&results[i])) {
-      context.last_seen[context.operation.keys[i]] = ValueOf(get->found);
-    }
-  }
-}
-
 std::string Describe(const PlannedOperation& operation) {
   if (operation.action == ClientAction::kApplication) {
     return "client=" + std::to_string(operation.client) + " application action=" + operation.name +

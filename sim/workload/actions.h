@@ -101,14 +101,6 @@ const ActionRow& RowOf(ClientAction action);
 // Formats the operation as in a plan, without its time.
 std::string Describe(const PlannedOperation& operation);
 
-// ---- Helpers for the rows
-
-std::string KeyName(std::uint64_t key);
-history::Value ValueOf(const std::optional<kv::KeyValue>& key_value);
-
-// Updates the last seen values from a transaction's gets. Result i belongs to key i of the operation.
-void RememberReadValues(const ResponseContext& context);
-
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_

@@ -8,6 +8,22 @@ namespace {
 
 using history::Action;
 
+std::string KeyName(std::uint64_t key) { return "k" + std::to_string(key); }
+
+history::Value ValueOf(const std::optional<kv::KeyValue>& key_value) {
+  return key_value.has_value() ? history::Value(key_value->value) : std::nullopt;
+}
+
+// Updates the last seen values from a transaction's gets. Result i belongs to key i of the operation.
+void RememberReadValues(const ResponseContext& context) {
+  const std::vector<kv::OperationResult>& results = context.result.results;
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    if (const auto* get = std::get_if<kv::GetResult>(&results[i])) {
+      context.last_seen[context.operation.keys[i]] = ValueOf(get->found);
+    }
+  }
+}
+
 std::variant<Read, kv::Transaction> MakeGet(const RequestContext& context) {
   const PlannedOperation& operation = context.operation;
   history::Operation& record = context.record;

@@ -40,8 +40,8 @@ enum Stream : std::uint64_t {
 // Listens to all nodes. All arguments must outlive it.
 class RefusedConnections final : public NodeListener {
  public:
-  RefusedConnections(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
-                     const Network& network, Scheduler& scheduler, Random random)
+  RefusedConnections(const Settings& settings, const Nodes& nodes, const Network& network,
+                     Scheduler& scheduler, Random random)
       : settings_(settings),
         nodes_(nodes),
         network_(network),
@@ -98,7 +98,7 @@ class RefusedConnections final : public NodeListener {
   }
 
   const Settings& settings_;
-  const std::vector<std::unique_ptr<SimNode>>& nodes_;
+  const Nodes& nodes_;
   const Network& network_;
   Scheduler& scheduler_;
   Random random_;
