@@ -59,7 +59,7 @@ int Close(sqlite3_file* file) noexcept {
   return code;
 }
 
-int Read(sqlite3_file* file, void* to, int size, sqlite3_int64 offset) noexcept {
+int ReadAt(sqlite3_file* file, void* to, int size, sqlite3_int64 offset) noexcept {
   std::size_t read = 0;
   char* const bytes = static_cast<char*>(to);
   const std::size_t wanted = static_cast<std::size_t>(size);
@@ -195,7 +195,7 @@ int ShmUnmap(sqlite3_file* file, int /*delete_it*/) noexcept {
 constexpr sqlite3_io_methods kMethods = {
     .iVersion = 2,
     .xClose = Close,
-    .xRead = Read,
+    .xRead = ReadAt,
     .xWrite = Write,
     .xTruncate = Truncate,
     .xSync = Sync,

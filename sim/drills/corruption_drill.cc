@@ -29,7 +29,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr int kRounds = 8;
+constexpr int kCorruptionRounds = 8;
 constexpr char kEntries[] = "log.db-entries";
 constexpr std::size_t kCorruptedBlockBytes = 512;  // block size of kEntries
 // Excludes the write-ahead logs, whose tails may be lost undetected (docs/fault-model.md).
@@ -55,7 +55,7 @@ class CorruptionDrill : public DrillMachine {
     if (!OpenStore("", identity_).ok()) {
       return false;
     }
-    for (int round = 0; round < kRounds / 2; ++round) {
+    for (int round = 0; round < kCorruptionRounds / 2; ++round) {
       StartWithWrongFlags();
     }
     StartAfterDivergence();
@@ -71,7 +71,7 @@ class CorruptionDrill : public DrillMachine {
     } else {
       Fail("the intact files could not be opened: " + files.status().ToString());
     }
-    for (int round = 0; round < kRounds; ++round) {
+    for (int round = 0; round < kCorruptionRounds; ++round) {
       OpenCorruptFiles();
       StartOnCorruptData();
     }

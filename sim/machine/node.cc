@@ -23,7 +23,13 @@ namespace lockstep::sim {
 namespace {
 
 // The random streams of a node.
-enum NodeRandomStream : std::uint64_t { kElections = 1, kCrashes, kIncarnation, kLimits, kMachine };
+enum NodeRandomStream : std::uint64_t {
+  kElections = 1,
+  kCrashes,
+  kIncarnation,
+  kNodeLimits,
+  kMachine
+};
 
 bool IsSpare(const Settings& settings, NodeId id) {
   return id.value > static_cast<std::uint64_t>(settings.nodes - settings.spares);
@@ -40,7 +46,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       world_(context),
       election_random_(random.Child(kElections)),
       crash_random_(random.Child(kCrashes)),
-      limits_random_(random.Child(kLimits)),
+      limits_random_(random.Child(kNodeLimits)),
       joined_(!IsSpare(settings, id)),
       machine_(this, id, AddressesOf(id), settings, clock, random.Child(kMachine), context) {
   config_.raft.cluster = ClusterOf(settings);
