@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_join.h"
 #include "core/assert.h"
+#include "sim/plan/plan.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 
