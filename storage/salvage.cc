@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/format/tables.h"
-#include "core/kv/machine/machine_marker.h"
+#include "core/kv/machine/hosted_machine.h"
 #include "core/state_machine.h"
 #include "storage/state/state_jobs.h"
 #include "storage/status.h"

@@ -29,7 +29,7 @@ struct Config {
   Duration retransmit_timeout = Milliseconds(500);
   Duration snapshot_timeout = Milliseconds(5000);
 
-  // Elections without the full timeout (core/raft/node_failover.cc): when the leader is silent and refuses
+  // Elections without the full timeout (core/raft/failure_detector.cc): when the leader is silent and refuses
   // connections, and after a restart. Neither applies with lease_reads.
   bool fast_failover = false;
   bool early_election = false;

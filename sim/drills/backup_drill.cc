@@ -14,7 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "server/node/backup/backup_directory.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"

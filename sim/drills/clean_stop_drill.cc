@@ -1,4 +1,4 @@
-// Tests a clean stop and the next start (server/node/datadir/clean_stop.h) on a copy of a running node's disk. With the
+// Tests a clean stop and the next start (server/node/datadir/markers.h) on a copy of a running node's disk. With the
 // clean-stop record, the node needs no leader to serve the state that it had applied. It never serves an older state,
 // and never uses a record twice or after the log has changed.
 
@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
-#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"

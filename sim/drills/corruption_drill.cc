@@ -19,7 +19,7 @@
 #include "core/replica.h"
 #include "core/stored_state.h"
 #include "server/node/base/settings.h"
-#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/disk/disk.h"
 #include "sim/drills/drill_machine.h"

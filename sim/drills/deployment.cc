@@ -6,7 +6,7 @@
 #include "core/raft/node.h"
 #include "net/introduction.h"
 #include "net/proto/etcd/rpc.pb.h"
-#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "server/node/membership/identity.h"
 #include "server/node/membership/start.h"

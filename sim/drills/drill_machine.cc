@@ -6,7 +6,6 @@
 #include "core/kv/machine/machine.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/membership/launcher.h"
 #include "server/node/membership/start.h"
 #include "sim/machine/node_services.h"

@@ -22,7 +22,6 @@
 #include "net/environment.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/base/violation.h"

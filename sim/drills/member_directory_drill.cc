@@ -23,7 +23,7 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
-#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"

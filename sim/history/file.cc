@@ -14,7 +14,6 @@
 
 #include "absl/strings/str_format.h"
 #include "core/base/parsing.h"
-#include "core/base/utf8.h"
 
 namespace lockstep::sim::history {
 namespace {

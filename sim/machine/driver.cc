@@ -170,13 +170,13 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     listeners_.Notify(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
   } else if (const auto* canceled = std::get_if<CanceledRequest>(&input)) {
     listeners_.Notify(&NodeListener::RequestCanceled, canceled->id);
-  } else if (const auto* responses = std::get_if<TakenResponses>(&input)) {
+  } else if (const auto* responses = std::get_if<LargeReadsConsumed>(&input)) {
     for (const RequestId id : responses->ids) {
       listeners_.Notify(&NodeListener::ResponseTaken, id);
     }
   } else if (const auto* watch = std::get_if<WatchInput>(&input)) {
     listeners_.Notify(&NodeListener::WatchArrives, watch->stream, watch->request);
-  } else if (const auto* taken = std::get_if<ConsumedResponses>(&input)) {
+  } else if (const auto* taken = std::get_if<WatchBytesConsumed>(&input)) {
     listeners_.Notify(&NodeListener::WatchTaken, taken->stream, taken->bytes);
   } else if (const auto* ended = std::get_if<EndedWatch>(&input)) {
     listeners_.Notify(&NodeListener::WatchStreamCloses, ended->stream);

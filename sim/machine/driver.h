@@ -40,7 +40,7 @@ class SimDriver final : public server::ReplicaLoop {
   void ClockSteppedBack() { clock_stepped_back_ = true; }
 
   Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
-  using Dispatcher::counted_responses;  // undelivered responses to large reads
+  using Dispatcher::unread_large_reads;  // undelivered responses to large reads
   // Whether a log write is in progress, or not yet reported to the replica.
   bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
   std::size_t loads_in_flight() const { return loads_in_flight_; }

@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "core/random.h"
 #include "core/replica.h"
-#include "server/node/base/start_failure.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/membership/launcher.h"
 #include "sim/base/clock.h"
 #include "sim/base/phases.h"

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
-#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/runtime/shutdown.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"

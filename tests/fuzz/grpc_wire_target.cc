@@ -4,7 +4,7 @@
 #include <string>
 
 #include "core/assert.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/encodings.h"
 #include "tests/fuzz/target.h"
 

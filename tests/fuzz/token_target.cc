@@ -16,7 +16,6 @@
 #include "core/assert.h"
 #include "server/node/auth/simple_token.h"
 #include "server/shell/auth/jwt.h"
-#include "server/shell/auth/signing_method.h"
 #include "tests/fuzz/target.h"
 
 namespace lockstep::fuzz {

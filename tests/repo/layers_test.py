@@ -89,7 +89,7 @@ INCLUDE_EXCEPTIONS = {
     ('sim/hunt/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
     ('sim/hunt/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
     ('sim/cli/explore_command.cc', 'unistd.h'): 'asks whether a person watches the progress',
-    ('sim/cli/stop_at.cc', 'unistd.h'): 'names the process for a debugger',
+    ('sim/cli/run_command.cc', 'unistd.h'): 'names the process for a debugger',
     ('sim/cli/program.cc', 'thread'): 'asks how many processors there are; starts none',
 }
 
@@ -122,7 +122,7 @@ IMPURE_C = re.compile(
     r'pthread_create|pthread_mutex_\w+|pthread_cond_\w+|getrandom|getentropy|rand|srand|random|'
     r'arc4random\w*|fork|socket|connect|poll|select|epoll_\w+)$')
 
-# The node reaches files, names and its process only through server/node/base/host.h. It may compute
+# The node reaches files, names and its process only through server/node/base/file_system.h. It may compute
 # with std::filesystem::path.
 NODE_IMPURE = re.compile(
     r'^((f|posix_)?(open|stat|sync|datasync|truncate|allocate|lock|chmod|chown)(at)?(64)?|lstat|statvfs|'
@@ -345,7 +345,7 @@ PLANTED_INCLUDES = [
     ('sim/world/b.cc', '#include "server/shell/driver/driver.h"', True),
     ('sim/world/c.cc', '#include "absl/time/clock.h"', True),
     ('sim/world/d.cc', '#include "net/codec.h"', False),
-    ('sim/world/e.cc', '#include "server/node/etcd/kv_service.h"', False),
+    ('sim/world/e.cc', '#include "server/node/etcd/services.h"', False),
     ('sim/world/f.cc', '#include "sim/machine/node.h"', False),
     ('sim/world/g.cc', '#include <atomic>', True),
     ('sim/machine/a.cc', '#include "sim/world/world.h"', True),

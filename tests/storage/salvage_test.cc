@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine/machine_marker.h"
+#include "core/kv/machine/hosted_machine.h"
 #include "storage/recovery.h"
 #include "tests/core/kv/log.h"
 #include "tests/storage/models.h"

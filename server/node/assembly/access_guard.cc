@@ -58,7 +58,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
       inner_->OnWritable();
     }
   }
-  bool takes_more() const override { return inner_ == nullptr || inner_->takes_more(); }
+  bool accepts_messages() const override { return inner_ == nullptr || inner_->accepts_messages(); }
 
   void Admit() {
     is_admitted_ = true;

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
-#include "core/base/utf8.h"
+#include "core/base/parsing.h"
 
 namespace lockstep::server {
 namespace {

@@ -98,7 +98,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
     RenewWaiting();
   }
 
-  bool takes_more() const override { return waiting_.empty(); }
+  bool accepts_messages() const override { return waiting_.empty(); }
 
   void OnHalfClosed() override {
     is_half_closed_ = true;

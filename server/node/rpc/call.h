@@ -259,7 +259,7 @@ class Exchange {
   // Called when the client has caught up after waiting_bytes() exceeded Client::kWritableBelowBytes.
   virtual void OnWritable() {}
   // If false, a transport with flow control pauses OnMessage(). It checks again when the exchange sends a message.
-  virtual bool takes_more() const { return true; }
+  virtual bool accepts_messages() const { return true; }
 };
 
 // What the access guard requires of a caller while authentication is enabled.

@@ -133,7 +133,7 @@ class Dispatcher {
     Enqueue(WatchInput{stream, std::move(request), sink});
   }
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
-    Enqueue(ConsumedResponses{stream, bytes});
+    Enqueue(WatchBytesConsumed{stream, bytes});
   }
   void EndWatch(WatchStreamId stream) { Enqueue(EndedWatch{stream}); }
 
@@ -186,7 +186,7 @@ class Dispatcher {
     WatchSink* sink = nullptr;
   };
   // The client of a watch stream has read this many bytes.
-  struct ConsumedResponses {
+  struct WatchBytesConsumed {
     WatchStreamId stream;
     std::uint64_t bytes = 0;
   };
@@ -196,7 +196,7 @@ class Dispatcher {
   struct Corruption {
     absl::Status error;
   };
-  using Control = std::variant<StatusQuery, CheckpointQuery, WatchInput, ConsumedResponses,
+  using Control = std::variant<StatusQuery, CheckpointQuery, WatchInput, WatchBytesConsumed,
                                EndedWatch, Corruption>;
 
  protected:
@@ -235,7 +235,7 @@ class Dispatcher {
   // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
   std::vector<RequestId> TakeConsumedReads();
   // Returns the number of large reads that TakeConsumedReads() has yet to return.
-  std::size_t counted_responses() const { return unread_large_reads_.size(); }
+  std::size_t unread_large_reads() const { return unread_large_reads_.size(); }
   void Notify(std::vector<WatchResponse> responses);
   // Updates term(), revision() and the other values that any thread may read.
   void Publish(const Replica& replica);

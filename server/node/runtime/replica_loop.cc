@@ -28,7 +28,7 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
   if (std::vector<RequestId> consumed = TakeConsumedReads(); !consumed.empty()) {
-    Step(TakenResponses{std::move(consumed)});
+    Step(LargeReadsConsumed{std::move(consumed)});
   }
   for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
     Step(CanceledRequest{id});
@@ -115,7 +115,7 @@ void ReplicaLoop::Handle(Control& control) {
                           Accept(watch);
                           Step(std::move(watch));
                         },
-                        [this](ConsumedResponses& consumed) { Step(consumed); },
+                        [this](WatchBytesConsumed& consumed) { Step(consumed); },
                         [this](const Corruption& found) { Fail(found.error); },
                         [this](EndedWatch& ended) {
                           Accept(ended);
@@ -145,13 +145,13 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const DiskSpace& space) { replica_.DiskHas(space, now); },
           [&](Request& request) { replica_.Submit(std::move(request), now); },
           [&](const CanceledRequest& canceled) { replica_.Cancel(canceled.id, now); },
-          [&](const TakenResponses& consumed) {
+          [&](const LargeReadsConsumed& consumed) {
             for (const RequestId id : consumed.ids) {
               replica_.ResponseTaken(id);
             }
           },
           [&](const WatchInput& watch) { replica_.Watch(watch.stream, watch.request, now); },
-          [&](const ConsumedResponses& consumed) {
+          [&](const WatchBytesConsumed& consumed) {
             replica_.WatchTaken(consumed.stream, consumed.bytes, now);
           },
           [&](const EndedWatch& ended) { replica_.EndWatch(ended.stream); },

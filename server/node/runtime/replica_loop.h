@@ -36,16 +36,16 @@ class ReplicaLoop : public Dispatcher {
     RequestId id;
   };
   // Clients have read the responses to these large reads.
-  struct TakenResponses {
+  struct LargeReadsConsumed {
     std::vector<RequestId> ids;
   };
   struct CheckpointRequest {};
   // Each alternative maps to one method of Replica.
 
-  using ReplicaInput =
-      std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
-                   storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,
-                   TakenResponses, WatchInput, ConsumedResponses, EndedWatch, CheckpointRequest>;
+  using ReplicaInput = std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
+                                    storage::StateResult, ValuesLoaded, DiskSpace, Request,
+                                    CanceledRequest, LargeReadsConsumed, WatchInput,
+                                    WatchBytesConsumed, EndedWatch, CheckpointRequest>;
   // An item in the core thread's inbox. A Control is a status or checkpoint query, watch input or corruption report.
   using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
 

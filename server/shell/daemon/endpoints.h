@@ -14,7 +14,7 @@
 #include "server/node/assembly/services.h"
 #include "server/node/base/address.h"
 #include "server/node/base/contact.h"
-#include "server/node/base/start_failure.h"
+#include "server/node/base/exit_codes.h"
 #include "server/shell/daemon/replica_runtime.h"
 #include "server/shell/http/gateway.h"
 #include "server/shell/http/http_server.h"

@@ -7,7 +7,7 @@
 
 #include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
-#include "server/node/native/node_status.h"
+#include "server/node/native/cluster_service.h"
 #include "server/node/runtime/shutdown.h"
 #include "server/shell/auth/system_crypto.h"
 #include "server/shell/daemon/endpoints.h"

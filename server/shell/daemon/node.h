@@ -9,8 +9,8 @@
 #include <variant>
 
 #include "server/node/base/address.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/base/settings.h"
-#include "server/node/base/start_failure.h"
 #include "server/shell/observe/log.h"
 
 namespace lockstep::server {
@@ -20,7 +20,7 @@ namespace lockstep::server {
 struct NodeEndings {
   std::function<void(bool is_corruption)> on_disk_failure = [](bool) {};
   std::function<void(std::string why)> on_expelled = [](const std::string&) {};
-  // Its data is wrong: to be kept with MarkDiverged() (server/node/datadir/divergence.h) before it is
+  // Its data is wrong: to be kept with MarkDiverged() (server/node/datadir/markers.h) before it is
   // started again.
   std::function<void(std::string why)> on_diverged = [](const std::string&) {};
 };

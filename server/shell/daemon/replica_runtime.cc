@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine/machine.h"
 #include "net/system_environment.h"
-#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/markers.h"
 #include "server/node/datadir/node_files.h"
 #include "server/shell/config/ignored_settings.h"
 #include "server/shell/os/system_host.h"

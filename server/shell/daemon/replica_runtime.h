@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-#include "server/node/base/start_failure.h"
+#include "server/node/base/exit_codes.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/runtime/peer_directory.h"
 #include "server/node/runtime/service_context.h"

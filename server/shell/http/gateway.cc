@@ -16,7 +16,7 @@
 #include "net/shell/mutex.h"
 #include "server/node/base/text.h"
 #include "server/node/etcd/errors.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/driver/driver.h"
 #include "server/shell/http/json_writer.h"
 
@@ -659,7 +659,7 @@ class Gateway::StreamResponse final : public HttpResponse {
     return route_.server_streaming ? ErrorLine(*taken.end) : ErrorChunk(*taken.end);
   }
   bool ends_with_client() const override { return true; }
-  bool takes_more() const override {
+  bool accepts_messages() const override {
     return outbox_->queued_bodies == 0 && outbox_->charged() < kSmallCallBytes;
   }
 

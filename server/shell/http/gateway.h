@@ -17,7 +17,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/node/etcd/streams.h"
+#include "server/node/etcd/call.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/rpc/http_api.h"

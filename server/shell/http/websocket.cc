@@ -90,7 +90,7 @@ std::uint32_t WebSocket::events() const {
 // A client is not read while it leaves its responses or pongs unread.
 bool WebSocket::WantsInput() const {
   return wslay_event_want_read(context_) != 0 && wslay_event_want_write(context_) == 0 &&
-         (response_ == nullptr || response_->takes_more());
+         (response_ == nullptr || response_->accepts_messages());
 }
 
 ssize_t WebSocket::Read(wslay_event_context_ptr context, std::uint8_t* to, std::size_t size, int,

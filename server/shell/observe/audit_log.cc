@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "core/base/utf8.h"
+#include "core/base/parsing.h"
 #include "server/node/base/text.h"
 
 namespace lockstep::server {

@@ -9,7 +9,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/base/etcd_version.h"
+#include "server/node/base/version.h"
 #include "server/shell/observe/metrics.h"
 
 namespace lockstep::server {

@@ -6,7 +6,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"
 #include "server/node/runtime/health_monitor.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "net/system_environment.h"
-#include "server/node/native/node_status.h"
+#include "server/node/native/cluster_service.h"
 
 namespace lockstep::server {
 namespace {

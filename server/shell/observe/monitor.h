@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <functional>
 
-#include "server/node/runtime/periodic_task.h"
 #include "server/node/runtime/service_context.h"
+#include "server/node/runtime/tasks.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/rpc/certificates.h"
 

@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "server/node/runtime/periodic_task.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

@@ -10,7 +10,7 @@
 
 #include "core/types.h"
 #include "server/node/base/address.h"
-#include "server/node/runtime/periodic_task.h"
+#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 

@@ -4,7 +4,6 @@
 #define LOCKSTEP_SERVER_SHELL_OS_SYSTEM_HOST_H_
 
 #include "server/node/base/file_system.h"
-#include "server/node/base/host.h"
 
 namespace lockstep::server {
 

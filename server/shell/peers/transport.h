@@ -22,7 +22,7 @@
 #include "net/introduction.h"
 #include "net/shell/mutex.h"
 #include "net/shell/outbox.h"
-#include "server/node/runtime/peer_links.h"
+#include "server/node/runtime/peer_directory.h"
 
 namespace lockstep::server {
 

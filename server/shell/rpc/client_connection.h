@@ -18,7 +18,7 @@
 #include "core/types.h"
 #include "google/protobuf/message_lite.h"
 #include "server/node/base/address.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/socket.h"
 #include "server/shell/rpc/tls.h"
 

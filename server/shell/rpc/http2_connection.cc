@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/encodings.h"
 #include "server/shell/rpc/http2_callbacks.h"
 #include "server/shell/rpc/http2_stream.h"

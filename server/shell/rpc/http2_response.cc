@@ -14,7 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/encodings.h"
 #include "server/shell/rpc/http2_callbacks.h"
 #include "server/shell/rpc/http2_connection.h"

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/http2_connection.h"
 
 namespace lockstep::server::rpc {
@@ -163,7 +163,7 @@ struct Http2Connection::Stream final : public Client {
     return !buffered_input.empty() || waiting_bytes() > kUnsentPerStreamMax ||
            !connection.streams_are_writable() || is_busy();
   }
-  bool is_busy() const { return exchange != nullptr && !exchange->takes_more(); }
+  bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
   void QueueIfUnblocked() {
     if ((!buffered_input.empty() || awaits_writable) && !is_queued &&

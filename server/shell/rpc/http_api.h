@@ -74,7 +74,7 @@ class HttpResponse {
   // Passes a further request body, smaller than kSmallBodyBytes. REQUIRES: HttpRequest::has_more.
   virtual void Send(std::string /*body*/) {}
   // False: no further body should be read until the next wake, or until Next() has returned more.
-  virtual bool takes_more() const { return true; }
+  virtual bool accepts_messages() const { return true; }
   static constexpr std::size_t kSmallBodyBytes = 64 << 10;
 };
 

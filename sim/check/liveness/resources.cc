@@ -223,7 +223,7 @@ class SizeChecker : public Checker {
     CheckBound(node, "sets of loaded values", value_sets,
                2 + node.driver().loads_in_flight() + node.replica().pending_requests());
     CheckBound(node, "large reads", large_reads,
-               node.driver().counted_responses() + node.driver().loads_in_flight() + requests);
+               node.driver().unread_large_reads() + node.driver().loads_in_flight() + requests);
     CheckBound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
                node.config().cache_bytes);
     CheckHistory(node);

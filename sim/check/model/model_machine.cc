@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
-#include "core/kv/machine/machine_marker.h"
+#include "core/kv/machine/hosted_machine.h"
 #include "sim/base/violation.h"
 #include "sim/trace/describe.h"
 

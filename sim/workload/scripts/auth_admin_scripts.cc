@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
-#include "server/node/etcd_files/auth_records.h"
+#include "server/node/etcd_files/records.h"
 #include "sim/workload/scripts/auth_checker.h"
 #include "sim/workload/scripts/scripts.h"
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "sim/workload/scripts/library_client.h"
 #include "sim/workload/scripts/scripts.h"
 

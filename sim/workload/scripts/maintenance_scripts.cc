@@ -3,7 +3,7 @@
 #include "core/raft/node.h"
 #include "net/proto/health.pb.h"
 #include "server/node/assembly/services.h"
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 #include "sim/drills/drills.h"
 #include "sim/workload/scripts/scripts.h"
 

@@ -9,7 +9,7 @@
 #include "core/replica.h"
 #include "net/proto/cluster.pb.h"
 #include "server/shell/observe/health_pages.h"
-#include "server/shell/rpc/page.h"
+#include "server/shell/rpc/http_api.h"
 #include "server/tools/ctl/commands/status.h"
 #include "server/tools/ctl/output/output.h"
 

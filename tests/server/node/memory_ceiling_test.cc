@@ -6,7 +6,7 @@
 #include <string>
 
 #include "server/node/base/settings.h"
-#include "server/shell/os/memory_limit.h"
+#include "server/shell/os/memory.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/base/utf8.h"
+#include "core/base/parsing.h"
 #include "server/node/base/text.h"
 #include "server/shell/os/line_writer.h"
 #include "tests/server/log_sink.h"

@@ -12,7 +12,7 @@
 #include "core/assert.h"
 #include "core/kv/auth_types.h"
 #include "server/node/base/text.h"
-#include "server/node/etcd_files/auth_records.h"
+#include "server/node/etcd_files/records.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/output/output.h"

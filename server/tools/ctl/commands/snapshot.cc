@@ -23,7 +23,7 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/restore.h"
 #include "server/node/etcd_files/bolt_reader.h"
-#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/checksums.h"
 #include "server/node/etcd_files/records.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/system_host.h"

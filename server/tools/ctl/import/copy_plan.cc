@@ -4,7 +4,7 @@
 #include <tuple>
 #include <utility>
 
-#include "server/node/etcd_files/sha256.h"
+#include "server/node/etcd_files/checksums.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -12,7 +12,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "core/base/utf8.h"
+#include "core/base/parsing.h"
 #include "server/node/base/text.h"
 
 namespace lockstep::server::ctl {

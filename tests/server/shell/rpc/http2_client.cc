@@ -5,7 +5,7 @@
 #include <cstring>
 
 #include "core/assert.h"
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 
 namespace lockstep::server::rpc {
 namespace {

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 #include "tests/server/shell/rpc/http2_connection_fixture.h"
 
 namespace lockstep::server::rpc {

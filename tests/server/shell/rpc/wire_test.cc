@@ -1,8 +1,7 @@
-#include "server/node/rpc/wire.h"
-
 #include <gtest/gtest.h>
 #include <zlib.h>
 
+#include "server/node/rpc/call.h"
 #include "server/shell/rpc/encodings.h"
 
 namespace lockstep::server::rpc {

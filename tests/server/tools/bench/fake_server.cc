@@ -16,7 +16,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/node/rpc/wire.h"
+#include "server/node/rpc/call.h"
 
 namespace lockstep::server::bench {
 namespace {
