@@ -30,46 +30,45 @@ std::optional<std::uint32_t> MembershipClaims::RulesOf(NodeId peer, Term term) c
                                                              : std::optional(found->second.rules);
 }
 
-bool MembershipClaims::Met(NodeId peer, Stranger stranger, Instant now) {
-  const Stranger* known = Find(peer, stranger.incarnation);
+bool MembershipClaims::Met(NodeId peer, Stranger node, Instant now) {
+  const Stranger* known = Find(peer, node.incarnation);
   const auto last = last_reports_.find(peer);
-  const bool report = last == last_reports_.end() ||
-                      last->second.incarnation != stranger.incarnation ||
+  const bool report = last == last_reports_.end() || last->second.incarnation != node.incarnation ||
                       now >= last->second.at + kReportEvery;
   if (report) {
-    last_reports_[peer] = {stranger.incarnation, now};
+    last_reports_[peer] = {node.incarnation, now};
     LimitToMembersMax(last_reports_);
   }
-  stranger.met = now;
+  node.met = now;
   if (known != nullptr) {
-    if (stranger.origin == Origin()) {
-      stranger.origin = known->origin;
+    if (node.origin == Origin()) {
+      node.origin = known->origin;
     }
-    stranger.says_so |= known->says_so;
-    stranger.lasts |= known->lasts;
+    node.says_so |= known->says_so;
+    node.lasts |= known->lasts;
   }
-  strangers_[peer] = std::move(stranger);
-  LimitToMembersMax(strangers_);
+  foreign_nodes_[peer] = std::move(node);
+  LimitToMembersMax(foreign_nodes_);
   return report;
 }
 
 const MembershipClaims::Stranger* MembershipClaims::Find(NodeId peer,
                                                          Incarnation incarnation) const {
-  const auto found = strangers_.find(peer);
-  return found == strangers_.end() || found->second.incarnation != incarnation ? nullptr
-                                                                               : &found->second;
+  const auto found = foreign_nodes_.find(peer);
+  return found == foreign_nodes_.end() || found->second.incarnation != incarnation ? nullptr
+                                                                                   : &found->second;
 }
 
 std::map<NodeId, MembershipClaims::Stranger> MembershipClaims::StrangersOfLate(Instant now) const {
-  std::map<NodeId, Stranger> recent = strangers_;
+  std::map<NodeId, Stranger> recent = foreign_nodes_;
   std::erase_if(recent, [now](const auto& each) { return now >= each.second.met + kRecentlySeen; });
   return recent;
 }
 
 void MembershipClaims::Heard(NodeId peer, Incarnation incarnation) {
-  const auto found = strangers_.find(peer);
-  if (found != strangers_.end() && found->second.incarnation != incarnation) {
-    strangers_.erase(found);
+  const auto found = foreign_nodes_.find(peer);
+  if (found != foreign_nodes_.end() && found->second.incarnation != incarnation) {
+    foreign_nodes_.erase(found);
   }
 }
 

@@ -31,12 +31,12 @@ class MembershipClaims {
   std::optional<std::uint32_t> RulesOf(NodeId peer, Term term) const;
 
   // Records a foreign node. Returns true if a warning is due: for a new incarnation, and then once a minute.
-  bool Met(NodeId peer, Stranger stranger, Instant now);
+  bool Met(NodeId peer, Stranger node, Instant now);
   // Returns null unless this incarnation of `peer` is recorded as foreign.
   const Stranger* Find(NodeId peer, Incarnation incarnation) const;
   // Notes a message that is not foreign, and erases the record of any other incarnation of `peer`.
   void Heard(NodeId peer, Incarnation incarnation);
-  const std::map<NodeId, Stranger>& strangers() const { return strangers_; }
+  const std::map<NodeId, Stranger>& strangers() const { return foreign_nodes_; }
   // Returns the foreign nodes seen within the last minute.
   std::map<NodeId, Stranger> StrangersOfLate(Instant now) const;
 
@@ -52,7 +52,7 @@ class MembershipClaims {
   std::map<NodeId, Rules> rules_;
   // Heard() does not erase these: a member and a foreign node with its ID may send alternately.
   std::map<NodeId, Report> last_reports_;
-  std::map<NodeId, Stranger> strangers_;  // at most kMembersMax
+  std::map<NodeId, Stranger> foreign_nodes_;  // at most kMembersMax
 };
 
 }  // namespace lockstep::raft

@@ -788,7 +788,7 @@ void Node::MessagesLost(NodeId peer, Instant now) {
   TimeIs(now);
   if (auto* leader = std::get_if<Leader>(&role_)) {
     if (const auto found = leader->peers.find(peer); found != leader->peers.end()) {
-      found->second.ToldLost();
+      found->second.LossReported();
     }
   }
 }

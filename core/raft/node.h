@@ -165,7 +165,7 @@ class Node {
   void CampaignEarly() { CampaignBy(detector_.Restarted(*this, random_)); }
 
   // Lets a leader tell its commit index to each follower that it has not told yet.
-  void TellCommitIndex();
+  void SendCommitIndex();
 
   // Whether this leader is handing leadership over, and so takes no proposal.
   bool is_transferring() const;

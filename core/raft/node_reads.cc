@@ -29,7 +29,7 @@ void Node::Handle(NodeId from, const ReadIndex& request, Term) {
   }
 }
 
-void Node::TellCommitIndex() {
+void Node::SendCommitIndex() {
   for (auto& [peer, progress] : std::get<Leader>(role_).peers) {
     progress.AwaitsCommit(commit_index_);
   }

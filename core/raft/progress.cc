@@ -198,7 +198,7 @@ void Progress::TimedOut() {
   BecomeProbe();
 }
 
-void Progress::ToldLost() {
+void Progress::LossReported() {
   switch (state_) {
     case State::kProbe:
       told_lost_ = !window_.empty();

@@ -129,7 +129,7 @@ class Progress {
   void TimedOut();
   // The same because whoever carries messages says so. What was sent since it last did is given a
   // moment: nobody may send the same again and again to a link that takes nothing.
-  void ToldLost();
+  void LossReported();
 
   void TellState(const Config& config, Instant now, StateSink& sink) const;
 

@@ -25,7 +25,7 @@ class CommitNotice {
     } else if (node.now() >= due_) {
       due_ = Instant::Never();
       if (committed_ == node.log().last_index()) {  // else another commit follows
-        node.TellCommitIndex();
+        node.SendCommitIndex();
       }
     }
   }

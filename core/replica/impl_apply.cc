@@ -128,7 +128,7 @@ void Replica::Impl::ApplyCommitted() {
       break;  // checkpoints and some reads need a moment between two entries
     }
   }
-  machine_.ForgetExpected();
+  machine_.ClearExpected();
   checkpoints_.TakeKeyRows(machine_, config_.slice_units);
   proposed_.EraseUpTo(applied());
   replay_.Applied(machine_);  // has a restarted node regained the state that it served before?
@@ -169,7 +169,7 @@ bool Replica::Impl::CanApply() {
     return false;
   }
   const bool may_start = machine_.is_applying() || MayStartEntry(node_.log().At(applied().Next()));
-  machine_.ForgetExpected();
+  machine_.ClearExpected();
   return may_start;
 }
 // kept_value_bytes counts checkpoint data that is in no entry: values that puts reuse, and a user state machine's rows.

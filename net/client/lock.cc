@@ -50,7 +50,7 @@ Outcome<std::unique_ptr<Lock>> Lock::Acquire(Client* client, const std::string& 
     }
     queued_at = queued_at.value_or(environment.Now());
     std::unique_ptr<Lock> lock(new Lock(client, name, std::move(lease.value())));
-    const Patience stop{[&] { return is_cancelled() || lock->lease().lost(); }, is_late};
+    const StopConditions stop{[&] { return is_cancelled() || lock->lease().lost(); }, is_late};
     std::optional<Error> error = lock->Enqueue(options.value, stop);
     if (!error) {
       error = lock->AwaitTurn(stop);
@@ -97,7 +97,7 @@ pb::Compare Lock::IsHeld() const { return CreatedAt(key_, create_revision_); }
 
 Outcome<bool> Lock::Release(CallOptions options) { return lease_->Revoke(std::move(options)); }
 
-std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& stop) {
+std::optional<Error> Lock::Enqueue(const std::string& value, const StopConditions& stop) {
   pb::TxnRequest request;
   *request.add_compare() = CreatedAt(key_, 0);
   pb::PutRequest& put = *request.add_success()->mutable_request_put();
@@ -122,7 +122,7 @@ std::optional<Error> Lock::Enqueue(const std::string& value, const Patience& sto
   return std::nullopt;
 }
 
-std::optional<Error> Lock::AwaitTurn(const Patience& stop) {
+std::optional<Error> Lock::AwaitTurn(const StopConditions& stop) {
   pb::TxnRequest request;
   *request.add_compare() = IsHeld();
   pb::RangeRequest& predecessor = *request.add_success()->mutable_request_range();
@@ -131,7 +131,7 @@ std::optional<Error> Lock::AwaitTurn(const Patience& stop) {
   predecessor.set_max_create_revision(create_revision_ - 1);
   predecessor.set_keys_only(true);
   // Only the first read may outlast the wait, so that a free lock is acquired however short that is.
-  const Patience waiting{[&] { return stop.is_cancelled() || stop.is_late(); }, stop.is_late};
+  const StopConditions waiting{[&] { return stop.is_cancelled() || stop.is_late(); }, stop.is_late};
   Environment& environment = client_.environment();
   for (bool is_first = true;; is_first = false) {
     const Outcome<pb::TxnResponse> outcome = Persist(request, is_first ? stop : waiting);
@@ -156,7 +156,7 @@ std::optional<Error> Lock::AwaitTurn(const Patience& stop) {
   }
 }
 
-void Lock::AwaitDeletion(const std::string& key, std::int64_t after, const Patience& stop) {
+void Lock::AwaitDeletion(const std::string& key, std::int64_t after, const StopConditions& stop) {
   Watcher watcher(&client_, {.keys = {{key}}, .start = after + 1});
   Environment& environment = client_.environment();
   // The wait is limited because a member can have a leader and yet be stalled.
@@ -170,7 +170,7 @@ void Lock::AwaitDeletion(const std::string& key, std::int64_t after, const Patie
   }
 }
 
-Outcome<pb::TxnResponse> Lock::Persist(const pb::TxnRequest& request, const Patience& stop) {
+Outcome<pb::TxnResponse> Lock::Persist(const pb::TxnRequest& request, const StopConditions& stop) {
   while (true) {
     Outcome<pb::TxnResponse> outcome =
         client_.Txn(request, {.cancelled = stop.is_cancelled}, {.idempotent = true});

@@ -57,7 +57,7 @@ class Lock {
 
  private:
   // The conditions under which Acquire() stops waiting.
-  struct Patience {
+  struct StopConditions {
     std::function<bool()> is_cancelled;  // stops immediately
     std::function<bool()> is_late;       // stops unless the lock is free
   };
@@ -65,12 +65,12 @@ class Lock {
   Lock(Client* client, std::string name, std::unique_ptr<LeaseKeeper> lease);
 
   // Each returns nullopt on success.
-  std::optional<Error> Enqueue(const std::string& value, const Patience& stop);
-  std::optional<Error> AwaitTurn(const Patience& stop);
-  void AwaitDeletion(const std::string& key, std::int64_t after, const Patience& stop);
+  std::optional<Error> Enqueue(const std::string& value, const StopConditions& stop);
+  std::optional<Error> AwaitTurn(const StopConditions& stop);
+  void AwaitDeletion(const std::string& key, std::int64_t after, const StopConditions& stop);
   // Executes the transaction, and retries after all but permanent errors.
   Outcome<etcdserverpb::TxnResponse> Persist(const etcdserverpb::TxnRequest& request,
-                                             const Patience& stop);
+                                             const StopConditions& stop);
 
   Client& client_;
   const std::string name_;

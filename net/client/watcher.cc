@@ -68,7 +68,7 @@ void Watcher::Open() {
       });
   if (error) {
     stream_ = nullptr;
-    trouble_ = "no member can be reached: " + error->text;
+    last_error_ = "no member can be reached: " + error->text;
     if (error->kind != ErrorKind::kDeadline) {
       End(*error);
     }
@@ -114,7 +114,7 @@ void Watcher::Lose(Error error) {
   caller_.Abandon(address_, &error);
   stream_ = nullptr;
   member_.clear();
-  trouble_ = absl::StrCat(address_, ": ", error.text);
+  last_error_ = absl::StrCat(address_, ": ", error.text);
   if (error.kind == ErrorKind::kInvalid) {
     End(error);
   } else {

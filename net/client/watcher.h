@@ -52,7 +52,7 @@ class Watcher {
 
   // Returns the address of the serving member. If that is empty, there is none, and trouble() has the reason.
   const std::string& member() const { return member_; }
-  const std::string& trouble() const { return trouble_; }
+  const std::string& trouble() const { return last_error_; }
   // Returns how many times the watch was created on a member.
   std::uint64_t begun() const { return begun_; }
   // Returns the revision from which the watch was last created, or 0 if no member has responded yet.
@@ -87,7 +87,7 @@ class Watcher {
   bool ended_ = false;
   Error error_;
   std::string member_;
-  std::string trouble_;
+  std::string last_error_;
   std::uint64_t begun_ = 0;
   std::int64_t from_ = 0;
 };

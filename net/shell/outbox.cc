@@ -24,7 +24,7 @@ void Outbox::Push(raft::Message message, std::uint64_t bytes) {
     if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
       DropPartsUnlessContinuedBy(snapshot->part);
     }
-    refuses_ = refuses_ || !HasRoomFor(bytes);
+    refuses_ = refuses_ || !Fits(bytes);
     if (refuses_) {
       ++dropped_;
       return;
@@ -57,7 +57,7 @@ void Outbox::DropPartsUnlessContinuedBy(const raft::SnapshotPart& part) {
   dropped_ += std::erase_if(queue_, is_part);
 }
 
-bool Outbox::HasRoomFor(std::uint64_t bytes) const {
+bool Outbox::Fits(std::uint64_t bytes) const {
   return queue_.empty() ||
          (queue_.size() < limits_.messages_max && queued_bytes_ + bytes <= limits_.bytes_max);
 }

@@ -36,8 +36,8 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
           .late_copy = Microseconds(settings.late_copy_us),
           .bytes_per_second = number(settings.link_bytes_per_second),
           .queue_bytes = number(settings.link_queue_bytes),
-          .tells_losses = settings.tells_losses != 0,
-          .tells_at_once = settings.tells_losses == 2};
+          .reports_losses = settings.reports_losses != 0,
+          .reports_immediately = settings.reports_losses == 2};
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,
@@ -190,7 +190,7 @@ void Network::Lose(const raft::Message& message, std::uint64_t number, Probe pro
   if (Link& link = LinkOf(message.from, message.to);
       link.cuts > 0 && net::GoesInSequence(message)) {
     link.lost_in_sequence = true;
-    if (settings_.tells_at_once) {
+    if (settings_.reports_immediately) {
       NoticeLossAt(scheduler_.now() + settings_.delay_min, message.from, message.to);
     }
   }
@@ -277,9 +277,9 @@ std::optional<Network::Loss> Network::NoticedLoss(const Event& event) {
   const Loss loss{.from = NodeId{event.target}, .to = NodeId{event.payload}};
   Link& link = LinkOf(loss.from, loss.to);
   const bool refused = std::exchange(link.refuses, false);
-  const bool lost =
-      (link.cuts == 0 || settings_.tells_at_once) && std::exchange(link.lost_in_sequence, false);
-  if (!settings_.tells_losses || !(refused || lost)) {
+  const bool lost = (link.cuts == 0 || settings_.reports_immediately) &&
+                    std::exchange(link.lost_in_sequence, false);
+  if (!settings_.reports_losses || !(refused || lost)) {
     return std::nullopt;
   }
   probes_.Count(Probe::kSenderNotifiedOfLoss);
@@ -394,8 +394,8 @@ void Network::MakePerfect() {
                .cut_loses_in_flight = settings_.cut_loses_in_flight,
                .codec_permille = settings_.codec_permille,
                .late_copy = {},
-               .tells_losses = settings_.tells_losses,
-               .tells_at_once = settings_.tells_at_once};
+               .reports_losses = settings_.reports_losses,
+               .reports_immediately = settings_.reports_immediately};
   snapshot_loss_.clear();
 }
 

@@ -56,9 +56,9 @@ struct NetworkSettings {
   std::uint64_t queue_bytes = 0;
   // Whether a sender learns that something which goes in sequence was refused, or was lost with a
   // link that is whole again.
-  bool tells_losses = false;
+  bool reports_losses = false;
   // Or with one that is still cut, as when connections are refused.
-  bool tells_at_once = false;
+  bool reports_immediately = false;
 };
 
 NetworkSettings NetworkSettingsOf(const Settings& settings);

@@ -180,7 +180,7 @@ const std::vector<SettingField>& SettingFields() {
       {"link_queue_bytes", "The size of a link's queue.", &Settings::link_queue_bytes, 1, kMany},
       {"tells_losses",
        "1: senders learn of lost messages; 2: also immediately, while the link is cut.",
-       &Settings::tells_losses, 0, 2},
+       &Settings::reports_losses, 0, 2},
       {"disk_min_us", "The minimum duration of a write.", &Settings::disk_min_us, 0, kHour},
       {"disk_spread_us", "A write takes up to this much longer.", &Settings::disk_spread_us, 0,
        kHour},

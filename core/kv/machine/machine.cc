@@ -125,7 +125,7 @@ void Machine::PrefetchValues(const CommandView& command, bool is_awaited, Work& 
   }
 }
 
-void Machine::ForgetExpected() {
+void Machine::ClearExpected() {
   for (Expected& expected : expected_) expected.entry = nullptr;
 }
 

@@ -76,7 +76,7 @@ class Machine {
   void Expect(const raft::Entry& entry);
   static constexpr std::size_t kExpectedMax = 8;
   // The expected entries are not applied now, and may move.
-  void ForgetExpected();
+  void ClearExpected();
 
   // The command of an entry that is to be applied next; null if it has none. Valid until then.
   const CommandView* CommandOf(const raft::Entry& entry);

@@ -1,4 +1,4 @@
-// The audit log: a line of JSON for each change, appended to a file by a thread of its own (docs/reference/auth.md).
+// The audit log: a line of JSON for each change, appended by a thread of its own (docs/reference/audit-log.md).
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_AUDIT_LOG_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_AUDIT_LOG_H_

@@ -42,7 +42,7 @@ struct AnonymousPolicy {
 std::size_t AnonymousBytesMax(std::uint64_t ceiling);
 
 // Rate-limits the requests that a port still dispatches after their credentials have failed the check. A few are
-// dispatched, so that an ordinary client gets its method's own error, which the audit log records.
+// dispatched, so that an ordinary client gets its method's own error.
 class DeniedRequestAllowance {
  public:
   // False if a request of this size exceeds what is left of this second's allowance.

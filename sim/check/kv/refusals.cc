@@ -388,7 +388,7 @@ class RefusalChecker : public Checker {
         // The leader's response may be lost, or be overtaken by the entry.
         const bool may_lose_response =
             may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
-            (held(state_.leader_changed) || context_.settings.tells_losses != 0 ||
+            (held(state_.leader_changed) || context_.settings.reports_losses != 0 ||
              was_relayed(RefusalKind()) ||
              raft.now() >= pending.arrived + ForwardingTimeout(raft.config()));
         return raft.now() >= pending.request.deadline || may_lose_response ||

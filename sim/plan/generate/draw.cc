@@ -82,7 +82,7 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   settings.mangle_permille = net.Chance(1, 2) ? net.Between(1, 50) : 0;
   settings.stray_permille = net.Chance(1, 3) ? Pick(net, {5, 50, 200}) : 0;
 
-  settings.tells_losses = net.Child(0).Between(0, 3) % 3;
+  settings.reports_losses = net.Child(0).Between(0, 3) % 3;
   if (net.Chance(1, 2)) {
     settings.late_copy_permille = Pick(net, {5, 20, 100});
     settings.late_copy_us = timeout * Pick(net, {4, 10, 30});

@@ -1,6 +1,6 @@
 // Plans drawn from a seed.
 //
-// Swarm testing (Groce et al. 2012): each seed leaves out about half of the kinds of fault and
+// Swarm testing (Groce et al. 2012): each seed leaves out most kinds of fault and
 // draws how hard the others strike, and draws settings from ordinary down to tiny ones, since a run
 // in which everything happens at once seldom gets to where rare things happen. Each concern draws
 // from a stream of its own, so that a change to one does not move the others.

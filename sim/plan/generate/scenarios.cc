@@ -41,7 +41,7 @@ void NarrowLinks(Random random, Draft& plan) {
   // The server's queue holds more than any leader keeps in flight.
   settings.link_queue_bytes =
       std::max(Pick(random, {1 << 20, 8 << 20, 32 << 20}), 2 * settings.link_bytes_per_second);
-  settings.tells_losses = 1;
+  settings.reports_losses = 1;
   // A retry resends the whole request, so quick retries saturate any link.
   settings.attempt_timeout_us = std::max(settings.attempt_timeout_us, std::int64_t{5'000'000});
   settings.patience_us = std::max(settings.patience_us, settings.attempt_timeout_us);

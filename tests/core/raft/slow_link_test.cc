@@ -215,11 +215,11 @@ TEST_F(ProgressTest, ASnapshotChunksDeadlineGrowsWithItsSize) {
 TEST_F(ProgressTest, OnlyTheFirstReportedLossIsRetransmittedImmediately) {
   progress_.Sent(Index{2}, 10, At(0));
   progress_.Sent(Index{3}, 10, At(0));
-  progress_.ToldLost();
+  progress_.LossReported();
   EXPECT_TRUE(progress_.MaySend(config_));
   EXPECT_EQ(progress_.next_index(), Index{2});
   progress_.Sent(Index{2}, 10, At(5));
-  progress_.ToldLost();
+  progress_.LossReported();
   EXPECT_FALSE(progress_.MaySend(config_));
   EXPECT_EQ(progress_.LossDeadline(config_), At(105)) << "a heartbeat interval later";
 }
@@ -235,7 +235,7 @@ TEST_F(ProgressTest, LosingAFullWindowHalvesIt) {
   };
   const int before = fill(2, 0);
   EXPECT_GE(before, 4);
-  progress_.ToldLost();
+  progress_.LossReported();
   progress_.Sent(Index{2}, 10, At(1));
   progress_.Acknowledged(Index{2}, 1, config_, At(2));
   EXPECT_LE(fill(3, 3), before / 2);

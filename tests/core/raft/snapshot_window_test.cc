@@ -115,7 +115,7 @@ TEST_F(SnapshotWindowTest, LaterChunksDoNotPostponeTheLossDeadline) {
   progress.ReadsPart(3, Ms(30));
   progress.Heard(1, Ms(4900));
   EXPECT_EQ(progress.LossDeadline(config), Ms(10) + config.snapshot_timeout);
-  progress.ToldLost();
+  progress.LossReported();
   progress.PartSent(ChunkAt(3, 0), Ms(40));
   progress.PartAnswered(ResponseTo(1, 2), config, Ms(50));
   EXPECT_FALSE(progress.may_read_part()) << "it would follow a gap";

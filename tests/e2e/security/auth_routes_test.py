@@ -19,7 +19,7 @@ ANYONE = 'anyone'
 USER = 'any user'
 OWNER = 'a user with a permission for the key'
 ROOT = 'root'
-NOBODY = 'not on this port'
+ABSENT = 'not on this port'
 UNCHECKED = "Raft's messages, which only peer certificates protect (tls_layouts_test.py)"
 
 # Placeholders in requests: a key, and a lease to which it is attached.
@@ -103,8 +103,8 @@ CLIENT_PORT = {
     'lockstep.v1.Cluster/Replace': (ROOT, {'node_id': UNKNOWN_ID, 'leaving_id': UNKNOWN_ID + 1}),
     'lockstep.v1.Cluster/UpdateMember': (ROOT, {'node_id': UNKNOWN_ID, 'priority': 1}),
     'lockstep.v1.Cluster/TransferLeadership': (ROOT, {'node_id': UNKNOWN_ID}),
-    'lockstep.v1.Forming/Look': (NOBODY, {}),
-    'lockstep.v1.Peer/Exchange': (NOBODY, {}),
+    'lockstep.v1.Forming/Look': (ABSENT, {}),
+    'lockstep.v1.Peer/Exchange': (ABSENT, {}),
     'grpc.health.v1.Health/Check': (ANYONE, {}),
     'grpc.health.v1.Health/Watch': (ANYONE, {}),
     'grpc.reflection.v1.ServerReflection/ServerReflectionInfo': (ANYONE, {'list_services': ''}),
@@ -114,7 +114,7 @@ CLIENT_PORT = {
 # The peer port without TLS. It validates a request before it checks permissions, so these requests must be valid.
 LEARNER = '$learner'
 PEER_PORT = {
-    **{name: (NOBODY, {}) for name in CLIENT_PORT},
+    **{name: (ABSENT, {}) for name in CLIENT_PORT},
     **{name: entry for name, entry in CLIENT_PORT.items() if name.startswith('lockstep.v1.Cluster/')},
     'lockstep.v1.Cluster/Status': (ANYONE, {}),
     'lockstep.v1.Cluster/Members': (ANYONE, {}),
@@ -211,7 +211,7 @@ class RouteChecker:
                 got = ('denied' if DENIAL.search(response) else
                        'absent' if re.search('^UNIMPLEMENTED: (unknown|$)|Not Found', response) else
                        'stuck' if re.search('DEADLINE_EXCEEDED|invalid auth token', response) else 'served')
-                if got != ('absent' if served == NOBODY else 'served' if served in allowed else 'denied'):
+                if got != ('absent' if served == ABSENT else 'served' if served in allowed else 'denied'):
                     wrong.append(f'{name} as {user or "nobody"}, with a key of {owner}: {got}: {response[:200]!r}')
         assert not wrong, '\n'.join(wrong)
 

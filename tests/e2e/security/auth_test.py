@@ -130,8 +130,8 @@ def test_flood_of_logins_delays_only_its_host(member):
     flood = [post('127.0.0.2', 'slow') for _ in range(200)]
     member.put('root/k', **root)
     assert 'token' in json.load(post('127.0.0.1', 'alice').getresponse())
-    answered = select.select([each.sock for each in flood], [], [], 0)[0]
-    assert len(answered) < len(flood) / 2, len(answered)
+    responded = select.select([each.sock for each in flood], [], [], 0)[0]
+    assert len(responded) < len(flood) / 2, len(answered)
 
 
 def test_login_takes_as_long_for_an_unknown_user(member):

@@ -37,7 +37,7 @@ class NarrowLinkTest : public testing::Test {
                     .in_order = true,
                     .bytes_per_second = 100'000,
                     .queue_bytes = queue_bytes,
-                    .tells_losses = true},
+                    .reports_losses = true},
                    2, 1, Random(1), scheduler_, probes_, fault_free_);
   }
 
