@@ -270,7 +270,7 @@ void Workload::RunMixed(int thread, std::chrono::milliseconds pause) {
         break;
     }
 
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (operation.outcome != history::Outcome::kUnknown) {
       operation.returned_at = Now();
       if (operation.outcome == history::Outcome::kOk && operation.action != history::Action::kGet) {
@@ -280,6 +280,7 @@ void Workload::RunMixed(int thread, std::chrono::milliseconds pause) {
       number = next_client_++;
     }
     history_.operations[position] = std::move(operation);
+    lock.unlock();
     std::this_thread::sleep_for(pause);
   }
 }
