@@ -11,6 +11,24 @@ gtest_main_dep = declare_dependency(dependencies : [gtest_dep, unoptimized_dep],
     include_directories : root_inc, dependencies : [gtest_dep, unoptimized_dep]))
 rapidcheck_dep = cpp.find_library('rapidcheck', has_headers : ['rapidcheck.h', 'rapidcheck/gtest.h'])
 
+# The linker keeps the first copy of each template and inline function, so a test's unoptimized copies would replace
+# those of the libraries, which then run up to twice as long. Meson links generated objects first. For the tests, these
+# dependencies therefore supply their libraries as one object. A program can use only one of them.
+if get_option('optimization') != '0' and get_option('b_sanitize') == 'none' and not get_option('b_lto')
+  prelink = [find_program('ld'), '-r', '-o', '@OUTPUT@', '--whole-archive', '@INPUT@']
+  core_libs = [core_lib, core_proto_lib]
+  storage_libs = core_libs + [storage_lib]
+  sim_libs = storage_libs + [sim_lib, sim_disk_lib, sim_check_lib, node_base_lib, node_files_lib, node_runtime_lib,
+    node_membership_lib, node_services_lib]
+  core_dep = declare_dependency(dependencies : core_dep,
+    sources : custom_target(input : core_libs, output : 'core.o', command : prelink))
+  storage_dep = declare_dependency(dependencies : storage_dep,
+    sources : custom_target(input : storage_libs, output : 'storage.o', command : prelink))
+  # Only the simulator's tests get its allocator, because scripts/valgrind runs those of core and storage.
+  sim_hunt_dep = declare_dependency(dependencies : quick_deps + [sim_hunt_dep],
+    sources : custom_target(input : sim_libs, output : 'sim.o', command : prelink))
+endif
+
 # CI also runs the suites 'asan' and 'tsan' under these sanitizers. Long tests have a priority, to start first.
 micro_benchmarks = []
 
