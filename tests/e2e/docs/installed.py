@@ -33,4 +33,5 @@ def configure_with_subproject(project, page):
     (project / 'subprojects').mkdir()
     (project / 'subprojects/lockstep').symlink_to(ROOT)
     (project / 'subprojects/lockstep.wrap').write_text(wrap)
-    output_of('meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build', cwd=project)
+    output_of('meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build', cwd=project,
+              env={'CXXFLAGS': '-O0 -g0'})  # the tests compile this project, but do not run it

@@ -20,6 +20,8 @@ from installed import Installation, configure_with_subproject, output_of
 
 PAGE = (ROOT / 'docs/develop/tutorial.md').read_text()
 SHRUNK_STEPS_MAX = 10
+# Shortens the tutorial's builds. With -O0, the examples' copies of templates would slow down the simulator.
+BUILD_ENV = {'CXXFLAGS': '-O1 -g0', 'LDFLAGS': '-Wl,--strip-debug'}
 
 
 @pytest.fixture(scope='module')
@@ -59,7 +61,7 @@ def test_tutorial(build_dir, directory, project, ledger_programs):
     printed = ''
     for fails, commands in re.findall(r'^```sh( fails)?\n(.*?)^```$', PAGE, re.DOTALL | re.MULTILINE):
         commands = re.sub(r'(?<=127\.0\.0\.1:)\d+', lambda port: str(ports[port[0]]), commands)
-        code, output = shell(commands, project, installation.env)
+        code, output = shell(commands, project, installation.env | BUILD_ENV)
         assert code == (1 if fails else 0), f'{commands}exits with {code}: {output}'
         printed += output
         if 'ledger query' in commands:
