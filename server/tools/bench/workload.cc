@@ -45,19 +45,34 @@ constexpr std::array<std::string_view, 8> kPodFields = {
     R"("},{"kind":"ReplicaSet","uid":")",         R"("},{"labels":{"pod-template-hash":")",
 };
 
+constexpr std::size_t kPodItemBytesMax = 64;  // a field and its identifier
+
+// Writes 8 hexadecimal digits, computed in parallel in the bytes of one word. Returns the end.
+char* WriteHexDigits(std::uint32_t bits, char* out) {
+  constexpr std::uint64_t kEachByte = 0x0101010101010101;
+  std::uint64_t digits = bits;
+  digits = (digits | digits << 16) & 0x0000ffff0000ffff;
+  digits = (digits | digits << 8) & 0x00ff00ff00ff00ff;
+  digits = (digits | digits << 4) & 0x0f0f0f0f0f0f0f0f;
+  const std::uint64_t is_letter = ((digits + 6 * kEachByte) >> 4) & kEachByte;
+  digits += '0' * kEachByte + ('a' - '0' - 10) * is_letter;
+  std::memcpy(out, &digits, sizeof(digits));
+  return out + sizeof(digits);
+}
+
 // Generates `size` bytes that resemble a Kubernetes pod. From 4 kB on, they compress about 4 to 1. Pods share only
 // field names, so compressing many together gains little more.
 void GeneratePod(std::size_t size, Random& random, std::string* value) {
   value->assign(R"({"kind":"Pod","apiVersion":"v1","items":[{"a":")");
-  while (value->size() < size) {
-    value->append(kPodFields[random.Below(kPodFields.size())]);
-    std::array<char, 16> digits{};
-    std::uint64_t bits = random.Next();
-    for (char& digit : digits) {
-      digit = kHexDigits[bits & 15];
-      bits >>= 4;
-    }
-    value->append(digits.data(), digits.size());
+  const std::size_t header_size = value->size();
+  value->resize(size + kPodItemBytesMax);
+  const char* const end = value->data() + size;
+  for (char* out = value->data() + header_size; out < end;) {
+    const std::string_view field = kPodFields[random.Next() % kPodFields.size()];
+    out = std::copy(field.begin(), field.end(), out);
+    const std::uint64_t bits = random.Next();
+    out = WriteHexDigits(static_cast<std::uint32_t>(bits), out);
+    out = WriteHexDigits(static_cast<std::uint32_t>(bits >> 32), out);
   }
   value->resize(size);
 }
@@ -211,11 +226,12 @@ void Workload::GenerateValue(std::string* value) {
   if (space_.has_pods) {
     return GeneratePod(size, random_, value);
   }
-  value->resize(size);
-  for (std::size_t i = 0; i < value->size(); i += sizeof(std::uint64_t)) {
+  value->resize(size + sizeof(std::uint64_t));  // copies of a constant size are faster
+  for (std::size_t i = 0; i < size; i += sizeof(std::uint64_t)) {
     const std::uint64_t bytes = random_.Next();
-    std::memcpy(&(*value)[i], &bytes, std::min(sizeof(bytes), value->size() - i));
+    std::memcpy(&(*value)[i], &bytes, sizeof(bytes));
   }
+  value->resize(size);
 }
 
 void Workload::SetPrivateKey(std::uint64_t owner, Request* request) const {
