@@ -43,7 +43,7 @@ std::optional<Leases> Leases::FromRows(const Summary& summary, const std::vector
 }
 
 void Leases::Add(const LeaseRow& row) {
-  leases_.emplace(row.lease, Lease{.row = row, .keys = {}});
+  index_.Insert(&leases_.emplace(row.lease, Lease{.row = row, .keys = {}}).first->second);
   expiries_.insert(ExpiryOf(row));
   digest_ += DigestOf(row);
 }
@@ -66,30 +66,30 @@ std::optional<LeaseId> Leases::Grant(Index number, const GrantLease& command, Cl
     return std::nullopt;
   }
   Add({.number = number, .lease = lease, .time_to_live = command.time_to_live, .renewed = now});
-  MarkChanged(lease);
+  MarkChanged(leases_.at(lease));
   return lease;
 }
 
 const LeaseRow* Leases::Find(LeaseId lease) const {
-  const auto found = leases_.find(lease);
-  return found == leases_.end() ? nullptr : &found->second.row;
+  const Lease* const found = Lookup(lease);
+  return found == nullptr ? nullptr : &found->row;
 }
 
 bool Leases::Renew(LeaseId lease, ClusterTime now) {
-  const auto found = leases_.find(lease);
-  if (found == leases_.end()) return false;
-  Lease& renewed = found->second;
+  Lease* const found = Lookup(lease);
+  if (found == nullptr) return false;
+  Lease& renewed = *found;
   expiries_.erase(ExpiryOf(renewed.row));
   digest_ -= DigestOf(renewed.row);
   renewed.row.renewed = now;
   digest_ += DigestOf(renewed.row);
-  expiries_.insert(ExpiryOf(renewed.row));
-  MarkChanged(lease);
+  expiries_.insert(expiries_.end(), ExpiryOf(renewed.row));
+  MarkChanged(renewed);
   return true;
 }
 
-void Leases::MarkChanged(LeaseId lease) {
-  if (!std::exchange(leases_.at(lease).is_changed, true)) changed_.push_back(lease);
+void Leases::MarkChanged(Lease& lease) {
+  if (!std::exchange(lease.is_changed, true)) changed_.push_back(lease.row.lease);
 }
 
 void Leases::Erase(LeaseId lease) {
@@ -99,6 +99,7 @@ void Leases::Erase(LeaseId lease) {
   expiries_.erase(ExpiryOf(row));
   digest_ -= DigestOf(row);
   if (row.number <= delta_number_) removed_.push_back(row.number);
+  index_.Erase(&found->second);
   leases_.erase(found);
 }
 
@@ -162,10 +163,10 @@ void Leases::TakeDelta(Index last, Delta& delta) {
   }
   std::vector<LeaseRow> rows;
   for (const LeaseId lease : std::exchange(changed_, {})) {
-    const auto found = leases_.find(lease);
+    Lease* const found = Lookup(lease);
     // The ID may have been granted again since.
-    if (found == leases_.end() || !std::exchange(found->second.is_changed, false)) continue;
-    rows.push_back(found->second.row);
+    if (found == nullptr || !std::exchange(found->is_changed, false)) continue;
+    rows.push_back(found->row);
   }
   std::sort(rows.begin(), rows.end(), HasLowerNumber);
   for (const LeaseRow& row : rows) {

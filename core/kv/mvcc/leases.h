@@ -14,6 +14,9 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/container/btree_set.h"
+#include "core/kv/format/digest.h"
+#include "core/kv/mvcc/key_index.h"
 #include "core/kv/mvcc/task.h"
 #include "core/kv/mvcc/work.h"
 #include "core/kv/rows.h"
@@ -80,6 +83,11 @@ class Leases {
     LeaseRow row;
     Keys keys;
     bool is_changed = false;  // since the last delta; implies an element in changed_
+
+    std::string_view key() const { return BytesOf(row.lease); }
+  };
+  struct Hash {
+    std::uint64_t operator()(std::string_view key) const { return ChecksumOf(key); }
   };
   struct Expiry {
     ClusterTime at;
@@ -87,12 +95,20 @@ class Leases {
     friend auto operator<=>(const Expiry&, const Expiry&) = default;
   };
 
+  static std::string_view BytesOf(const LeaseId& lease) {
+    return {reinterpret_cast<const char*>(&lease.value), sizeof lease.value};
+  }
+  Lease* Lookup(LeaseId lease) const {
+    Lease* const* const found = index_.Find(BytesOf(lease));
+    return found == nullptr ? nullptr : *found;
+  }
   static Expiry ExpiryOf(const LeaseRow& row);
   void Add(const LeaseRow& row);
-  void MarkChanged(LeaseId lease);
+  void MarkChanged(Lease& lease);
 
   std::map<LeaseId, Lease> leases_;
-  std::set<Expiry> expiries_;  // one for each lease
+  KeyIndex<Lease*, Hash> index_;      // finds a lease faster, for keep-alives
+  absl::btree_set<Expiry> expiries_;  // one for each lease
   std::uint64_t digest_ = 0;
   Index delta_number_;            // leases up to this number are stored by earlier deltas
   std::vector<LeaseId> changed_;  // includes new leases; some may be erased since

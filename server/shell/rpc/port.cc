@@ -143,7 +143,8 @@ Port::Port(PortOptions options)
   wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   CORE_ASSERT(epoll_ >= 0 && wake_ >= 0);
   std::uint32_t watched = 0;
-  SetEvents(wake_, kWakeId, &watched, EPOLLIN);
+  // Each write is a new edge, so the counter need not be read.
+  SetEvents(wake_, kWakeId, &watched, EPOLLIN | EPOLLET);
   thread_ = std::thread([this] { Loop(); });
   slow_thread_ = std::thread([this] { RunSlowCalls(); });
 }
@@ -362,8 +363,6 @@ void Port::Open(int descriptor, bool is_plaintext) {
 
 void Port::OnReady(std::uint64_t id, std::uint32_t events) {
   if (id == kWakeId) {
-    eventfd_t count = 0;
-    eventfd_read(wake_, &count);
     return;
   }
   const auto found = connections_.find(id & ~kInnerBit);
