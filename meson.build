@@ -47,6 +47,7 @@ protoc = find_program('protoc')
 threads_dep = dependency('threads')
 protobuf_dep = dependency('protobuf')
 protobuf_lite_dep = dependency('protobuf-lite')
+zstd_dep = dependency('libzstd')
 absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('absl_flat_hash_map'),
   dependency('absl_str_format'), dependency('absl_strings')]
 
@@ -91,7 +92,6 @@ if libraries.length() == 0
 endif
 sqlite_dep = dependency('sqlite3')
 deflate_dep = dependency('libdeflate')
-zstd_dep = dependency('libzstd')
 subdir('storage')
 subdir('server')
 if 'sim' in libraries

@@ -19,6 +19,7 @@ struct DiskSpace {
   std::uint64_t state_free_bytes = 0;  // in state.db, which is filled before it grows
   // By which the log may still grow, if it has a directory of its own.
   std::optional<std::uint64_t> log_free_bytes = std::nullopt;
+  std::uint64_t value_file_bytes = 0;  // of the value files beside state.db
 
   friend bool operator==(const DiskSpace&, const DiskSpace&) = default;
 };

@@ -1,4 +1,4 @@
-core_src = files('base/assert.cc', 'replica/disk_space.cc', 'base/random.cc', 'replica/replica.cc', 'replica/administration.cc',
+core_src = files('base/assert.cc', 'base/compression.cc', 'replica/disk_space.cc', 'base/random.cc', 'replica/replica.cc', 'replica/administration.cc',
   'replica/checkpoints.cc', 'replica/digest_exchange.cc', 'replica/digest_watch.cc', 'replica/applier.cc', 'replica/impl_apply.cc', 'replica/impl_requests.cc',
   'replica/read_budget.cc', 'replica/value_loads.cc', 'replica/forwarding.cc', 'replica/log_clock.cc',
   'replica/requests.cc', 'replica/retention.cc', 'replica/watches.cc', 'replica/waiting_reads.cc', 'replica/request_limits.cc', 'kv/machine/state_machine.cc', 'base/parsing.cc')
@@ -21,7 +21,7 @@ core_proto_lib = static_library('core_proto', core_proto_src,
 core_lib = static_library('core', core_src, core_proto_headers,
   include_directories : root_inc,
   implicit_include_directories : false,
-  dependencies : [protobuf_lite_dep, absl_dep], override_options : mutated_unity)
+  dependencies : [protobuf_lite_dep, absl_dep, zstd_dep], override_options : mutated_unity)
 core_dep = declare_dependency(link_with : [core_lib, core_proto_lib], include_directories : root_inc,
   sources : core_proto_headers,
-  dependencies : [protobuf_lite_dep, absl_dep])
+  dependencies : [protobuf_lite_dep, absl_dep, zstd_dep])

@@ -47,7 +47,7 @@ struct ReplicaConfig {
   // A checkpoint is written once so much was applied since the last, whichever comes first, or
   // earlier on a disk that has little room.
   std::uint64_t checkpoint_entries = 25'000;
-  std::uint64_t checkpoint_bytes = 16 << 20;
+  std::uint64_t checkpoint_bytes = 8 << 20;
   // Replicas compare their digests at the indexes that are multiples of this
   // (core/replica/digest_watch.h), and when they are idle. The same on all nodes, or they compare at common multiples
   // only. Not 0.

@@ -66,6 +66,7 @@ struct ValuesLoaded {
 // to the file system. Report completion with Replica::Maintained().
 struct Maintenance {
   std::uint64_t scrub_bytes = 0;
+  bool is_disk_short = false;  // space is worth reclaiming even at a high cost
 };
 
 // The result of storing a ReceivedPart.

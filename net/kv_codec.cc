@@ -160,7 +160,7 @@ struct Unsupported {
     return end.empty() ? nullptr : "a condition on a range (end)";
   }
   const char* operator()(const kv::Put& put) const {
-    const auto& [key, value, without_previous, lease, keeps_value, keeps_lease] = put;
+    const auto& [key, value, without_previous, lease, keeps_value, keeps_lease, server_only] = put;
     if (keeps_value) return "keeps_value";
     if (keeps_lease) return "keeps_lease";
     return lease == LeaseId() ? nullptr : "a put with a lease";

@@ -85,5 +85,5 @@ if with_grpc
       peer_proto_lib, core_lib, core_proto_lib])
   pkgconfig.generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
-    libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
+    libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep, zstd_dep])
 endif

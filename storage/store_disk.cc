@@ -27,6 +27,7 @@ absl::Status StoreDisk::MeasureStateFile(absl::Status status) {
   LOCKSTEP_ASSIGN_OR_RETURN(const StateSpace space, store_.state().Space());
   reusable_bytes_ = space.reusable_bytes;
   pending_bytes_ = space.pending_bytes;
+  value_file_bytes_ = space.value_file_bytes;
   return absl::OkStatus();
 }
 
@@ -34,6 +35,7 @@ DiskSpace StoreDisk::WithState(DiskSpace space) const {
   space.free_bytes -= std::min(space.free_bytes, pending_bytes_.load());
   space.state_free_bytes =
       std::min(reusable_bytes_.load(), kReusableBytesPerDiskByte * space.free_bytes);
+  space.value_file_bytes = value_file_bytes_;
   return space;
 }
 

@@ -16,8 +16,11 @@ namespace lockstep::storage {
 
 class StoreDisk : public Disk {
  public:
-  // `store` must outlive this.
-  explicit StoreDisk(NodeStore* store) : store_(*store) {}
+  // `store` must outlive this. A checkpoint with `value_file_bytes_min` of values writes them to a file of their own.
+  explicit StoreDisk(NodeStore* store, std::uint64_t value_file_bytes_min = kValueFileBytesMin)
+      : store_(*store) {
+    store_.state().UseValueFiles(value_file_bytes_min);
+  }
 
   absl::Status Save(const std::vector<raft::Write>& writes) final;
   absl::Status Store(const kv::Delta& delta) final;
@@ -44,8 +47,9 @@ class StoreDisk : public Disk {
   StateStore& StateToWrite();
 
   NodeStore& store_;
-  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these two are for WithState()
+  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these three are for WithState()
   std::atomic<std::uint64_t> pending_bytes_ = 0;
+  std::atomic<std::uint64_t> value_file_bytes_ = 0;
 };
 
 }  // namespace lockstep::storage

@@ -47,6 +47,16 @@ struct Image {
   friend bool operator==(const Image&, const Image&) = default;
 };
 
+// The value of a key row whose content lacks it. It shares its memory with the store.
+struct RowValue {
+  std::uint64_t id = 0;
+  Bytes bytes;  // the value, or its Zstandard frame if that is shorter than `size`
+  std::uint64_t size = 0;
+  std::uint64_t digest = 0;  // of the whole row
+
+  friend bool operator==(const RowValue&, const RowValue&) = default;
+};
+
 // The changes since the previous checkpoint or delta. `summary` describes the state after them.
 struct Delta {
   Summary summary;
@@ -54,6 +64,8 @@ struct Delta {
   std::vector<std::uint64_t> removed;  // IDs, ascending; all of them are stored
   std::vector<Row> added;              // by ID, ascending; none of them is stored
   std::vector<Row> changed;            // by ID, ascending; each replaces a stored one
+  std::vector<RowValue> values =
+      {};  // by ID, ascending; those of rows that are not in `added` are ignored
 
   friend bool operator==(const Delta&, const Delta&) = default;
 };

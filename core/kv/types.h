@@ -72,6 +72,8 @@ struct Put {
   LeaseId lease = {};
   bool keeps_value = false;  // of the key, which must be there; `value` is empty then
   bool keeps_lease = false;  // the same; `lease` is 0 then
+  // Set by the server, and ignored by clients. It replaces `value` in the log (core/kv/command/compressed_value.h).
+  std::string compressed = {};
   friend bool operator==(const Put&, const Put&) = default;
 };
 struct Delete {

@@ -59,10 +59,10 @@ struct Config {
   // Applied entries that stay in the log after a checkpoint, for followers that lag a little.
   std::uint64_t entries_retained = 10'000;
   // The bytes that these entries may have together, unless a live follower lacks them. The default
-  // is what a fast disk writes in a fraction of a second and a link of 1 Gbit/s carries in a quarter
+  // is what a fast disk writes in a fraction of a second and a link of 1 Gbit/s carries in an eighth
   // of a second: a follower that lags by more is better off with the data itself than with a leader that
   // needs much more memory than its data.
-  std::uint64_t entries_retained_bytes = 32 << 20;
+  std::uint64_t entries_retained_bytes = 16 << 20;
 
   // The size of a snapshot's parts, about (one row is always allowed), and how many bytes of
   // snapshots go out in a second, to all followers together.

@@ -61,6 +61,7 @@ class Checkpoints {
   bool is_installing() const { return installation_ != CheckpointId(); }
   // The bytes applied since the checkpoint in flight began. They stay in memory.
   std::uint64_t backlog_bytes() const { return in_flight_ ? bytes_ : 0; }
+  std::uint64_t bytes_in_flight() const { return in_flight_ ? in_flight_->bytes : 0; }
 
   // Returns the space that will be left once state.db holds all applied entries.
   DiskSpace WithoutBacklog(DiskSpace space) const;

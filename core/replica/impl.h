@@ -30,6 +30,7 @@
 #include "core/replica/value_loads.h"
 #include "core/replica/waiting_reads.h"
 #include "core/replica/watches.h"
+#include "core/replica/write_pacer.h"
 
 namespace lockstep {
 
@@ -50,6 +51,7 @@ class Replica::Impl {
                &loads_),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
+        pacer_(config.backlog_bytes_max, config.raft.disk_stall_timeout),
         retention_(config),
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
@@ -68,6 +70,7 @@ class Replica::Impl {
 
   void Advance(Instant now) {
     node_.Advance(now);
+    AcknowledgeIfDue(now);
     requests_.Expire(now);
     TickIfDue(now);
     RequestMaintenanceIfDue();
@@ -145,14 +148,8 @@ class Replica::Impl {
   }
 
   void Persisted(WriteId id, Instant now) {
-    // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
-    if (node_.role() != raft::Role::kLeader &&
-        checkpoints_.backlog_bytes() / 2 > config_.backlog_bytes_max) {
-      node_.TimeIs(now);
-      withheld_write_ = id;
-    } else {
-      node_.Persisted(id, now);
-    }
+    withheld_write_ = id;
+    AcknowledgeIfDue(now);
     ProcessAfterInput();
   }
   // If disk space for the log is short, CheckpointCovers() retains fewer entries for lagging followers.
@@ -163,9 +160,8 @@ class Replica::Impl {
     }
     machine_.cache().Stored(checkpoints_.stored_row());
     Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
-    if (withheld_write_.has_value()) {
-      node_.Persisted(*std::exchange(withheld_write_, std::nullopt), now);
-    }
+    pacer_.CheckpointStored(node_.now());
+    AcknowledgeIfDue(now);
     node_.Advance(now);
     node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
     ProcessAfterInput();
@@ -311,6 +307,28 @@ class Replica::Impl {
   }
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
+  bool HoldsWrites() const { return HasBacklog() || is_paced_; }
+
+  // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
+  Instant AcknowledgesAt() const {
+    if (node_.role() == raft::Role::kLeader) {
+      return {};
+    }
+    const std::uint64_t backlog = checkpoints_.backlog_bytes();
+    return backlog / 2 > config_.backlog_bytes_max ? Instant::Never()
+                                                   : pacer_.AcknowledgesAt(backlog);
+  }
+  // Returns when the pacer releases a held write or acknowledgement.
+  Instant PacerDeadline() const {
+    return std::min(is_paced_ ? pacer_.AdmitsAt(checkpoints_.backlog_bytes()) : Instant::Never(),
+                    withheld_write_ ? AcknowledgesAt() : Instant::Never());
+  }
+  void AcknowledgeIfDue(Instant now) {
+    node_.TimeIs(now);
+    if (withheld_write_ && node_.now() >= AcknowledgesAt()) {
+      node_.Persisted(*std::exchange(withheld_write_, std::nullopt), now);
+    }
+  }
 
   bool CheckpointStalls(Instant now) const {
     now = std::max(now, node_.now());  // the clock may have stepped back
@@ -319,7 +337,7 @@ class Replica::Impl {
 
   // Whether this node leads, and only its checkpoint keeps transactions out of the log.
   bool BlocksWrites() const {
-    return HasBacklog() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
+    return HoldsWrites() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
   // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
@@ -423,13 +441,15 @@ class Replica::Impl {
   LogClock clock_;
   DigestExchange digests_;
   Checkpoints checkpoints_;
+  WritePacer pacer_;
+  bool is_paced_ = false;  // as of the last ReleaseHeld(), so that no write overtakes a held one
   Retention retention_;
   Forwarding forwarding_;
   CommitNotice commit_notice_;
   Watches watches_;
   Replay replay_;  // after a restart, tracks catching up with the state that was served before
   HeldCommands held_;
-  // Durable, but reported to node_ only when the checkpoint in flight completes.
+  // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();
   Instant has_backlog_since_ = Instant::Never();

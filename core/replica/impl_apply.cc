@@ -49,6 +49,7 @@ void Replica::Impl::ProcessAfterInput() {
   }
   if (std::optional<Checkpoint> checkpoint =
           checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
+    pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
   }
 }
@@ -66,20 +67,21 @@ void Replica::Impl::ReleaseHeld() {
   if (MayServeLocalState()) {
     watches_.Release(machine_, node_.now());
   }
+  is_paced_ = node_.now() < pacer_.AdmitsAt(checkpoints_.backlog_bytes());
   // Commands wait for a new cluster version to be applied, for a leadership transfer, and for a checkpoint.
-  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HasBacklog()) {
+  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HoldsWrites()) {
     for (Request& request : held_.Release(requests_)) {
       RouteRequest(std::move(request), node_.now());
     }
     forwarding_.SendAndExpire(node_, requests_);
   }
   has_backlog_since_ = HasBacklog() ? std::min(has_backlog_since_, node_.now()) : Instant::Never();
-  if (BlocksWrites()) {
-    blocks_writes_since_ = std::min(blocks_writes_since_, node_.now());
-    return;
+  blocks_writes_since_ = BlocksWrites() && HasBacklog()
+                             ? std::min(blocks_writes_since_, node_.now())
+                             : Instant::Never();
+  if (!BlocksWrites()) {
+    ReleaseForwards();
   }
-  blocks_writes_since_ = Instant::Never();
-  ReleaseForwards();
 }
 
 void Replica::Impl::ReleaseForwards() {
@@ -196,7 +198,8 @@ void Replica::Impl::RequestMaintenanceIfDue() {
   if (node_.now() >= next_maintenance_) {
     next_maintenance_ = Instant::Never();
     const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
-    effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000};
+    effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000,
+                            reserve_.disk_is_short()};
   }
 }
 

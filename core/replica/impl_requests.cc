@@ -10,6 +10,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/mvcc/needed_values.h"
 #include "core/replica/impl.h"
@@ -125,7 +126,7 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
     Administer(std::move(request), now, is_confirmed);
   } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
              (request.waits_for_leader && node_.is_transferring()) ||
-             (HasBacklog() && std::holds_alternative<kv::Transact>(request.body))) {
+             (HoldsWrites() && std::holds_alternative<kv::Transact>(request.body))) {
     held_.Hold(std::move(request), requests_);
   } else {
     AdmitCommand(std::move(request), now, is_confirmed);
@@ -161,6 +162,10 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     return;
   }
   // Drop the fields that the cluster version does not support.
+  if (auto* transact = std::get_if<kv::Transact>(&command);
+      transact != nullptr && machine_.rules() < raft::kRulesWithCompressedValues) {
+    kv::DropCompressedValues(transact->transaction);
+  }
   if (machine_.rules() < raft::kRulesWithAuth) {
     request.credentials = {};
   }
@@ -280,7 +285,7 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
-      kv::DecodeCommand(received.forward.command.view(), &credentials);
+      kv::DecodeForwarded(received.forward.command.view(), &credentials);
   if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
     return forwarding_.Hold(std::move(received), node_);
   }

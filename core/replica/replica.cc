@@ -127,7 +127,8 @@ Effects Replica::Impl::TakeEffects() {
   effects.deadline =
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
   effects.deadline =
-      std::min(effects.deadline, std::max(next_maintenance_, node_.now() + Duration{1}));
+      std::min(effects.deadline,
+               std::max(std::min(next_maintenance_, PacerDeadline()), node_.now() + Duration{1}));
   if (administration_.must_remove_self() || reads_.MustRetryLeaderless(node_) ||
       reads_.has_resumed() || has_more_work) {
     effects.deadline = node_.now() + Duration{1};  // at once

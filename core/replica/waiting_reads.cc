@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/payload.h"
 #include "core/kv/mvcc/selection.h"
@@ -249,11 +250,25 @@ void WaitingReads::ValuesRead(RequestId id, const Requests& requests) {
   }
 }
 
+void WaitingReads::PrefetchConfirmed(const kv::Machine& machine, Requests& requests) const {
+  absl::InlinedVector<std::uint64_t, kPrefetchedReads> hashes;
+  auto each = confirmed_.begin();
+  for (std::size_t i = 0; i < kPrefetchedReads && each != confirmed_.end(); ++i, ++each) {
+    const AwaitsRead* const awaited = requests.FindRead(each->second);
+    if (awaited != nullptr && (awaited->read.range || !awaited->read.keys.empty())) {
+      const Read& read = awaited->read;
+      hashes.push_back(kv::History::HashOf(read.range ? read.range->keys.key : read.keys.front()));
+    }
+  }
+  machine.store().history().PrefetchGets(hashes);
+}
+
 void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Requests& requests) {
   if (!machine.is_applying() && !between_entries_.empty()) {
     ready_.insert(ready_.begin(), between_entries_.begin(), between_entries_.end());
     between_entries_.clear();
   }
+  std::size_t served = 0;  // of confirmed_
   while (short_slice_.left() > 0) {
     RequestId id;
     if (!ready_.empty()) {
@@ -262,6 +277,9 @@ void WaitingReads::ServeReady(const kv::Machine& machine, ClusterTime now, Reque
     } else if (const std::optional<RequestId> admitted = budget_.Next(requests)) {
       id = *admitted;
     } else if (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
+      if (served++ % kPrefetchedReads == 0) {
+        PrefetchConfirmed(machine, requests);
+      }
       id = confirmed_.begin()->second;
       confirmed_.erase(confirmed_.begin());
     } else {

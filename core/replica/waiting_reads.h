@@ -78,6 +78,10 @@ class WaitingReads {
   }
 
  private:
+  // Prefetches the keys of the next reads in confirmed_ into the CPU cache.
+  static constexpr std::size_t kPrefetchedReads = 16;
+  void PrefetchConfirmed(const kv::Machine& machine, Requests& requests) const;
+
   struct Running;
 
   void LostLeader(RequestId id, NodeId leader, Requests& requests);

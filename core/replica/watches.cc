@@ -67,6 +67,12 @@ std::uint64_t MissingBytesOf(const Version& change, const Version* before) {
          (before == nullptr || before->has_value() ? 0 : before->value_size());
 }
 
+// Returns the size of the event's values that must be decompressed.
+std::uint64_t CompressedBytesOf(const Version& change, const Version* before) {
+  return (change.is_compressed() ? change.value_size() : 0) +
+         (before != nullptr && before->is_compressed() ? before->value_size() : 0);
+}
+
 // The event's values are set after Work::Load().
 std::shared_ptr<const WatchEvent> EventOf(const Version& change, const Version* before,
                                           kv::Work& work) {
@@ -459,7 +465,9 @@ kv::Task<> Watches::NotifySynced(const kv::History& history, Job& job) {
       EventBatch& batch =
           batches.try_emplace(number, EventBatch{change->revision(), {}}).first->second;
       const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
-      batch.lacks_values = batch.lacks_values || MissingBytesOf(*change, before) > 0;
+      batch.lacks_values =
+          batch.lacks_values || MissingBytesOf(*change, before) > 0 ||
+          (batch.payload > limits_.large_bytes && CompressedBytesOf(*change, before) > 0);
       batch.falls_behind =
           batch.falls_behind || batch.lacks_values ||
           (batch.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
@@ -591,7 +599,7 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
           PreviousOf(job.firsts.Of(*change), history, watch.request.with_previous);
       changes->push_back(change);
       payload += EventBytesOf(*change, before);
-      missing += MissingBytesOf(*change, before);
+      missing += MissingBytesOf(*change, before) + CompressedBytesOf(*change, before);
     }
     job.awaits_memory = payload > limits_.large_bytes && large_bytes_ >= limits_.large_bytes_max;
     if (missing > limits_.revision_bytes_max || job.awaits_memory) {

@@ -145,6 +145,9 @@ namespace lockstep::sim {
   PROBE(kMemberDirectoryReplaced, "member/ deleted, replaced or put back") \
   PROBE(kCleanStopUsed, "start with a clean-stop record") \
   PROBE(kValuesLoaded, "values loaded from disk") \
+  PROBE(kValueFileWritten, "value file written") \
+  PROBE(kValueFileDeleted, "value file deleted") \
+  PROBE(kCompressedEntryStored, "compressed entry stored") \
   PROBE(kLoadMissed, "load overtaken by a compaction or a snapshot") \
   PROBE(kStillApplyingAfterValueLoad, "entry waited for values again") \
   PROBE(kApplyPausedMidEntry, "step ended in the middle of an entry") \

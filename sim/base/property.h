@@ -82,7 +82,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"disk-stall", "A leader whose log or checkpoint stalls gives up leadership, and meanwhile appends nothing beyond its backlog. Any other member refuses linearizable reads while its log stalls, refuses transactions while its checkpoint stalls, and acknowledges nothing beyond twice that backlog.", "disk_stall_timeout_us backlog_bytes_max"},
   {"bounded-work", "No step does more than a slice of each kind of work. Timers move forward, no load postpones a leader's, and handlers do not block.", "slice_units load_bytes"},
   {"message-size", "No append or snapshot chunk exceeds its limit.", "append_entries_max append_bytes_max snapshot_part_bytes"},
-  {"resource-bounds", "Each queue, cache, log and file of a node stays within its limit, and is back at its base at rest.", "appends_in_flight_max uncommitted_bytes_max entries_retained snapshot_log_bytes_max checkpoint_entries checkpoint_bytes pending_requests_max cache_bytes large_read_bytes large_reads_bytes_max exclusive_read_bytes"},
+  {"resource-bounds", "Each queue, cache, log and file of a node stays within its limit, and is back at its base at rest.", "value_file_bytes_min compressed_bytes_min appends_in_flight_max uncommitted_bytes_max entries_retained snapshot_log_bytes_max checkpoint_entries checkpoint_bytes pending_requests_max cache_bytes large_read_bytes large_reads_bytes_max exclusive_read_bytes"},
   {"idleness", "Services do not spin. At rest, members exchange only heartbeats, health checks, and the entries of expiry and compaction."},
   {"retention", "At rest, the history is within its retention.",
    "history_age_us history_bytes history_revisions_max"},

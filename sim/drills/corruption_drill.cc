@@ -40,6 +40,9 @@ std::vector<std::string> ContentsOf(const Disk& disk) {
   for (const char* name : kFiles) {
     contents.push_back(disk.Exists(name) ? disk.Content(name) : "missing");
   }
+  for (const std::string& name : ValueFilesIn(disk, "/")) {
+    contents.push_back(disk.Content(name));
+  }
   return contents;
 }
 
@@ -62,8 +65,9 @@ class CorruptionDrill : public DrillMachine {
     if (absl::StatusOr<storage::NodeFiles> files = LockFiles("", identity_);
         files.ok() && random().Chance(1, 2)) {
       // A downgrade to release 0.1 is refused for most clusters.
-      storage::LowerNodeFiles(*std::move(files),
-                              random().Chance(1, 2) ? storage::Release::k01 : storage::Release::k02)
+      constexpr storage::Release kReleases[] = {storage::Release::k01, storage::Release::k02,
+                                                storage::Release::k03};
+      storage::LowerNodeFiles(*std::move(files), kReleases[random().Below(std::size(kReleases))])
           .IgnoreError();
     }
     if (absl::StatusOr<storage::NodeFiles> files = LockFiles("", identity_); files.ok()) {
@@ -109,11 +113,19 @@ class CorruptionDrill : public DrillMachine {
         random().Chance(1, 3)) {
       return CorruptLogTail(disk);
     }
-    const std::string name = kFiles[random().Below(random().Chance(2, 3) ? 2 : std::size(kFiles))];
+    const std::vector<std::string> values = ValueFilesIn(disk, "/");
+    const bool hits_values = !values.empty() && random().Chance(1, 2);
+    const std::string name =
+        hits_values ? values[random().Below(values.size())]
+                    : kFiles[random().Below(random().Chance(2, 3) ? 2 : std::size(kFiles))];
     if (!disk.Exists(name) || disk.Content(name).empty()) {
       return "nothing";
     }
     std::string bytes = disk.Content(name);
+    if (hits_values && random().Chance(1, 8)) {
+      disk.Replace(name, bytes.substr(0, random().Below(bytes.size())));
+      return "the truncation of " + name;
+    }
     switch (random().Below(8)) {
       case 0:
         static_cast<void>(disk.Delete(name));
@@ -154,7 +166,7 @@ class CorruptionDrill : public DrillMachine {
     const auto is_kept = [](const std::string& was, const std::string& is) {
       return was == is || (was == "missing" && is.empty());
     };
-    if (!std::equal(before.begin(), before.end(), ContentsOf(fork->disk()).begin(), is_kept)) {
+    if (!std::ranges::equal(before, ContentsOf(fork->disk()), is_kept)) {
       Fail("the node changed its files after ", corruption,
            ", but must leave them untouched when it refuses them: ", refusal.ToString());
     }

@@ -9,6 +9,7 @@
 #include "server/node/membership/launcher.h"
 #include "server/node/membership/start.h"
 #include "sim/machine/node_services.h"
+#include "storage/state/value_file.h"
 
 namespace lockstep::sim {
 namespace {
@@ -55,6 +56,16 @@ server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster
   flags.node_id = id;
   flags.members[id] = {.peer = {"drill", 2380}, .client = server::Address{"drill", 2379}};
   return flags;
+}
+
+std::vector<std::string> ValueFilesIn(const Disk& disk, const std::filesystem::path& directory) {
+  std::vector<std::string> paths = disk.List();
+  std::erase_if(paths, [&](const std::filesystem::path& path) {
+    return path.parent_path() != directory.relative_path() ||
+           !storage::ValueFileNumber(path.filename().native()) ||
+           disk.Content(path.native()).empty();
+  });
+  return paths;
 }
 
 DrillFailure FailureOf(Property property) {

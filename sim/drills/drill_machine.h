@@ -51,6 +51,9 @@ inline constexpr server::FileOwner kServiceUser{.user = 1000, .group = 1000};
 // Returns the flags of node `id` in a cluster with a static member list.
 server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster_name, NodeId id);
 
+// Returns the paths of the value files on `disk` that are directly in `directory` and not empty.
+std::vector<std::string> ValueFilesIn(const Disk& disk, const std::filesystem::path& directory);
+
 // Returns a function that turns an error text into a Violation of `property`.
 DrillFailure FailureOf(Property property);
 // For a drill on a copy of the disk of `node`. The text begins with "`situation` of node N, ".

@@ -39,15 +39,21 @@ class SalvageDrill : public DrillMachine {
     if (!OpenStore(options_.data_dir, identity_).ok()) {
       return;
     }
-    const bool is_in_value = FlipBit();
-    const std::string corrupt = disk().Content(state_path_);
+    const std::vector<std::string> values = ValueFilesIn(disk(), options_.data_dir);
+    const bool hits_value_file = !values.empty() && random().Chance(1, 2);
+    const std::string path = hits_value_file ? values[random().Below(values.size())] : state_path_;
+    if (hits_value_file) {
+      CorruptValueFile(path);
+    }
+    const bool is_in_value = hits_value_file || FlipBit();
+    const std::string corrupt = disk().Content(path);
     const absl::Status without_flag = server::PlanRecovery(files(), options_).status();
     // Otherwise an interruption may bring back a write-ahead log that has an intact copy of the page.
     CutPower(CrashMode::kKeepAll);
     options_.salvage = true;
     if (const absl::Status status = Recover(); !status.ok()) {
       if ((is_in_value && options_.state_machine == nullptr) || without_flag.ok() ||
-          disk().Content(state_path_) != corrupt) {
+          disk().Content(path) != corrupt) {
         Fail(
             "the salvage may fail only for more than values, and must then change nothing, but "
             "returned ",
@@ -57,7 +63,7 @@ class SalvageDrill : public DrillMachine {
     }
     CutPower(CrashMode::kKeepAll);
     const std::filesystem::path copy = FindCopy();
-    if (disk().Content((copy / "state.db").string()) != corrupt) {
+    if (disk().Content((copy / std::filesystem::path(path).filename()).string()) != corrupt) {
       Fail("the salvage must keep a copy of the corrupt file, but has not");
     }
     const storage::Losses losses = Check(server::ReadLosses(files(), copy));
@@ -87,7 +93,11 @@ class SalvageDrill : public DrillMachine {
                                   "SELECT substr(content, 1, 24) FROM values_b"));
     std::vector<std::string> blocks;
     while (select.Step().value_or(false)) {
-      blocks.push_back(select.Text(0));
+      // A position in a value file is mostly zeros, and could match other bytes of state.db.
+      constexpr std::size_t kPositionBytes = 16;
+      if (std::string block = select.Text(0); block.size() != kPositionBytes) {
+        blocks.push_back(std::move(block));
+      }
     }
     return blocks;
   }
@@ -109,6 +119,19 @@ class SalvageDrill : public DrillMachine {
     FlipRandomBit(bytes[at]);
     disk().Replace(state_path_, std::move(bytes));
     return is_in_value;
+  }
+
+  // Truncates the file or flips a bit, at a byte that is in use.
+  void CorruptValueFile(const std::string& path) {
+    std::string bytes = disk().Content(path);
+    const std::size_t at =
+        std::min(bytes.find_first_not_of('\0', random().Below(bytes.size())), bytes.size() - 1);
+    if (at > 0 && random().Chance(1, 4)) {
+      bytes.resize(at);
+    } else {
+      FlipRandomBit(bytes[at]);
+    }
+    disk().Replace(path, std::move(bytes));
   }
 
   absl::Status Recover() {

@@ -44,10 +44,13 @@ class SpaceDrill : public DrillMachine {
     storage::NodeStore databases = Check(storage::NodeStore::Open(
         "", files().vfs(), {{1}, {1}}, {}, storage::Expect::kFilesOrNone, kSpacePageBytes));
     MeasuredStore store(&databases, disk());
+    if (uses_value_files_) {
+      return RunWithValueFiles(store, databases.state());
+    }
     while (keys_ < kSpaceKeys) {
       Put();
     }
-    Check(store.Store(data_.TakeDelta()));
+    Check(store.Store(TakeDelta()));
     Check(databases.state().EmptyWal());
     disk().SetRoom(kSpaceReserveBytes * (2 + random().Below(3)));
 
@@ -56,10 +59,42 @@ class SpaceDrill : public DrillMachine {
       WriteWhileReaderIsOpen(store);
     }
     DeleteMost(store);
-    AwaitSpace(store);
+    // Sparse blocks are merged only with space for two whole ones.
+    AwaitSpace(store, is_scattered_ ? kSpaceReserveBytes / 2 : kSpaceKeys * kSpaceValueBytes / 3);
   }
 
  private:
+  // Value files must outlast their readers, and then be deleted or cleaned in steps that fit the disk.
+  void RunWithValueFiles(MeasuredStore& store, storage::StateStore& state) {
+    constexpr std::uint64_t kKeysPerFile = 24;
+    state.UseValueFiles(kSpaceValueBytes);
+    while (keys_ < kSpaceKeys) {
+      Put();
+      if (keys_ % kKeysPerFile == 0) {
+        Check(store.Store(TakeDelta()));
+      }
+    }
+    Check(state.EmptyWal());
+    disk().SetRoom(kSpaceReserveBytes * (3 + random().Below(2)));
+
+    Check(store.ReadPart({.peer = {2}, .view = 1, .offset = 0, .bytes_max = 1}));
+    DeleteMost(store);
+    Check(store.Maintain({}));
+    Check(store.ReadPart({.peer = {2}, .view = 1, .offset = 0, .bytes_max = 1 << 20}));
+    Check(store.CloseView());
+    AwaitSpace(store, disk().room() + kSpaceKeys * kSpaceValueBytes / 2);
+  }
+
+  // Only the store sees the cluster version, since data_ would begin to keep a history.
+  kv::Delta TakeDelta() {
+    kv::Delta delta = data_.TakeDelta();
+    if (uses_value_files_) {
+      delta.membership.membership = raft::MembershipOf({{1}});
+      delta.membership.membership.rules = raft::kRulesWithValueFiles;
+    }
+    return delta;
+  }
+
   void Apply(kv::Transaction transaction) {
     data_.Apply({data_.applied_index().Next(),
                  {1},
@@ -83,7 +118,7 @@ class SpaceDrill : public DrillMachine {
         Apply(kv::DeleteTransaction(absl::StrCat(key)));
       }
     }
-    Check(store.Store(data_.TakeDelta()));
+    Check(store.Store(TakeDelta()));
   }
 
   void WriteWhileReaderIsOpen(MeasuredStore& store) {
@@ -99,7 +134,7 @@ class SpaceDrill : public DrillMachine {
     for (DiskSpace space = store.Space();
          space.free_bytes + space.state_free_bytes >= kSpaceReserveBytes; space = store.Space()) {
       Put();
-      Check(store.Store(data_.TakeDelta()));
+      Check(store.Store(TakeDelta()));
     }
     if (disk().room() < kSpaceReserveBytes / 2) {
       Fail("only ", disk().room(), " bytes are free beside a reader, but the reserve is ",
@@ -107,11 +142,8 @@ class SpaceDrill : public DrillMachine {
     }
   }
 
-  void AwaitSpace(MeasuredStore& store) {
+  void AwaitSpace(MeasuredStore& store, std::uint64_t expected) {
     constexpr int kStepsMax = 100;
-    // Sparse blocks are merged only with space for two whole ones.
-    const std::uint64_t expected =
-        is_scattered_ ? kSpaceReserveBytes / 2 : kSpaceKeys * kSpaceValueBytes / 3;
     for (int step = 0; step < 4 || disk().room() < expected; ++step) {
       if (step == kStepsMax) {
         Fail("only ", disk().room(), " bytes are free after most keys were deleted, but at least ",
@@ -122,6 +154,7 @@ class SpaceDrill : public DrillMachine {
   }
 
   const bool is_scattered_ = random().Chance(1, 2);
+  const bool uses_value_files_ = random().Chance(1, 3);
   kv::Machine data_;  // without a history, so that a delete frees its row
   std::uint64_t keys_ = 0;
 };

@@ -19,6 +19,7 @@
 #include "sim/machine/node.h"
 #include "sim/plan/plan.h"
 #include "storage/node_store.h"
+#include "storage/state/value_file.h"
 
 namespace lockstep::sim {
 namespace {
@@ -53,6 +54,18 @@ void CorruptPage(ActiveFault& active) {
     return;
   }
   const auto page_bytes = static_cast<std::size_t>(active.targets.plan.settings.page_bytes);
+  std::vector<std::string> values = disk.List();
+  std::erase_if(values, [&disk](const std::string& name) {
+    return !storage::ValueFileNumber(name) || disk.Content(name).empty();
+  });
+  if (!values.empty() && active.Count() % 2 == 1) {
+    const std::uint64_t nth = active.Count() / 2;
+    const std::string& file = values[nth % values.size()];
+    disk.Corrupt(file, nth / values.size() * page_bytes % disk.Content(file).size(),
+                 Corruption::kGarbage);
+    active.targets.probes.Count(Probe::kBitRotted);
+    return;
+  }
   std::map<std::size_t, std::pair<const char*, std::size_t>> pages;  // by number: file and offset
   for (std::size_t page = disk.Content("state.db").size() / page_bytes; page > 0; --page) {
     pages[page] = {"state.db", (page - 1) * page_bytes};
@@ -321,7 +334,7 @@ std::vector<FaultRow> DiskFaults() {
       {.kind = FaultKind::kGarbagePage,
        .name = "garbage-page",
        .help = "While the node runs, the first sector of the n-th page of `state.db` gets random "
-               "bytes.",
+               "bytes. An odd n hits a value file, if there is one.",
        .amount = {"page", 0, kMany, DrawBetween<0, 999>},
        .corrupts_files = true,
        .begin = CorruptPage},

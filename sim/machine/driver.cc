@@ -32,12 +32,14 @@ std::optional<kv::Summary> NewSummary(const StateWrite& write) {
 }  // namespace
 
 SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
-                     const server::AdmissionLimits& limits, Duration thread_switch)
+                     const server::AdmissionLimits& limits, Duration thread_switch,
+                     std::uint64_t value_file_bytes_min)
     : ReplicaLoop(std::move(replica), limits, &machine.process(), Milliseconds(4)),
       machine_(machine),
       listeners_(machine.listeners),
       thread_switch_(thread_switch),
       store_(std::move(store)),
+      files_(&store_, machine.disk, value_file_bytes_min),
       role_before_(this->replica().node().role()),
       commit_before_(this->replica().node().commit_index()),
       last_input_at_(LocalTime()) {}

@@ -23,7 +23,8 @@ class SimDriver final : public server::ReplicaLoop {
   // `thread_switch` is the time from a network thread to the core thread, which runs the replica. `machine` must
   // outlive this.
   SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
-            const server::AdmissionLimits& limits, Duration thread_switch);
+            const server::AdmissionLimits& limits, Duration thread_switch,
+            std::uint64_t value_file_bytes_min);
 
   // Queues `input`, and calls Run().
   void Deliver(Input input);
@@ -58,7 +59,8 @@ class SimDriver final : public server::ReplicaLoop {
  private:
   class Files final : public storage::StoreDisk {
    public:
-    Files(storage::NodeStore* store, const sim::Disk& disk) : StoreDisk(store), disk_(disk) {
+    Files(storage::NodeStore* store, const sim::Disk& disk, std::uint64_t value_file_bytes_min)
+        : StoreDisk(store, value_file_bytes_min), disk_(disk) {
       MeasureStateFile();
     }
     DiskSpace Space() const override;
@@ -100,7 +102,7 @@ class SimDriver final : public server::ReplicaLoop {
   NodeListeners& listeners_;
   const Duration thread_switch_;
   storage::NodeStore store_;
-  Files files_{&store_, machine_.disk};
+  Files files_;
 
   std::deque<std::vector<Input>> switching_;  // in transit from other threads
   std::vector<Input> inbox_;

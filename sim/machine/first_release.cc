@@ -7,12 +7,12 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "core/base/compression.h"
 #include "core/kv/codec.h"
 #include "core/kv/format/part.h"
 #include "core/kv/format/tables.h"
 #include "core/raft/membership.h"
 #include "sim/base/violation.h"
-#include "storage/file/compression.h"
 #include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {
@@ -82,21 +82,22 @@ void CheckFirstReleaseReads(const raft::Message& message) {
   }
 }
 
-void CheckRelease02Reads(const raft::Message& message) {
+void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version) {
   bool is_readable = true;
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
-    is_readable = std::ranges::all_of(append->entries, [](const raft::Entry& entry) {
-      return IsReadable(entry, raft::kRulesOfRelease02);
+    is_readable = std::ranges::all_of(append->entries, [version](const raft::Entry& entry) {
+      return IsReadable(entry, version);
     });
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     std::string error;
     const std::optional<kv::Image> image = storage::UnpackChunk(snapshot->part, &error);
-    is_readable =
-        !image.has_value() || (image->membership.membership.rules <= raft::kRulesOfRelease02 &&
-                               !storage::IsCompressed(snapshot->part.data.view()));
+    is_readable = !image.has_value() || (image->membership.membership.rules <= version &&
+                                         (version >= raft::kRulesWithCompressedSnapshots ||
+                                          !IsCompressed(snapshot->part.data.view())));
   }
   if (!is_readable) {
-    FailUnreadable(message, "data of a later cluster version", "release 0.2");
+    FailUnreadable(message, "data of a later cluster version",
+                   version == raft::kRulesOfRelease02 ? "release 0.2" : "release 0.3");
   }
 }
 

@@ -14,8 +14,8 @@ void AsFirstRelease(raft::Message* message);
 // would exit, and again at every later start.
 void CheckFirstReleaseReads(const raft::Message& message);
 
-// Throws Violation if `message` holds data of a cluster version that release 0.2 cannot read.
-void CheckRelease02Reads(const raft::Message& message);
+// Throws Violation if `message` holds data of a cluster version above `version`, that of release 0.2 or 0.3.
+void CheckOlderVersionReads(const raft::Message& message, std::uint32_t version);
 
 }  // namespace lockstep::sim
 

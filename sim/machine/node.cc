@@ -132,7 +132,7 @@ void SimNode::WipeAndStartFresh() {
 
 void SimNode::RunStandalone(std::uint64_t writes) {
   if (has_started_ || restart_count() > 0 || running() || disk().room() < Disk::kPlenty ||
-      BeganWithFirstRelease() || settings_.upgrade == 3 ||
+      BeganWithFirstRelease() || settings_.upgrade >= 3 ||
       settings_.bootstrap != kBootstrapStatic || IsSpare(settings_, id_)) {
     return;
   }
@@ -197,13 +197,12 @@ void SimNode::Receive(const raft::Message& message) {
     AsFirstRelease(&downgraded);
     return Receive(downgraded);
   }
-  if (RunsRelease02() && message.rules_known > raft::kRulesOfRelease02) {
+  if (RunsOlderVersion() && message.rules_known > older_version()) {
     if (message.cluster == kCluster && message.to == id_) {
-      CheckRelease02Reads(message);
+      CheckOlderVersionReads(message, older_version());
     }
     raft::Message downgraded = message;
-    downgraded.rules_known =
-        raft::kRulesOfRelease02;  // as a leader it raises the version no further
+    downgraded.rules_known = older_version();  // as a leader it raises the version no further
     return Receive(downgraded);
   }
   driver_->Deliver(message);
@@ -247,8 +246,9 @@ void SimNode::DowngradeFiles() {
       "", machine_.vfs.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));
   if (files.ok() &&
-      storage::LowerNodeFiles(*std::move(files),
-                              BeganWithRelease02() ? storage::Release::k02 : storage::Release::k01)
+      storage::LowerNodeFiles(*std::move(files), BeganWithFirstRelease()  ? storage::Release::k01
+                                                 : settings_.upgrade == 3 ? storage::Release::k02
+                                                                          : storage::Release::k03)
           .ok()) {
     world_.probes.Count(Probe::kOldFormatFilesFound);
     Notify(&NodeListener::FilesDowngraded);
@@ -304,8 +304,8 @@ void SimNode::Diverged(const std::string& why) {
 void SimNode::Send(raft::Message message) {
   if (RunsFirstRelease()) {
     AsFirstRelease(&message);
-  } else if (RunsRelease02()) {
-    message.rules_known = raft::kRulesOfRelease02;
+  } else if (RunsOlderVersion()) {
+    message.rules_known = older_version();
   }
   Notify(NodeListener::kSends, &NodeListener::Sends, message, world_.network.sent() + 1);
   TraceSink sink(world_.trace);
@@ -352,9 +352,9 @@ bool SimNode::RunsFirstRelease() const {
          replica().node().membership().membership.IsPlain();
 }
 
-bool SimNode::RunsRelease02() const {
-  return BeganWithRelease02() && restart_count() == 0 && !IsSpare(settings_, id_) &&
-         replica().node().membership().membership.rules <= raft::kRulesOfRelease02;
+bool SimNode::RunsOlderVersion() const {
+  return BeganWithOlderVersion() && restart_count() == 0 && !IsSpare(settings_, id_) &&
+         replica().node().membership().membership.rules <= older_version();
 }
 
 void SimNode::StepClockBack(Duration by) {

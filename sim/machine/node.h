@@ -54,9 +54,9 @@ class SimNode final : private Machine::Owner {
   bool crash_is_due() const { return machine_.must_stop(); }
   // Whether the process is exiting voluntarily, as after a disk error, and so without a power cut.
   bool exits_voluntarily() const { return exits_voluntarily_; }
-  // Whether the node still emulates release 0.1, or 0.2. REQUIRES: running().
+  // Whether the node still emulates release 0.1; or 0.2 or 0.3, by their cluster version. REQUIRES: running().
   bool RunsFirstRelease() const;
-  bool RunsRelease02() const;
+  bool RunsOlderVersion() const;
 
   // Whether the node will never run under its ID again: its files are corrupt or lost, or it was removed.
   bool given_up() const { return is_repairing_ || is_permanently_down(); }
@@ -160,7 +160,10 @@ class SimNode final : private Machine::Owner {
   bool BeganWithFirstRelease() const {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
   }
-  bool BeganWithRelease02() const { return settings_.upgrade == 3 && id_.value % 2 == 0; }
+  bool BeganWithOlderVersion() const { return settings_.upgrade >= 3 && id_.value % 2 == 0; }
+  std::uint32_t older_version() const {
+    return settings_.upgrade == 3 ? raft::kRulesOfRelease02 : raft::kRulesOfRelease03;
+  }
   bool is_permanently_down() const {
     return refusals_ >= kRefusalsMax || removal_exits_ >= kRemovalExitsMax ||
            successor_ != NodeId();

@@ -26,6 +26,11 @@ server::AdmissionLimits WithinReplica(server::AdmissionLimits limits, const Repl
 
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   ServiceLimits limits;
+  limits.admission.compressed_bytes_min =
+      settings.compressed_bytes_min == 0
+          ? kv::kUnlimited
+          : static_cast<std::uint64_t>(settings.compressed_bytes_min);
+  limits.value_file_bytes_min = static_cast<std::uint64_t>(settings.value_file_bytes_min);
   server::ServiceThresholds& thresholds = limits.thresholds;
   const Duration election = Microseconds(settings.election_timeout_us);
   thresholds.request_timeout = election * 7;
@@ -85,7 +90,8 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
       window_bytes_(limits.window_bytes),
       settings_(std::move(settings)),
       driver_(machine, std::move(replica), std::move(store),
-              WithinReplica(limits.admission, settings_.core), limits.thread_switch),
+              WithinReplica(limits.admission, settings_.core), limits.thread_switch,
+              limits.value_file_bytes_min),
       log_(machine.launcher().log()),
       transport_(machine.world.calls, process_, {.machine = machine.number}),
       crypto_(process_, limits.hash_time, limits.uses_jwt),

@@ -29,6 +29,7 @@ namespace lockstep::sim {
 struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
+  std::uint64_t value_file_bytes_min = storage::kValueFileBytesMin;
   // The flow-control window of a call.
   std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
   Duration thread_switch = Latency::kPerfectThreadSwitch;  // until the faults end

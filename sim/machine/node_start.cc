@@ -22,7 +22,8 @@ namespace lockstep::sim {
 
 void SimNode::Start() {
   machine_.StartProcess();
-  if ((BeganWithFirstRelease() || BeganWithRelease02()) && restart_count() == 1 && has_started_) {
+  if ((BeganWithFirstRelease() || BeganWithOlderVersion()) && restart_count() == 1 &&
+      has_started_) {
     DowngradeFiles();
   }
   const std::uint64_t cut = std::exchange(cut_in_start_, 0);

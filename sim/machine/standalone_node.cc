@@ -17,7 +17,7 @@ absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& stat
   const auto restore = [&](const kv::Version& version) {
     const std::uint64_t row = version.row_id();
     absl::StatusOr<std::vector<Bytes>> values = state.LoadValues({&row, 1});
-    if (values.ok() && values->front().size() == version.value_size()) {
+    if (values.ok() && !values->front().empty()) {
       machine.cache().Restore(version, std::move(values->front()));
       return absl::OkStatus();
     }

@@ -74,8 +74,10 @@ struct Settings {
   std::int64_t exclusive_read_bytes = 0;
   std::int64_t backlog_bytes_max = kCoreDefaults.backlog_bytes_max;
   std::int64_t maintenance_interval_us = 0;  // between steps that scrub state.db; 0: never
-  std::int64_t starts_from_index = 0;        // 0 or 1: a start does not verify the values
-  std::int64_t data_bytes_max = 0;           // the quota; 0: none
+  std::int64_t compressed_bytes_min = 0;     // 0: requests are not compressed
+  std::int64_t value_file_bytes_min = 1 << 20;
+  std::int64_t starts_from_index = 0;  // 0 or 1: a start does not verify the values
+  std::int64_t data_bytes_max = 0;     // the quota; 0: none
   std::int64_t watch_progress_us = 60'000'000;
   std::int64_t lease_reads = 0;  // 0 or 1; 2: only nodes with odd IDs
   // 1: nodes act on refused connections; 2: some of those reports are false.
@@ -85,7 +87,7 @@ struct Settings {
   std::int64_t clock_drift_ppm = kCoreDefaults.raft.clock_drift_ppm;
   // 1: each start randomizes some of the node's limits; 2: all that may differ, except request limits; 3: those too.
   std::int64_t own_limits = 0;
-  // Until they restart, 1: all nodes run release 0.1; 2: those with even IDs; 3: those with even IDs run 0.2.
+  // Until they restart, 1: all nodes run release 0.1; 2: those with even IDs; 3, 4: those run 0.2, 0.3.
   std::int64_t upgrade = 0;
 
   // The services (sim/machine/node_services.h).

@@ -302,7 +302,7 @@ bool World::HasLatestVersionIfPossible() const {
            }
            const SimNode& each = node(member.first);
            return !each.running() || each.has_foreign_identity() || each.RunsFirstRelease() ||
-                  each.RunsRelease02();
+                  each.RunsOlderVersion();
          });
 }
 

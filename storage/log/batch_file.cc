@@ -24,6 +24,8 @@ constexpr std::size_t kIoBytesMax = std::size_t{1} << 16;
 // A growing file preallocates this many extra blocks, because a sync is cheaper if the file size is unchanged.
 constexpr std::uint64_t kPreallocatedBlocksMin = 8;
 constexpr std::uint64_t kPreallocatedBlocksMax = (1 << 20) / kLogBlockBytes;
+// After a batch of this size, the filler would cost more than it saves.
+constexpr std::size_t kLargeBatchBytes = 64 << 10;
 
 std::uint64_t BlocksFor(std::uint64_t content_bytes) {
   return (kBatchHeaderBytes + content_bytes + kContentBytes - 1) / kContentBytes;
@@ -475,7 +477,7 @@ absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
   const std::uint64_t blocks_before = blocks_;
   Batch batch{.number = number, .runs = Allocate(blocks.size() / kLogBlockBytes)};
   LOCKSTEP_RETURN_IF_ERROR(Write(batch.runs, blocks));
-  if (blocks_ != blocks_before) {
+  if (blocks_ != blocks_before && blocks.size() < kLargeBatchBytes) {
     const absl::Status preallocated = Preallocate();
     // A full disk need only hold the batch. But the error may be the batch's own, reported late and once (NFS).
     LOCKSTEP_RETURN_IF_ERROR(absl::IsResourceExhausted(preallocated) ? Write(batch.runs, blocks)

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/base/compression.h"
 #include "core/kv/format/part.h"
-#include "storage/file/compression.h"
 
 namespace lockstep::storage {
 

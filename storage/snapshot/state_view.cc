@@ -28,6 +28,7 @@ absl::Status StateView::Close() {
     return absl::OkStatus();
   }
   number_ = 0;
+  rows_ = RowReader();  // closes its value file
   return connection_->Execute("COMMIT");
 }
 

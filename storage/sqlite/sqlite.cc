@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "core/assert.h"
 #include "storage/sqlite/unexpected_format.h"
 #include "storage/status.h"
@@ -70,6 +71,13 @@ absl::Status MakeError(sqlite3* database, int code, const std::string& path,
     error.SetPayload(kUnexpectedFormat, {});
   }
   return error;
+}
+
+// See sqlite.org/uri.html. Slashes are escaped too, since two leading ones would introduce a host.
+std::string ImmutableUri(const std::string& path) {
+  return "file:" +
+         absl::StrReplaceAll(path, {{"%", "%25"}, {"?", "%3f"}, {"#", "%23"}, {"/", "%2f"}}) +
+         "?immutable=1";
 }
 
 }  // namespace
@@ -180,20 +188,24 @@ absl::Status Statement::Error(int code) const {
 absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const std::string& path,
                                                              const std::string& vfs, Mode mode) {
   sqlite3* database = nullptr;
-  const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE |
-                    (mode == Mode::kCreate ? SQLITE_OPEN_CREATE : 0);
+  const bool is_immutable = mode == Mode::kImmutable;
+  const int flags =
+      (is_immutable ? SQLITE_OPEN_READONLY | SQLITE_OPEN_URI : SQLITE_OPEN_READWRITE) |
+      SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE |
+      (mode == Mode::kCreate ? SQLITE_OPEN_CREATE : 0);
+  const std::string name = is_immutable ? ImmutableUri(path) : path;
   const int code =
-      sqlite3_open_v2(path.c_str(), &database, flags, vfs.empty() ? nullptr : vfs.c_str());
+      sqlite3_open_v2(name.c_str(), &database, flags, vfs.empty() ? nullptr : vfs.c_str());
   if (code != SQLITE_OK) {
     absl::Status error = MakeError(database, code, path, "opening");
     sqlite3_close(database);
     return error;
   }
-  return std::unique_ptr<Connection>(new Connection(path, database));
+  return std::unique_ptr<Connection>(new Connection(path, vfs, database));
 }
 
-Connection::Connection(std::string path, sqlite3* database)
-    : path_(std::move(path)), database_(database) {}
+Connection::Connection(std::string path, std::string vfs, sqlite3* database)
+    : path_(std::move(path)), vfs_(std::move(vfs)), database_(database) {}
 
 Connection::~Connection() {
   const int code = sqlite3_close(database_);

@@ -75,7 +75,8 @@ class Statement {
 // One connection to one database file. Its address stays, so that statements can point to it.
 class Connection {
  public:
-  enum class Mode { kExisting, kCreate };
+  // kImmutable only reads, takes no lock and ignores journals: the file must not change.
+  enum class Mode { kExisting, kCreate, kImmutable };
 
   // `vfs` names a registered SQLite VFS; empty for the default one. SQLite touches the file only
   // with the first statement.
@@ -86,6 +87,7 @@ class Connection {
   ~Connection();
 
   const std::string& path() const { return path_; }
+  const std::string& vfs() const { return vfs_; }
 
   absl::StatusOr<Statement> Prepare(std::string_view sql) const;
   // A statement that is prepared when it is first used: preparing costs more than most executions,
@@ -140,10 +142,11 @@ class Connection {
   absl::Status Error(int code, std::string_view doing) const;
 
  private:
-  Connection(std::string path, sqlite3* database);
+  Connection(std::string path, std::string vfs, sqlite3* database);
   absl::StatusOr<std::pair<int, int>> Checkpoint(int mode) const;
 
   std::string path_;
+  std::string vfs_;
   sqlite3* database_ = nullptr;
   int wal_pages_ = 0;
 };

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "core/base/compression.h"
 #include "storage/file/checksum.h"
-#include "storage/file/compression.h"
 #include "storage/file/little_endian.h"
 #include "storage/status.h"
 
@@ -14,6 +14,8 @@ namespace {
 
 constexpr std::size_t kIndexHeaderBytes = 16;
 constexpr std::size_t kDigestBytes = 8;
+constexpr std::size_t kExtentBytes = 16;
+constexpr std::uint64_t kOwnFrameBit = std::uint64_t{1} << 31;
 
 constexpr char kBlocks[] =
     "SELECT index@.id, index@.rows, values_checksum, index@.checksum, gone@.rows, gone@.checksum "
@@ -31,16 +33,24 @@ std::size_t BytesInBlock(const kv::RowView& head) {
   return HeaderBytes(head) + head.content.size() + head.value_bytes;
 }
 
-void AppendToIndex(const kv::RowView& head, std::string* index) {
+void AppendToIndex(const kv::SplitRow& row, std::string* index) {
+  const kv::RowView& head = row.head;
   std::array<char, kIndexHeaderBytes + kDigestBytes> header{};
   char* to = PutNumber<8>(head.id, header.data());
-  to = PutNumber<4>(head.value_bytes, PutNumber<4>(head.content.size(), to));
+  to = PutNumber<4>(head.value_bytes | (row.is_compressed() ? kOwnFrameBit : 0),
+                    PutNumber<4>(head.content.size(), to));
   PutNumber<8>(head.digest, to);
   index->append(header.data(), HeaderBytes(head)).append(head.content);
 }
 
-std::uint64_t ChecksumOfValues(std::uint64_t id, std::string_view content) {
-  return Checksum(RowKind::kBlockValues).Add(id).Add(content).value();
+std::string EncodeExtent(const ValueExtent& extent) {
+  std::string bytes(kExtentBytes, '\0');
+  PutNumber<8>(extent.size, PutNumber<8>(extent.offset, bytes.data()));
+  return bytes;
+}
+
+std::uint64_t ChecksumOfValues(std::uint64_t id, std::string_view frames, std::uint32_t file) {
+  return std::uint64_t{file} << 32 | Checksum(RowKind::kBlockValues).Add(id).Add(frames).value();
 }
 
 std::uint64_t ChecksumOfIndex(std::uint64_t id, std::string_view rows,
@@ -73,9 +83,11 @@ absl::Status CorruptBlock(const Connection& connection, Side side, std::string_v
                                             static_cast<std::int64_t>(StoredBlockId(id)), what));
 }
 
-BlockCursor::BlockCursor(const Connection& connection, Side side)
+BlockCursor::BlockCursor(const Connection& connection, Side side,
+                         std::shared_ptr<ValueFileReaders> readers)
     : connection_(&connection),
       side_(side),
+      readers_(readers != nullptr ? std::move(readers) : std::make_shared<ValueFileReaders>(1)),
       select_(connection.Declare(Of(side, kBlocks))),
       select_values_(connection.Declare(Of(side, "SELECT content FROM values@ WHERE id = ?"))) {}
 
@@ -110,6 +122,7 @@ absl::StatusOr<bool> BlockCursor::Next() {
 
 bool BlockCursor::ParseIndex() {
   value_bytes_ = 0;
+  has_own_frame_.clear();
   for (std::string_view rest = index_; !rest.empty();) {
     if (rest.size() < kIndexHeaderBytes) {
       return false;
@@ -118,6 +131,8 @@ bool BlockCursor::ParseIndex() {
     kv::RowView head{.id = TakeNumber<8>(&from), .content = {}};
     const std::uint64_t head_bytes = TakeNumber<4>(&from);
     head.value_bytes = TakeNumber<4>(&from);
+    has_own_frame_.push_back((head.value_bytes & kOwnFrameBit) != 0);
+    head.value_bytes &= ~kOwnFrameBit;
     if (rest.size() < HeaderBytes(head) + head_bytes ||
         (!rows_.empty() && rows_.back().head.id >= head.id)) {
       return false;
@@ -135,22 +150,53 @@ absl::Status BlockCursor::ReadValues() {
   if (value_bytes_ == 0) {
     return absl::OkStatus();
   }
+  LOCKSTEP_RETURN_IF_ERROR(ReadFrames());
+  if (ChecksumOfValues(id_, frames_, file()) == values_checksum_ && ParseFrames()) {
+    return absl::OkStatus();
+  }
+  return Corrupt("values@",
+                 file() == 0 ? "wrong checksum"
+                             : "wrong checksum in " + ValueFilePath(connection_->path(), file()));
+}
+
+absl::Status BlockCursor::ReadFrames() {
   select_values_.Bind(1, StoredBlockId(id_));
   const absl::StatusOr<bool> found = select_values_.Step();
-  const bool is_intact =
-      found.value_or(false) && ChecksumOfValues(id_, select_values_.Blob(0)) == values_checksum_ &&
-      Decompress(select_values_.Blob(0), value_bytes_, &values_) && values_.size() == value_bytes_;
+  frames_.assign(found.value_or(false) ? select_values_.Blob(0) : "");
   select_values_.Reset();
   LOCKSTEP_RETURN_IF_ERROR(found.status());
-  if (!is_intact) {
-    return Corrupt("values@", *found ? "wrong checksum" : "missing");
+  if (!*found || (file() != 0 && frames_.size() != kExtentBytes)) {
+    return Corrupt("values@", "missing");
   }
-  std::string_view rest = values_;
-  for (kv::SplitRow& row : rows_) {
-    row.value = rest.substr(0, row.head.value_bytes);
-    rest.remove_prefix(row.value.size());
+  if (file() == 0) {
+    return absl::OkStatus();
   }
-  return absl::OkStatus();
+  const char* from = frames_.data();
+  const ValueExtent extent{file(), TakeNumber<8>(&from), TakeNumber<8>(&from)};
+  return readers_->Read(*connection_, extent, &frames_);
+}
+
+bool BlockCursor::ParseFrames() {
+  std::string_view rest = frames_;
+  std::uint64_t shared_bytes = value_bytes_;
+  for (std::size_t i = 0; i < rows_.size(); ++i) {
+    if (has_own_frame_[i]) {
+      rows_[i].value = TakeFrame(&rest);
+      shared_bytes -= rows_[i].head.value_bytes;
+    }
+  }
+  if (shared_bytes > 0 &&
+      (!Decompress(rest, shared_bytes, &values_) || values_.size() != shared_bytes)) {
+    return false;
+  }
+  rest = values_;
+  for (std::size_t i = 0; i < rows_.size(); ++i) {
+    if (!has_own_frame_[i]) {
+      rows_[i].value = rest.substr(0, rows_[i].head.value_bytes);
+      rest.remove_prefix(rows_[i].value.size());
+    }
+  }
+  return true;
 }
 
 }  // namespace lockstep::storage

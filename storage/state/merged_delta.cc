@@ -57,6 +57,10 @@ kv::Delta Join(std::vector<kv::Delta> deltas) {
         joined.added.push_back(std::move(row));
       }
     }
+    // Key rows are added in the order of their IDs.
+    for (kv::RowValue& value : std::exchange(deltas[i].values, {})) {
+      joined.values.push_back(std::move(value));
+    }
     for (kv::Row& row : deltas[i].changed) {
       changes.push_back({.id = row.id, .delta = i, .row = &row});
     }

@@ -4,12 +4,13 @@
 #include <deque>
 #include <iterator>
 #include <limits>
+#include <span>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "storage/file/compression.h"
+#include "core/base/compression.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -21,23 +22,22 @@ constexpr std::size_t kBytesLeftMin = kBlockBytes / 4;
 // Blocks whose sizes differ by more than this factor are not merged, to avoid rewriting the larger one.
 constexpr std::size_t kMergeRatioMax = 4;
 
-bool IsSparse(const StateBlock& block) { return block.bytes_in_use < block.bytes / 4; }
-
-std::vector<RowView> Merge(const std::vector<RowView>& a, const std::vector<RowView>& b) {
-  std::vector<RowView> merged;
-  merged.reserve(a.size() + b.size());
-  std::merge(a.begin(), a.end(), b.begin(), b.end(), std::back_inserter(merged),
-             [](const RowView& left, const RowView& right) { return left.id < right.id; });
-  return merged;
+bool IsSparse(const StateBlock& block) {
+  return block.file == 0 && block.bytes_in_use < block.bytes / 4;
 }
 
-std::vector<RowView> ViewsOf(const std::vector<kv::Row>& rows) {
-  std::vector<RowView> views;
-  views.reserve(rows.size());
-  for (const kv::Row& row : rows) {
-    views.push_back({row.id, row.content});
+// Returns the added and the changed rows in ID order.
+std::vector<const kv::Row*> WrittenRows(const kv::Delta& delta) {
+  std::vector<const kv::Row*> rows;
+  rows.reserve(delta.added.size() + delta.changed.size());
+  for (const std::vector<kv::Row>* list : {&delta.added, &delta.changed}) {
+    for (const kv::Row& row : *list) {
+      rows.push_back(&row);
+    }
   }
-  return views;
+  std::inplace_merge(rows.begin(), rows.begin() + std::ssize(delta.added), rows.end(),
+                     [](const kv::Row* a, const kv::Row* b) { return a->id < b->id; });
+  return rows;
 }
 
 }  // namespace
@@ -55,10 +55,11 @@ void StateBlock::MarkDeleted(Row& row) {
   bytes_in_use -= row.bytes;
 }
 
-BlockWriter::BlockWriter(const Connection& connection, Side side)
+BlockWriter::BlockWriter(const Connection& connection, Side side, ValueFileSet* files)
     : connection_(&connection),
       side_(side),
-      cursor_(connection, side),
+      files_(files),
+      cursor_(connection, side, files->readers()),
       insert_(connection.Declare(
           Of(side, "INSERT INTO index@(id, rows, values_checksum, checksum) VALUES(?, ?, ?, ?)"))),
       insert_values_(connection.Declare(Of(side, "INSERT INTO values@(id, content) VALUES(?, ?)"))),
@@ -71,7 +72,9 @@ BlockWriter::BlockWriter(const Connection& connection, Side side)
 void BlockWriter::Resume(StateBlockMap blocks) {
   blocks_ = std::move(blocks);
   for (const auto& [id, block] : blocks_) {
-    if (IsSparse(block)) {
+    if (block.file != 0) {
+      files_->AddBlock(block.file, id, block.bytes_in_use);
+    } else if (IsSparse(block)) {
       deferred_.insert(id);
     }
   }
@@ -86,8 +89,8 @@ absl::Status BlockWriter::Append(const kv::SplitRow& row) {
                                  !MayShareBlock(pending_.rows.front().id, row.head.id))) {
     LOCKSTEP_RETURN_IF_ERROR(Flush());
   }
-  AppendToIndex(row.head, &pending_index_);
-  pending_values_.append(row.value);
+  AppendToIndex(row, &pending_index_);
+  (row.is_compressed() ? pending_frames_ : pending_values_).append(row.value);
   pending_.Add(row.head);
   return absl::OkStatus();
 }
@@ -97,26 +100,48 @@ absl::Status BlockWriter::Flush() {
     return absl::OkStatus();
   }
   const std::uint64_t id = pending_.rows.front().id;
-  std::uint64_t values_checksum = 0;
-  if (!pending_values_.empty()) {
-    Compress(pending_values_, &compressed_);
-    values_checksum = ChecksumOfValues(id, compressed_);
-    insert_values_.Bind(1, StoredBlockId(id));
-    insert_values_.BindBlob(2, compressed_);
-    LOCKSTEP_RETURN_IF_ERROR(insert_values_.Run());
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t values_checksum, WriteValues(id));
   insert_.Bind(1, StoredBlockId(id));
   insert_.BindBlob(2, pending_index_);
   insert_.Bind(3, values_checksum);
   insert_.Bind(4, ChecksumOfIndex(id, pending_index_, values_checksum));
   LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
   pending_index_.clear();
+  pending_frames_.clear();
   pending_values_.clear();
   // Copy instead of moving, so that the stored block has no spare capacity.
   blocks_.emplace(id, pending_);
   pending_ = {};
   changed_.insert(id);
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::uint64_t> BlockWriter::WriteValues(std::uint64_t block) {
+  std::string_view frames = pending_frames_;
+  if (!pending_values_.empty()) {
+    Compress(pending_values_, &compressed_);
+    frames = frames.empty() ? compressed_ : pending_frames_.append(compressed_);
+  }
+  if (frames.empty()) {
+    return 0;
+  }
+  std::string position;
+  if (files_->is_writing()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const ValueExtent extent, files_->Append(frames));
+    files_->AddBlock(extent.file, block, pending_.bytes);
+    pending_.file = extent.file;
+    position = EncodeExtent(extent);
+  }
+  insert_values_.Bind(1, StoredBlockId(block));
+  insert_values_.BindBlob(2, pending_.file == 0 ? frames : position);
+  LOCKSTEP_RETURN_IF_ERROR(insert_values_.Run());
+  return ChecksumOfValues(block, frames, pending_.file);
+}
+
+void BlockWriter::Release(const StateBlock& block, std::uint64_t bytes) {
+  if (block.file != 0) {
+    files_->Release(block.file, bytes);
+  }
 }
 
 absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_bytes_max) {
@@ -127,7 +152,7 @@ absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_by
   for (const kv::Row& row : delta.changed) {
     LOCKSTEP_RETURN_IF_ERROR(Remove(row.id));
   }
-  LOCKSTEP_RETURN_IF_ERROR(Insert(Merge(ViewsOf(delta.added), ViewsOf(delta.changed))));
+  LOCKSTEP_RETURN_IF_ERROR(Insert(delta));
   for (const std::uint64_t block : std::exchange(changed_, {})) {
     LOCKSTEP_RETURN_IF_ERROR(Compact(block, &compact_bytes_max));
   }
@@ -138,7 +163,25 @@ absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_by
   return absl::OkStatus();
 }
 
+absl::Status BlockWriter::Clean(std::uint32_t file) {
+  // Neighbours are rewritten together, so that their rows fill whole blocks.
+  constexpr std::size_t kRunBytes = 16 * kBlockBytes;
+  for (const std::uint64_t block : files_->BlocksOf(file)) {
+    const BlockIterator first = blocks_.find(block);
+    BlockIterator last = first;
+    for (std::size_t bytes = 0;
+         last != blocks_.end() && last->second.file == file && bytes < kRunBytes; ++last) {
+      bytes += last->second.bytes_in_use;
+    }
+    LOCKSTEP_RETURN_IF_ERROR(Rewrite(first, last, {}));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BlockWriter::Clear() {
+  for (const auto& [id, block] : blocks_) {
+    Release(block, block.bytes_in_use);
+  }
   blocks_.clear();
   deferred_.clear();
   // SQLite does not write the pages that this frees.
@@ -158,6 +201,7 @@ absl::Status BlockWriter::Remove(std::uint64_t id) {
                              [id](const StateBlock::Row& each) { return each.id < id; });
     if (row != block.rows.end() && row->id == id && !row->is_deleted) {
       block.MarkDeleted(*row);
+      Release(block, row->bytes);
       changed_.insert(it->first);
       return absl::OkStatus();
     }
@@ -166,20 +210,23 @@ absl::Status BlockWriter::Remove(std::uint64_t id) {
                 absl::StrFormat("table %s: the row %d is missing", Of(side_, "index@"), id));
 }
 
-absl::Status BlockWriter::Insert(const std::vector<RowView>& rows) {
+absl::Status BlockWriter::Insert(const kv::Delta& delta) {
+  const std::vector<const kv::Row*> rows = WrittenRows(delta);
+  std::span<const kv::RowValue> values = delta.values;
   for (auto row = rows.begin(); row != rows.end();) {
-    const BlockIterator next = blocks_.upper_bound(row->id);
+    const BlockIterator next = blocks_.upper_bound((*row)->id);
     const BlockIterator it = next == blocks_.begin() ? next : std::prev(next);
-    if (it != next && it->second.rows.back().id >= row->id) {
-      const std::uint64_t last = it->second.rows.back().id;
-      const auto end =
-          std::find_if(row, rows.end(), [last](const RowView& each) { return each.id > last; });
-      LOCKSTEP_RETURN_IF_ERROR(Rewrite(it, next, {row, end}));
-      row = end;
+    if (it != next && it->second.rows.back().id >= (*row)->id) {
+      std::deque<std::string> heads;
+      std::vector<kv::SplitRow> within;
+      for (; row != rows.end() && (*row)->id <= it->second.rows.back().id; ++row) {
+        within.push_back(kv::Split(**row, &values, &heads.emplace_back()));
+      }
+      LOCKSTEP_RETURN_IF_ERROR(Rewrite(it, next, within));
       continue;
     }
-    for (; row != rows.end() && (next == blocks_.end() || row->id < next->first); ++row) {
-      LOCKSTEP_RETURN_IF_ERROR(Append(row->id, row->content));
+    for (; row != rows.end() && (next == blocks_.end() || (*row)->id < next->first); ++row) {
+      LOCKSTEP_RETURN_IF_ERROR(Append(kv::Split(**row, &values, &head_)));
     }
     LOCKSTEP_RETURN_IF_ERROR(Flush());
   }
@@ -187,7 +234,7 @@ absl::Status BlockWriter::Insert(const std::vector<RowView>& rows) {
 }
 
 absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
-                                  const std::vector<RowView>& added) {
+                                  const std::vector<kv::SplitRow>& added) {
   std::deque<std::string> contents;  // `rows` point into them
   std::vector<kv::SplitRow> rows;
   for (BlockIterator it = first; it != last; ++it) {
@@ -219,9 +266,7 @@ absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
     }
   }
   const auto kept = static_cast<std::ptrdiff_t>(rows.size());
-  for (const RowView& row : added) {
-    rows.push_back(kv::Split(row, &contents.emplace_back()));
-  }
+  rows.insert(rows.end(), added.begin(), added.end());
   std::inplace_merge(rows.begin(), rows.begin() + kept, rows.end(),
                      [](const auto& a, const auto& b) { return a.head.id < b.head.id; });
   LOCKSTEP_RETURN_IF_ERROR(Delete(first, last));
@@ -238,6 +283,7 @@ absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
 
 absl::Status BlockWriter::Delete(BlockIterator first, BlockIterator last) {
   for (BlockIterator it = first; it != last; ++it) {
+    Release(it->second, it->second.bytes_in_use);
     for (Statement* statement : {&delete_, &delete_values_}) {
       statement->Bind(1, StoredBlockId(it->first));
       LOCKSTEP_RETURN_IF_ERROR(statement->Run());
@@ -262,12 +308,13 @@ absl::Status BlockWriter::Compact(std::uint64_t block, std::uint64_t* budget) {
   }
   const auto fits = [&](BlockIterator neighbour) {
     const std::size_t others = neighbour->second.bytes_in_use;
-    return MayShareBlock(neighbour->first, block) && bytes + others <= kBlockBytes &&
+    return neighbour->second.file == 0 && MayShareBlock(neighbour->first, block) &&
+           bytes + others <= kBlockBytes &&
            std::min(bytes, others) >= std::max(bytes, others) / kMergeRatioMax;
   };
   BlockIterator first = it;
   BlockIterator last = std::next(it);
-  if (bytes <= kBytesLeftMin) {
+  if (bytes <= kBytesLeftMin && it->second.file == 0) {
     while (first != blocks_.begin() && fits(std::prev(first))) {
       --first;
       bytes += first->second.bytes_in_use;

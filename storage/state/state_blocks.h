@@ -6,7 +6,8 @@
 //   (2) Rows whose IDs differ in the highest byte are in different blocks, so that changing one logical table
 //       (core/kv/format/tables.h) does not rewrite another.
 //   (3) At least a quarter of each block is in use, and a block with less than 8 KiB has only much larger or much
-//       smaller neighbours. Restoring this may be deferred if the disk lacks space.
+//       smaller neighbours. Restoring this may be deferred if the disk lacks space. Blocks in value files are
+//       exempt: rewriting them frees nothing until their whole file is cleaned (storage/state/value_file_set.h).
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_BLOCKS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_BLOCKS_H_
@@ -26,6 +27,7 @@
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/block_format.h"
 #include "storage/state/state_tables.h"
+#include "storage/state/value_file_set.h"
 
 namespace lockstep::storage {
 
@@ -51,6 +53,7 @@ struct StateBlock {
   std::vector<Row> rows;  // by ID, ascending
   std::uint32_t bytes = 0;
   std::uint32_t bytes_in_use = 0;
+  std::uint32_t file = 0;  // the number of its value file, if it has one
 };
 using StateBlockMap = std::map<std::uint64_t, StateBlock>;  // by the block's ID
 
@@ -58,8 +61,8 @@ using StateBlockMap = std::map<std::uint64_t, StateBlock>;  // by the block's ID
 // error or a rollback, the writer no longer matches the file.
 class BlockWriter {
  public:
-  // `connection` must outlive this object.
-  BlockWriter(const Connection& connection, Side side);
+  // `connection` and `files` must outlive this object.
+  BlockWriter(const Connection& connection, Side side, ValueFileSet* files);
 
   // Sets the blocks that the side already holds. Call it once, unless the side is empty.
   void Resume(StateBlockMap blocks);
@@ -74,6 +77,9 @@ class BlockWriter {
                      std::uint64_t compact_bytes_max = std::numeric_limits<std::uint64_t>::max());
   bool has_deferred() const { return !deferred_.empty(); }
 
+  // Rewrites the live rows of a value file, which is unused afterwards.
+  absl::Status Clean(std::uint32_t file);
+
   // Removes all rows.
   absl::Status Clear();
 
@@ -82,9 +88,13 @@ class BlockWriter {
 
   absl::Status Append(const kv::SplitRow& row);
   absl::Status Remove(std::uint64_t id);
-  absl::Status Insert(const std::vector<RowView>& rows);
+  absl::Status Insert(const kv::Delta& delta);
+  // Writes the pending values, and returns the column values_checksum.
+  absl::StatusOr<std::uint64_t> WriteValues(std::uint64_t block);
+  void Release(const StateBlock& block, std::uint64_t bytes);
   // Rebuilds the blocks [first, last) from their live rows and `added`, whose IDs lie within their range.
-  absl::Status Rewrite(BlockIterator first, BlockIterator last, const std::vector<RowView>& added);
+  absl::Status Rewrite(BlockIterator first, BlockIterator last,
+                       const std::vector<kv::SplitRow>& added);
   absl::Status Delete(BlockIterator first, BlockIterator last);
   // Restores INVARIANT 3 around a changed block, and writes its deletion bitmap. Subtracts the rewritten bytes from
   // `budget`.
@@ -93,6 +103,7 @@ class BlockWriter {
 
   const Connection* connection_;
   Side side_;
+  ValueFileSet* files_;
   BlockCursor cursor_;
   Statement insert_;
   Statement insert_values_;
@@ -107,7 +118,8 @@ class BlockWriter {
   // The block that Append() fills.
   StateBlock pending_;
   std::string pending_index_;
-  std::string pending_values_;
+  std::string pending_frames_;
+  std::string pending_values_;  // those without a frame
   // Buffers.
   std::string head_;
   std::string compressed_;

@@ -67,6 +67,7 @@ absl::StatusOr<bool> RowReader::NextBlock() {
   if (blocks_ != nullptr) {
     StateBlock& block =
         blocks_->insert_or_assign(blocks_->end(), cursor_.id(), StateBlock())->second;
+    block.file = cursor_.file();
     block.rows.reserve(rows.size());
     for (std::size_t i = 0; i < rows.size(); ++i) {
       block.Add(rows[i].head);
@@ -110,10 +111,10 @@ absl::StatusOr<StoredRows> ReadRows(const Connection& connection, Side side, std
 
 absl::StatusOr<StoredMachine> ReadMachine(const Connection& connection, Side side,
                                           std::uint64_t count, const kv::Summary& summary,
-                                          const raft::MembershipAt& membership, Values values,
+                                          const raft::MembershipAt& membership,
                                           std::string* contradiction) {
   StoredMachine stored;
-  RowReader reader(connection, side, values, &stored.blocks);
+  RowReader reader(connection, side, Values::kSkipped, &stored.blocks);
   std::vector<kv::Row> others;
   reader.Start(kv::kKeyRowsEnd - 1);
   while (true) {

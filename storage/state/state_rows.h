@@ -80,9 +80,10 @@ struct StoredMachine {
   std::unique_ptr<kv::Machine> machine;  // null if the rows contradict each other or the summary
   StateBlockMap blocks;
 };
+// Reads only the index.
 absl::StatusOr<StoredMachine> ReadMachine(const Connection& connection, Side side,
                                           std::uint64_t count, const kv::Summary& summary,
-                                          const raft::MembershipAt& membership, Values values,
+                                          const raft::MembershipAt& membership,
                                           std::string* contradiction);
 
 }  // namespace lockstep::storage

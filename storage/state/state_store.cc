@@ -33,20 +33,24 @@ namespace {
 constexpr std::uint64_t kWalPagesWorthMoving = 1000;
 // It waits so long for loads in flight. A snapshot's view lasts longer, and is not waited for to its end.
 constexpr std::uint64_t kLoadWaitMs = 50;
+// A step of maintenance cleans about this much. A checkpoint cleans half as much as it adds, which keeps up with it.
+constexpr std::uint64_t kCleanedBytesPerStep = 16 << 20;
 
 struct Statements {
   explicit Statements(const Connection& connection)
       : transaction(connection),
         set_summary(connection.Declare(kUpdateSummary)),
         pages(connection),
-        a(connection, Side::kA),
-        b(connection, Side::kB) {}
+        files(connection),
+        a(connection, Side::kA, &files),
+        b(connection, Side::kB, &files) {}
 
   BlockWriter& At(Side side) { return side == Side::kA ? a : b; }
 
   TransactionStatements transaction;
   Statement set_summary;
   PageCounter pages;
+  ValueFileSet files;
   BlockWriter a;
   BlockWriter b;
 };
@@ -80,6 +84,16 @@ class StateStore::Impl {
   std::uint64_t found_format() const { return found_format_; }
   std::uint64_t size_bytes() const { return writer_->size_bytes(); }
   void SetDiskFreeBytes(std::uint64_t bytes) { disk_free_bytes_ = bytes; }
+  void UseValueFiles(std::uint64_t bytes_min) { value_file_bytes_min_ = bytes_min; }
+  std::set<std::uint32_t> LoadedValueFiles() const {
+    CORE_ASSERT(statements_ == nullptr);
+    std::set<std::uint32_t> files;
+    for (const auto& [id, block] : blocks_) {
+      files.insert(block.file);
+    }
+    files.erase(0);
+    return files;
+  }
   absl::StatusOr<StateSpace> Space() const;
 
   absl::Status SetMade();
@@ -102,17 +116,23 @@ class StateStore::Impl {
   absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
 
  private:
+  bool has_old_tables() const { return format_->version < StateFormat7().version; }
   absl::Status TryCreate(const FirstStart& first);
   absl::Status TrySetMade();
   absl::StatusOr<kv::Image> TryLoad();
-  absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(bool verifies);
+  absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(std::uint64_t verified_bytes_max);
   absl::Status TryStartWriting();
   // Gives the file today's format.
   absl::Status Lift();
   absl::Status TryLower(const Format& format);
   absl::Status Scrub(std::uint64_t bytes);
   absl::Status TryMaintain(const Maintenance& maintenance);
-  absl::Status TryApply(const kv::Delta& delta);
+  // `cleaned_bytes` is in addition to the delta's own share.
+  absl::Status TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes = 0);
+  ValueFileSet::Cleaning PlanCleaning(std::uint64_t bytes) const {
+    return statements_->files.PlanCleaning(
+        {bytes, 4 * TidyBytesMax(), is_disk_short_, /*is_busy=*/idle_steps_ == 0});
+  }
   absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part);
   absl::Status TryForgetParts();
   absl::StatusOr<Transaction> Begin();
@@ -120,7 +140,7 @@ class StateStore::Impl {
   absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
   absl::Status MoveWal();
   absl::Status RestartWal(Connection::WalFile file);
-  // Records that the write-ahead log has been moved into the file.
+  // Records that the write-ahead log has been moved into the file, and deletes the unused value files.
   absl::Status NoteWalMoved();
   // The last merge may exceed this by a block.
   std::uint64_t TidyBytesMax() const {
@@ -152,6 +172,8 @@ class StateStore::Impl {
   int idle_steps_ = 0;                      // of maintenance since the last commit
   std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
   std::uint64_t disk_free_bytes_ = std::numeric_limits<std::uint64_t>::max();
+  std::uint64_t value_file_bytes_min_ = std::numeric_limits<std::uint64_t>::max();
+  bool is_disk_short_ = false;
   bool is_pinned_ = false;  // a reader has prevented the last RestartWal()
   PageCounts moved_;        // when the write-ahead log was last moved into the file
 
@@ -224,7 +246,7 @@ absl::StatusOr<kv::Image> StateStore::Impl::Load() {
   CORE_ASSERT(!is_new_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   absl::StatusOr<kv::Image> image =
-      format_ == &StateFormat() ? TryLoad() : ReadOlderState(*writer_, vfs_, *format_);
+      has_old_tables() ? ReadOlderState(*writer_, vfs_, *format_) : TryLoad();
   LOCKSTEP_RETURN_IF_ERROR(Remember(image.status()));
   loaded_ = true;
   return image;
@@ -242,34 +264,40 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::LoadMachine(
     std::uint64_t verified_bytes_max) {
   CORE_ASSERT(!is_new_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
-  absl::StatusOr<std::unique_ptr<kv::Machine>> machine =
-      TryLoadMachine(size_bytes() <= verified_bytes_max);
+  absl::StatusOr<std::unique_ptr<kv::Machine>> machine = TryLoadMachine(verified_bytes_max);
   LOCKSTEP_RETURN_IF_ERROR(Remember(machine.status()));
   loaded_ = true;
   return machine;
 }
 
-absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(bool verifies) {
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(
+    std::uint64_t verified_bytes_max) {
   std::string error;
-  if (format_ != &StateFormat()) {
+  if (has_old_tables()) {
     LOCKSTEP_ASSIGN_OR_RETURN(kv::Image image, ReadOlderState(*writer_, vfs_, *format_));
     std::optional<kv::Machine> machine = kv::Machine::FromImage(std::move(image), &error);
     return machine.has_value() ? absl::StatusOr<std::unique_ptr<kv::Machine>>(
                                      std::make_unique<kv::Machine>(*std::move(machine)))
                                : Damage(*writer_, error);
   }
-  if (verifies) {
+  if (size_bytes() <= verified_bytes_max) {
     LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      StoredMachine data,
-      ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary, stored_.membership,
-                  verifies ? Values::kVerified : Values::kSkipped, &error));
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
+                            ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary,
+                                        stored_.membership, &error));
   if (data.machine == nullptr) {
     return Damage(*writer_, error);
   }
   blocks_ = std::move(data.blocks);
+  std::uint64_t bytes = size_bytes();
+  for (const auto& [id, block] : blocks_) {
+    bytes += block.file == 0 ? 0 : block.bytes;
+  }
+  if (bytes <= verified_bytes_max) {
+    LOCKSTEP_RETURN_IF_ERROR(Scrub(std::numeric_limits<std::uint64_t>::max()));
+  }
   return std::move(data.machine);
 }
 
@@ -305,17 +333,17 @@ absl::Status StateStore::Impl::TryStartWriting() {
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "67108864", "67108864"));
   writer_->CountWalPages();
   statements_ = std::make_unique<Statements>(*writer_);
+  statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
+  LOCKSTEP_RETURN_IF_ERROR(statements_->files.Measure());
   if (format_ != &StateFormat()) {
     const absl::Status lifted = Lift();
-    if (absl::IsResourceExhausted(lifted)) {
+    if (absl::IsResourceExhausted(lifted) && found_format_ < StateFormat7().version) {
       return absl::ResourceExhaustedError(
           absl::StrFormat("%s; converting the file from format %d needs free space for twice the "
                           "data, and no data is lost: free some space and start again",
                           lifted.message(), found_format_));
     }
     LOCKSTEP_RETURN_IF_ERROR(lifted);
-  } else {
-    statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
   }
   LOCKSTEP_RETURN_IF_ERROR(NoteWalMoved());
   // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
@@ -326,8 +354,11 @@ absl::Status StateStore::Impl::TryStartWriting() {
 absl::Status StateStore::Impl::Lift() {
   LOCKSTEP_RETURN_IF_ERROR(EnableShrinking(*writer_));
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored,
-                            MigrateTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
+  StoredSummary stored = stored_;
+  if (has_old_tables()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(stored,
+                              MigrateTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
+  }
   LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, StateFormat(), identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
   stored_ = std::move(stored);
@@ -338,9 +369,15 @@ absl::Status StateStore::Impl::Lift() {
 absl::Status StateStore::Impl::Lower(Release release) {
   CORE_ASSERT(loaded_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
-  const Format& format = release == Release::k01 ? StateFormat3() : StateFormat6();
+  const Format& format = release == Release::k01   ? StateFormat3()
+                         : release == Release::k02 ? StateFormat6()
+                                                   : StateFormat7();
   if (format_->version <= format.version) {
     return absl::OkStatus();
+  }
+  if (release == Release::k03 && stored_.membership.membership.rules > raft::kRulesOfRelease03) {
+    return absl::FailedPreconditionError(writer_->path() +
+                                         ": the cluster version is too high for release 0.3");
   }
   written_ = true;
   LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
@@ -351,13 +388,16 @@ absl::Status StateStore::Impl::TryLower(const Format& format) {
   LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
   TransactionStatements statements(*writer_);
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
-  if (format_ != &StateFormat()) {
-    BlockWriter rows(*writer_, Side::kA);
+  if (has_old_tables()) {
+    ValueFileSet files(*writer_);
+    BlockWriter rows(*writer_, Side::kA, &files);
     LOCKSTEP_RETURN_IF_ERROR(MigrateTables(*writer_, vfs_, *format_, &rows).status());
   }
   const bool has_blocks = &format == &StateFormat6();
-  LOCKSTEP_RETURN_IF_ERROR(has_blocks ? DowngradeTablesTo6(*writer_, vfs_)
-                                      : DowngradeTablesTo3(*writer_));
+  if (&format != &StateFormat7()) {
+    LOCKSTEP_RETURN_IF_ERROR(has_blocks ? DowngradeTablesTo6(*writer_, vfs_)
+                                        : DowngradeTablesTo3(*writer_));
+  }
   LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, format, identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
   format_ = &format;
@@ -379,9 +419,11 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   const std::uint64_t to_shrink = PagesToShrink(pages, disk_free_bytes_);
-  const bool tidies = statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0;
+  is_disk_short_ = maintenance.is_disk_short;
+  const bool tidies = (statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0) ||
+                      !PlanCleaning(kCleanedBytesPerStep).files.empty();
   // Both free space only once the write-ahead log is moved. Until then they take space.
-  if (is_pinned_ || tidies || to_shrink > 0) {
+  if (is_pinned_ || tidies || to_shrink > 0 || statements_->files.HasUnused()) {
     LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
   }
   if (is_pinned_) {
@@ -391,7 +433,7 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
     kv::Delta unchanged;
     unchanged.summary = stored_.summary;
     unchanged.membership = stored_.membership;
-    LOCKSTEP_RETURN_IF_ERROR(TryApply(unchanged));
+    LOCKSTEP_RETURN_IF_ERROR(TryApply(unchanged, kCleanedBytesPerStep));
   }
   const bool has_shrunk = to_shrink > 0;
   if (has_shrunk) {
@@ -411,7 +453,8 @@ absl::StatusOr<StateSpace> StateStore::Impl::Space() const {
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   return StateSpace{
       .reusable_bytes = is_pinned_ ? 0 : pages.free * pages.page_bytes,
-      .pending_bytes = (pages.all - std::min(pages.all, moved_.all)) * pages.page_bytes};
+      .pending_bytes = (pages.all - std::min(pages.all, moved_.all)) * pages.page_bytes,
+      .value_file_bytes = statements_->files.file_bytes()};
 }
 
 absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
@@ -439,7 +482,7 @@ absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const 
   Loader& own = loaders_.at(loader);
   if (!own.values.has_value()) {
     LOCKSTEP_ASSIGN_OR_RETURN(own.connection, ConnectToRead(writer_->path(), vfs_));
-    own.values.emplace(*own.connection);
+    own.values.emplace(*own.connection, statements_->files.readers());
   }
   return own.values->Read(rows);
 }
@@ -513,21 +556,38 @@ absl::Status StateStore::Impl::RestartWal(Connection::WalFile file) {
 absl::Status StateStore::Impl::NoteWalMoved() {
   LOCKSTEP_ASSIGN_OR_RETURN(moved_, statements_->pages.Count());
   is_pinned_ = false;
-  return absl::OkStatus();
+  return statements_->files.DeleteUnused();
 }
 
 absl::StatusOr<Transaction> StateStore::Impl::Begin() {
   return Transaction::Begin(&statements_->transaction);
 }
 
-absl::Status StateStore::Impl::TryApply(const kv::Delta& delta) {
+absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes) {
   CORE_ASSERT(delta.summary.applied_index >= stored_.summary.applied_index);
   CORE_ASSERT(delta.summary.revision >= stored_.summary.revision);
   StoredSummary stored = stored_;
   stored.summary = delta.summary;
   stored.membership = delta.membership;
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
-  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Apply(delta, TidyBytesMax()));
+  std::uint64_t value_bytes = 0;
+  for (const kv::RowValue& value : delta.values) {
+    value_bytes += value.bytes.size();
+  }
+  // On a nearly full disk, the free pages of state.db may be most of the space that is left.
+  const bool has_space = value_bytes <= OptionalWriteBytes(disk_free_bytes_);
+  const ValueFileSet::Cleaning cleaning =
+      PlanCleaning(has_space ? cleaned_bytes + value_bytes / 2 : 0);
+  if (value_bytes + cleaning.bytes >= value_file_bytes_min_ && has_space &&
+      delta.membership.membership.rules >= raft::kRulesWithValueFiles) {
+    statements_->files.BeginFile();
+  }
+  BlockWriter& blocks = statements_->At(stored_.side);
+  LOCKSTEP_RETURN_IF_ERROR(blocks.Apply(delta, TidyBytesMax()));
+  for (const std::uint32_t file : cleaning.files) {
+    LOCKSTEP_RETURN_IF_ERROR(blocks.Clean(file));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(statements_->files.FinishFile());
   stored.rows = stored.rows + delta.added.size() - delta.removed.size();
   return Commit(stored, &transaction);
 }
@@ -566,7 +626,7 @@ absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotP
   // Complete: the index on the disk is looked at. Its digests were computed here from what was sent.
   LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
                             ReadMachine(*writer_, side, stored.received_rows, sent->summary,
-                                        sent->membership, Values::kSkipped, &outcome.rejected));
+                                        sent->membership, &outcome.rejected));
   if (data.machine == nullptr) {
     return outcome;
   }
@@ -653,6 +713,8 @@ absl::Status StateStore::ReadKeyRows(const TakeRow& take,
   return impl_->ReadKeyRows(take, take_corrupt);
 }
 void StateStore::SetDiskFreeBytes(std::uint64_t bytes) { impl_->SetDiskFreeBytes(bytes); }
+void StateStore::UseValueFiles(std::uint64_t bytes_min) { impl_->UseValueFiles(bytes_min); }
+std::set<std::uint32_t> StateStore::LoadedValueFiles() const { return impl_->LoadedValueFiles(); }
 absl::Status StateStore::Maintain(const Maintenance& maintenance) {
   return impl_->Maintain(maintenance);
 }

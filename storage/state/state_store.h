@@ -1,7 +1,7 @@
 // state.db: a node's data as of one applied index, on SQLite (docs/internals/storage.md).
 // It is the node's snapshot: brought up to date by what changed since the last checkpoint.
 //
-// LAYOUT  (PRAGMA application_id = "LKst", user_version = 7; see also storage/sqlite/database_file.h)
+// LAYOUT  (PRAGMA application_id = "LKst", user_version = 8; see also storage/sqlite/database_file.h)
 //   index_a, values_a, gone_a
 //                   the rows of the data (core/kv/rows.h), in blocks (storage/state/block_format.h)
 //   index_b, values_b, gone_b
@@ -32,6 +32,7 @@
 #include <functional>
 #include <limits>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -52,7 +53,10 @@ namespace lockstep::storage {
 inline constexpr std::uint64_t kForeignLockMsMax = 60'000;
 
 // The format above: state.db's `user_version`.
-inline constexpr std::uint64_t kStateFormatVersion = 7;
+inline constexpr std::uint64_t kStateFormatVersion = 8;
+
+// A checkpoint with this many bytes of values writes them to a value file (storage/state/value_file.h).
+inline constexpr std::uint64_t kValueFileBytesMin = 1 << 20;
 
 // So many loads of values can wait for the device at once.
 inline constexpr std::size_t kLoaders = 4;
@@ -68,9 +72,10 @@ struct StateSpace {
   std::uint64_t reusable_bytes = 0;
   // By which it will grow when the write-ahead log is moved into it.
   std::uint64_t pending_bytes = 0;
+  std::uint64_t value_file_bytes = 0;
 };
 
-enum class Release : std::uint8_t { k01, k02 };
+enum class Release : std::uint8_t { k01, k02, k03 };
 
 // The steps of a start, in this order: Open(); Create() if is_new(), else Load() or
 // LoadMachine(); StartWriting(); then any number of the rest. Nothing before StartWriting() changes
@@ -116,7 +121,7 @@ class StateStore {
   // REQUIRES: !is_new(), and StartWriting() was not called.
   absl::StatusOr<kv::Image> Load();
   // The state machine, without its values unless the file has an older format. DataLoss also if the rows contradict
-  // each other. Reads only the index if the file has more than `verified_bytes_max`; otherwise it verifies all of it.
+  // each other. Reads only the index if the files have more than `verified_bytes_max`; otherwise it verifies all.
   absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine(
       std::uint64_t verified_bytes_max = std::numeric_limits<std::uint64_t>::max());
 
@@ -173,6 +178,12 @@ class StateStore {
   // What the write-ahead log may still take from the file system; unlimited until the first call. Shrinking the file
   // and merging its blocks use only a part of that, and wait while a reader pins the write-ahead log.
   void SetDiskFreeBytes(std::uint64_t bytes);
+
+  // Lets Apply() and Maintain() create value files for at least `bytes_min` of values, once the cluster version allows
+  // it. By default all values are written to state.db, which can then be moved as one file.
+  void UseValueFiles(std::uint64_t bytes_min);
+  // Returns the numbers of the value files that the index refers to. REQUIRES: StartWriting() was not called.
+  std::set<std::uint32_t> LoadedValueFiles() const;
 
   // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
   absl::Status Maintain(const Maintenance& maintenance);

@@ -55,7 +55,7 @@ const char kUpdateSummary[] =
     // An UPDATE that might change several rows would keep a copy of the page.
     "checksum = ? WHERE one = 1";
 
-const Format& StateFormat() {
+const Format& StateFormat7() {
   constexpr char kIndexColumns[] =
       "(id INTEGER PRIMARY KEY, rows BLOB NOT NULL, values_checksum INTEGER NOT NULL, checksum "
       "INTEGER NOT NULL)";
@@ -63,7 +63,7 @@ const Format& StateFormat() {
   static const Format format = {
       .name = "state of Lockstep (state.db)",
       .application_id = kStateApplicationId,
-      .version = kStateFormatVersion,
+      .version = 7,
       .tables = {{"index_a", absl::StrCat("CREATE TABLE index_a", kIndexColumns)},
                  {"values_a", absl::StrCat("CREATE TABLE values_a", kValuesColumns)},
                  {"gone_a", absl::StrCat("CREATE TABLE gone_a", kGoneRowsColumns)},
@@ -73,6 +73,16 @@ const Format& StateFormat() {
                  {"summary", kSummaryTable}},
       .older = &StateFormat6(),
       .holds_values = true};
+  return format;
+}
+
+const Format& StateFormat() {
+  static const Format format = [] {
+    Format next = StateFormat7();
+    next.version = kStateFormatVersion;
+    next.older = &StateFormat7();
+    return next;
+  }();
   return format;
 }
 

@@ -18,6 +18,8 @@
 namespace lockstep::storage {
 
 const Format& StateFormat();
+// The format of release 0.3, which has the same tables.
+const Format& StateFormat7();
 
 // There are two sets of tables: one holds the data, the other what was received of a snapshot.
 enum class Side : std::uint8_t { kA = 0, kB = 1 };

@@ -6,11 +6,12 @@
 
 namespace lockstep::storage {
 
-ValueReader::ValueReader(const Connection& connection)
+ValueReader::ValueReader(const Connection& connection,
+                         const std::shared_ptr<ValueFileReaders>& readers)
     : connection_(connection),
       select_side_(connection_.Declare("SELECT side FROM summary")),
-      a_(connection_, Side::kA),
-      b_(connection_, Side::kB) {}
+      a_(connection_, Side::kA, readers),
+      b_(connection_, Side::kB, readers) {}
 
 absl::StatusOr<std::vector<Bytes>> ValueReader::Read(std::span<const std::uint64_t> rows) {
   absl::StatusOr<std::vector<Bytes>> values = TryRead(rows);

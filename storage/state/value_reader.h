@@ -4,6 +4,7 @@
 #define LOCKSTEP_STORAGE_STATE_VALUE_READER_H_
 
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <vector>
 
@@ -17,9 +18,11 @@ namespace lockstep::storage {
 class ValueReader {
  public:
   // `connection` must outlive this.
-  explicit ValueReader(const Connection& connection);
+  explicit ValueReader(const Connection& connection,
+                       const std::shared_ptr<ValueFileReaders>& readers = nullptr);
 
   // Returns the values of `rows` (stored versions of keys), whose IDs must ascend. The value of a missing row is empty.
+  // A value that was stored as a frame of its own is returned as that frame, which is shorter than the value.
   absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
 
  private:

@@ -316,7 +316,9 @@ bool WriteConcurrently(int threads, std::uint64_t count,
 }
 
 bool Fill(net::Client& client, std::uint64_t keys, std::uint64_t value_bytes) {
-  const std::string value(value_bytes, 'v');
+  std::string value(value_bytes, 'v');
+  Random random(1);  // a compressible value would not fill the log
+  std::generate(value.begin(), value.end(), [&] { return static_cast<char>(random.Next()); });
   return WriteConcurrently(
       64, keys, [&](std::uint64_t n) { return client.Put(absl::StrCat("key", n), value).done(); });
 }

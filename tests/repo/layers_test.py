@@ -62,7 +62,7 @@ CORE_MAY_INCLUDE = {
     'absl/strings/str_cat.h', 'absl/strings/str_format.h', 'absl/strings/str_join.h',
     'absl/strings/string_view.h', 'absl/types/span.h',
     'google/protobuf/arena.h', 'google/protobuf/io/coded_stream.h',
-    'google/protobuf/io/zero_copy_stream_impl_lite.h', 'google/protobuf/message_lite.h',
+    'google/protobuf/io/zero_copy_stream_impl_lite.h', 'google/protobuf/message_lite.h', 'zstd.h',
 }
 
 # What would let real time, threads, chance or a hash's order into a simulated run.
@@ -78,6 +78,7 @@ INCLUDE_EXCEPTIONS = {
     ('sim/history/linearizability', 'absl/container/flat_hash_map.h'):
         'the checker looks up in them and never iterates',
     ('server/node/', 'atomic'): 'the real shell calls it from several threads',
+    ('storage/state/value_file.h', 'mutex'): "the real shell's load threads share the open files",
     ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',
     ('server/node/datadir/directory.cc', 'absl/time/civil_time.h'): 'calendar arithmetic; no clock or time zone',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
@@ -96,6 +97,7 @@ INCLUDE_EXCEPTIONS = {
 # What core's object files may import from C: memory, exceptions, and what compilers add.
 CORE_MAY_IMPORT_FROM_C = re.compile(
     r'^(mem(cpy|move|cmp|set|chr)|bcmp|str(len|cmp|ncmp|chr)|abort|'
+    r'ZSTD_\w+|'  # computes on memory, in the calling thread
     r'__assert_fail|'  # Abseil's and protobuf's own assertions
     r'__cxa_\w+|__dynamic_cast|_Unwind_\w+|__gxx_personality_v0|__stack_chk_fail|__dso_handle|'
     r'_GLOBAL_OFFSET_TABLE_|__tls_get_addr|__(u?div|u?mod|mul)[dt]i[34]|__popcountdi2|'
@@ -143,6 +145,8 @@ IMPORT_EXCEPTIONS = [
     ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
     # Looks up the fields of a JSON object in a map of protobuf's, and never iterates over it.
     ('server/node', r'restored_wal|node_files', r'_Hash_bytes|hash_internal'),
+    # Never contended in a simulation, which has one thread.
+    ('storage', r'value_file|storage-unity', r'^pthread_mutex_(un)?lock$'),
     # Real time for people, as for the include above.
     ('sim', r'^world_run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
 ]

@@ -7,6 +7,7 @@ sim_disk_tests = {
   'sim_disk' : ['disk/disk_checkpoint_test.cc', 'disk/disk_crash_test.cc', 'disk/disk_fault_test.cc', 'disk/disk_file_system_test.cc',
     'disk/disk_model_test.cc', 'disk/disk_sharing_test.cc', 'disk/disk_test.cc', 'disk/disk_vfs_test.cc'],
   'storage_crash' : ['disk/format_change_test.cc', 'disk/storage_crash_test.cc', 'disk/storage_lock_test.cc'],
+  'value_files' : ['disk/value_files_test.cc'],
 }
 sim_disk_test_src = files('disk/disk_db.cc', 'disk/disk_workload.cc', 'disk/storage_workload.cc', '../storage/models.cc')
 foreach name, sources : sim_disk_tests

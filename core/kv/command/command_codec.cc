@@ -55,8 +55,9 @@ inline OperationView ShallowViewOf(const Operation& operation) {
             .without_previous = put->without_previous,
             .keeps_value = put->keeps_value,
             .keeps_lease = put->keeps_lease,
+            .is_compressed = !put->compressed.empty(),
             .key = put->key,
-            .value = put->value,
+            .value = put->compressed.empty() ? put->value : put->compressed,
             .lease = put->lease};
   }
   if (const auto* removal = std::get_if<DeleteRange>(&operation)) {
@@ -90,6 +91,7 @@ std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
 std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
 
 std::uint32_t VersionOfOperation(const OperationView& operation) {
+  if (operation.is_compressed) return raft::kRulesWithCompressedValues;
   return !IsPlain(operation) ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
 }
 std::uint32_t VersionOfOperation(const Operation& operation) {
@@ -286,11 +288,12 @@ class CommandWriter {
   void Write(const Put& put) {
     using Fields = format::Put;
     out_.Bytes(Fields::kKeyFieldNumber, put.key)
-        .Bytes(Fields::kValueFieldNumber, put.value)
+        .Bytes(Fields::kValueFieldNumber, put.compressed.empty() ? put.value : std::string_view())
         .Number(Fields::kWithoutPreviousFieldNumber, put.without_previous ? 1 : 0)
         .Number(Fields::kLeaseFieldNumber, put.lease.value)
         .Number(Fields::kKeepsValueFieldNumber, put.keeps_value ? 1 : 0)
-        .Number(Fields::kKeepsLeaseFieldNumber, put.keeps_lease ? 1 : 0);
+        .Number(Fields::kKeepsLeaseFieldNumber, put.keeps_lease ? 1 : 0)
+        .Bytes(Fields::kCompressedFieldNumber, put.compressed);
   }
 
  private:
@@ -336,8 +339,14 @@ bool ParsePut(CanonicalReader in, OperationView& put) {
   if (!in.Flag(Fields::kWithoutPreviousFieldNumber, put.without_previous)) return false;
   if (in.Done()) return true;  // the common case
   put.lease = {in.Number(Fields::kLeaseFieldNumber)};
-  return in.Flag(Fields::kKeepsValueFieldNumber, put.keeps_value) &&
-         in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
+  if (!in.Flag(Fields::kKeepsValueFieldNumber, put.keeps_value) ||
+      !in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease))
+    return false;
+  if (put.value.empty()) {
+    put.value = in.Bytes(Fields::kCompressedFieldNumber);
+    put.is_compressed = !put.value.empty();
+  }
+  return in.Done() && (!put.is_compressed || CompressedValue::IsValid(put.key, put.value));
 }
 
 bool Parse(CanonicalReader in, Range& range) {
@@ -375,7 +384,8 @@ bool Parse(CanonicalReader in, OperationView& operation, TransactionView& whole,
     operation = {.kind = Kind::kGet, .key = *get};
   } else if (const auto put = in.Present(Fields::kPutFieldNumber)) {
     operation.kind = Kind::kPut;
-    if (!ParsePut(CanonicalReader(*put), operation)) return false;
+    if (!ParsePut(CanonicalReader(*put), operation) || (operation.is_compressed && depth > 0))
+      return false;
   } else if (const auto deleted = in.Present(Fields::kDeleteKeyFieldNumber)) {
     operation = {.kind = Kind::kDelete, .key = *deleted};
   } else if (const auto range = in.Present(Fields::kRangeFieldNumber)) {
@@ -549,9 +559,12 @@ Operation ToOperation(const OperationView& view, const TransactionView& whole) {
   switch (view.kind) {
     case OperationView::Kind::kGet:
       return Get{std::string(view.key)};
-    case OperationView::Kind::kPut:
-      return Put{std::string(view.key), std::string(view.value), view.without_previous, view.lease,
-                 view.keeps_value,      view.keeps_lease};
+    case OperationView::Kind::kPut: {
+      Put put{std::string(view.key), {}, view.without_previous, view.lease, view.keeps_value,
+              view.keeps_lease};
+      (view.is_compressed ? put.compressed : put.value) = view.value;
+      return put;
+    }
     case OperationView::Kind::kDelete:
       return Delete{std::string(view.key)};
     case OperationView::Kind::kRange:
@@ -642,6 +655,13 @@ bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credent
 }
 
 std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials) {
+  std::optional<Command> command = DecodeForwarded(bytes, credentials);
+  auto* const transact = command.has_value() ? std::get_if<Transact>(&*command) : nullptr;
+  if (transact != nullptr && !DecompressValues(transact->transaction)) return std::nullopt;
+  return command;
+}
+
+std::optional<Command> DecodeForwarded(std::string_view bytes, Credentials* credentials) {
   CommandView view;
   return ReadCommand(bytes, view, credentials) ? std::optional(ToCommand(view)) : std::nullopt;
 }

@@ -12,6 +12,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "core/bytes.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/types.h"
 
 namespace lockstep::kv {
@@ -31,12 +32,17 @@ struct OperationView {
   bool without_previous = false;  // for kPut and kDeleteRange
   bool keeps_value = false;       // for kPut, like keeps_lease, value and lease
   bool keeps_lease = false;
+  bool is_compressed = false;  // `value` is an encoded CompressedValue
   std::string_view key;
   std::string_view value;
   LeaseId lease;
   std::string_view end;    // for kDeleteRange
   std::size_t index = 0;   // into TransactionView::ranges or ::nested
   std::uint64_t hash = 0;  // the key's hash, set by Store::Expect()
+
+  std::uint64_t value_size() const {
+    return is_compressed ? CompressedValue::Of(value).size : value.size();
+  }
 };
 
 struct TransactionView {
@@ -78,6 +84,8 @@ using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compac
 // Decodes a log entry's command without copying: `bytes` must outlive `view`. Returns false, and leaves
 // `view` unspecified, if the bytes are malformed.
 bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials = nullptr);
+// Like DecodeCommand(), for a command that will only be encoded again: a compressed put gets no plain value.
+std::optional<Command> DecodeForwarded(std::string_view bytes, Credentials* credentials);
 // Returns the lowest cluster version that can decode the command.
 std::uint32_t VersionOf(const CommandView& command);
 

@@ -37,12 +37,8 @@ std::uint64_t WordAt(const char* bytes, std::size_t size) {
   return word;
 }
 
-void Add(Hasher& hasher, const KeyRowView& row) {
-  hasher.Text(row.key)
-      .Text(row.value)
-      .Number(row.create_revision.value)
-      .Number(row.id.revision.value)
-      .Number(row.version);
+void AddRevisions(Hasher& hasher, const KeyRowView& row) {
+  hasher.Number(row.create_revision.value).Number(row.id.revision.value).Number(row.version);
 }
 
 // The first releases know no leases: without one, the hash is as theirs.
@@ -51,7 +47,8 @@ void AddLease(Hasher& hasher, LeaseId lease) {
 }
 
 void Add(Hasher& hasher, const KeyValue& key_value) {
-  Add(hasher, ViewOf({{key_value.mod_revision, 0}, key_value}));
+  hasher.Text(key_value.key).Text(key_value.value);
+  AddRevisions(hasher, ViewOf({{key_value.mod_revision, 0}, key_value}));
   AddLease(hasher, key_value.lease);
 }
 
@@ -112,8 +109,16 @@ std::uint64_t Hasher::Finish() const {
 }
 
 std::uint64_t DigestOf(const KeyRowView& row) {
-  Hasher hasher(kKeyRow);
-  Add(hasher, row);
+  return DigestOf(row, HashKeyAndValue(row.key, row.value));
+}
+
+std::uint64_t HashKeyAndValue(std::string_view key, std::string_view value) {
+  return Hasher(kKeyRow).Text(key).Text(value).state();
+}
+
+std::uint64_t DigestOf(const KeyRowView& row, std::uint64_t key_and_value_hash) {
+  Hasher hasher = Hasher::Resume(key_and_value_hash);
+  AddRevisions(hasher, row);
   hasher.Number(row.id.sub);
   AddLease(hasher, row.lease);
   return hasher.Finish();

@@ -31,11 +31,22 @@ class Hasher {
 
   std::uint64_t Finish() const;
 
+  // These let another process continue a hash.
+  std::uint64_t state() const { return state_; }
+  static Hasher Resume(std::uint64_t state) {
+    Hasher hasher(0);
+    hasher.state_ = state;
+    return hasher;
+  }
+
  private:
   std::uint64_t state_ = 0;
 };
 
 std::uint64_t DigestOf(const KeyRowView& row);
+// Its two steps. The second reads neither row.key nor row.value.
+std::uint64_t HashKeyAndValue(std::string_view key, std::string_view value);
+std::uint64_t DigestOf(const KeyRowView& row, std::uint64_t key_and_value_hash);
 inline std::uint64_t DigestOf(const KeyRow& row) { return DigestOf(ViewOf(row)); }
 std::uint64_t DigestOf(const HistoryRow& row);
 std::uint64_t DigestOf(const LeaseRow& row);

@@ -116,7 +116,7 @@ void AppendContent(const KeyRowView& row, std::string* content) {
 
 Row ToRow(const KeyRowView& row) {
   Row out{.id = RowIdOf(row.id), .content = {}};
-  const std::size_t numbers_bytes = row.version == 0 ? 3 : 48;  // a tombstone has only its key
+  const std::size_t numbers_bytes = row.version == 0 ? 3 : 24;  // a tombstone has only its key
   out.content.reserve(numbers_bytes + row.key.size() + row.value.size());
   AppendContent(row, &out.content);
   return out;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/format/tables.h"
 
@@ -128,7 +129,7 @@ History::~History() {
 // ---- Changes
 
 const Version* History::Put(const HashedKey& at, const RowId& id, std::string_view value,
-                            const Bytes* source, LeaseId lease) {
+                            const Bytes* source, LeaseId lease, bool is_compressed) {
   Key* key = const_cast<Key*>(FindKey(at));
   KeyRowView row{.id = id,
                  .key = at.key,
@@ -138,7 +139,7 @@ const Version* History::Put(const HashedKey& at, const RowId& id, std::string_vi
                  .value = value};
   if (key == nullptr) {
     key = MakeKey(at.key);
-    const Version* const created = Append(key, row, source);
+    const Version* const created = Append(key, row, source, is_compressed);
     index_.Insert(key);
     tree_.Insert(key, true);
     return created;
@@ -146,11 +147,11 @@ const Version* History::Put(const HashedKey& at, const RowId& id, std::string_vi
   Version* const before = key->newest;
   if (before->is_delete()) {
     tree_.SetLive(at.key, true);
-    return Append(key, row, source);
+    return Append(key, row, source, is_compressed);
   }
   row.create_revision = before->create_revision();
   row.version = before->version() + 1;
-  const Version* const put = Append(key, row, source);
+  const Version* const put = Append(key, row, source, is_compressed);
   if (!keeps_history_) Erase(before);
   return put;
 }
@@ -173,18 +174,25 @@ Key* History::MakeKey(std::string_view bytes) {
 }
 
 const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* source,
-                               const RowView* stored) {
+                               bool is_compressed, const RowView* stored) {
   if (key->newest != nullptr && !key->newest->is_delete()) {
     live_bytes_ -= key->newest->bytes();
     live_key_bytes_ -= key->key().size();
     past_bytes_ += key->newest->bytes();
   }
   Version* const added = versions_.Append(key, row.id, row.create_revision, row.version, row.lease);
+  const auto share = [source](std::string_view bytes) {
+    return source == nullptr ? Bytes::Copy(bytes) : source->Part(bytes);
+  };
   if (stored != nullptr && stored->value_bytes != 0) {
     cache_.AddAbsent(added, stored->value_bytes);
     added->digest = stored->digest;
+  } else if (is_compressed) {
+    const CompressedValue value = CompressedValue::Of(row.value);
+    cache_.Add(added, share(value.frame), value.size);
+    added->digest = DigestOf(row, value.hash);
   } else {
-    cache_.Add(added, source == nullptr ? Bytes::Copy(row.value) : source->Part(row.value));
+    cache_.Add(added, share(row.value), row.value.size());
     added->digest = DigestOf(row);
   }
   digest_ += added->digest;
@@ -285,6 +293,15 @@ void History::SweepAt(Version* version) {
 }
 
 // ---- Reading
+
+void History::PrefetchGets(std::span<const std::uint64_t> hashes) const {
+  for (const std::uint64_t hash : hashes) PrefetchBucket(hash);
+  for (const std::uint64_t hash : hashes) PrefetchKey(hash);
+  for (const std::uint64_t hash : hashes) PrefetchVersion(hash);
+  for (const std::uint64_t hash : hashes) {
+    if (Key* const* const key = index_.Guess(hash)) (*key)->newest->PrefetchValue();
+  }
+}
 
 const Key* History::FindKey(const HashedKey& at) const {
   Key* const* const found = at.hash == 0 ? index_.Find(at.key) : index_.Find(at.key, at.hash);
@@ -457,7 +474,7 @@ const char* History::Load(const KeyRowView& row, const RowView& stored, Revision
   if (row.version == 0 && !keeps_history_) return "is a tombstone, but no history is kept";
 
   Key* const key = found == nullptr ? MakeKey(row.key) : const_cast<Key*>(found);
-  Append(key, row, nullptr, &stored);
+  Append(key, row, nullptr, /*is_compressed=*/false, &stored);
   if (found == nullptr) {
     index_.Insert(key);
     keys.emplace_back(key, true);
@@ -477,7 +494,7 @@ std::vector<Row> History::Rows(std::uint64_t after) const {
             [](const Version* a, const Version* b) { return a->row_id() < b->row_id(); });
   std::vector<Row> rows;
   rows.reserve(versions.size());
-  for (const Version* version : versions) rows.push_back(ToRow(version->view()));
+  for (const Version* version : versions) rows.push_back(ToRow(version->view(version->value())));
   return rows;
 }
 
@@ -492,7 +509,11 @@ void History::TakeRows(Delta& delta) {
   removed_.clear();
   for (const Version* version = versions_.First(delta_id_ + 1); version != nullptr;
        version = Versions::Next(version)) {
-    delta.added.push_back(ToRow(version->view()));
+    delta.added.push_back(ToRow(version->view({})));
+    if (version->value_size() > 0) {
+      delta.values.push_back(
+          {version->row_id(), version->value_or_frame(), version->value_size(), version->digest});
+    }
     delta_id_ = version->row_id();
   }
   appended_ = 0;

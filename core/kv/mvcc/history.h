@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -59,9 +60,10 @@ class History {
     std::string_view key;
     std::uint64_t hash = 0;  // HashOf(key), or 0 if it is not known
   };
-  // Creates the key if it does not exist. If `source` is not null, `value` points into it and shares its memory.
+  // Creates the key if it does not exist. If `source` is not null, `value` points into it and shares its memory. With
+  // `is_compressed`, it is an encoded CompressedValue.
   const Version* Put(const HashedKey& at, const RowId& id, std::string_view value,
-                     const Bytes* source, LeaseId lease);
+                     const Bytes* source, LeaseId lease, bool is_compressed = false);
   // REQUIRES: the key exists.
   void Delete(const HashedKey& at, const RowId& id);
 
@@ -167,6 +169,8 @@ class History {
   void PrefetchVersion(std::uint64_t hash) const {
     if (Key* const* const key = index_.Guess(hash)) Prefetch((*key)->newest, sizeof(Version));
   }
+  // Prefetches all that gets of these keys will read, so that their cache misses overlap.
+  void PrefetchGets(std::span<const std::uint64_t> hashes) const;
   static std::uint64_t HashOf(std::string_view key);
 
  private:
@@ -196,7 +200,7 @@ class History {
   Key* MakeKey(std::string_view bytes);
   // `stored` is the row that the version is loaded from, if any.
   const Version* Append(Key* key, const KeyRowView& row, const Bytes* source,
-                        const RowView* stored = nullptr);
+                        bool is_compressed = false, const RowView* stored = nullptr);
   void Erase(Version* version);
   // REQUIRES: the key has no versions.
   void EraseKey(Key* key);

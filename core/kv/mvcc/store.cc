@@ -151,7 +151,8 @@ Task<> Store::AddPath(const TransactionView& transaction, Path& path, Work& work
 
 std::optional<bool> Store::HoldsNow(const ConditionView& condition, Revision revision) const {
   const Version* const version = history_.FindAt(condition.key, revision);
-  if (condition.target == Target::kValue && version != nullptr && !version->has_value()) {
+  if (condition.target == Target::kValue && version != nullptr &&
+      (!version->has_value() || version->is_compressed())) {
     return std::nullopt;
   }
   return Compare(version, condition, rules_);
@@ -174,7 +175,8 @@ Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const 
   const auto compare = [&](const Version& version) {
     is_empty = false;
     if (condition.target != Target::kValue || version.has_value()) {
-      work.SpendBytes(condition.value.size());
+      const bool decompresses = condition.target == Target::kValue && version.is_compressed();
+      work.SpendBytes(decompresses ? version.value_size() : condition.value.size());
       holds = Compare(&version, condition, rules);
     } else if (work.missing_bytes() / kLoadsAtOnce < work.load_bytes() || loaded.empty()) {
       work.FetchValue(version, &loaded.emplace_back());
@@ -285,8 +287,8 @@ Task<> Store::AddReplySize(const TransactionView& transaction, Path::const_itera
     }
     if (!operation.without_previous) size.bytes += operation.key.size() + value->second;
     if (operation.kind == Kind::kGet || operation.keeps_value) continue;
-    value->second = operation.value.size();
-    size.put += operation.key.size() + operation.value.size();
+    value->second = operation.value_size();
+    size.put += operation.key.size() + operation.value_size();
   }
   co_return {};
 }
@@ -385,7 +387,7 @@ Task<> Store::Execute(const OperationView& operation, const TransactionView& tra
       if (operation.keeps_value && history_.Find(operation.key) != nullptr) {
         return PutKeptValue(operation, execution, put);
       }
-      Put(operation, operation.value, transaction.source, execution, put);
+      Put(operation, transaction.source, execution, put);
       break;
     }
     case OperationView::Kind::kDelete: {
@@ -419,12 +421,15 @@ Task<> Store::PutKeptValue(const OperationView& put, Execution& execution, PutRe
   execution.work.FetchValue(*history_.Find(put.key), &value);
   co_await execution.work.Load();
   kept_value_bytes_ += value.size();
-  Put(put, value.view(), &value, execution, result);
+  OperationView with_value = put;
+  with_value.value = value.view();
+  with_value.is_compressed = false;
+  Put(with_value, &value, execution, result);
   co_return {};
 }
 
-void Store::Put(const OperationView& put, std::string_view value, const Bytes* source,
-                Execution& execution, PutResult* result) {
+void Store::Put(const OperationView& put, const Bytes* source, Execution& execution,
+                PutResult* result) {
   const History::HashedKey at{put.key, put.hash};
   const bool needs_before = result != nullptr || leases_.size() > 0 || put.keeps_lease;
   const Version* const before = needs_before ? history_.Find(at) : nullptr;
@@ -435,8 +440,9 @@ void Store::Put(const OperationView& put, std::string_view value, const Bytes* s
   const LeaseId lease = put.keeps_lease ? old_lease : put.lease;
 
   execution.work.Spend(kChangeUnits);
-  execution.work.SpendBytes(value.size());
-  const Version* const now = history_.Put(at, execution.changes.Next(), value, source, lease);
+  execution.work.SpendBytes(put.value_size());
+  const Version* const now =
+      history_.Put(at, execution.changes.Next(), put.value, source, lease, put.is_compressed);
   if (lease == old_lease) return;
   if (old_lease != LeaseId()) leases_.Detach(old_lease, now->key->key());
   if (lease != LeaseId()) leases_.Attach(lease, now->key->key());

@@ -160,8 +160,7 @@ class Store {
                        TransactionResult* result, bool wants_results);
   Task<> Execute(const OperationView& operation, const TransactionView& transaction,
                  Execution& execution, OperationResult* result);
-  void Put(const OperationView& put, std::string_view value, const Bytes* source,
-           Execution& execution, PutResult* result);
+  void Put(const OperationView& put, const Bytes* source, Execution& execution, PutResult* result);
   Task<> PutKeptValue(const OperationView& put, Execution& execution, PutResult* result);
   Task<> DeleteRange(const OperationView& removal, Execution& execution, DeleteRangeResult* result);
   void Delete(const Version& version, const History::HashedKey& at, Changes& changes);

@@ -7,9 +7,10 @@
 
 namespace lockstep::kv {
 
-void ValueCache::Add(Version* version, Bytes value) {
+void ValueCache::Add(Version* version, Bytes value, std::size_t size) {
   if (!value.empty()) {
-    version->SetCached(&unstored_.emplace_back(CachedValue{version, std::move(value)}));
+    version->SetCached(&unstored_.emplace_back(
+        CachedValue{version, std::move(value), static_cast<std::uint32_t>(size)}));
   }
 }
 
@@ -19,9 +20,10 @@ void ValueCache::AddAbsent(Version* version, std::size_t size) {
 }
 
 void ValueCache::Restore(const Version& version, Bytes value) {
-  CORE_ASSERT(!version.has_value() && value.size() == version.value_size());
+  CORE_ASSERT(!version.has_value() && value.size() <= version.value_size());
   --absent_;
-  AddStored({const_cast<Version*>(&version), std::move(value)});
+  AddStored({const_cast<Version*>(&version), std::move(value),
+             static_cast<std::uint32_t>(version.value_size())});
 }
 
 void ValueCache::Remove(Version* version) {
@@ -34,11 +36,35 @@ void ValueCache::Remove(Version* version) {
   }
 }
 
+Bytes ValueCache::Read(const Version& version) {
+  constexpr std::size_t kDecompressedMax = 128;
+  constexpr std::uint64_t kDecompressedBytesMax = 2 << 20;
+  if (CachedValue* const cached = version.cached()) cached->was_read = true;
+  if (!version.is_compressed()) return version.value();
+  for (const auto& [id, value] : decompressed_) {
+    if (id == version.row_id()) return value;
+  }
+  for (; decompressed_.size() == kDecompressedMax || decompressed_bytes_ > kDecompressedBytesMax;
+       decompressed_.pop_back()) {
+    decompressed_bytes_ -= decompressed_.back().second.size();
+  }
+  decompressed_bytes_ += version.value_size();
+  return decompressed_.emplace_front(version.row_id(), version.value()).second;
+}
+
 void ValueCache::AddStored(CachedValue value) {
   value.is_stored = true;
   bytes_ += kOverheadBytes + value.value.size();
   CachedValue& kept = stored_.emplace_back(std::move(value));
   kept.owner->SetCached(&kept);
+}
+
+void ValueCache::EvictIfStored(Version* version) {
+  if (version != nullptr && version->cached() != nullptr && version->cached()->is_stored) {
+    const std::size_t size = version->value_size();
+    Remove(version);
+    AddAbsent(version, size);
+  }
 }
 
 void ValueCache::Trim(std::uint64_t bytes_max) {
@@ -48,19 +74,20 @@ void ValueCache::Trim(std::uint64_t bytes_max) {
     CachedValue& first = unstored_.front();
     if (first.owner != nullptr) {
       if (first.owner->row_id() > stored_id_) break;
+      if (bytes_ > bytes_max / 4) EvictIfStored(first.owner->older);
       AddStored(std::move(first));
     }
     unstored_.pop_front();
   }
-  while (bytes_ > bytes_max) {
+  while (bytes_ > bytes_max || (!stored_.empty() && stored_.front().owner == nullptr)) {
     CachedValue first = std::move(stored_.front());
     stored_.pop_front();
     bytes_ -= kOverheadBytes + first.value.size();
     if (first.owner == nullptr) continue;
-    if (std::exchange(first.was_read, false)) {
+    if (std::exchange(first.was_read, false) && first.owner->newer == nullptr) {
       AddStored(std::move(first));
     } else {
-      first.owner->SetAbsent(first.value.size());
+      first.owner->SetAbsent(first.size);
       ++absent_;
     }
   }

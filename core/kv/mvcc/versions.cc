@@ -7,6 +7,7 @@
 #include <new>
 
 #include "core/assert.h"
+#include "core/base/compression.h"
 
 namespace lockstep::kv {
 namespace {
@@ -44,30 +45,31 @@ std::uint32_t Version::carry() const {
   return stored;
 }
 
-const Bytes& Version::value() const {
-  static const Bytes empty;
+Bytes Version::value_or_frame() const {
   CORE_ASSERT(has_value());
-  return cached() == nullptr ? empty : cached()->value;
+  return cached() == nullptr ? Bytes() : cached()->value;
 }
 
-const Bytes& Version::ReadValue() const {
-  if (cached() != nullptr) cached()->was_read = true;
-  return value();
+Bytes Version::value() const {
+  if (!is_compressed()) return value_or_frame();
+  std::optional<Bytes> plain = Decompress(cached()->value.view(), cached()->size);
+  CORE_ASSERT(plain.has_value());  // the frame was verified when it entered the cache
+  return *std::move(plain);
 }
 
-KeyRowView Version::view() const {
+KeyRowView Version::view(std::string_view value) const {
   return {.id = id(),
           .key = key->key(),
           .create_revision = create_revision(),
           .version = version(),
           .lease = lease(),
-          .value = value()};
+          .value = value};
 }
 
 KeyValue Version::ToKeyValue(bool with_value) const {
   KeyValue key_value;
   key_value.key = key->key();
-  if (with_value) key_value.value = ReadValue();
+  if (with_value) key_value.value = value();
   key_value.create_revision = create_revision();
   key_value.mod_revision = revision();
   key_value.version = version();

@@ -17,6 +17,7 @@
 #include "core/bytes.h"
 #include "core/kv/bounds.h"
 #include "core/kv/format/tables.h"
+#include "core/kv/mvcc/key_index.h"
 #include "core/kv/mvcc/value_cache.h"
 #include "core/kv/types.h"
 
@@ -60,15 +61,21 @@ class Version {
   bool is_delete() const { return version_ == 0; }
   bool is_shortcut() const { return ordinal_ == kVersionsPerShortcut - 1; }
   LeaseId lease() const;
-  std::size_t value_size() const {
-    return cached() != nullptr ? cached()->value.size() : value_ >> 1;
-  }
+  std::size_t value_size() const { return cached() != nullptr ? cached()->size : value_ >> 1; }
   // Returns true if the value is in memory. An empty value always is.
   bool has_value() const { return (value_ & 1U) == 0; }
-  // REQUIRES, for these four: has_value(), unless `with_value` is false.
-  const Bytes& value() const;
-  const Bytes& ReadValue() const;  // also marks the value as recently used
-  KeyRowView view() const;
+  // Returns true if the value is in memory only as a Zstandard frame.
+  bool is_compressed() const {
+    return cached() != nullptr && cached()->value.size() < cached()->size;
+  }
+  void PrefetchValue() const {
+    if (cached() != nullptr) Prefetch(cached()->value.view().data(), 1);
+  }
+  // Returns the version's row, with the given value.
+  KeyRowView view(std::string_view value) const;
+  // REQUIRES, for these three: has_value(), unless `with_value` is false.
+  Bytes value() const;
+  Bytes value_or_frame() const;
   KeyValue ToKeyValue(bool with_value = true) const;
   // The size that counts towards the quota, without the key.
   std::size_t bytes() const { return slot_bytes() + value_size(); }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/base/compression.h"
 #include "core/kv/mvcc/history.h"
 
 namespace lockstep::kv {
@@ -14,7 +15,8 @@ void Work::FetchValue(const Version& version, Bytes* to) {
     missing_bytes_ += version.value_size();
     Spend(2);
   } else if (to != nullptr) {
-    *to = version.ReadValue();
+    *to = history_.cache().Read(version);
+    SpendBytes(version.is_compressed() ? to->size() : 0);
   }
 }
 
@@ -51,13 +53,16 @@ bool Work::Loaded(std::span<const std::uint64_t> rows, std::span<const Bytes> va
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const auto [first, end] = missing_.equal_range(rows[i]);
     CORE_ASSERT(first != end);
-    if (first->second.bytes != values[i].size()) {
+    const std::size_t size = first->second.bytes;
+    const Bytes plain =
+        values[i].size() < size ? Decompress(values[i].view(), size).value_or(Bytes()) : values[i];
+    if (plain.size() != size) {
       has_all = false;
       continue;
     }
     for (auto each = first; each != end; ++each) {
       const Missing& missing = each->second;
-      if (missing.to != nullptr) *missing.to = values[i];
+      if (missing.to != nullptr) *missing.to = plain;
       if (missing.moves == history_.moves() && !missing.version->has_value()) {
         history_.cache().Restore(*missing.version, values[i]);
       }

@@ -114,7 +114,7 @@ class Work {
   bool is_loading() const { return state_ == State::kLoading && !missing_.empty(); }
   // Returns the row IDs of the next load, ascending; empty if all values have been requested.
   std::vector<std::uint64_t> TakeMissing();
-  // Delivers loaded values. Returns false if one was not found; TakeMissing() will return its row again.
+  // Delivers loaded values or frames. Returns false if one was not found; TakeMissing() will return its row again.
   bool Loaded(std::span<const std::uint64_t> rows, std::span<const Bytes> values);
 
  private:

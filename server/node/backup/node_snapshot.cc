@@ -1,5 +1,6 @@
 #include "server/node/backup/node_snapshot.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 
@@ -62,7 +63,8 @@ NodeSnapshot::NodeSnapshot(const ServiceContext& node, std::function<absl::Statu
     : node_(node),
       check_canceled_(std::move(check_canceled)),
       state_(std::move(state)),
-      initial_wal_bytes_(WalBytes(node)) {}
+      initial_wal_bytes_(WalBytes(node)),
+      initial_value_file_bytes_(node.dispatcher->value_file_bytes()) {}
 
 absl::StatusOr<Exported> NodeSnapshot::Write(const ExportSink& sink) {
   absl::StatusOr<Exported> exported =
@@ -73,16 +75,19 @@ absl::StatusOr<Exported> NodeSnapshot::Write(const ExportSink& sink) {
 
 absl::Status NodeSnapshot::Check() const {
   LOCKSTEP_RETURN_IF_ERROR(check_canceled_());
-  const std::uint64_t wal_bytes = WalBytes(node_);
+  // The snapshot keeps the write-ahead log from being reused, and value files from being deleted.
+  const std::uint64_t pinned_bytes =
+      WalBytes(node_) + std::max(node_.dispatcher->value_file_bytes(), initial_value_file_bytes_) -
+      initial_value_file_bytes_;
   const absl::StatusOr<std::uint64_t> free = node_.files->FreeBytes(node_.settings->data_dir);
   // Moving the write-ahead log into state.db may take as much again.
-  if (!free.ok() || wal_bytes <= initial_wal_bytes_ || wal_bytes <= *free / 2) {
+  if (!free.ok() || pinned_bytes <= initial_wal_bytes_ || pinned_bytes <= *free / 2) {
     return absl::OkStatus();
   }
   return absl::ResourceExhaustedError(absl::StrCat(
       "no space for a snapshot in ", node_.settings->data_dir,
-      ": concurrent writes have grown state.db-wal to ", wal_bytes >> 20, " MiB, and only ",
-      *free >> 20,
+      ": concurrent writes have grown state.db-wal and new value files to ", pinned_bytes >> 20,
+      " MiB, and only ", *free >> 20,
       " MiB are free; retry with fewer writes or a faster destination, or enlarge the disk"));
 }
 

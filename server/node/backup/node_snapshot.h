@@ -42,6 +42,7 @@ class NodeSnapshot {
   std::function<absl::Status()> check_canceled_;
   std::unique_ptr<storage::StateReader> state_;
   std::uint64_t initial_wal_bytes_;
+  std::uint64_t initial_value_file_bytes_;
 };
 
 }  // namespace lockstep::server

@@ -83,7 +83,7 @@ void ApplyMemoryCeiling(Settings* settings) {
         std::min(core.raft.appends_in_flight_max,
                  std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4));
   }
-  // A follower's backlog reaches eight times this, and is held as entries, values, rows and blocks at once.
+  // A follower's backlog reaches eight times this.
   share("checkpoint-bytes", 256, &core.checkpoint_bytes);
   settings->queued_request_bytes_max = std::min(settings->queued_request_bytes_max, ceiling / 32);
 

@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/civil_time.h"
 #include "storage/sqlite/database_file.h"
+#include "storage/state/value_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -155,13 +156,26 @@ std::uint64_t DatabaseBytes(FileSystem& files, const fs::path& path) {
   return bytes;
 }
 
-std::vector<std::string> DatabaseFileNames() {
+absl::StatusOr<std::vector<std::string>> ValueFileNames(FileSystem& files,
+                                                        const fs::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, files.ListDirectory(directory));
+  std::erase_if(names, [](const std::string& name) { return !storage::ValueFileNumber(name); });
+  return names;
+}
+
+absl::StatusOr<std::vector<std::string>> DatabaseFileNames(FileSystem& files,
+                                                           const fs::path& directory) {
   std::vector<std::string> names;
   for (const char* database : {"log.db", "state.db"}) {
     names.emplace_back(database);
     for (const char* suffix : storage::kCompanionSuffixes) {
       names.push_back(absl::StrCat(database, suffix));
     }
+  }
+  if (MayExist(files, directory)) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> values,
+                              ValueFileNames(files, directory));
+    names.insert(names.end(), values.begin(), values.end());
   }
   return names;
 }

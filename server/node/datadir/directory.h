@@ -60,7 +60,12 @@ absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
 
 // Returns "log.db" and "state.db", in this order, each followed by the names of its companion files.
-std::vector<std::string> DatabaseFileNames();
+// The value files that `directory` has come last.
+absl::StatusOr<std::vector<std::string>> DatabaseFileNames(FileSystem& files,
+                                                           const std::filesystem::path& directory);
+// Returns the names of the value files (storage/state/value_file.h) in a data directory.
+absl::StatusOr<std::vector<std::string>> ValueFileNames(FileSystem& files,
+                                                        const std::filesystem::path& directory);
 
 // Formats a time for use in file names: "20240131T235959.123Z".
 std::string FormatTimestamp(Duration unix_time);

@@ -222,8 +222,9 @@ absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& 
 }
 
 // log.db is moved out first and back last, so that no release starts on an incomplete set of files.
-std::vector<std::string> NodeFileNames() {
-  std::vector<std::string> names = DatabaseFileNames();
+absl::StatusOr<std::vector<std::string>> NodeFileNames(FileSystem& files,
+                                                       const fs::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, DatabaseFileNames(files, directory));
   names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
                              kMemberFileName, kJoinRecordName});
   return names;
@@ -396,7 +397,8 @@ class MemberDirectory {
     }
     LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = link.id, .moving = true}));
     LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files_, aside));
-    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, NodeFileNames(), root_, aside));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, NodeFileNames(files_, root_));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, names, root_, aside));
     LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
     log_.Write(
         LogLevel::kWarning, "data-set-aside",
@@ -419,7 +421,7 @@ class MemberDirectory {
     LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, root_ / kJoinRecordName));
     LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
     LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = id, .moving = true}));
-    std::vector<std::string> names = NodeFileNames();
+    LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, NodeFileNames(files_, aside));
     std::reverse(names.begin(), names.end());
     LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, names, aside, root_));
     files_.Remove(aside).IgnoreError();  // stays if it holds anything else

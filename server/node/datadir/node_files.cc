@@ -1,9 +1,12 @@
 #include "server/node/datadir/node_files.h"
 
+#include <filesystem>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -12,10 +15,29 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/wal_directory.h"
+#include "storage/state/value_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
+
+// A crash, or `recover`, may have left some.
+absl::Status RemoveUnusedValueFiles(FileSystem& files, const std::filesystem::path& directory,
+                                    storage::NodeFiles& node) {
+  if (node.stored.log.base.index > node.stored.image.summary.applied_index) {
+    return absl::
+        OkStatus();  // the replica will refuse this outdated state.db, and the right one needs them
+  }
+  const std::set<std::uint32_t> used = node.state.LoadedValueFiles();
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, ValueFileNames(files, directory));
+  for (const std::string& name : names) {
+    if (!used.contains(*storage::ValueFileNumber(name))) {
+      LOCKSTEP_RETURN_IF_ERROR(node.state.MakeDurable());
+      LOCKSTEP_RETURN_IF_ERROR(files.Remove(directory / name));
+    }
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& settings,
                                              EventLog* log, std::uint64_t page_bytes,
@@ -40,6 +62,8 @@ absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& s
   };
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
                             LockAndMoveLogBack(host.files, directory, settings.wal_dir, lock));
+  // First, because opening the store may need the space.
+  LOCKSTEP_RETURN_IF_ERROR(RemoveUnusedValueFiles(host.files, directory, files));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeStore store,
                             storage::NodeStore::Open(std::move(files), first));
   if (!settings.wal_dir.empty() && !store.log().link_target()) {

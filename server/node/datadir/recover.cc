@@ -102,8 +102,10 @@ absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverO
 absl::Status CopyOld(FileSystem& files, const fs::path& directory, const fs::path& to) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, to));
   LOCKSTEP_RETURN_IF_ERROR(CopyOwnerAndMode(files, directory, to));
-  std::vector<std::string> copied = DatabaseFileNames();
-  for (const char* database : kDatabases) {
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> copied, DatabaseFileNames(files, directory));
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> databases, ValueFileNames(files, directory));
+  databases.insert(databases.begin(), std::begin(kDatabases), std::end(kDatabases));
+  for (const std::string& database : databases) {
     LOCKSTEP_RETURN_IF_ERROR(storage::CopyDatabase((directory / database).string(),
                                                    (to / database).string(), files.vfs()));
   }

@@ -183,7 +183,8 @@ class Joiner {
         files_, aside / "damage",
         absl::StrCat("Files of node ", record_.repairs.value, " of cluster ", record_.cluster.value,
                      ", moved here because of\n", record_.corruption, "\n")));
-    std::vector<std::string> names = DatabaseFileNames();
+    LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names,
+                              DatabaseFileNames(files_, directory_));
     names.push_back(kDivergedName);  // last, because it marks the other files as diverged
     return MoveFiles(files_, names, directory_, aside);
   }

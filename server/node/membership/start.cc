@@ -301,8 +301,11 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
         "... with corrupt files already exist: check the disk, and remove those you "
         "do not need, so that the node can repair itself again"));
   }
-  const std::uint64_t needed = DatabaseBytes(host.files, directory / "log.db") +
-                               DatabaseBytes(host.files, directory / "state.db");
+  std::uint64_t needed = 0;
+  for (const std::string& name :
+       DatabaseFileNames(host.files, directory).value_or(std::vector<std::string>())) {
+    needed += host.files.Stat(directory / name).value_or(FileInfo()).size;
+  }
   const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(directory);
   if (available.ok() && *available < needed) {
     return DataFailure(absl::StrCat(corruption, "; a repair needs ", needed,

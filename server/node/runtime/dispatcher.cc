@@ -71,6 +71,9 @@ void Dispatcher::Submit(std::vector<ClientRequest> requests, Execution execution
   std::size_t admitted = 0;
   for (ClientRequest& request : requests) {
     if (Admit(request)) {
+      if (auto* const transact = std::get_if<kv::Transact>(&request.body)) {
+        kv::CompressValues(transact->transaction, limits_.compressed_bytes_min);
+      }
       if (&request != &requests[admitted]) {
         requests[admitted] = std::move(request);
       }

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
@@ -71,6 +72,8 @@ struct AdmissionLimits {
   // Limits for paced requests. Only very many connections reach them, or closed ones whose requests still wait.
   std::uint64_t paced_requests_max = 200'000;
   std::uint64_t paced_request_bytes_max = 512 << 20;
+  // Values of this size are compressed on the thread that submits them.
+  std::uint64_t compressed_bytes_min = kv::kCompressedBytesMin;
 };
 
 struct AdmissionCounts {
@@ -165,6 +168,7 @@ class Dispatcher {
   bool has_leader() const { return has_leader_; }
   // The revision that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
+  std::uint64_t value_file_bytes() const { return value_file_bytes_; }
   // False only if authentication is disabled, and replaying the log after a restart cannot enable it. It is updated
   // before the reply to the change is sent.
   bool auth_is_enabled() const { return auth_is_enabled_; }
@@ -239,6 +243,7 @@ class Dispatcher {
   void Notify(std::vector<WatchResponse> responses);
   // Updates term(), revision() and the other values that any thread may read.
   void Publish(const Replica& replica);
+  void Publish(const DiskSpace& space) { value_file_bytes_ = space.value_file_bytes; }
 
   // Includes requests that wait for capacity.
   bool has_requests_in_flight() const;
@@ -274,6 +279,7 @@ class Dispatcher {
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
+  std::atomic<std::uint64_t> value_file_bytes_ = 0;
   std::atomic<bool> has_leader_ = false;
   std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()
   std::atomic<bool> admitting_ = true;

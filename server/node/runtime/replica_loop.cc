@@ -142,7 +142,10 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
             storage::Report(std::move(result), replica_, now);
           },
           [&](const ValuesLoaded& loaded) { replica_.ValuesRead(loaded, now); },
-          [&](const DiskSpace& space) { replica_.DiskHas(space, now); },
+          [&](const DiskSpace& space) {
+            Publish(space);
+            replica_.DiskHas(space, now);
+          },
           [&](Request& request) { replica_.Submit(std::move(request), now); },
           [&](const CanceledRequest& canceled) { replica_.Cancel(canceled.id, now); },
           [&](const LargeReadsConsumed& consumed) {

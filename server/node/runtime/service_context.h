@@ -135,7 +135,7 @@ struct ServiceContext {
            (log_link_target ? files->Stat(*log_link_target).value_or(FileInfo()).size : 0);
   }
   std::uint64_t state_db_bytes() const {
-    return DatabaseBytes(*files, settings->data_dir + "/state.db");
+    return DatabaseBytes(*files, settings->data_dir + "/state.db") + dispatcher->value_file_bytes();
   }
 };
 

@@ -27,9 +27,9 @@
 namespace lockstep::server {
 
 // The file descriptors that each port leaves free. The priority is: the node's files, peers, monitors, clients.
-inline constexpr std::uint64_t kKeptFromClients = 96;
-inline constexpr std::uint64_t kKeptFromMonitors = 64;
-inline constexpr std::uint64_t kKeptFromPeers = 32;
+inline constexpr std::uint64_t kKeptFromClients = 144;
+inline constexpr std::uint64_t kKeptFromMonitors = 112;
+inline constexpr std::uint64_t kKeptFromPeers = 80;
 
 // The listening sockets of one port.
 class Listeners {

@@ -132,7 +132,8 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
         "The quota data-bytes-max or, without one, the size in use at which writes are refused.",
         size.quota_bytes());
     scrape.Gauge("etcd_mvcc_db_total_size_in_bytes",
-                 "Size of the data as the quota counts it or, without a quota, of state.db.",
+                 "Size of the data as the quota counts it or, without a quota, of state.db and its "
+                 "value files.",
                  size.total_bytes());
     scrape.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
                  "The same, without the free pages of state.db.", size.in_use_bytes());

@@ -363,7 +363,7 @@ void AddStatus(const Status& status, Scrape& scrape) {
                status.index_bytes);
   scrape.Gauge("lockstep_cache_bytes", "Memory of cached values.", status.cache_bytes);
   scrape.Count("lockstep_values_loaded_total",
-               "Values read from state.db because they were not cached.", status.loaded_values);
+               "Values read from disk because they were not cached.", status.loaded_values);
   scrape.Gauge("lockstep_pending_requests", "Requests in flight in the replica.",
                status.pending_requests);
   scrape.Gauge("lockstep_log_memory_bytes", "Size of the log's entries in memory.",

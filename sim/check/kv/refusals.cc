@@ -10,12 +10,21 @@
 #include <variant>
 
 #include "core/kv/codec.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "core/state_machine.h"
 #include "sim/check/checker.h"
 
 namespace lockstep::sim {
 namespace {
+
+// A cluster of an older version does not compress.
+std::size_t PlainEntryBytes(kv::Command command, const kv::Credentials& credentials) {
+  if (auto* const transact = std::get_if<kv::Transact>(&command)) {
+    kv::DropCompressedValues(transact->transaction);
+  }
+  return kv::EncodeCommand(command, credentials).size();
+}
 
 // Measures a request in each dimension that Limits bounds.
 struct RequestSize {
@@ -334,7 +343,7 @@ class RefusalChecker : public Checker {
       case RefusalKind::kOverloaded: {
         // A later input of the same batch may have truncated the log.
         const std::uint64_t bytes = std::max(arrival.uncommitted_bytes, UncommittedBytes(node));
-        return bytes > 0 && bytes + kv::EncodeCommand(command, credentials).size() >
+        return bytes > 0 && bytes + PlainEntryBytes(command, credentials) >
                                 node.config().raft.uncommitted_bytes_max;
       }
       case RefusalKind::kNotReady:

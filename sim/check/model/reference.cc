@@ -5,6 +5,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
 #include "sim/trace/describe.h"
@@ -27,6 +28,7 @@ std::string IdentityOf(const kv::Command& command) {
         kv::Transact{.session = transact->session, .sequence = transact->sequence});
   }
   kv::Transact fit = *transact;
+  kv::DropCompressedValues(fit.transaction);
   kv::FitFirstRelease(fit.transaction);
   return kv::EncodeCommand(fit);
 }

@@ -8,9 +8,9 @@
 #include <utility>
 #include <variant>
 
+#include "core/base/compression.h"
 #include "core/kv/format/part.h"
 #include "sim/check/checker.h"
-#include "storage/file/compression.h"
 #include "storage/snapshot/chunk_compression.h"
 
 namespace lockstep::sim {
@@ -142,7 +142,7 @@ class StaleTermChecker : public Checker {
 // Whether the chunk would exceed the limit even without its last row. The margin allows for the overhead of rows.
 bool IsOverLimit(const raft::SnapshotPart& chunk, std::uint64_t bytes_max) {
   const std::uint64_t allowed = 2 * bytes_max + 4096;
-  if (chunk.data.size() <= allowed && !storage::IsCompressed(chunk.data.view())) {
+  if (chunk.data.size() <= allowed && !IsCompressed(chunk.data.view())) {
     return false;
   }
   std::string error;

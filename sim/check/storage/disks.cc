@@ -1,21 +1,25 @@
-// Checks the handling of disk errors and free space, and the size of the log file.
+// Checks the handling of disk errors and free space, and the sizes of the log file and the value files.
 
 #include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "core/kv/codec.h"
+#include "core/kv/command/command_view.h"
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "sim/check/checker.h"
 #include "sim/disk/disk.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_listener.h"
+#include "storage/state/value_file.h"
 
 namespace lockstep::sim {
 namespace {
@@ -265,6 +269,87 @@ class ScrubChecker : public Checker {
   Instant due_ = Instant::Never();
 };
 
+// A running node counts all value files on its disk. It would never delete any other.
+class ValueFileChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    totals_.clear();
+    files_ = Measure(node.disk());
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override { NoteChanges(node.disk()); }
+  void StoresState(const SimNode& node, const StateWork&) override { NoteChanges(node.disk()); }
+  void StateStored(const SimNode& node, const StateWork&, const PartOutcome&) override {
+    NoteChanges(node.disk());
+  }
+
+  void DiskSpaceArrives(const SimNode& node, const DiskSpace& space) override {
+    const Disk& disk = node.disk();
+    NoteChanges(disk);
+    if (!totals_.contains(space.value_file_bytes) && disk.alive() && !disk.has_failed() &&
+        !disk.MayBeCorrupt("state.db")) {
+      Fail<kAtWrite>("disk-space", node, "counts ", space.value_file_bytes,
+                     " bytes of value files, but those on its disk never had that size");
+    }
+  }
+
+  void StoresLog(const SimNode&, std::span<const raft::Write> writes) override {
+    if (context_.settings.compressed_bytes_min == 0) {
+      return;
+    }
+    for (const raft::Write& write : writes) {
+      for (const raft::Entry& entry : write.entries) {
+        kv::CommandView command;
+        kv::Credentials credentials;
+        if (entry.kind == raft::EntryKind::kCommand &&
+            kv::ReadCommand(entry.payload.view(), command, &credentials) &&
+            kv::VersionOf(command) == raft::kRulesWithCompressedValues) {
+          context_.probes.Count(Probe::kCompressedEntryStored);
+        }
+      }
+    }
+  }
+
+ private:
+  static std::uint64_t NameChanges(const Disk& disk) {
+    return disk.counters().Of(OperationKind::kCreate) + disk.counters().Of(OperationKind::kDelete);
+  }
+
+  // Records the total size of the value files, and returns their numbers.
+  std::set<std::uint32_t> Measure(const Disk& disk) {
+    std::set<std::uint32_t> files;
+    std::uint64_t total = 0;
+    for (const std::string& name : disk.List()) {
+      if (const std::optional<std::uint32_t> number = storage::ValueFileNumber(name)) {
+        files.insert(*number);
+        total += disk.Content(name).size();
+      }
+    }
+    totals_.insert(total);
+    name_changes_ = NameChanges(disk);
+    return files;
+  }
+
+  void NoteChanges(const Disk& disk) {
+    if (NameChanges(disk) == name_changes_) {
+      return;
+    }
+    const std::set<std::uint32_t> before = std::exchange(files_, Measure(disk));
+    if (!std::ranges::includes(before, files_)) {
+      context_.probes.Count(Probe::kValueFileWritten);
+    }
+    if (!std::ranges::includes(files_, before)) {
+      context_.probes.Count(Probe::kValueFileDeleted);
+    }
+  }
+
+  std::set<std::uint32_t> files_;
+  std::set<std::uint64_t> totals_;  // since the start, because a measurement may arrive late
+  std::uint64_t name_changes_ = 0;
+};
+
 }  // namespace
 
 void Checkers::AddDiskCheckers() {
@@ -272,6 +357,7 @@ void Checkers::AddDiskCheckers() {
   AddToEach<StorageErrorChecker>();
   AddToEach<SpaceChecker>();
   AddToEach<LogFileChecker>();
+  AddToEach<ValueFileChecker>();
 }
 
 }  // namespace lockstep::sim

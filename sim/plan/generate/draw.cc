@@ -108,7 +108,7 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   settings.patience_us = timeout * Pick(work, {3, 10, 20});
   settings.session_permille = Pick(work, {0, 500, 1000, 1000});
   settings.session_ttl_us = Pick(work, {2 * timeout, 10 * timeout, 60'000'000, 60'000'000});
-  settings.value_bytes = Pick(work, {0, 16, 16, 300});
+  settings.value_bytes = Pick(work, {0, 16, 80, 300});
   settings.reads_wait = Pick(work, {0, 0, 1, 2});
   settings.in_flight_max = Pick(work, {1, 1, 2, 4, 16, 64});
   settings.session_owner_bytes = Pick(work, {0, 5, kSessionOwnerBytesMax});
@@ -123,7 +123,7 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
     settings.upgrade = Pick(upgrade, {1, 1, 2});
   } else if (upgrade.Chance(1, 8)) {
-    settings.upgrade = 3;
+    settings.upgrade = Pick(upgrade, {3, 4});
   }
 
   // Half of the runs have automatic compaction.
@@ -162,6 +162,8 @@ Settings DrawSettings(const Random& seed, const std::optional<BenchmarkShape>& b
     }
     settings.slice_units = Pick(values, {1, 1, 3, 12, settings.slice_units});
     settings.work_unit_ns = timeout * Pick(values, {0, 0, 1, 20}) / 1000;
+    settings.compressed_bytes_min = Pick(values, {0, 64, 64, 1024});
+    settings.value_file_bytes_min = Pick(values, {1, 300, 3'000, settings.value_file_bytes_min});
   }
 
   Random buggify = seed.Child(kBuggify);

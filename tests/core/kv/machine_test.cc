@@ -154,7 +154,7 @@ struct StoredRows {
     RC_ASSERT(std::is_sorted(delta.removed.begin(), delta.removed.end()));
     for (const std::uint64_t id : delta.removed) RC_ASSERT(rows.erase(id) == 1u);
     std::uint64_t last = 0;
-    for (const Row& row : delta.added) {
+    for (const Row& row : WithValues(delta).added) {
       RC_ASSERT(last < row.id);
       last = row.id;
       RC_ASSERT(rows.emplace(row.id, row).second);

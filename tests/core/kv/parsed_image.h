@@ -11,9 +11,19 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/format/row_values.h"
 #include "core/kv/format/tables.h"
 
 namespace lockstep::kv {
+
+// Moves Delta::values into the rows.
+inline Delta WithValues(Delta delta) {
+  const std::vector<RowValue> all = std::exchange(delta.values, {});
+  std::span<const RowValue> values = all;
+  std::string buffer;
+  for (Row& row : delta.added) row.content = Join(Split(row, &values, &buffer)).value();
+  return delta;
+}
 
 struct ParsedImage {
   Summary summary;
@@ -61,7 +71,7 @@ inline void Merge(const Delta& delta, Image* image) {
   for (Row& row : image->rows) rows.emplace(row.id, std::move(row));
   for (const std::uint64_t id : delta.removed) rows.erase(id);
   for (const Row& row : delta.changed) rows[row.id] = row;
-  for (const Row& row : delta.added) rows[row.id] = row;
+  for (const Row& row : WithValues(delta).added) rows[row.id] = row;
   *image = {delta.summary, delta.membership, {}};
   for (auto& [id, row] : rows) image->rows.push_back(std::move(row));
 }

@@ -250,7 +250,7 @@ TEST(StoreDeltaTest, NamesAnOverwrittenKeyOnce) {
   store.TakeKeysDelta(delta);
   EXPECT_EQ(delta.removed, std::vector<std::uint64_t>{RowIdOf(RowId{Revision{2}})});
   ASSERT_EQ(delta.added.size(), 1u);
-  EXPECT_EQ(ContentsOf(delta.added).keys[0].key_value.value, "1000");
+  EXPECT_EQ(ContentsOf(WithValues(delta).added).keys[0].key_value.value, "1000");
 }
 
 TEST(StoreDeltaTest, OmitsWhatCameAndWentBetweenTwoDeltas) {

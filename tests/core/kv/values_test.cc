@@ -137,13 +137,25 @@ TEST(ValueCacheTest, KeepsUnstoredValuesAndPrefersThoseThatWereRead) {
   EXPECT_TRUE(history.cache().has_all());
 
   history.cache().Stored(history.Find("b")->row_id());
-  ASSERT_TRUE(logged.machine.Find("a").has_value());
+  ASSERT_EQ(history.cache().Read(*history.Find("a")), "1234");
   history.cache().Trim(ValueCache::kOverheadBytes + 4);
   EXPECT_TRUE(history.Find("a")->has_value());
   EXPECT_FALSE(history.Find("b")->has_value());
   EXPECT_EQ(history.Find("b")->value_size(), 4U);
   EXPECT_TRUE(history.Find("c")->has_value());
   EXPECT_EQ(history.cache().bytes(), ValueCache::kOverheadBytes + 4);
+}
+
+TEST(ValueCacheTest, EvictsSupersededValuesOnceAQuarterIsUsed) {
+  for (const std::uint64_t cache_bytes : {3000U, 30'000U}) {
+    Store store;
+    store.KeepHistory();
+    for (int i = 0; i < 2; ++i) store.Execute(PutTransaction("a", std::string(1000, 'v')), false);
+    store.history().cache().Stored(kMaxRowId);
+    store.history().cache().Trim(cache_bytes);
+    EXPECT_TRUE(store.history().Find("a")->has_value());
+    EXPECT_EQ(store.history().Find("a")->older->has_value(), cache_bytes > 3000);
+  }
 }
 
 TEST(ValueCacheTest, KeepsUpWithLargeBatches) {

@@ -6,6 +6,7 @@
 
 #include "core/assert.h"
 #include "core/kv/codec.h"
+#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/format/digest.h"
 #include "core/kv/format/part.h"
@@ -523,6 +524,24 @@ TEST(ReplicaTest, AnIdleNodeHasNothingToDoUntilItsDeadline) {
   const Effects effects = replicas.replica(follower).TakeEffects();
   EXPECT_FALSE(effects.write || !effects.state_writes.empty() || !effects.messages.empty());
   EXPECT_GT(effects.deadline, replicas.now() + Milliseconds(800));
+}
+
+TEST(CompressedEntryTest, IsReplicatedOnlyOnceTheClusterVersionAllowsIt) {
+  const std::string value(5000, 'v');
+  kv::Transact put = PutCommand("k", value);
+  kv::CompressValues(put.transaction, kv::kCompressedBytesMin);
+  for (const bool is_upgraded : {false, true}) {
+    Replicas replicas(3, is_upgraded ? &WithIncarnations : nullptr);
+    const std::uint64_t leader = replicas.Leader();
+    replicas.Forward(is_upgraded ? leader % 3 + 1 : leader, put, Seconds(1));
+    replicas.Run(Seconds(1));
+    for (std::uint64_t id = 1; id <= 3; ++id) {
+      const kv::Version* const version = replicas.replica(id).machine().store().history().Find("k");
+      ASSERT_NE(version, nullptr);
+      EXPECT_EQ(version->is_compressed(), is_upgraded);
+      EXPECT_EQ(version->value(), value);
+    }
+  }
 }
 
 }  // namespace

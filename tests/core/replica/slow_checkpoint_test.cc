@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/replica/write_pacer.h"
 #include "tests/core/replica/replicas.h"
 
 namespace lockstep {
@@ -114,6 +115,50 @@ TEST_F(SlowCheckpointTest, ALeaderThatDemotesItselfRefusesTheWriteImmediately) {
   EXPECT_EQ(cluster_.replica(leader_).GetSizes().held_forwards, 0U);
   cluster_.Run(Seconds(1));
   EXPECT_TRUE(HasSucceeded(put));
+}
+
+class WritePacingTest : public testing::Test {
+ protected:
+  // Node `slow` takes 400 ms for a checkpoint, and gets more bytes than that one had during the next. A write to
+  // `receiver` must then wait, but not for the end of the checkpoint.
+  void ExpectPaced(std::uint64_t slow, std::uint64_t receiver) {
+    cluster_.StallCheckpoints(slow);
+    cluster_.Put(leader_, "a", std::string(4000, 'v'));
+    cluster_.Run(Milliseconds(400));
+    cluster_.FinishCheckpoints(slow);
+    cluster_.StallCheckpoints(slow);
+    cluster_.Put(leader_, "b", "starts a checkpoint");
+    cluster_.Put(leader_, "c", std::string(6000, 'v'));
+    cluster_.Run(Milliseconds(110));
+    const RequestId put = cluster_.Forward(receiver, PutCommand("d", "v"), Seconds(60));
+    cluster_.Run(Milliseconds(100));
+    EXPECT_FALSE(cluster_.HasReply(put));
+    cluster_.Run(Milliseconds(700));
+    EXPECT_NE(cluster_.FindReply<kv::CommandResult>(put), nullptr);
+  }
+
+  Replicas cluster_{2, [](ReplicaConfig& config) {
+                      WithIncarnations(config);
+                      config.checkpoint_entries = 1;
+                      config.backlog_bytes_max = 16'000;
+                    }};
+  const std::uint64_t leader_ = cluster_.Leader();
+  const std::uint64_t follower_ = 3 - leader_;
+};
+
+TEST_F(WritePacingTest, ALeaderPacesItsOwnWrites) { ExpectPaced(leader_, leader_); }
+TEST_F(WritePacingTest, ALeaderPacesForwardedWrites) { ExpectPaced(leader_, follower_); }
+TEST_F(WritePacingTest, AFollowerPacesItsAcknowledgements) { ExpectPaced(follower_, leader_); }
+
+TEST(WritePacerTest, AdmitsABurstAndEndsAtTheTimeout) {
+  WritePacer pacer(16'000, Seconds(2));
+  const Instant now = Instant() + Seconds(1);
+  pacer.CheckpointBegan(4000, Instant());
+  EXPECT_EQ(pacer.AdmitsAt(15'000), Instant()) << "the speed is unknown";
+  pacer.CheckpointStored(now);
+  pacer.CheckpointBegan(4000, now);
+  EXPECT_EQ(pacer.AdmitsAt(1000), Instant());
+  EXPECT_EQ(pacer.AdmitsAt(15'000), now + Seconds(2));
 }
 
 }  // namespace

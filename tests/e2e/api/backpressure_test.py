@@ -1,15 +1,17 @@
 """Bursts of requests, and responses that are larger than a member's memory limit."""
 
+import random
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, MemoryPeak, Proxy, wait
 from harness.rpc import ALL_KEYS, TIMEOUT_S, Client, put_op
 
 MEMORY_LIMIT = '--memory-bytes-max=128MiB'
+NOISE = random.Random(1).randbytes(2 * MIB)  # compressible values would take little memory
 
 
 def value_of(number, size=MIB):
-    return bytes([number % 251]) * size
+    return bytes([number % 251]) + NOISE[1:size]
 
 
 def fill(call, count, **fields):

@@ -1,8 +1,6 @@
 """Members with more data than memory."""
 
 import random
-import sqlite3
-from contextlib import closing
 
 from harness import MIB, wait
 from harness.rpc import ALL_KEYS, Client, put_op
@@ -36,7 +34,7 @@ def test_data_beyond_the_memory_limit_survives_a_crash_and_is_reclaimed(member):
 
     call('DeleteRange', **ALL_KEYS)
     call('Compact', revision=call('Put', key=b'last').header.revision)
-    wait('a smaller state.db', lambda: (member.data_dir / 'state.db').stat().st_size < 200 * MIB, 90)
+    wait('smaller files', lambda: member.state_bytes() < 200 * MIB, 90)
 
 
 def test_freed_memory_is_released_near_the_limit(member):
@@ -59,10 +57,8 @@ def test_scrub_finds_corruption_and_peers_repair_it(new_cluster):
     fill(cluster.leader(), 40, 600_000)
     assert Client(member)('Range', **ALL_KEYS, count_only=True).count == 40
     member.stop()
-    with closing(sqlite3.connect(member.data_dir / 'state.db')) as database, database:
-        for table in ('values_a', 'values_b'):
-            database.execute(f'UPDATE {table} SET content = substr(content, 2) '
-                             f'WHERE id = (SELECT min(id) FROM {table})')
+    for path in (member.data_dir / 'state.db', *member.value_files()):
+        path.write_bytes(path.read_bytes().replace(value_of(0, 600_000)[:16], bytes(16)))
 
     marker = member.data_dir / 'suspect'
     Client(member.start(MEMORY_LIMIT, '--scrub-bytes-per-second=0'))

@@ -1,6 +1,7 @@
-"""Rolling upgrades and rollbacks under writes. scripts/try-upgrade passes release 0.1 or 0.2 as --old-programs."""
+"""Rolling upgrades and rollbacks under writes. scripts/try-upgrade passes an earlier release as --old-programs."""
 
 import contextlib
+import re
 import time
 
 import pytest
@@ -45,15 +46,15 @@ def switch_release(member, writer, roll_back_to=None):
 
 
 def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_version):
-    old_format = 3 if 'state.db 3' in old_version else 6
+    old_format = re.findall(r'state\.db (\d+)', old_version)[0]
     with verified_writes(cluster) as writer:
         for member in cluster:
             switch_release(member, writer)
-            assert f'event=format-raised file=state.db from={old_format} to=7' in member.log()
+            assert f'event=format-raised file=state.db from={old_format} to=8' in member.log()
         time.sleep(2)  # a log entry raises the cluster version
     member = cluster[1]
     member.stop()
-    assert 'the cluster is at version 5' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
+    assert 'the cluster is at version 6' in member.ctl('downgrade', '--data-dir', member.data_dir, code=4).stderr
     member.start().wait_value('w-0', '0')
 
 
@@ -61,11 +62,19 @@ def test_partial_upgrade_can_be_rolled_back(cluster, old_programs):
     with verified_writes(cluster) as writer:
         for member in cluster.members[:2]:
             switch_release(member, writer)
+        # The old release could read neither compressed entries nor a value file.
+        large = 'x' * 100_000
+        for number in range(12):
+            cluster.put(f'large-{number}', large)
         for member in cluster.members[:2]:
             switch_release(member, writer, roll_back_to=old_programs)
+    for member in cluster:
+        member.wait_value('large-11', large)
 
 
 def test_role_commands_advise_finishing_the_upgrade(cluster, old_version):
+    if not old_version.startswith(('lockstepd 0.1.', 'lockstepd 0.2.')):
+        pytest.skip('the old release has roles')
     # A leader of 0.1 accepts no forwarded request, so the cause is unknown until doctor compares the versions.
     old_leader_advice = 'lockstepctl doctor' if old_version.startswith('lockstepd 0.1.') else 'finish the upgrade'
     new, old, _ = cluster

@@ -481,6 +481,8 @@ def test_healthy_under_load_and_with_a_new_learner(cluster):
 
 
 def test_mismatched_versions(programs, old_programs, prometheus):
+    if len({run(each / 'lockstepd', '--version').stdout.splitlines()[0] for each in (programs, old_programs)}) == 1:
+        pytest.skip('both builds have the same version number')
     with MonitoredCluster(programs, prometheus, 'mismatched_versions') as cluster:
         cluster.launch(programs=old_programs)
         cluster.expect_no_finding()

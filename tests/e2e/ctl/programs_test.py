@@ -92,7 +92,7 @@ def test_disk_failure_is_fatal(member):
     member.start(wrapper=shell(setup="trap '' XFSZ; ulimit -f 400"), wait=False)  # writes fail as on a full disk
     for _ in range(200):
         if member.is_running():
-            member.ctl('--timeout=2s', 'put', 'key', '-', stdin='x' * 50_000, code=None)
+            member.ctl('--timeout=2s', 'put', 'key', '-', stdin=os.urandom(50_000), code=None)
     assert member.wait_exit() == FATAL and 'event=disk-failed' in member.log()
 
 
@@ -166,10 +166,10 @@ def test_closed_standard_streams_are_reopened(member):
 
 
 def test_connections_beyond_the_file_limit_are_refused(member):
-    member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', wrapper=shell(setup='ulimit -n 256'))
+    member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', wrapper=shell(setup='ulimit -n 304'))
     member.ctl('put', 'a', '1')
     with contextlib.ExitStack() as stack:
-        for _ in range(300):
+        for _ in range(350):
             connection = stack.enter_context(socket.socket())
             connection.bind(('127.0.0.2', 0))
             connection.connect_ex(('127.0.0.1', member.client_port))

@@ -1,12 +1,13 @@
 """--wal-dir with real processes: the log moves when the flag changes, and no data is lost."""
 
+import random
 import shutil
 
 import pytest
 
 from harness import ETCD_MODE, b64, ok
 
-VALUE = 'v' * 100_000
+VALUE = random.Random(1).randbytes(100_000)  # incompressible, so that the log grows by as much
 
 
 @pytest.fixture

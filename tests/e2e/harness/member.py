@@ -214,6 +214,18 @@ class Member(CtlTarget):
         if self.data_dir.exists():
             shutil.rmtree(self.data_dir)
 
+    def value_files(self):
+        """Returns the paths of the value files, oldest first."""
+        return sorted(self.data_dir.glob('state.db-values_*'), key=lambda path: int(path.name.rpartition('_')[2]))
+
+    def state_bytes(self):
+        """Returns the size of state.db and its value files."""
+        total = 0
+        for path in (self.data_dir / 'state.db', *self.value_files()):
+            with contextlib.suppress(FileNotFoundError):
+                total += path.stat().st_size
+        return total
+
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
         # The other threads keep running until one of them is scheduled to handle the signal.

@@ -122,6 +122,17 @@ TEST_F(FormatChangeTest, ChangesToAndFromRelease02LoseNothing) {
   EXPECT_FALSE(disk_.Exists("state.db-blocks"));
 }
 
+TEST_F(FormatChangeTest, ChangesToAndFromRelease03LoseNothing) {
+  const auto downgrade = [](const std::string& vfs) {
+    return Downgrade(vfs, storage::Release::k03);
+  };
+  CutPowerEverywhere(downgrade);
+  ASSERT_EQ(downgrade(Vfs(disk_, "downgrade", Random(1)).name()), absl::OkStatus());
+  EXPECT_EQ(ReadStoredFiles(disk_).state_format, 7u);
+  CutPowerEverywhere(Migrate);
+  CutPowerEverywhere(DowngradeTo02);
+}
+
 TEST_F(FormatChangeTest, DowngradeFailsAfterAClusterVersionUpgrade) {
   const Vfs vfs(disk_, "change", Random(1));
   {

@@ -124,7 +124,7 @@ void RecordFields(FieldValues& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
 FIELDS(kv::Condition, key, target, comparison, value, number, end)
 FIELDS(kv::Get, key)
-FIELDS(kv::Put, key, value, without_previous, lease, keeps_value, keeps_lease)
+FIELDS(kv::Put, key, value, without_previous, lease, keeps_value, keeps_lease, compressed)
 FIELDS(kv::Delete, key)
 FIELDS(kv::Range, keys, revision, limit, order, target, mod_revision_min, mod_revision_max,
        create_revision_min, create_revision_max, keys_only, count_only)

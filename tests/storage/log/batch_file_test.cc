@@ -82,6 +82,16 @@ TEST(BatchFileTest, StopsGrowing) {
   EXPECT_LT(early, 3000 * 50 * 3 / 2);
 }
 
+TEST(BatchFileTest, PreallocatesOnlyAfterSmallBatches) {
+  const TemporaryFolder directory;
+  directory.Restore(kDatabase);
+  BatchFile file = *BatchFile::Create(directory / "log.db-entries", "", 7);
+  ASSERT_TRUE(file.Add(std::string(1'000'000, 'x'), 1).ok());
+  EXPECT_LT(file.size_bytes(), 1'100'000U);
+  ASSERT_TRUE(file.Add(std::string(10'000, 'x'), 1).ok());
+  EXPECT_GT(file.size_bytes(), 1'200'000U);
+}
+
 class CorruptBatchTest : public testing::Test {
  protected:
   CorruptBatchTest() {

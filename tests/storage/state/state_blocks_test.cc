@@ -30,7 +30,8 @@ class BlocksTest : public testing::Test {
       AssertOk(connection_->Execute(table.sql));
     }
     connection_->CountWalPages();
-    writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
+    files_ = std::make_unique<ValueFileSet>(*connection_);
+    writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA, files_.get());
   }
 
   // Returns the number of pages written to the database.
@@ -77,6 +78,7 @@ class BlocksTest : public testing::Test {
 
   TemporaryFolder directory_;
   std::unique_ptr<Connection> connection_;
+  std::unique_ptr<ValueFileSet> files_;
   std::unique_ptr<BlockWriter> writer_;
   std::map<std::uint64_t, std::string> rows_;
 };
@@ -104,7 +106,7 @@ TEST_F(BlocksTest, MatchAMapUnderRandomChanges) {
     if (round % 10 == 0) {  // simulates a restart
       absl::StatusOr<StoredRows> stored = Read();
       ASSERT_TRUE(stored.ok()) << stored.status();
-      writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
+      writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA, files_.get());
       writer_->Resume(std::move(stored->blocks));
       ExpectRowsMatchModel();
     }

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/file/compression.h"
+#include "core/base/compression.h"
 #include "storage/node_store.h"
 #include "storage/snapshot/chunk_compression.h"
 #include "storage/snapshot/state_reader.h"

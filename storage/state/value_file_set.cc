@@ -1,0 +1,99 @@
+#include "storage/state/value_file_set.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <utility>
+
+#include "storage/file/raw_file.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+namespace {
+
+// Each takes a file descriptor and a few pages.
+constexpr std::size_t kOpenValueFilesMax = 32;
+
+}  // namespace
+
+ValueFileSet::ValueFileSet(const Connection& state)
+    : state_(state), readers_(std::make_shared<ValueFileReaders>(kOpenValueFilesMax)) {}
+
+void ValueFileSet::AddBlock(std::uint32_t file, std::uint64_t block, std::uint64_t live_bytes) {
+  File& entry = files_[file];
+  entry.live_bytes += live_bytes;
+  entry.blocks.push_back(block);
+  last_number_ = std::max(last_number_, file);
+}
+
+absl::Status ValueFileSet::Measure() {
+  for (auto& [number, file] : files_) {
+    LOCKSTEP_ASSIGN_OR_RETURN(file.size, MeasureValueFile(state_, number));
+    file_bytes_ += file.size.file_bytes;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<ValueExtent> ValueFileSet::Append(std::string_view values) {
+  if (writer_ == nullptr) {
+    LOCKSTEP_ASSIGN_OR_RETURN(writer_, ValueFileWriter::Create(state_, ++last_number_));
+  }
+  return writer_->Append(values);
+}
+
+absl::Status ValueFileSet::FinishFile() {
+  is_writing_ = false;
+  if (const std::unique_ptr<ValueFileWriter> writer = std::move(writer_)) {
+    File& file = files_.at(last_number_);
+    LOCKSTEP_ASSIGN_OR_RETURN(file.size, writer->Finish(file.live_bytes));
+    file_bytes_ += file.size.file_bytes;
+  }
+  return absl::OkStatus();
+}
+
+ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) const {
+  const std::uint64_t live_sixteenths_min = limits.is_disk_short ? 15 : 4;
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> sparse;
+  std::uint64_t live_bytes = 0;
+  std::uint64_t block_bytes = 0;
+  for (const auto& [number, file] : files_) {
+    live_bytes += file.live_bytes;
+    block_bytes += file.live_bytes > 0 ? file.size.block_bytes : 0;
+    if (file.live_bytes > 0 && file.live_bytes * 16 < file.size.block_bytes * live_sixteenths_min) {
+      sparse.emplace_back(std::min(file.live_bytes, file.size.file_bytes), number);
+    }
+  }
+  std::sort(sparse.begin(), sparse.end());
+  Cleaning cleaning;
+  for (const auto& [bytes, number] : sparse) {
+    if (cleaning.bytes >= limits.bytes || cleaning.bytes + bytes > limits.disk_bytes ||
+        (limits.is_busy && !limits.is_disk_short && block_bytes <= 2 * live_bytes)) {
+      break;
+    }
+    block_bytes -= files_.at(number).size.block_bytes - files_.at(number).live_bytes;
+    cleaning.files.push_back(number);
+    cleaning.bytes += bytes;
+  }
+  return cleaning;
+}
+
+bool ValueFileSet::HasUnused() const {
+  return std::any_of(files_.begin(), files_.end(),
+                     [](const auto& each) { return each.second.live_bytes == 0; });
+}
+
+absl::Status ValueFileSet::DeleteUnused() {
+  for (auto each = files_.begin(); each != files_.end();) {
+    const auto& [number, file] = *each;
+    if (file.live_bytes > 0) {
+      ++each;
+      continue;
+    }
+    readers_->Close(number);
+    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(ValueFilePath(state_.path(), number), state_.vfs()));
+    file_bytes_ -= file.size.file_bytes;
+    each = files_.erase(each);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::storage

@@ -1,0 +1,88 @@
+"""Large values: compressed before they enter the log, and stored in value files beside state.db."""
+
+import json
+import random
+
+import pytest
+
+from harness import MIB, b64
+from harness.rpc import ALL_KEYS, Client
+
+
+def fill(member, count=4):
+    """Writes incompressible values, and returns them in the order of their keys."""
+    values = [random.Random(number).randbytes(MIB) for number in range(count)]
+    call = Client(member)
+    for number, value in enumerate(values):
+        call('Put', key=b'%02d' % number, value=value)
+    member.save_snapshot()  # forces a checkpoint
+    assert member.value_files()
+    return values
+
+
+def has_values(member, values):
+    return [kv.value for kv in Client(member)('Range', **ALL_KEYS).kvs] == values
+
+
+def reported_bytes(member):
+    return int(member.call('maintenance/status')['dbSize'])
+
+
+@pytest.mark.parametrize('directory', ['data', 'a %41 100% b?mode=ro#c'], ids=['plain name', 'URI characters'])
+def test_value_files_survive_a_crash_and_are_reclaimed(member, directory):
+    member.data_dir = member.directory / directory
+    values = fill(member.start())
+    member.wait('a size that includes the values', lambda: reported_bytes(member) > 4 * MIB)
+    files = member.value_files()
+    assert has_values(member.restart(), values)
+    assert member.value_files() == files and (member.data_dir / 'state.db').stat().st_size < MIB
+    member.wait('that size after a restart', lambda: reported_bytes(member) > 4 * MIB)
+
+    call = Client(member)
+    call('DeleteRange', **ALL_KEYS)
+    call('Compact', revision=call('Put', key=b'last').header.revision, physical=True)
+    member.save_snapshot()  # only a checkpoint frees space
+    member.wait('the deletion of the files', lambda: not member.value_files(), 20)
+    member.wait('a smaller size', lambda: reported_bytes(member) < MIB, 20)
+
+
+def test_compressible_value_is_small_in_every_log_and_whole_for_clients(new_cluster):
+    cluster = new_cluster(3).start()
+    cluster.put('first')
+    cluster.wait_converged()
+    value = 'compressible' * 100_000
+    watches = [member.watch('k') for member in cluster]
+    cluster.others(cluster.leader())[0].put('k', value)
+    for member, watch in zip(cluster, watches):
+        with watch:
+            assert json.loads(watch.readline())['result']['events'][0]['kv']['value'] == b64(value)
+        assert member.contents()['k'] == value
+        assert (member.data_dir / 'log.db-entries').stat().st_size < len(value) / 4
+    for member in cluster:
+        for operand in (value, value[:-1] + '!'):
+            response = member.call('kv/txn', {'compare': [{'key': b64('k'), 'target': 'VALUE', 'value': b64(operand)}],
+                                              'success': [{'request_put': {'key': b64('equal')}}]})
+            assert response.get('succeeded', False) == (operand == value)
+    cluster.wait_converged()
+
+
+# A start verifies the values only up to 16 MiB, but always notices a missing file.
+@pytest.mark.parametrize('fault, mib', [('missing', 4), ('missing', 28), ('bit flip', 4)])
+def test_bad_value_file_is_repaired(new_cluster, fault, mib):
+    cluster = new_cluster(3).start('--checkpoint-bytes=2MiB')
+    member = cluster.others(cluster.leader())[0]
+    values = fill(member, mib)
+    member.stop()
+    path = member.value_files()[0]
+    if fault == 'missing':
+        path.unlink()
+    else:
+        content = bytearray(path.read_bytes())
+        content[len(content) // 2 + 1000] ^= 1
+        path.write_bytes(content)
+    names = {file.name for file in member.value_files()}
+    member.start()
+    assert cluster.wait_voters()[member] == 4
+    assert has_values(member, values)
+    [quarantine] = member.data_dir.glob('damaged-*')
+    assert names <= {file.name for file in quarantine.iterdir()}
