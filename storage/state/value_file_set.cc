@@ -51,13 +51,23 @@ absl::Status ValueFileSet::FinishFile() {
 }
 
 ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) const {
-  const std::uint64_t live_sixteenths_min = limits.is_disk_short ? 15 : 4;
-  std::vector<std::pair<std::uint64_t, std::uint32_t>> sparse;
   std::uint64_t live_bytes = 0;
   std::uint64_t block_bytes = 0;
+  std::uint64_t dead_file_bytes = 0;  // an estimate
   for (const auto& [number, file] : files_) {
-    live_bytes += file.live_bytes;
-    block_bytes += file.live_bytes > 0 ? file.size.block_bytes : 0;
+    if (file.live_bytes > 0) {
+      const std::uint64_t all_bytes = std::max(file.size.block_bytes, file.live_bytes);
+      live_bytes += file.live_bytes;
+      block_bytes += all_bytes;
+      dead_file_bytes +=
+          file.size.file_bytes * (256 * (all_bytes - file.live_bytes) / all_bytes) / 256;
+    }
+  }
+  // If this waited until the disk is short, writes would be refused again and again while space is left.
+  const bool needs_space = limits.is_disk_short || dead_file_bytes > limits.disk_bytes / 2;
+  const std::uint64_t live_sixteenths_min = needs_space ? 15 : 4;
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> sparse;
+  for (const auto& [number, file] : files_) {
     if (file.live_bytes > 0 && file.live_bytes * 16 < file.size.block_bytes * live_sixteenths_min) {
       sparse.emplace_back(std::min(file.live_bytes, file.size.file_bytes), number);
     }
@@ -66,7 +76,7 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
   Cleaning cleaning;
   for (const auto& [bytes, number] : sparse) {
     if (cleaning.bytes >= limits.bytes || cleaning.bytes + bytes > limits.disk_bytes ||
-        (limits.is_busy && !limits.is_disk_short && block_bytes <= 2 * live_bytes)) {
+        (limits.is_busy && !needs_space && block_bytes <= 2 * live_bytes)) {
       break;
     }
     block_bytes -= files_.at(number).size.block_bytes - files_.at(number).live_bytes;

@@ -47,7 +47,8 @@ class ValueFileSet {
   struct CleaningLimits {
     std::uint64_t bytes = 0;       // to rewrite; the last file may exceed it
     std::uint64_t disk_bytes = 0;  // a strict limit
-    // Cleans a file once a sixteenth of it is dead, instead of three quarters.
+    // Cleans a file once a sixteenth of it is dead, instead of three quarters. This is implied if the dead bytes of
+    // all files exceed half of `disk_bytes`.
     bool is_disk_short = false;
     // Under heavy writes, sparse files soon become unused for free. They are then cleaned only while more than half of
     // all files is dead.

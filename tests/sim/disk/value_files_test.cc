@@ -182,6 +182,15 @@ TEST_F(ValueFilesTest, ABusyNodeDefersCleaningWhileMostBytesAreLive) {
   EXPECT_EQ(FilesAfter({}).front(), 2U);  // no checkpoint since the last step
 }
 
+TEST_F(ValueFilesTest, CleaningBeginsBeforeTheDiskIsShort) {
+  Store(Overwrite(0, 100, 2000));
+  Store(Overwrite(0, 50, 0));
+  state().SetDiskFreeBytes(500'000);
+  EXPECT_EQ(FilesAfter({}), Numbers{1});
+  state().SetDiskFreeBytes(300'000);
+  EXPECT_EQ(FilesAfter({}), Numbers{2});
+}
+
 TEST_F(ValueFilesTest, AHalfDeadFileIsCleanedOnlyOnAShortDisk) {
   Store(Overwrite(0, 100, 2000));
   Store(Overwrite(0, 50, 0));
