@@ -131,7 +131,7 @@ def test_flood_of_logins_delays_only_its_host(member):
     member.put('root/k', **root)
     assert 'token' in json.load(post('127.0.0.1', 'alice').getresponse())
     responded = select.select([each.sock for each in flood], [], [], 0)[0]
-    assert len(responded) < len(flood) / 2, len(answered)
+    assert len(responded) < len(flood) / 2, len(responded)
 
 
 def test_login_takes_as_long_for_an_unknown_user(member):
