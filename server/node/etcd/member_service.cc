@@ -376,7 +376,11 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
 
 std::optional<Outcome> MemberChanges::Forward(const MemberChange& change, NodeId leader,
                                               absl::Status* last_error) {
-  const std::string address = node_.directory->PeerAddressOf(leader);
+  // The listed address is outdated if the leader has moved, and this change may be the one that corrects it.
+  const std::vector<PeerLinkStats> links = node_.links();
+  const PeerLinkStats* const link = FindLink(links, leader);
+  const std::string address =
+      link != nullptr && link->connected ? link->address : node_.directory->PeerAddressOf(leader);
   if (address.empty()) {
     *last_error = Error(Reason::kNoLeader);
     return std::nullopt;

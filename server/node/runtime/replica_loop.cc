@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/kv/machine/machine.h"
+
 namespace lockstep::server {
 namespace {
 
