@@ -301,9 +301,12 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
         "... with corrupt files already exist: check the disk, and remove those you "
         "do not need, so that the node can repair itself again"));
   }
+  const absl::StatusOr<std::vector<std::string>> names = DatabaseFileNames(host.files, directory);
+  if (!names.ok()) {
+    return DataFailure(absl::StrCat(corruption, "; ", names.status().message()));
+  }
   std::uint64_t needed = 0;
-  for (const std::string& name :
-       DatabaseFileNames(host.files, directory).value_or(std::vector<std::string>())) {
+  for (const std::string& name : *names) {
     needed += host.files.Stat(directory / name).value_or(FileInfo()).size;
   }
   const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(directory);
