@@ -111,10 +111,13 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.keepalive_timeout = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
   // Compute how many HTTP clients one host can have.
-  const std::uint64_t files =
-      std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptFromClients);
-  const std::size_t http_clients_max = (files - kKeptFromClients) * kGreedyToOthers /
-                                       (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
+  constexpr std::uint64_t kKeptMin = 96;
+  const std::uint64_t files = std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptMin);
+  // LeavesDescriptors() scales the reserve down below a limit of 1024.
+  const std::uint64_t kept =
+      std::max(kKeptMin, kKeptFromClients * std::min<std::uint64_t>(files, 1024) / 1024);
+  const std::size_t http_clients_max =
+      (files - kept) * kGreedyToOthers / (kGreedyToOthers + 1) / kDescriptorsPerHttpClient;
   HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
                     .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
                     .on_refused = [this] { ++refused_; }};

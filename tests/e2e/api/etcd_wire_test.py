@@ -180,7 +180,7 @@ def test_deadline_cancels_a_lock_waiter(member):
 
 
 def test_watches_leave_connections_for_leases(member):
-    member.start(wrapper=['prlimit', '--nofile=648']).call('lease/grant', {'ID': 7, 'TTL': 60})
+    member.start(wrapper=['prlimit', '--nofile=600']).call('lease/grant', {'ID': 7, 'TTL': 60})
     watches = [raw_watch(member) for _ in range(109)]
     assert [' 200 ' in headers for _, headers in watches] == [True] * 108 + [False]
     assert member.try_call('lease/keepalive', {'ID': 7})['result']['TTL'] == '60'

@@ -166,10 +166,10 @@ def test_closed_standard_streams_are_reopened(member):
 
 
 def test_connections_beyond_the_file_limit_are_refused(member):
-    member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', wrapper=shell(setup='ulimit -n 304'))
+    member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', wrapper=shell(setup='ulimit -n 256'))
     member.ctl('put', 'a', '1')
     with contextlib.ExitStack() as stack:
-        for _ in range(350):
+        for _ in range(300):
             connection = stack.enter_context(socket.socket())
             connection.bind(('127.0.0.2', 0))
             connection.connect_ex(('127.0.0.1', member.client_port))
