@@ -25,8 +25,8 @@ namespace {
 absl::Status RemoveUnusedValueFiles(FileSystem& files, const std::filesystem::path& directory,
                                     storage::NodeFiles& node) {
   if (node.stored.log.base.index > node.stored.image.summary.applied_index) {
-    return absl::
-        OkStatus();  // the replica will refuse this outdated state.db, and the right one needs them
+    // The replica will refuse this outdated state.db, and the right one needs the files.
+    return absl::OkStatus();
   }
   const std::set<std::uint32_t> used = node.state.LoadedValueFiles();
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, ValueFileNames(files, directory));
