@@ -181,6 +181,12 @@ void SimNode::DiscardStandaloneRun() {
   Notify(&NodeListener::IdentityChanged);
 }
 
+void SimNode::AcceptPeer(const SimNode& peer) {
+  if (running() && !paused()) {
+    machine_.services().AcceptPeer(peer.id(), peer.addresses().peer);
+  }
+}
+
 void SimNode::Receive(const raft::Message& message) {
   if (!running()) {
     return;
@@ -204,16 +210,6 @@ void SimNode::Receive(const raft::Message& message) {
     raft::Message downgraded = message;
     downgraded.rules_known = older_version();  // as a leader it raises the version no further
     return Receive(downgraded);
-  }
-  // A real peer announces its address when it connects. With etcd's flags, followers have no other way to find a leader
-  // that has moved.
-  if (flags().etcd.has_value() && settings_.node_tasks != 0 && message.from != NodeId() &&
-      message.from == replica().node().leader()) {
-    server::Address moved = AddressesOf(message.from).peer;
-    ++moved.port;
-    if (IsConnected(message.from, moved.ToString())) {
-      machine_.services().context().directory->SetDiscovered(message.from, moved.ToString());
-    }
   }
   driver_->Deliver(message);
 }

@@ -102,7 +102,9 @@ class SimNode final : private Machine::Owner {
   // A human-readable reason for the last voluntary exit or failed start.
   const std::string& stop_reason() const { return stop_reason_; }
 
-  // All three do nothing unless the node runs.
+  // All four do nothing unless the node runs.
+  void AcceptPeer(
+      const SimNode& peer);  // which announces its address, as a real one does when it connects
   void Receive(const raft::Message& message);
   void Deliver(SimDriver::ReplicaInput input);
   void PollDiskSpace();

@@ -137,6 +137,16 @@ void NodeServices::Listen() {
                                         .window_bytes = window_bytes_});
 }
 
+// Raft's messages go by node ID, so the stream need not stay open.
+void NodeServices::AcceptPeer(NodeId peer, const server::Address& address) {
+  if (server::Address& last = announced_[peer]; last != address) {
+    last = address;
+    for (const bool is_open : {true, false}) {
+      directory_.SetInbound({peer, address.ToString()}, is_open);
+    }
+  }
+}
+
 void NodeServices::ClosePorts() {
   for (std::optional<RpcPort>* const port : {&client_port_, &peer_port_}) {
     if (port->has_value()) {

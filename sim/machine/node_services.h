@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -52,6 +53,8 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
 
   void Listen();
   void StartTasks() { services_.StartTasks(&log_); }
+  // Records the address that a peer announces, unless it has announced that address last.
+  void AcceptPeer(NodeId peer, const server::Address& address);
   // Shuts down as lockstepd does on SIGTERM, and then calls `exit`.
   void Stop(Duration timeout, std::function<void()> exit);
 
@@ -82,6 +85,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   SimTransport transport_;
   SimCrypto crypto_;
   std::vector<server::PeerTarget> peers_;
+  std::map<NodeId, server::Address> announced_;
   server::PeerDirectory directory_;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;

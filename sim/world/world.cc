@@ -287,7 +287,11 @@ void World::Dispatch(const Event& event) {
     case EventKind::kDeliver: {
       const std::optional<raft::Message> message = network_.Take(event);
       if (message.has_value()) {
-        node(NodeId{event.target}).Receive(*message);
+        SimNode& receiver = node(NodeId{event.target});
+        if (message->from != NodeId() && message->from.value <= nodes_.size()) {
+          receiver.AcceptPeer(node(message->from));
+        }
+        receiver.Receive(*message);
       }
       return;
     }
