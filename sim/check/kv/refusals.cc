@@ -118,6 +118,7 @@ std::uint32_t VersionNeededBy(kv::Command command) {
       for (kv::Operation& operation : *branch) {
         if (auto* put = std::get_if<kv::Put>(&operation)) {
           put->without_previous = false;
+          put->compressed.clear();
         }
       }
     }
