@@ -139,7 +139,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
-    const std::int64_t checked = action == kEtcdKv      ? 90
+    const std::int64_t checked = action == kEtcdKv      ? 120
                                  : action == kEtcdLease ? 10
                                  : queues || is_short   ? 3
                                                         : 1;
