@@ -240,7 +240,7 @@ absl::StatusOr<storage::LastState> ReadOld(FileSystem& files, storage::NodeFiles
     return old;
   }
   return absl::DataLossError(absl::StrCat(
-      (options.data_dir / "state.db").string(), ": corrupt values affect ",
+      options.data_dir.string(), ": corrupt values in state.db or its value files affect ",
       losses.lost.size() + losses.uncertain.size(), " of its keys, such as ",
       Quoted(*(losses.lost.empty() ? losses.uncertain : losses.lost).begin()),
       ". Recover from another member, or run 'lockstepctl recover' with --salvage, which lists "
