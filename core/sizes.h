@@ -21,13 +21,14 @@ struct Sizes {
   std::size_t held_commands = 0;  // not yet proposed or forwarded
   std::size_t proposed_commands = 0;
   std::size_t forwarded_commands = 0;
-  std::size_t forwards_seen = 0;  // leader only, for deduplication
-  std::size_t digests = 0;
+  std::size_t forwards_seen = 0;    // leader only, for deduplication
+  std::size_t digests = 0;          // hashes of the data, kept to detect divergence
   std::size_t retention_marks = 0;  // revision samples for auto-compaction
   std::size_t watch_streams = 0;
-  std::size_t value_sets = 0;     // tasks that wait for values from disk
-  std::size_t large_reads = 0;    // admitted reads, and clients with waiting reads
-  std::size_t held_forwards = 0;  // leader only, until its checkpoint completes
+  std::size_t value_sets = 0;   // tasks that wait for values from disk
+  std::size_t large_reads = 0;  // admitted reads, and clients with waiting reads
+  // Forwarded commands that a leader delays while its writes to state.db lag behind the applied state.
+  std::size_t held_forwards = 0;
 };
 
 }  // namespace lockstep

@@ -1,5 +1,5 @@
 // The interface between a replica and its storage: the state loaded at startup, and the operations on state.db. The
-// data consists of rows (stored records).
+// data consists of rows (stored records). A checkpoint writes the applied changes to state.db.
 
 #ifndef LOCKSTEP_CORE_STORED_STATE_H_
 #define LOCKSTEP_CORE_STORED_STATE_H_

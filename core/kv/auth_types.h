@@ -24,7 +24,7 @@ struct Credentials {
     kNone = 0,
     kMember,       // a member's own request, which needs no permission
     kCertificate,  // `name` is its common name
-    kToken,        // a simple token: `name` is its digest, `number` the index of its LogIn
+    kToken,        // a simple token: `name` is its hash, `number` the index of its LogIn
     kJwt,          // `name` is the user, `number` the auth revision at which it was issued
     kInvalid,      // a token that is malformed, expired or badly signed
   };

@@ -1,5 +1,5 @@
 // Schedules and tracks a replica's writes to state.db: checkpoints of the applied state, and received snapshot chunks.
-// Both share one sequence of IDs.
+// Both share one sequence of IDs. A checkpoint writes the rows (stored records) that have changed since the last one.
 
 #ifndef LOCKSTEP_CORE_REPLICA_CHECKPOINTS_H_
 #define LOCKSTEP_CORE_REPLICA_CHECKPOINTS_H_

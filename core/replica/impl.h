@@ -1,7 +1,8 @@
 // The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state. A
 // slice is a budget of work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in
 // flight began. `rules` is the cluster version. hosted() is the user-defined state machine, if any. A read of at least
-// large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at a time.
+// large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at a time. A
+// checkpoint writes the applied changes to state.db.
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
 
@@ -84,7 +85,7 @@ class Replica::Impl {
 
   void Receive(const raft::Message& message, Instant now) {
     node_.Receive(message, now);
-    digests_.RecordIfIdle(machine_, node_);
+    digests_.RecordIfIdle(machine_, node_);  // a hash of the data, to compare with peers
     digests_.Receive(message, node_);
     forwarding_.HeardFrom(message.from);
     if (raft::IsOfThisCluster(message, node_)) {
@@ -93,7 +94,7 @@ class Replica::Impl {
           ProposeForwarded({message.from, *forward}, now);
         }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        forwarding_.HandleReply(*reply, node_, last_started(), requests_);
+        forwarding_.HandleReply(*reply, node_, last_started_index(), requests_);
       }
     }
     ProcessAfterInput();
@@ -158,6 +159,7 @@ class Replica::Impl {
     if (!checkpoints_.Stored(id)) {
       return;
     }
+    // The versions of keys up to this ID are in state.db now, so the cache may evict their values.
     machine_.cache().Stored(checkpoints_.stored_row());
     Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
     pacer_.CheckpointStored(node_.now());
@@ -200,6 +202,7 @@ class Replica::Impl {
   void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }  // the client has it, or has left
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
   bool has_starved_read() const { return reads_.budget().has_starved_lane(); }
+  // appliable_index() is the commit index, capped at the last entry that is durable in this node's log.
   bool is_applying() const { return applied() < node_.appliable_index(); }
   bool MayRequireAuth() const {
     return machine_.auth().is_enabled() || replay_.MayEnableAuth(machine_, node_.log());
@@ -288,10 +291,11 @@ class Replica::Impl {
   Index applied() const { return machine_.applied_index(); }
   // The last entry that has started to apply. No request can begin to wait for it or an earlier entry, because results
   // are built only if a request was waiting at the start.
-  Index last_started() const { return machine_.is_applying() ? applied().Next() : applied(); }
+  Index last_started_index() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
+    // reserved_bytes() is the index's memory, bytes(), plus the memory that deleting all keys would take.
     return machine_.store().history().reserved_bytes() +
            kLeaseBytes * machine_.store().leases().size();
   }
@@ -439,7 +443,7 @@ class Replica::Impl {
   ProposedCommands proposed_;
   Administration administration_;
   LogClock clock_;
-  DigestExchange digests_;
+  DigestExchange digests_;  // compares hashes of the data with peers, to detect divergence
   Checkpoints checkpoints_;
   WritePacer pacer_;
   bool is_paced_ = false;  // as of the last ReleaseHeld(), so that no write overtakes a held one

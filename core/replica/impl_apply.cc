@@ -95,6 +95,7 @@ void Replica::Impl::ReleaseForwards() {
 // A transfer, unlike stepping down, keeps a leader for reads and leases if all members' disks are slow.
 void Replica::Impl::TransferIfCheckpointStalls() {
   const Duration timeout = config_.raft.disk_stall_timeout;
+  // TransferLeadership() picks the target itself, and returns an error text, or "" if the transfer has begun.
   if (blocks_writes_since_ != Instant::Never() && node_.now() >= blocks_writes_since_ + timeout &&
       node_.TransferLeadership(NodeId(), node_.now()).empty()) {
     Emit(Event::Kind::kCheckpointStalled, checkpoints_.stored(),
@@ -112,6 +113,7 @@ void Replica::Impl::ApplyCommitted() {
     const bool was_paused = machine_.is_applying();
     if (!was_paused) {
       const Index ahead = {applied().value + kv::Machine::kExpectedMax};
+      // Entries up to appliable_index() are both committed and durable on this node.
       while (expected < std::min(ahead, node_.appliable_index())) {
         expected = expected.Next();
         machine_.Expect(node_.log().At(expected));  // prefetches into the CPU cache
@@ -187,7 +189,7 @@ void Replica::Impl::FinishEntry(const raft::Entry& entry, std::optional<kv::Comm
   checkpoints_.EntryApplied(
       entry.payload.size() + after.kept_value_bytes - before_entry_.kept_value_bytes,
       after.erased_bytes - before_entry_.erased_bytes);
-  digests_.EntryApplied(entry, machine_);
+  digests_.EntryApplied(entry, machine_);  // may record a hash of the data, to compare with peers
   requests_.EntryApplied(entry, std::move(result));
   if (entry.kind == raft::EntryKind::kMembership && !machine_.membership().membership.IsJoint()) {
     requests_.MembershipApplied(machine_.membership());
@@ -239,7 +241,7 @@ void Replica::Impl::ReplaceMachine(kv::Machine machine, Instant now) {
   machine_ = std::move(machine);
   ConfigureMachine();
   watches_.Installed(machine_);
-  digests_.SnapshotApplied();
+  digests_.SnapshotApplied();  // discards the hashes of the old data
   checkpoints_.Installed(applied());
   const kv::Summary summary = machine_.summary();
   node_.SnapshotInstalled({.position = {summary.applied_index, summary.applied_term},

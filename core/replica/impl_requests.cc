@@ -117,7 +117,9 @@ void Replica::Impl::RouteRequest(Request request, Instant now, bool is_confirmed
       }
       return;
     }
-    // After a restart, a local read needs the log to be replayed up to the state that was served before.
+    // After a restart, a local read needs the log to be replayed up to the state that was served before. EndsAt()
+    // returns that index if it is known to be committed and is not applied yet. With nullopt, the read needs the
+    // leader's confirmation.
     reads_.Submit(std::move(request), node_,
                   MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
                   requests_);
@@ -170,8 +172,9 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     request.credentials = {};
   }
   if (machine_.rules() < raft::kRulesWithOwners) {  // the cluster version of release 0.1
+    // A session deduplicates a client's retries. Its owner is a label for operators.
     if (auto* open = std::get_if<kv::OpenSession>(&command)) {
-      open->owner.clear();  // a label that shows operators whose session it is
+      open->owner.clear();
     } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
       kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
     }
@@ -206,9 +209,11 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
     return NotLeaderRefusal(node_.leader());
   }
   const auto* transact = std::get_if<kv::Transact>(&command);
-  if (const auto position = transact == nullptr ? std::nullopt
-                                                : proposed_.Find(*transact, credentials,
-                                                                 node_.log(), last_started())) {
+  // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
+  if (const auto position =
+          transact == nullptr
+              ? std::nullopt
+              : proposed_.Find(*transact, credentials, node_.log(), last_started_index())) {
     return *position;
   }
   if (std::string conflict = transact == nullptr ? "" : ConflictWithMachine(*transact);

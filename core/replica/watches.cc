@@ -141,8 +141,8 @@ kv::Effort Watches::RenewSlices() {
   return effort += unsynced_slice_.Renew();
 }
 
-void Watches::Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t payload) {
-  const std::uint64_t bytes = kResponseOverheadBytes + payload;
+void Watches::Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t event_bytes) {
+  const std::uint64_t bytes = kResponseOverheadBytes + event_bytes;
   stream.unread_bytes += bytes;
   responses_.push_back({.stream = stream.id, .said = std::move(body), .bytes = bytes});
 }

@@ -1,4 +1,5 @@
-// Tracks watches and the next revision of each.
+// Tracks watches and the next revision of each. A watch waits while `loads` reads values that are not cached from
+// state.db.
 //
 // A watch is a position in the MVCC history, and has no queue. As in etcd, synced watches are indexed by key, and each
 // change is fanned out to them. Unsynced watches catch up from the history while their stream has capacity. So a slow
@@ -122,7 +123,8 @@ class Watches {
   void CancelCompacted(Watch& watch, Revision revision, Revision compacted);
   void SendPeriodicProgress(Instant now);
 
-  void Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t payload = 0);
+  // `event_bytes` is the size of the events in `body`. With a fixed overhead, it uses stream capacity until Taken().
+  void Send(Stream& stream, decltype(WatchResponse::said) body, std::uint64_t event_bytes = 0);
 
   Duration progress_interval_;
   WatchLimits limits_;
@@ -146,7 +148,7 @@ class Watches {
   kv::RangeIndex<Watch> by_range_;
   Revision synced_revision_;  // all synced watches have sent the events up to here
 
-  // While the store keeps no history, all watches stay unsynced and get no events.
+  // False while the cluster version is below raft::kRulesWithHistory. All watches then stay unsynced and get no events.
   bool keeps_history_ = false;
   std::deque<std::uint64_t> unsynced_;  // watches that can catch up, round-robin
   Instant next_progress_ = Instant::Never();

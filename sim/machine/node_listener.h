@@ -73,11 +73,13 @@ class NodeListener {
   virtual void Paused(const SimNode&) {}
   virtual void Resumed(const SimNode&) {}
   virtual void ClockChanged(const SimNode&) {}
-  // The node has begun or ceased to use a member's ID without being that member.
+  // The node has begun or ceased to use a member's ID without being that member: it starts fresh on a wiped disk, or
+  // runs as a single-node cluster.
   virtual void IdentityChanged(const SimNode&) {}
   // A fault may have corrupted the node's data in memory, or that corruption may have ended.
   virtual void DataAltered(const SimNode&) {}
-  // The files from the node's run as a single-node cluster are about to be wiped.
+  // The node was started by mistake as a single-node cluster (SimNode::RunStandalone()). Its files are about to be
+  // wiped, so that it can start as the real member.
   virtual void StandaloneRunEnds(const SimNode&) {}
   virtual void DiskEmptied(const SimNode&) {}
   // The process logs a warning or an error.
@@ -99,6 +101,7 @@ class NodeListener {
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
   virtual void RequestCanceled(const SimNode&, RequestId) {}
+  // The client has consumed the response to a large read, or has left. Not called for other responses.
   virtual void ResponseTaken(const SimNode&, RequestId) {}
   // A watch stream gets a request, its client has consumed responses, or it closes.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}

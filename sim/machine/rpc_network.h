@@ -1,8 +1,9 @@
 // gRPC calls in the simulated world, from a SimTransport to the rpc::Methods that a process serves. It takes
 // the place of sockets and HTTP/2, and nothing else.
 //
-// Each call has a path of its own. Its frames arrive in order. A lost frame is retransmitted; after
-// three losses the connection is broken, which each end notices at a time of its own.
+// Each call is delivered independently, on its own RpcConnection, even if the server is told that calls share a
+// connection (Caller::connection). Its frames arrive in order. A lost frame is retransmitted; after three losses the
+// connection is broken, which each end notices at a time of its own.
 
 #ifndef LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
 #define LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_

@@ -1,6 +1,6 @@
 // Users, roles, simple tokens and alarms, with etcd's semantics. core/kv/auth/authorize.h checks requests against them.
 // A simple token is a random string, as opposed to a JWT. A row is one stored record of the replicated state. A delta
-// holds the changed rows for the next checkpoint.
+// holds the changed rows for the next checkpoint (a write of the applied state to state.db).
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_H_

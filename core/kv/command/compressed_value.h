@@ -1,6 +1,7 @@
 // A large value is compressed once, by the member that receives the request. The log entry, the value cache and the
-// disk of every member then hold that frame, and only a read decompresses it. Digests, quotas and limits stay those of
-// the plain value, so the entry also carries its size and its hash (CompressedValue in core/kv/command.proto).
+// disk of every member then hold that frame, and only a read decompresses it. Digests (hashes of the data), quotas and
+// limits stay those of the plain value, so the entry also carries its size and its hash (CompressedValue in
+// core/kv/command.proto).
 
 #ifndef LOCKSTEP_CORE_KV_COMMAND_COMPRESSED_VALUE_H_
 #define LOCKSTEP_CORE_KV_COMMAND_COMPRESSED_VALUE_H_
@@ -12,7 +13,7 @@
 
 namespace lockstep::kv {
 
-// Smaller values compress much better together, in a checkpoint.
+// Smaller values compress much better together, in a checkpoint (a write of the applied state to state.db).
 inline constexpr std::uint64_t kCompressedBytesMin = 1024;
 
 // Sets Put::compressed for the values of at least `bytes_min` that shrink by an eighth or more, except in nested

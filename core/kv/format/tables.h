@@ -1,17 +1,17 @@
 // The IDs and contents of the rows (stored records) of each table of the state. Both are formats on disk and
-// between nodes.
+// between nodes. A session deduplicates a client's retries. A digest is a hash by which replicas compare their data.
 //
 // IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
 // second) above 16 bits of `sub`, the change's position in that revision. Later puts have higher IDs, so
-// that a checkpoint appends. For all other tables the bit is 1; 7 bits of Table and 56 bits of
-// number follow.
+// that a checkpoint (a write of the applied state to state.db) adds keys only after the stored ones. For all other
+// tables the bit is 1; 7 bits of Table and 56 bits of number follow.
 //
 // CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
 // much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
 // in the order of changes. This needs the cluster version raft::kRulesWithLargeRevisions.
 //
-// CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent, and
-// those of core/kv/auth/auth_rows.h.
+// CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (the progress of compaction, in a single row with
+// the number 1), LeaseContent, and those of core/kv/auth/auth_rows.h.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
 #define LOCKSTEP_CORE_KV_FORMAT_TABLES_H_
@@ -86,7 +86,7 @@ struct Contents {
   std::vector<KeyRow> keys;          // by ID, ascending
   std::vector<SessionRow> sessions;  // by ID, ascending
   std::optional<HistoryRow> history = {};
-  std::vector<LeaseRow> leases = {};  // by number, ascending
+  std::vector<LeaseRow> leases = {};  // by the log index of the grant, ascending
   AuthRows auth = {};
 
   friend bool operator==(const Contents&, const Contents&) = default;

@@ -1,9 +1,9 @@
 // Runs a user-defined StateMachine (core/state_machine.h) on the store.
 //
-// Its rows (the records that it saves) are keys, and a command's changes are one revision. So checkpoints, snapshots,
-// digests, backups, watches and the quota need not know of it. The instance is only a cache of the rows: it is loaded
-// when it is first needed, and discarded whenever it may differ from them. A Task is a coroutine that pauses when its
-// Work, a budget, runs out or values must be loaded.
+// Its rows (the records that it saves) are keys, and a command's changes are one revision. So checkpoints (writes to
+// state.db), snapshots, digests (hashes of the data), backups, watches and the quota need not know of it. The instance
+// is only a cache of the rows: it is loaded when it is first needed, and discarded whenever it may differ from them. A
+// Task is a coroutine that pauses when its Work, a budget, runs out or values must be loaded.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_

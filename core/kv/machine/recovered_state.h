@@ -1,5 +1,5 @@
 // Builds the initial state of a recovered cluster from the data of the old one. An Image is a whole state, as rows
-// (stored records).
+// (stored records). A session deduplicates a client's retries. A digest is a hash by which replicas compare their data.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_

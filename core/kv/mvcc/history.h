@@ -1,8 +1,9 @@
 // The MVCC index: all keys, with every version that is not compacted.
 //
-// Each put and each delete adds a version, which is stored as a row with the ID (revision << 16) + position in that
-// revision. The row records its carry, position >> 16, so that the revision can be recovered; later revisions skip the
-// IDs that a carry has used. A delta holds the changed rows for a checkpoint.
+// Each put and each delete adds a version, which is stored as a row (a record) with the ID (revision << 16) + position
+// in that revision. The row records its carry, position >> 16, so that the revision can be recovered; later revisions
+// skip the IDs that a carry has used. A delta holds the changed rows for a checkpoint (a write of the applied state to
+// state.db). A digest is a hash by which replicas compare their data.
 //
 // Compact() sets the oldest readable revision, and Sweep() erases older versions incrementally. Its progress depends
 // only on the calls, so replicas that apply the same log hold the same versions. Until KeepHistory() is called, as in
@@ -205,7 +206,8 @@ class History {
   // REQUIRES: the key has no versions.
   void EraseKey(Key* key);
   void SweepAt(Version* version);
-  // Watches, deltas and sweeps scan versions_ in ID order, but never below this ID. Defragmentation may reorder there.
+  // Watches, deltas and sweeps scan versions_ in ID order, but never below this ID. So Versions::Defragment(), which
+  // frees sparse memory segments, may move the versions below it out of order.
   std::uint64_t MovableBefore() const;
   std::uint64_t NextSweepStart() const;
   // No row of this revision or an earlier one has a higher ID.

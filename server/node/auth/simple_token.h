@@ -1,5 +1,5 @@
 // Simple tokens: 16 random letters, a dot, and the index of the entry that issued them. The replicated state
-// holds only a digest of the letters.
+// holds only a hash of the letters.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_SIMPLE_TOKEN_H_
 #define LOCKSTEP_SERVER_NODE_AUTH_SIMPLE_TOKEN_H_

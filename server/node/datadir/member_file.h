@@ -42,7 +42,8 @@ std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesyste
 absl::StatusOr<bool> LastRanOlderRelease(FileSystem& files, const std::filesystem::path& directory);
 
 // The Debian package's data directory is /var/lib/lockstep/node, and its parent is easily given instead. Fails if
-// `directory` has no node's files while the other one of such a pair has.
+// `directory` has no node's files while its subdirectory "node" has. If `directory` is itself named "node", checks its
+// parent instead. This applies to any path.
 absl::Status CheckNotBesideData(FileSystem& files, const std::filesystem::path& directory);
 
 // Returns the cluster and node that own `directory`. An empty `cluster_name` or a `node` of 0 is taken from the file

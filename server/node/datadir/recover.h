@@ -52,7 +52,7 @@ struct RecoverPlan {
   raft::Membership members;  // of the old cluster, as this node knows it
   raft::LogPosition last;    // of the log
   Index applied;             // known to be committed and applied
-  kv::Summary held;          // the node's applied index, revision and digest in the old cluster
+  kv::Summary held;          // the node's applied index, revision and data hash in the old cluster
   kv::Summary summary;       // those of the new cluster's initial state
   std::size_t keys = 0;
   storage::Losses losses;  // keys that corrupt values make lost or uncertain

@@ -43,7 +43,7 @@ struct RestoreOptions {
   // Gives new files the owner and group of their parent directory. Meant for a restore by root.
   bool inherits_owner = false;
   bool caller_holds_lock = false;  // of `data_dir`
-  // Rows are stored in transactions of about this size.
+  // The data is stored in transactions of about this size.
   std::size_t batch_bytes = 32 << 20;
 };
 

@@ -195,6 +195,7 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
       kv::Transaction transaction,
       Decode(std::move(txn),
              static_cast<int>(node.settings->core.limits.transaction_operations_max)));
+  // The client has the responses up to the sequence number `acknowledged`, so the session can discard them.
   return kv::Transact{.session = {request.session().id()},
                       .sequence = request.session().sequence(),
                       .acknowledged = request.session().acknowledged(),

@@ -1,7 +1,7 @@
 // etcd's Maintenance.Snapshot: streams all data as a file that etcd's tools and lockstepctl can read
 // (server/node/etcd_files/export.h).
 //
-// Each call has a task, which checkpoints the applied state and streams it as fast as the client reads
+// Each call has a task, which writes the applied state to state.db and streams it as fast as the client reads
 // (server/node/backup/node_snapshot.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_

@@ -59,7 +59,7 @@ class Sha256 {
   void Add(std::string_view bytes) {
     CORE_ASSERT(EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()) == 1);
   }
-  // Returns the digest. No call may follow.
+  // Returns the hash. No call may follow.
   std::string Finish() {
     std::string hash(kBytes, '\0');
     CORE_ASSERT(EVP_DigestFinal_ex(context_.get(), reinterpret_cast<unsigned char*>(hash.data()),

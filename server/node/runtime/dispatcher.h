@@ -65,7 +65,9 @@ struct AdmissionLimits {
   std::uint64_t response_bytes_max = 256 << 20;
   // Key and value bytes in queued requests. An empty queue admits a request of any size.
   std::uint64_t queued_request_bytes_max = 64 << 20;
-  std::uint64_t large_response_bytes = ResponseBudget::kLarge;  // caps a read's reservation here
+  // A read in flight reserves its expected size from response_bytes_max, but at most this much: the replica budgets
+  // larger responses itself.
+  std::uint64_t large_response_bytes = ResponseBudget::kLarge;
   // The replica's limits. Requests wait here, so that the replica need not refuse them.
   std::uint64_t pending_requests_max = Limits().pending_requests_max;
   std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
@@ -149,8 +151,8 @@ class Dispatcher {
   // Whether a linearizable read succeeds within `timeout`, or fails only for overload. Not on the core thread.
   bool CanRead(Duration timeout);
 
-  // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db
-  // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
+  // Requests a checkpoint (a write to state.db), and calls `done` exactly once: with true on the core thread, when
+  // state.db durably holds all that is applied now, or with false if the node stops first. `done` must not block.
   void CheckpointApplied(std::function<void(bool stored)> done) {
     Enqueue(CheckpointQuery{std::move(done)});
   }

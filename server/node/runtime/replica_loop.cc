@@ -86,6 +86,7 @@ void ReplicaLoop::ContinueDrain() {
     Step(CheckpointRequest());
     Flush();
   }
+  // A deferred checkpoint is a write to state.db that begins once the current entry is applied, so wait for it too.
   has_drained_ = drain_->IsOver(now, has_requests_in_flight(),
                                 state_writes_in_flight_ != 0 || replica_.defers_checkpoint());
 }

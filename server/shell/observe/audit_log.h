@@ -19,7 +19,8 @@ class AuditLog {
  public:
   // `log` must outlive the result. InvalidArgument names the file and the cause.
   static absl::StatusOr<std::unique_ptr<AuditLog>> Open(const std::string& path, EventLog* log);
-  // Returns the status that Open() would, without creating the file. OK for an empty path. `data_dir` need not exist.
+  // Returns the status that Open() would, without creating the file. OK for an empty path. A new file directly in
+  // `data_dir` is OK too, because the node creates that directory before it calls Open().
   static absl::Status Check(const std::string& path, const std::string& data_dir);
   ~AuditLog();
   AuditLog(const AuditLog&) = delete;

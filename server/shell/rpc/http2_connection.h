@@ -154,6 +154,7 @@ class Http2Connection {
   void EndRequest(Stream& stream);
   // Whether the connection may dispatch another unary call now.
   bool CanServe() const;
+  // Whether the unsent responses of all streaming calls together are within the connection's byte limit.
   bool streams_are_writable() const;
   // Returns `bytes` to the connection's flow-control window, as soon as no request is waiting.
   void OpenWindow(std::size_t bytes);

@@ -119,6 +119,8 @@ class Port final : public CallReturn {
   // Discards input. Returns false if the client has closed or has sent too much.
   bool SkipInput(Connection& connection);
   void Close(Connection& connection);
+  // Whether the connection is in its TLS handshake, or has yet to present a certificate or token that the port
+  // requires. Such connections share a budget of memory and time (anonymous.h).
   bool IsAnonymous(const Connection& connection) const;
   // Updates anonymous_memory_, and closes connections beyond the budget, perhaps this one.
   void Account(Connection& connection);

@@ -47,7 +47,9 @@ class Identities final : public NodeListener {
     std::optional<raft::Membership> initial;  // set for an initial member
     std::vector<std::string> corrupt_files;   // when corruption was last found
     bool was_wiped = false;
-    const Disk* disk_at_join = nullptr;  // if it lost power while it awaited its ID
+    // The machine's disk, if it lost power while it awaited its ID. If that disk has dropped synced writes, the record
+    // of the join may be lost, and the machine is allowed to join twice.
+    const Disk* disk_at_join = nullptr;
   };
 
   void CheckInitialMembership(const SimNode& node, const raft::Membership& initial);

@@ -16,7 +16,7 @@ namespace lockstep::sim {
 
 namespace pb = etcdserverpb;
 
-// The errors of etcd's API, whose texts are part of its wire protocol.
+// The errors of etcd's API, and those that Lockstep adds. Their texts are part of the wire protocol.
 enum class EtcdError : std::uint8_t {
   kNone,
   // The outcome is unknown.
@@ -25,13 +25,13 @@ enum class EtcdError : std::uint8_t {
   kStopped,
   // The request had no effect.
   kNoLeader,
-  kStateUnconfirmed,
+  kStateUnconfirmed,  // no leader has confirmed yet that the member's data is complete
   kDiskStalled,
   kTooManyRequests,
   kNotCapable,
   kNoSpace,
   kResponseTooLarge,
-  kReadInterrupted,
+  kReadInterrupted,  // a compaction passed the revision of a large range read
   kEmptyKey,
   kInvalidSort,
   kValueProvided,
@@ -71,7 +71,7 @@ RequestErrors Validate(const pb::TxnRequest& request, int operations_max);
 
 struct EtcdExecution {
   pb::TxnResponse response;                 // without its own header
-  std::vector<ModelStore::Change> changes;  // without their IDs
+  std::vector<ModelStore::Change> changes;  // `id` (revision and sub-revision) is not set
   // The revisions and leases that the executed branches require.
   std::vector<Revision> revisions_read;
   std::vector<LeaseId> leases_used;
