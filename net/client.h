@@ -257,7 +257,8 @@ class Client {
                                              CallOptions options = {});
   // Reads a range of any size: `take` gets it page by page, all at one revision. If it returns false,
   // the outcome is kClosed. `options` apply to each page. A range that is not sorted by key is one page.
-  // Where large values follow small ones, one page may be as large as a response can be (256 MiB).
+  // Pages aim at PageOptions::page_bytes, but are requested by key count. Where large values follow small ones, a page
+  // may be as large as the server allows, at most 2 GiB. A page refused as too large is retried with fewer keys.
   Outcome<PagesRead> RangePages(
       etcdserverpb::RangeRequest request,
       const std::function<bool(const etcdserverpb::RangeResponse& page)>& take,
