@@ -1,8 +1,11 @@
 // Followers learn of a commit from the next append. An idle leader sends none, so it notifies them after a delay.
-// Otherwise their serializable reads would lag by a heartbeat interval.
+// Otherwise their serializable reads would lag by a heartbeat interval. If commits are rare, the delay would save no
+// message and cost a timer, so the leader notifies at once.
 
 #ifndef LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
 #define LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
+
+#include <utility>
 
 #include "core/raft/node.h"
 #include "core/types.h"
@@ -21,8 +24,10 @@ class CommitNotice {
     } else if (committed_ != node.commit_index()) {
       committed_ = node.commit_index();
       const bool has_peers = node.membership().membership.members.size() > 1;
-      due_ = has_peers ? node.now() + delay_ : Instant::Never();
-    } else if (node.now() >= due_) {
+      const bool is_rare = node.now() >= std::exchange(committed_at_, node.now()) + delay_ * 5;
+      due_ = has_peers ? node.now() + (is_rare ? Duration() : delay_) : Instant::Never();
+    }
+    if (node.now() >= due_) {
       due_ = Instant::Never();
       if (committed_ == node.log().last_index()) {  // else another commit follows
         node.SendCommitIndex();
@@ -35,6 +40,7 @@ class CommitNotice {
  private:
   Duration delay_;
   Index committed_;
+  Instant committed_at_;
   Instant due_ = Instant::Never();
 };
 

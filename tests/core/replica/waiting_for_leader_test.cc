@@ -74,6 +74,18 @@ TEST_F(WaitingForLeaderTest, AnIdleLeaderAnnouncesACommitBeforeItsNextHeartbeat)
   }
 }
 
+TEST(CommitNoticeTest, IsDelayedOnlyWhileCommitsAreFrequent) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const kv::Machine& follower = replicas.replica(leader % 3 + 1).machine();
+  replicas.Put(leader, "rare", "v");
+  EXPECT_TRUE(follower.Find("rare").has_value());
+  replicas.Put(leader, "frequent", "v");
+  EXPECT_FALSE(follower.Find("frequent").has_value());
+  replicas.Run(Milliseconds(10));
+  EXPECT_TRUE(follower.Find("frequent").has_value());
+}
+
 TEST(OnlyVoterTest, LeadsImmediately) {
   Replicas replicas(1);
   replicas.Run(Milliseconds(10));
