@@ -31,8 +31,8 @@ endif
 
 install_headers('node_main.h', subdir : 'lockstep/server')
 node_lib = static_library('lockstep-node', install : true,
-  link_whole : [node_main_lib, server_lib, ctl_lib, settings_lib, peers_lib, rpc_lib, process_lib, server_driver_lib,
-    system_host_lib])
+  link_whole : [node_main_lib, server_lib, http_lib, ctl_lib, settings_lib, peers_lib, rpc_lib, process_lib,
+    server_driver_lib, system_host_lib])
 pkgconfig.generate(name : 'lockstep-node', filebase : 'lockstep-node', subdirs : 'lockstep',
   description : 'a Lockstep node with a state machine of your own',
   libraries : ['-L${libdir}', '-llockstep-node', '-llockstep-common', '-lwslay'] + common_system_deps + rpc_system_deps

@@ -5,8 +5,8 @@ subdir('history')
 # The simulated world. Without implicit_include_directories : false, standard headers would be looked
 # for among ours first.
 sim_src = []
-foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'drills', 'faults', 'world',
-    'explore']
+foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'program', 'drills', 'faults',
+    'world', 'explore']
   subdir(layer)
 endforeach
 sim_deps = [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
@@ -50,7 +50,15 @@ if get_option('b_sanitize') == 'none'
   endforeach
 endif
 
-lockstep_sim = executable('lockstep-sim', files('cli/main.cc'),
+sim_main = files('cli/main.cc')
+sim_main_deps = quick_deps + [sim_cli_dep]
+if with_grpc
+  sim_main = files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc', 'shell/live_run.cc',
+    'shell/main.cc', 'shell/serve.cc')
+  sim_main_deps += http_dep
+endif
+
+lockstep_sim = executable('lockstep-sim', sim_main,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : quick_deps + [sim_cli_dep],
+  dependencies : sim_main_deps, override_options : unity,
   install : true, install_tag : 'tools')

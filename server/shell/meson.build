@@ -71,6 +71,14 @@ settings_lib = static_library('settings', settings_src, include_directories : ro
   override_options : unity)
 settings_dep = declare_dependency(link_with : settings_lib, dependencies : settings_deps)
 
+# HTTP/1.1 and JSON, which `lockstep-sim serve` uses too.
+http_src = files('http/gateway.cc', 'http/http_server.cc', 'http/json_writer.cc', 'http/page_renderer.cc',
+  'http/websocket.cc', 'observe/health_pages.cc')
+http_deps = [node_services_dep, server_driver_dep, rpc_dep, dependency('libmicrohttpd'), cpp.find_library('wslay')]
+http_lib = static_library('http', http_src, include_directories : root_inc, dependencies : http_deps,
+  override_options : unity)
+http_dep = declare_dependency(link_with : http_lib, dependencies : http_deps)
+
 cli11_dep = dependency('CLI11')
 server_src = files(
   'auth/jwt.cc',
@@ -87,15 +95,9 @@ server_src = files(
   'daemon/launcher.cc',
   'daemon/node.cc',
   'daemon/replica_runtime.cc',
-  'http/gateway.cc',
-  'http/json_writer.cc',
-  'http/http_server.cc',
-  'http/page_renderer.cc',
-  'http/websocket.cc',
   'observe/audit_log.cc',
   'observe/etcd_metrics.cc',
   'observe/health_metrics.cc',
-  'observe/health_pages.cc',
   'observe/log.cc',
   'observe/metrics.cc',
   'observe/monitor.cc',
@@ -109,8 +111,7 @@ server_src = files(
 )
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
   dependency('tomlplusplus'), dependency('yaml-0.1')]
-server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
-  cpp.find_library('wslay')] + server_system_deps
+server_deps = [http_dep, node_files_dep, peers_dep, settings_dep] + server_system_deps
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep], override_options : unity)
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

@@ -48,6 +48,10 @@ inline Evidence RevisionEvidence(Revision revision) {
   return {.kind = Evidence::Kind::kRevision, .operation = revision.value};
 }
 
+inline Evidence CallEvidence(std::uint64_t call) {
+  return {.kind = Evidence::Kind::kCall, .operation = call};
+}
+
 // Reports a broken property. The run stops immediately, because later events prove nothing.
 class Violation : public std::runtime_error {
  public:

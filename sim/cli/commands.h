@@ -15,13 +15,38 @@
 #include "core/types.h"
 #include "sim/application.h"
 #include "sim/explore/bounds.h"
+#include "sim/hunt/hunt.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
 
-// `application` is null for lockstep-sim.
-int RunProgram(int argc, char** argv, const Application* application);
+// The flags of `serve`, which `hunt` with a command shares in part (docs/simulator/serve.md).
+struct ServeCommand {
+  std::vector<std::string> command;
+  std::optional<std::uint64_t> seed;
+  std::optional<std::string> plan_file;
+  std::vector<std::string> kinds;   // names of the faults to generate, or "none"
+  std::vector<std::string> faults;  // further ones, each as in a plan
+  std::string prefix;
+  std::int64_t nodes = 3;
+  std::uint16_t first_port = 0;
+  std::optional<Duration> timeout;
+  bool fails_on_hints = false;
+  std::optional<std::string> record;  // output paths
+  std::optional<std::string> html;
+};
+
+// The commands that need sockets and threads (sim/shell).
+struct ShellCommands {
+  int (*serve)(const ServeCommand& command, const std::string& program);
+  int (*hunt)(const ServeCommand& command, HuntOptions options, const std::string& program);
+  void (*control)(const std::string& url, const std::string& verb, const std::string& argument);
+};
+
+// `application` is null for lockstep-sim. `shell` is null in a build without sim/shell.
+int RunProgram(int argc, char** argv, const Application* application,
+               const ShellCommands* shell = nullptr);
 
 // Invalid arguments or input: RunProgram() prints the message and returns kExitUsage.
 struct UsageError : std::runtime_error {

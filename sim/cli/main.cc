@@ -1,4 +1,4 @@
-// lockstep-sim: the simulator of the store itself.
+// lockstep-sim: the simulator of the store itself. A full build uses sim/shell/main.cc instead.
 
 #include "sim/cli/commands.h"
 

@@ -2,15 +2,18 @@
 #include <malloc.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <iostream>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "core/base/parsing.h"
 #include "sim/cli/commands.h"
 #include "sim/disk/vfs.h"
@@ -74,7 +77,117 @@ void RequirePlan(const std::string& command, const PlanSource& source) {
   }
 }
 
-int Main(int argc, char** argv, const Application* application) {
+// The commands and flags for external programs.
+class ServeCommandLine {
+ public:
+  ServeCommandLine(CLI::App* app, CLI::App* hunt)
+      : hunt_(hunt),
+        serve_(app->add_subcommand("serve",
+                                   "Serve a simulated cluster on loopback ports, to the command "
+                                   "after -- or until stopped")) {
+    serve_->footer("The exit code is the command's. docs/simulator/serve.md explains the rest.");
+    auto* seed =
+        serve_->add_option("--seed", command_.seed, "Seed from which faults are generated");
+    AddSharedFlags(serve_);
+    serve_->add_option("--plan", command_.plan_file, "Path to a plan with the settings and faults")
+        ->excludes(seed, "--faults", "--prefix", "--nodes");
+    serve_
+        ->add_option("--port", command_.first_port,
+                     "Port of the first member; the others and the control port follow. Default: "
+                     "any free ones")
+        ->check(CLI::Range(1, 65'526));
+    serve_->add_option("--record", command_.record, "Path to write a plan to that replays the run");
+    serve_->add_option("--html", command_.html, "Path to write an HTML report of the run to");
+    hunt_flags_ = AddSharedFlags(hunt);
+    for (CLI::Option* const flag : hunt_flags_) {
+      flag->group("With a command after --, which runs once for each seed");
+    }
+
+    controls_ = {
+        app->add_subcommand("inject", "Inject a fault into a served cluster"),
+        app->add_subcommand("advance", "Advance the clock of a served cluster"),
+        app->add_subcommand("heal", "End the current and planned faults of a served cluster")};
+    controls_[0]
+        ->add_option("FAULT", words_, "The fault, as in a plan: crash node=leader for=2")
+        ->required();
+    controls_[1]->add_option("TIME", words_, "A duration such as 61s")->required();
+    for (CLI::App* const control : controls_) {
+      control->add_option("--url", url_, "URL of the control port")
+          ->envname("LOCKSTEP_SIM_URL")
+          ->required();
+    }
+  }
+
+  // Takes the arguments after "--". Returns the number of those before it.
+  int TakeCommand(int argc, char** argv) {
+    char** const dashes = std::find(argv, argv + argc, std::string_view("--"));
+    if (dashes + 1 >= argv + argc ||
+        (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name())) {
+      return argc;
+    }
+    command_.command.assign(dashes + 1, argv + argc);
+    return static_cast<int>(dashes - argv);
+  }
+
+  // Returns nullopt if another command was given.
+  std::optional<int> Run(const ShellCommands* shell, const HuntOptions& hunt,
+                         const std::string& program) {
+    const auto control =
+        std::ranges::find_if(controls_, [](CLI::App* each) { return each->parsed(); });
+    if (!serve_->parsed() && control == controls_.end() && command_.command.empty()) {
+      for (const CLI::Option* const flag : hunt_flags_) {
+        if (flag->count() > 0) {
+          throw UsageError(flag->get_name() + " needs a command after --");
+        }
+      }
+      return std::nullopt;
+    }
+    if (shell == nullptr) {
+      throw UsageError(
+          "this program was built with --core-only, so it cannot serve external programs");
+    }
+    if (control != controls_.end()) {
+      shell->control(url_, (*control)->get_name(), absl::StrJoin(words_, " "));
+      return kExitClean;
+    }
+    command_.timeout = ParseTime(timeout_, "--timeout: ");
+    return serve_->parsed() ? shell->serve(command_, program)
+                            : shell->hunt(command_, hunt, program);
+  }
+
+ private:
+  std::vector<CLI::Option*> AddSharedFlags(CLI::App* app) {
+    return {
+        app->add_option("--faults", command_.kinds,
+                        "Kinds of faults to generate, separated by commas, or none; default: all")
+            ->delimiter(',')
+            ->allow_extra_args(false),
+        app->add_option("--fault", command_.faults,
+                        "A further fault, such as 'lose-response on=write nth=3 prefix=/jobs/'; "
+                        "may be repeated")
+            ->allow_extra_args(false),
+        app->add_option("--prefix", command_.prefix,
+                        "Only requests for keys with this prefix trigger generated faults"),
+        app->add_option("--nodes", command_.nodes, "Number of members")
+            ->check(CLI::Range(1, 9))
+            ->capture_default_str(),
+        app->add_option("--timeout", timeout_,
+                        "Time after which the command is ended and has failed"),
+        app->add_flag("--fail-on-hints", command_.fails_on_hints,
+                      "Fail if the traffic suggests a bug of the program")};
+  }
+
+  ServeCommand command_;
+  std::string timeout_;
+  std::string url_;
+  std::vector<std::string> words_;
+  CLI::App* const hunt_;
+  CLI::App* const serve_;
+  std::vector<CLI::Option*> hunt_flags_;
+  std::vector<CLI::App*> controls_;
+};
+
+int Main(int argc, char** argv, const Application* application, const ShellCommands* shell) {
   const std::string program = ShellQuoted(argv[0]);
   storage::ReserveStandardDescriptors();
   google::protobuf::SetLogHandler(nullptr);  // corrupt messages are part of the simulation
@@ -249,6 +362,11 @@ int Main(int argc, char** argv, const Application* application) {
     hunt_app->remove_option(require_probes);
   }
 
+  std::optional<ServeCommandLine> serve;
+  if (application == nullptr) {
+    argc = serve.emplace(&app, hunt_app).TakeCommand(argc, argv);
+  }
+
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -281,6 +399,11 @@ int Main(int argc, char** argv, const Application* application) {
     if (hunt.double_check) {
       hunt.run = RunPlanTwice;
     }
+  }
+  if (const std::optional<int> code = serve ? serve->Run(shell, hunt, program) : std::nullopt) {
+    return *code;
+  }
+  if (hunt_app->parsed()) {
     return Hunt(hunt, program);
   }
   if (shrink_app->parsed()) {
@@ -302,10 +425,10 @@ int Main(int argc, char** argv, const Application* application) {
 
 }  // namespace
 
-int RunProgram(int argc, char** argv, const Application* application) {
+int RunProgram(int argc, char** argv, const Application* application, const ShellCommands* shell) {
   int code = kExitUsage;
   try {
-    code = Main(argc, argv, application);
+    code = Main(argc, argv, application, shell);
   } catch (const UsageError& error) {
     std::fprintf(stderr, "lockstep-sim: %s\n", error.what());
   }

@@ -38,6 +38,11 @@ void PrintPlanSummary(const Plan& plan) {
   absl::PrintF("cluster     %d nodes, election timeout %d ms, heartbeats every %d ms\n",
                settings.nodes, settings.election_timeout_us / 1000,
                settings.heartbeat_interval_us / 1000);
+  if (settings.serves_program) {
+    const auto calls = std::ranges::count_if(plan.recording.inputs, &ProgramInput::begins_call);
+    absl::PrintF("program     %s\n", Counted(static_cast<std::uint64_t>(calls), "recorded call"));
+    return;
+  }
   const std::string keys =
       UserApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
   absl::PrintF("clients     %d, %d operations%s\n", settings.clients, plan.operations.size(), keys);
@@ -205,6 +210,9 @@ int Run(const RunCommand& command, const std::string& program) {
   const std::string what = command.plan.file.has_value()
                                ? "--plan " + ShellQuoted(*command.plan.file)
                                : "--" + NameOf(*plan.origin);
+  if (plan.settings.serves_program && plan.recording.inputs.empty()) {
+    throw UsageError("the plan has no recorded input: use serve " + what);
+  }
   const Provenance provenance = ProvenanceOf(plan, program + " run " + what);
   absl::PrintF("%s\nversion     %s\n", provenance.command, provenance.version);
   if (command.plan.file.has_value() && plan.origin.has_value()) {
@@ -234,10 +242,11 @@ int Run(const RunCommand& command, const std::string& program) {
   if (command.stop_at.has_value() && stop.events() < *command.stop_at) {
     throw UsageError("--stop-at: the last event of this run is " + std::to_string(stop.events()));
   }
-  if (!has_application) {
+  const bool has_own_clients = !has_application && !plan.settings.serves_program;
+  if (has_own_clients) {
     PrintOperations(result.operations);
   }
-  if (!has_application && !result.failure.has_value() && !result.cut_off) {
+  if (has_own_clients && !result.failure.has_value() && !result.cut_off) {
     absl::PrintF("liveness    %s\n", DescribeLivenessPhase(plan, result.probes));
   }
   PrintResult(result);
@@ -299,6 +308,9 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
   const Plan plan = LoadPlan(command.plan);
   const std::string origin =
       command.plan.file.has_value() ? *command.plan.file : NameOf(*plan.origin);
+  if (plan.settings.serves_program) {
+    throw UsageError("a recording cannot be shrunk without its program: use hunt with the command");
+  }
   CatchInterrupts();
   ShrinkOptions options{.jobs = command.jobs, .time = command.time};
   if (command.double_check) {

@@ -5,7 +5,10 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "core/assert.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/describe.h"
@@ -35,7 +38,15 @@ const std::vector<FaultRow>& FaultRows() {
   return rows;
 }
 
-const FaultRow& RowOf(FaultKind kind) { return FaultRows()[static_cast<std::size_t>(kind) - 1]; }
+const FaultRow& RowOf(FaultKind kind) {
+  const std::vector<FaultRow>& rows =
+      kind < FaultKind::kLoseResponse ? FaultRows() : ProgramFaultRows();
+  return rows[static_cast<std::size_t>(kind) - static_cast<std::size_t>(rows.front().kind)];
+}
+
+std::string EscapedWord(const std::string& bytes) {
+  return absl::StrReplaceAll(absl::CEscape(bytes), {{" ", "\\040"}});
+}
 
 std::int64_t DrawDelay(Random& random, const Settings& settings) {
   const std::int64_t timeout = settings.election_timeout_us;
@@ -65,6 +76,11 @@ std::string Describe(const Fault& fault) {
   }
   if (fault.trigger.has_value()) {
     text += (fault.targets_trigger_node ? " where=" : " when=") + NameInPlans(*fault.trigger);
+  }
+  if (const std::optional<RequestTrigger>& request = fault.request) {
+    absl::StrAppend(&text, " on=", kRequestKindNames.at(static_cast<std::size_t>(request->kind)),
+                    " nth=", request->nth,
+                    request->prefix.empty() ? "" : " prefix=", EscapedWord(request->prefix));
   }
   return text;
 }

@@ -60,6 +60,8 @@ struct FaultRow {
 
   // ---- Behavior
 
+  // The fault acts on a request of an external program: that of Fault::request, or else the next write.
+  bool needs_request = false;
   void (*begin)(ActiveFault& active) = nullptr;
   // Called when the delay of ActiveFault::TickAfter() has passed.
   void (*tick)(ActiveFault& active) = nullptr;
@@ -86,10 +88,13 @@ std::vector<FaultRow> ClientFaults();
 std::vector<FaultRow> OperatorFaults();
 std::vector<FaultRow> DrillFaults();
 
-// Returns all rows, in the order of FaultKind.
+// Return the rows for all plans, and those for an external program, in the order of FaultKind.
 const std::vector<FaultRow>& FaultRows();
+const std::vector<FaultRow>& ProgramFaultRows();
 const FaultRow& RowOf(FaultKind kind);
 
+// Escapes bytes as in C, and spaces too, so that they are one word of a plan.
+std::string EscapedWord(const std::string& bytes);
 // Formats the fault as in a plan, without its time.
 std::string Describe(const Fault& fault);
 

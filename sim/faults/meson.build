@@ -8,4 +8,5 @@ sim_src += files(
   'network.cc',
   'operators.cc',
   'processes.cc',
+  'program.cc',
 )

@@ -7,6 +7,7 @@
 
 #include "core/raft/node.h"
 #include "sim/faults/faults.h"
+#include "sim/program/program.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -90,6 +91,9 @@ std::size_t Nemesis::Begin(const Fault& fault) {
     recorder_.Record(EventOf(story::Kind::kFault, active,
                              Describe(fault) + (drawn ? ", which is " + NodeName(active.id) : "")));
   }
+  if (targets_.plan.settings.serves_program) {
+    targets_.program.FaultBegins(fault, Describe(fault));
+  }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | active.id.value);
   fault_free_.BeginDisturbance();
   row.begin(active);
@@ -117,6 +121,13 @@ void Nemesis::End(std::size_t number) {
       recorder_.Record(EventOf(story::Kind::kFaultEnd, active, "ends: " + Describe(active.fault)));
     }
   }
+}
+
+void Nemesis::EndAll() {
+  for (std::size_t i = 0; i < faults_.size(); ++i) {
+    End(i);
+  }
+  StartAll();
 }
 
 void Nemesis::Handle(const Event& event) {

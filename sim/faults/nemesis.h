@@ -35,6 +35,7 @@ namespace lockstep::sim {
 // Returns the running leader with the highest term, or 0 if there is none.
 NodeId LeaderOf(const Nodes& nodes);
 
+class Program;
 class Users;
 
 // The components of the simulation that faults act on.
@@ -44,6 +45,7 @@ struct Targets {
   Network& network;
   Clients& clients;  // send single requests
   Users& users;      // run multi-request workloads
+  Program& program;  // makes the calls of an external program
   Operator& operators;
   const Judge& judge;
   Scheduler& scheduler;
@@ -97,6 +99,8 @@ class Nemesis {
   std::size_t Begin(const Fault& fault);
   // Does nothing if the fault has already ended.
   void End(std::size_t number);
+  // Ends the faults that have begun, and starts the nodes. Unlike after Heal(), more faults may follow.
+  void EndAll();
 
   // Handles kFaultEnd, kFaultTurn (a fault's tick) and kRestart events.
   void Handle(const Event& event);

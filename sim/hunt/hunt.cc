@@ -93,6 +93,9 @@ class Hunter {
       return;
     }
     record_.program = ThisProgram();  // reads the whole executable
+    if (options_.external != nullptr) {
+      record_.program += "-" + std::to_string(FingerprintOf(options_.external->ToRepeat(0)));
+    }
     std::filesystem::create_directories(*options_.folder);
     if (!std::filesystem::exists(RecordFile())) {
       return;
@@ -107,7 +110,9 @@ class Hunter {
       throw std::runtime_error(RecordFile() + ": " + error);
     }
     if (earlier->program != record_.program) {
-      throw std::runtime_error(RecordFile() + " is of another build of this program");
+      throw std::runtime_error(
+          RecordFile() + " is of another build of this program" +
+          (options_.external != nullptr ? ", or of another command line" : ""));
     }
     if (earlier->first_seed != record_.first_seed ||
         earlier->double_check != record_.double_check || earlier->beyond != record_.beyond) {
@@ -133,7 +138,10 @@ class Hunter {
         break;
       }
       for (const WorkerPool::Outcome& outcome : pool.Wait(Milliseconds(200))) {
-        Count(outcome.id, ResultOf(outcome));
+        // Ctrl-C also reaches an external program, which then fails.
+        if (options_.external == nullptr || !Interrupted()) {
+          Count(outcome.id, ResultOf(outcome));
+        }
       }
       record_.took = earlier_ + watch_.Elapsed();
       ShowProgress();
@@ -147,6 +155,9 @@ class Hunter {
   // In a worker.
   std::string RunSeed(std::string_view order) const {
     const std::uint64_t seed = std::stoull(std::string(order));
+    if (options_.external != nullptr) {
+      return WriteReport(options_.external->Run(seed));
+    }
     const RunFunction run = options_.application == nullptr || options_.double_check
                                 ? options_.run
                                 : RunOfApplicationSeed(seed - options_.first_seed);
@@ -201,13 +212,20 @@ class Hunter {
     std::vector<Finding> findings;
     for (Cause& cause : causes) {
       Finding finding{.cause = std::move(cause)};
-      if (options_.shrink && !Interrupted()) {
-        Shrink(finding);
-      }
       if (options_.folder.has_value()) {
         finding.folder = *options_.folder + "/" +
                          FolderName(findings.size() + 1, finding.quickest().failure.property);
-        WriteArtifacts(finding, options_, program_);
+      }
+      if (options_.external != nullptr) {
+        finding.explanation = options_.external->Investigate(
+            finding.quickest().seed, finding.quickest().failure, finding.folder);
+      } else {
+        if (options_.shrink && !Interrupted()) {
+          Shrink(finding);
+        }
+        if (options_.folder.has_value()) {
+          WriteArtifacts(finding, options_, program_);
+        }
       }
       findings.push_back(std::move(finding));
     }

@@ -13,6 +13,21 @@
 
 namespace lockstep::sim {
 
+// Takes the place of DrawPlan(), the run and the shrinking in a hunt for the bugs of an external program.
+class ExternalSubject {
+ public:
+  virtual ~ExternalSubject() = default;
+
+  // Called in a worker process. Must not throw.
+  virtual RunResult Run(std::uint64_t seed) const = 0;
+  // Returns the command line that runs the seed.
+  virtual std::string ToRepeat(std::uint64_t seed) const = 0;
+  // Shrinks a failure if the options say so, and writes its files to `directory` unless that is empty. Returns lines for
+  // the summary.
+  virtual std::string Investigate(std::uint64_t seed, const Failure& failure,
+                                  const std::string& directory) const = 0;
+};
+
 struct HuntOptions {
   std::uint64_t first_seed = 1;
   // At least one of the two bounds is set; the first that is reached ends the hunt. Both count what
@@ -38,6 +53,7 @@ struct HuntOptions {
   Duration seed_time_max = Seconds(300);
   RunFunction run = RunPlan;
   const Application* application = nullptr;  // null: the store itself
+  const ExternalSubject* external = nullptr;
 };
 
 // How a program of this simulator ends.

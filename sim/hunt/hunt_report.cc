@@ -29,6 +29,11 @@ Json FaultsOf(const HuntRecord& record) {
   for (const FaultRow& row : FaultRows()) {
     faults[row.name] = record.faults.at(static_cast<std::size_t>(row.kind));
   }
+  for (const FaultRow& row : ProgramFaultRows()) {
+    if (const std::uint64_t count = record.faults.at(static_cast<std::size_t>(row.kind))) {
+      faults[row.name] = count;
+    }
+  }
   return faults;
 }
 
@@ -43,10 +48,12 @@ Json ActionsOf(const HuntRecord& record) {
 }
 
 // Formats counts as "12 crash, 3 pause".
-std::string FormatCounts(const Json& counts) {
+std::string FormatCounts(const Json& counts, bool with_zeros = true) {
   std::string text;
   for (const auto& [name, count] : counts.items()) {
-    text += (text.empty() ? "" : ", ") + count.dump() + " " + name;
+    if (with_zeros || count != 0) {
+      text += (text.empty() ? "" : ", ") + count.dump() + " " + name;
+    }
   }
   return text;
 }
@@ -99,6 +106,7 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
       text += "  in the shrunk plan: " + verdict(finding.shrunk->failure);
     }
   }
+  text += finding.explanation;
   if (!finding.folder.empty()) {
     text += "  artifacts: " + finding.folder + "\n";
   }
@@ -131,6 +139,9 @@ std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
 
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
                      const std::string& program) {
+  if (options.external != nullptr) {
+    return options.external->ToRepeat(failure.seed);
+  }
   return program + " run --" + NameOf(failure, options) +
          (failure.failure.property == kDeterminism ? " --double-check" : "");
 }
@@ -160,12 +171,19 @@ std::string HuntSummary::Text() const {
                         record.double_check ? ", each run twice," : "", took,
                         static_cast<double>(record.seeds) * 60 / took, options.jobs,
                         options.jobs == 1 ? "job" : "jobs");
-  absl::StrAppendFormat(&text,
-                        "simulated time %.0f s, %.0f x real time and %.0f events a second per job; "
-                        "%d events, %d messages\n",
-                        InSeconds(record.simulated), InSeconds(record.simulated) / work,
-                        static_cast<double>(record.events) / work, record.events, record.messages);
-  if (options.application == nullptr) {
+  if (options.external != nullptr) {
+    const std::string faults = FormatCounts(FaultsOf(record), /*with_zeros=*/false);
+    text +=
+        "faults injected: " + (faults.empty() ? "none; no request triggered one" : faults) + "\n";
+  } else {
+    absl::StrAppendFormat(
+        &text,
+        "simulated time %.0f s, %.0f x real time and %.0f events a second per job; "
+        "%d events, %d messages\n",
+        InSeconds(record.simulated), InSeconds(record.simulated) / work,
+        static_cast<double>(record.events) / work, record.events, record.messages);
+  }
+  if (options.application == nullptr && options.external == nullptr) {
     PrintCoverage(record, /*with_probes=*/record.failures.empty() || options.keep_going, text);
   }
   if (record.excused > 0) {
@@ -203,6 +221,9 @@ std::string HuntSummary::JsonLine() const {
                   {"to_repeat", ToRepeat(quickest, options, program)}};
     if (finding.shrunk.has_value()) {
       cause["shrunk"] = Json::parse(ToJson(*finding.shrunk));
+    }
+    if (!finding.explanation.empty()) {
+      cause["explanation"] = finding.explanation;
     }
     if (!finding.folder.empty()) {
       cause["artifacts"] = finding.folder;

@@ -17,7 +17,8 @@ namespace lockstep::sim {
 struct Finding {
   Cause cause;
   std::optional<ShrinkResult> shrunk;
-  std::string folder;  // of its artifacts; empty if none were asked for
+  std::string folder;       // of its artifacts; empty if none were asked for
+  std::string explanation;  // from ExternalSubject::Investigate()
 
   const HuntFailure& quickest() const { return cause.failures.front(); }
 };

@@ -34,9 +34,11 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   server::ServiceThresholds& thresholds = limits.thresholds;
   const Duration election = Microseconds(settings.election_timeout_us);
   thresholds.request_timeout = election * 7;
-  thresholds.default_lock_ttl = election * 8;
+  if (!settings.serves_program) {
+    thresholds.default_lock_ttl = election * 8;
+  }
   thresholds.health_interval = election / 2;
-  limits.hash_time = election / 20;
+  limits.hash_time = election / (settings.serves_program ? 1000 : 20);
   limits.uses_jwt = settings.jwt != 0;
   limits.verifies_peers = settings.auth == 1;
   if (settings.own_limits >= 2 && random.Child(1).Chance(1, 2)) {

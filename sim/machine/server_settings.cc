@@ -25,8 +25,10 @@ server::Settings CommonSettings(const Settings& settings, NodeId id) {
     server.backup_interval = Microseconds(settings.backup_interval_us);
     server.backup_keep = 2;
   }
-  server.client_cert_auth = settings.auth != 0;
-  server.auth_token_ttl = Microseconds(4 * settings.election_timeout_us);
+  if (!settings.serves_program) {
+    server.client_cert_auth = settings.auth != 0;
+    server.auth_token_ttl = Microseconds(4 * settings.election_timeout_us);
+  }
   server.listen_peer = AddressesOf(id).peer;
   server.listen_client = AddressesOf(id).client;
   return server;

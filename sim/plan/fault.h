@@ -4,8 +4,10 @@
 #ifndef LOCKSTEP_SIM_PLAN_FAULT_H_
 #define LOCKSTEP_SIM_PLAN_FAULT_H_
 
+#include <array>
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "core/types.h"
 #include "sim/base/probes.h"
@@ -90,6 +92,30 @@ enum class FaultKind : std::uint8_t {
   kWallClockStep,
   kClientWallClockStep,
   kGarbagePage,
+
+  // Only for an external program (sim/plan/recording.h).
+  kLoseResponse = 86,
+  kLoseRequest,
+  kDelayRequest,
+  kBreakWatch,
+  kCompactWatch,
+  kCompact,
+  kExpireLease,
+  kStaleRead,
+  kExpireToken,
+  kNoSpace,
+};
+
+enum class RequestKind : std::uint8_t { kAny, kRead, kWrite, kWatch, kLease };
+inline constexpr std::array kRequestKindNames = {"request", "read", "write", "watch", "lease"};
+
+// Names a request of an external program, such as the third write under /jobs/.
+struct RequestTrigger {
+  RequestKind kind = RequestKind::kWrite;
+  std::uint64_t nth = 1;
+  std::string prefix = {};
+
+  friend bool operator==(const RequestTrigger&, const RequestTrigger&) = default;
 };
 
 // As Fault::node: the leader with the highest term at the moment when the fault begins.
@@ -113,6 +139,8 @@ struct Fault {
   // the node that fired the probe instead of `node`.
   std::optional<Probe> trigger = {};
   bool targets_trigger_node = false;
+  // If set, the fault begins just before this request, counted from `at`.
+  std::optional<RequestTrigger> request = {};
 
   friend bool operator==(const Fault&, const Fault&) = default;
 };

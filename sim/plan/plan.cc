@@ -7,6 +7,24 @@
 
 namespace lockstep::sim {
 
+Settings ProgramSettings() {
+  return {.bootstrap = kBootstrapAsEtcd,
+          .clients = 1,
+          .election_timeout_us = kCoreDefaults.raft.election_timeout.ns / 1000,
+          .watch_progress_us = kCoreDefaults.watch_progress_interval.ns / 1000,
+          .fast_failover = 1,
+          .early_election = 1,
+          .node_tasks = 1,
+          .auth = 1,
+          .delay_min_us = 10,
+          .delay_spread_us = 0,
+          .in_order = 1,
+          .reports_losses = 1,
+          .disk_min_us = 20,
+          .disk_spread_us = 0,
+          .serves_program = true};
+}
+
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   ReplicaConfig config;
   config.raft.cluster = kCluster;
@@ -23,8 +41,10 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
   config.history_revisions_interval = config.raft.election_timeout * 4;
-  config.digest_interval = 8;       // runs are short
-  config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
+  if (!settings.serves_program) {
+    config.digest_interval = 8;       // runs are short
+    config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
+  }
   return config;
 }
 

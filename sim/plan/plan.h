@@ -16,6 +16,7 @@
 #include "sim/base/sim_time.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/operation.h"
+#include "sim/plan/recording.h"
 
 namespace lockstep::sim {
 
@@ -160,9 +161,14 @@ struct Settings {
 
   // Provides the plan's application actions and the nodes' state machine. May be null. Must outlive the plan.
   const Application* application = nullptr;
+  // The only client is an external program, and the plan has a recording in place of operations.
+  bool serves_program = false;
 
   friend bool operator==(const Settings&, const Settings&) = default;
 };
+
+// Returns the defaults for an external program: the timeouts of lockstepd, with a fast network and fast disks.
+Settings ProgramSettings();
 
 // A field of Settings, by name.
 struct SettingField {
@@ -199,6 +205,7 @@ struct Plan {
   std::vector<Fault> faults;                 // sorted by time
   std::vector<PlannedOperation> operations;  // sorted by time
   std::optional<PlanOrigin> origin = {};
+  Recording recording = {};
 
   friend bool operator==(const Plan&, const Plan&) = default;
 };

@@ -60,63 +60,6 @@ std::string TakeTransaction(protobuf::Message& message) {
   return " " + FieldsText(txn) + revision;
 }
 
-// A method, by its path: "/etcdserverpb.KV/Range".
-class TracedMethod {
- public:
-  explicit TracedMethod(std::string_view path) : path_(path) {}
-
-  // "KV.Range".
-  std::string name() const {
-    std::string name = path_.substr(path_.rfind('.') + 1);
-    std::ranges::replace(name, '/', '.');
-    return name;
-  }
-  std::string Request(std::string_view bytes) const { return Text(bytes, /*is_request=*/true); }
-  std::string Response(std::string_view bytes) const { return Text(bytes, /*is_request=*/false); }
-
-  history::Outcome OutcomeOf(const net::CallStatus& status) const {
-    if (status.ok()) {
-      return history::Outcome::kOk;
-    }
-    const net::Error error =
-        path_.starts_with("/lockstep.") ? net::ErrorOf(status) : net::ErrorOfEtcd(status);
-    return error.certain ? history::Outcome::kFail : history::Outcome::kUnknown;
-  }
-
- private:
-  std::string Text(std::string_view bytes, bool is_request) const {
-    constexpr std::size_t kTextMax = 400;
-    std::string full_name = path_.substr(path_.starts_with('/') ? 1 : 0);
-    std::ranges::replace(full_name, '/', '.');
-    const protobuf::MethodDescriptor* const method =
-        protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
-    if (method == nullptr) {
-      return Counted(bytes.size(), "byte");
-    }
-    const std::unique_ptr<protobuf::Message> message(
-        protobuf::MessageFactory::generated_factory()
-            ->GetPrototype(is_request ? method->input_type() : method->output_type())
-            ->New());
-    if (!message->ParseFromString(std::string(bytes))) {
-      return Counted(bytes.size(), "malformed byte");
-    }
-    const std::string revision = TakeHeader(*message);
-    const std::string transaction =
-        is_request ? TakeTransaction<v1::ExecuteRequest, etcdserverpb::TxnRequest>(*message)
-                   : TakeTransaction<v1::ExecuteResponse, etcdserverpb::TxnResponse>(*message);
-    const std::string fields = FieldsText(*message) + transaction;
-    // So that requests that differ only in the omitted part are different events.
-    const bool is_cut = fields.size() > kTextMax || fields.find("<truncated>") != std::string::npos;
-    const std::string checksum =
-        is_request && is_cut ? absl::StrCat(" (checksum ", absl::Hex(FingerprintOf(bytes)), ")")
-                             : "";
-    return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + checksum +
-           revision;
-  }
-
-  const std::string path_;
-};
-
 // Returns the node that listens at `address`, or else the one whose default client address it is, or else 0.
 NodeId NodeAt(const RpcNetwork& network, const std::string& address, std::size_t nodes) {
   if (const RpcPort* const port = network.PortAt(address)) {
@@ -135,6 +78,50 @@ std::string Destination(const story::Call& call, const std::string& address) {
 }
 
 }  // namespace
+
+std::string TracedMethod::name() const {
+  std::string name = path_.substr(path_.rfind('.') + 1);
+  std::ranges::replace(name, '/', '.');
+  return name;
+}
+
+history::Outcome TracedMethod::OutcomeOf(const net::CallStatus& status) const {
+  if (status.ok()) {
+    return history::Outcome::kOk;
+  }
+  const net::Error error =
+      path_.starts_with("/lockstep.") ? net::ErrorOf(status) : net::ErrorOfEtcd(status);
+  return error.certain ? history::Outcome::kFail : history::Outcome::kUnknown;
+}
+
+std::string TracedMethod::Text(std::string_view bytes, bool is_request) const {
+  constexpr std::size_t kTextMax = 400;
+  std::string full_name = path_.substr(path_.starts_with('/') ? 1 : 0);
+  std::ranges::replace(full_name, '/', '.');
+  const protobuf::MethodDescriptor* const method =
+      protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
+  if (method == nullptr) {
+    return Counted(bytes.size(), "byte");
+  }
+  const std::unique_ptr<protobuf::Message> message(
+      protobuf::MessageFactory::generated_factory()
+          ->GetPrototype(is_request ? method->input_type() : method->output_type())
+          ->New());
+  if (!message->ParseFromString(std::string(bytes))) {
+    return Counted(bytes.size(), "malformed byte");
+  }
+  const std::string revision = TakeHeader(*message);
+  const std::string transaction =
+      is_request ? TakeTransaction<v1::ExecuteRequest, etcdserverpb::TxnRequest>(*message)
+                 : TakeTransaction<v1::ExecuteResponse, etcdserverpb::TxnResponse>(*message);
+  const std::string fields = FieldsText(*message) + transaction;
+  // So that requests that differ only in the omitted part are different events.
+  const bool is_cut = fields.size() > kTextMax || fields.find("<truncated>") != std::string::npos;
+  const std::string checksum =
+      is_request && is_cut ? absl::StrCat(" (checksum ", absl::Hex(FingerprintOf(bytes)), ")") : "";
+  return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + checksum +
+         revision;
+}
 
 std::string ToText(const protobuf::Message& message) {
   return absl::StrCat(message.GetDescriptor()->name(), " ", FieldsText(message));

@@ -21,6 +21,22 @@
 
 namespace lockstep::sim {
 
+// Describes the calls of a method, given by its path: "/etcdserverpb.KV/Range".
+class TracedMethod {
+ public:
+  explicit TracedMethod(std::string_view path) : path_(path) {}
+
+  std::string name() const;  // "KV.Range"
+  std::string Request(std::string_view bytes) const { return Text(bytes, /*is_request=*/true); }
+  std::string Response(std::string_view bytes) const { return Text(bytes, /*is_request=*/false); }
+  history::Outcome OutcomeOf(const net::CallStatus& status) const;
+
+ private:
+  std::string Text(std::string_view bytes, bool is_request) const;
+
+  const std::string path_;
+};
+
 // Both format a message on one line.
 std::string ToText(const google::protobuf::Message& message);
 

@@ -60,7 +60,11 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   std::vector<Evidence> evidence;
   try {
     world.Start();
-    world.Run(options.events_max);
+    if (options.drive != nullptr) {
+      options.drive(world);
+    } else {
+      world.Run(options.events_max);
+    }
   } catch (const Violation& violation) {
     result.failure = Failure{violation.property(), violation.what()};
     evidence = violation.evidence();

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdint>
 #include <cstdio>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -53,14 +54,17 @@ struct RunResult {
   ActionCounts actions{};
 };
 
+class World;
+
 struct RunOptions {
   std::FILE* trace = nullptr;           // lines for people go here
   std::FILE* trace_json = nullptr;      // lines for programs go here (docs/simulator/reports.md)
   std::FILE* page = nullptr;            // the story of the run as an HTML page goes here
   history::History* history = nullptr;  // filled in, also if the run fails
-  std::optional<std::uint64_t> events_max;  // the run is cut off after so many
-  story::Listener* listener = nullptr;      // gets every event
-  Provenance provenance = {};               // for the first event, and for the page
+  std::optional<std::uint64_t> events_max;      // the run is cut off after so many
+  story::Listener* listener = nullptr;          // gets every event
+  Provenance provenance = {};                   // for the first event, and for the page
+  std::function<void(World&)> drive = nullptr;  // if set, takes the place of World::Run()
 };
 
 // Runs a valid plan from its beginning in this process, whatever ran before.

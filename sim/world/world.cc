@@ -149,8 +149,8 @@ World::World(const Plan& plan, Trace& trace)
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(user_world_, identities_, fault_free_, Random(plan.seed).Child(kOperators)),
-      nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
-                       probes_},
+      nemesis_(Targets{plan, nodes_, network_, clients_, users_, program_, operators_, judge_,
+                       scheduler_, probes_},
                trace, recorder_, fault_free_),
       refused_(std::make_unique<RefusedConnections>(plan.settings, nodes_, network_, scheduler_,
                                                     Random(plan.seed).Child(kRefusedConnections))),
@@ -181,6 +181,11 @@ World::World(const Plan& plan, Trace& trace)
     node->AddListener(refused_.get());
     node->machine().ClockChanged();
   }
+  for (std::size_t i = 0; i < plan.recording.ports.size(); ++i) {
+    server::Settings& flags = nodes_[i]->machine().flags;
+    flags.advertise_client = {"127.0.0.1", static_cast<std::uint16_t>(plan.recording.ports[i])};
+    flags.etcd->client_urls = {"http://" + flags.advertise_client->ToString()};
+  }
 }
 
 void World::Start() {
@@ -201,6 +206,12 @@ void World::Start() {
 
 void World::Run(std::optional<std::uint64_t> events_max) {
   events_max_ = events_max;
+  if (plan_.settings.serves_program) {
+    for (const ProgramInput& input : plan_.recording.inputs) {
+      Handle(input);
+    }
+    return;
+  }
   RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
   Heal();
   SuspendLastingFaultsIfNeeded();
@@ -228,6 +239,22 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   clients_.CheckRefusals();
   users_.CheckEnd();
   CheckHistory();
+}
+
+void World::Handle(const ProgramInput& input) {
+  RunUntil(input.at);
+  if (input.kind == ProgramInput::Kind::kInject) {
+    BeginOrArm(input.fault);
+  } else if (input.kind == ProgramInput::Kind::kHeal) {
+    healed_ = true;
+    program_.Disarm();
+    nemesis_.EndAll();
+  } else if (input.kind == ProgramInput::Kind::kExit) {
+    program_.Exit(input.data);
+  } else {
+    program_.Handle(input);
+  }
+  nemesis_.ApplyPendingCrashes();
 }
 
 void World::CheckHistory() {
@@ -349,6 +376,8 @@ void World::ScheduleNextFault() {
 void World::BeginOrArm(const Fault& fault) {
   if (fault.trigger.has_value()) {
     triggers_.Arm(fault);
+  } else if (fault.request.has_value() || RowOf(fault.kind).needs_request) {
+    program_.Arm(fault);
   } else {
     BeginFault(fault);
   }

@@ -27,6 +27,7 @@
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
+#include "sim/program/program.h"
 #include "sim/report/trace_recorder.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
@@ -51,6 +52,13 @@ class World {
   // Runs the plan to its end and checks everything. Throws Violation or AssertionFailure as soon as
   // something is wrong, and OutOfEvents after `events_max` events.
   void Run(std::optional<std::uint64_t> events_max = std::nullopt);
+
+  // Runs until the time of an external program's input, and handles it. Throws as Run() does.
+  void Handle(const ProgramInput& input);
+  Program& program() { return program_; }
+  SimTime next_event_time() const {
+    return scheduler_.empty() ? SimTime::Never() : scheduler_.next_time();
+  }
 
   // ---- In parts, for tests that tell a story
 
@@ -146,6 +154,7 @@ class World {
   UserWorld user_world_;
   Clients clients_;
   Users users_;
+  Program program_{user_world_, trace_, [this](const Fault& fault) { BeginFault(fault); }};
   Identities identities_;
   Operator operators_;
   Nemesis nemesis_;

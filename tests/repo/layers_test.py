@@ -24,15 +24,15 @@ MAY_USE = {
     'core': ('core/',),
     'storage': ('storage/', 'core/'),
     'net': ('net/', 'core/'),
-    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/', 'server/tools/ctl/import/',
+    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/', 'server/shell/', 'server/tools/ctl/import/',
             'server/tools/ctl/doctor/'),
     'server': ('server/', 'core/', 'storage/', 'net/'),
 }
 
 # The directories of a room, from the bottom up: each may include only itself and those before it.
 LAYERS = {
-    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'drills', 'workload', 'faults',
-            'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli'),
+    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'drills', 'workload', 'program',
+            'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/auth',
                'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
@@ -173,7 +173,7 @@ def includes_of(path):
 
 
 def is_deterministic(path):
-    return path.startswith(DETERMINISTIC) and not path.startswith(REAL_NET)
+    return path.startswith(DETERMINISTIC) and not path.startswith((*REAL_NET, 'sim/shell/'))
 
 
 def layer_of(path):

@@ -424,7 +424,11 @@ class SpinChecker : public Checker {
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
     // All other requests count as equal, and those of all operations may have been queued.
     // Without any frame, a test submits the requests itself.
-    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : context_.planned_operations)) {
+    // An external program may have any number of equal requests queued, up to all that it has sent.
+    const std::uint64_t queued_max = context_.settings.serves_program ? causes.first
+                                     : is_range                       ? 0
+                                                                      : context_.planned_operations;
+    if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }

@@ -51,6 +51,7 @@ Only operations that come five election timeouts after `fault_phase_us`, or late
 | `clock node=N offset=TIME drift_ppm=N` | the error of a node's clock; without the line it has none |
 | `at TIME FAULT FIELD=VALUE...` | a [fault](#faults) |
 | `op TIME client=N OPERATION FIELD=VALUE...` | an [operation](#operations) |
+| `program` | the plan is for [an external program](#external-programs) |
 
 Times are seconds with up to six decimals. Nodes count from 1, clients and keys from 0. A word that begins with `#`
 starts a comment. The lines after the first may come in any order.
@@ -67,6 +68,23 @@ a leader has committed an entry. A fault of the leader has no effect while there
 
 A drill runs real offline commands and starts on a machine of its own. A power cut, a kill, an I/O error or a full disk
 interrupts up to two attempts, and the operator repeats the command. The fault's number seeds these choices.
+
+| fault | fields | effect |
+|---|---|---|
+)";
+
+constexpr char kPrograms[] = R"(
+## External programs
+
+The line `program` makes a plan one for [`serve`](serve.md). It has no operations, and the defaults of `lockstepd`'s timeouts.
+The program starts at time 10. `serve --record` adds the members' `ports` to that line, and a line `input TIME KIND ...` for each
+thing that the program did: `call`, `open`, `send`, `close`, `cancel`, `inject`, `heal` and `exit`. Bytes are escaped as in C, and a
+space is `\040`.
+
+With `on=KIND`, a fault waits for a request: a `read`, `write`, `watch`, `lease`, or any `request`. `prefix=BYTES` counts only those that
+name such a key, and `nth=N` takes the n-th. The first three faults below default to the next write, and all others begin at once.
+With `for=forever`, those below last until `heal`. The faults above are available too, except drills, those of simulated clients, and those
+that lose files or change the membership.
 
 | fault | fields | effect |
 |---|---|---|
@@ -135,6 +153,10 @@ std::string PlanReferencePage() {
                     row.is_drill ? "Drill: " : "", row.help,
                     row.is_beyond_model ? " Beyond the [fault model](../fault-model.md)." : "",
                     " |\n");
+  }
+  page += kPrograms;
+  for (const FaultRow& row : ProgramFaultRows()) {
+    absl::StrAppend(&page, "| `", row.name, "` | ", FieldsOf(row), " | ", row.help, " |\n");
   }
   page += kOperations;
   for (const ActionRow& row : ActionRows()) {

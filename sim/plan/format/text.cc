@@ -1,7 +1,6 @@
 #include "sim/plan/format/text.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -12,6 +11,8 @@
 #include "absl/strings/str_split.h"
 #include "sim/application.h"
 #include "sim/faults/faults.h"
+#include "sim/plan/format/recording.h"
+#include "sim/plan/format/words.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/scripts/counters.h"
@@ -21,44 +22,6 @@ namespace lockstep::sim {
 namespace {
 
 constexpr char kFirstLine[] = "lockstep-plan 1";
-
-using LineWords = std::vector<std::string>;
-
-// A parse error, caught by ReadPlan().
-struct BadLine {
-  std::string why;
-};
-
-template <class Number = std::uint64_t>
-Number ReadNumber(const std::string& text) {
-  Number number = 0;
-  const char* end = text.data() + text.size();
-  const std::from_chars_result result = std::from_chars(text.data(), end, number);
-  if (result.ec != std::errc() || result.ptr != end) {
-    throw BadLine{"\"" + text + "\" is not a number in range"};
-  }
-  return number;
-}
-
-// Parses seconds with up to six decimals.
-Duration ReadDuration(const std::string& text) {
-  const std::size_t point = std::min(text.find('.'), text.size());
-  const std::string decimals = text.substr(std::min(point + 1, text.size()));
-  if (decimals.size() > 6) {
-    throw BadLine{"\"" + text + "\" has more than six decimals"};
-  }
-  const std::string micros = decimals + std::string(6 - decimals.size(), '0');
-  const auto seconds = ReadNumber<std::uint32_t>(text.substr(0, point));
-  return Seconds(seconds) + Microseconds(ReadNumber<std::uint32_t>(micros));
-}
-
-std::vector<std::uint64_t> ReadNumbers(const std::string& text) {
-  std::vector<std::uint64_t> numbers;
-  for (const absl::string_view part : absl::StrSplit(text, ',', absl::SkipEmpty())) {
-    numbers.push_back(ReadNumber(std::string(part)));
-  }
-  return numbers;
-}
 
 // Finds a row in the table of faults, operations or settings.
 template <class Rows>
@@ -70,41 +33,6 @@ const auto& RowNamed(const Rows& rows, const char* noun, const std::string& name
   }
   throw BadLine{absl::StrCat("there is no ", noun, " \"", name, "\"")};
 }
-
-// The `name=value` words of a line. ExpectNoMore() rejects any that were not consumed.
-class Arguments {
- public:
-  explicit Arguments(const LineWords& words, std::size_t from) {
-    for (std::size_t i = from; i < words.size(); ++i) {
-      const std::size_t equals = words[i].find('=');
-      if (equals == std::string::npos) {
-        throw BadLine{"\"" + words[i] + "\" is not of the form name=value"};
-      }
-      const std::string name = words[i].substr(0, equals);
-      if (!values_.emplace(name, words[i].substr(equals + 1)).second) {
-        throw BadLine{"\"" + name + "\" is given twice"};
-      }
-    }
-  }
-
-  bool Has(const std::string& name) const { return values_.count(name) != 0; }
-
-  std::string Take(const std::string& name) {
-    if (!Has(name)) {
-      throw BadLine{"\"" + name + "=\" is missing"};
-    }
-    return values_.extract(name).mapped();
-  }
-
-  void ExpectNoMore() const {
-    if (!values_.empty()) {
-      throw BadLine{"\"" + values_.begin()->first + "=\" means nothing here"};
-    }
-  }
-
- private:
-  std::map<std::string, std::string> values_;
-};
 
 std::uint64_t ReadNode(const std::string& text) {
   if (text == "leader") {
@@ -141,7 +69,10 @@ Fault ReadFault(const LineWords& words) {
   if (words.size() < 3) {
     throw BadLine{"a fault needs a time and a kind"};
   }
-  const FaultRow row = RowNamed(FaultRows(), "fault", words[2]);
+  const bool is_of_program = std::ranges::any_of(
+      ProgramFaultRows(), [&](const FaultRow& row) { return words[2] == row.name; });
+  const FaultRow row =
+      RowNamed(is_of_program ? ProgramFaultRows() : FaultRows(), "fault", words[2]);
   Fault fault{.at = SimTime{} + ReadDuration(words[1]), .kind = row.kind};
   Arguments arguments(words, 3);
   if (row.node) {
@@ -166,6 +97,10 @@ Fault ReadFault(const LineWords& words) {
   fault.targets_trigger_node = row.node && arguments.Has("where");
   if (fault.targets_trigger_node || arguments.Has("when")) {
     fault.trigger = ReadProbe(arguments.Take(fault.targets_trigger_node ? "where" : "when"));
+  } else if (arguments.Has("on")) {
+    fault.request = {ReadEnum<RequestKind>(kRequestKindNames, arguments.Take("on")),
+                     ReadNumber(arguments.TakeOr("nth", "1")),
+                     ReadBytes(arguments.TakeOr("prefix", ""))};
   }
   arguments.ExpectNoMore();
   return fault;
@@ -231,6 +166,10 @@ class PlanReader {
         throw BadLine{"the plan is for the application \"" + words[1] +
                       "\": run it with the simulator that was built with it"};
       }
+    } else if (words[0] == "program") {
+      ReadProgram(words);
+    } else if (words[0] == "input") {
+      plan_.recording.inputs.push_back(ReadInput(words, ReadFault));
     } else if (words[0] == "set") {
       if (words.size() > 1) {
         ExpectOnce(words[1]);
@@ -271,6 +210,7 @@ class PlanReader {
     const auto earlier = [](const auto& a, const auto& b) { return a.at < b.at; };
     std::stable_sort(plan_.faults.begin(), plan_.faults.end(), earlier);
     std::stable_sort(plan_.operations.begin(), plan_.operations.end(), earlier);
+    std::stable_sort(plan_.recording.inputs.begin(), plan_.recording.inputs.end(), earlier);
     if (const std::string wrong = Validate(plan_); !wrong.empty()) {
       throw BadLine{wrong};
     }
@@ -278,6 +218,20 @@ class PlanReader {
   }
 
  private:
+  void ReadProgram(const LineWords& words) {
+    ExpectOnce(words[0]);
+    Arguments arguments(words, 1);
+    plan_.recording.ports = ReadNumbers(arguments.TakeOr("ports", ""));
+    plan_.recording.fails_on_hints = ReadNumber(arguments.TakeOr("fail_on_hints", "0")) != 0;
+    arguments.ExpectNoMore();
+    plan_.settings.serves_program = true;
+    for (const SettingField& field : SettingFields()) {
+      if (!given_.contains(field.name)) {
+        plan_.settings.*field.field = ProgramSettings().*field.field;
+      }
+    }
+  }
+
   static void ExpectWords(const LineWords& words, std::size_t count, const char* otherwise) {
     if (words.size() != count) {
       throw BadLine{otherwise};
@@ -304,12 +258,33 @@ bool IsNode(const Plan& plan, std::uint64_t id) {
   return id >= 1 && id <= static_cast<std::uint64_t>(plan.settings.nodes);
 }
 
+// Faults of simulated clients and drills would have no effect, and each port needs its member.
+bool SuitsProgram(const Fault& fault) {
+  const FaultRow& row = RowOf(fault.kind);
+  return !fault.trigger.has_value() && !row.client && !row.is_drill && !row.corrupts_files &&
+         !row.is_beyond_model && (!row.only_in_scenarios || fault.kind == FaultKind::kTransfer);
+}
+
 std::string ValidateFault(const Plan& plan, const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
   if (fault.at < SimTime{} || fault.lasts < Duration{}) {
     return "a time is negative";
   }
-  if (fault.lasts == kForever && !MayLast(fault.kind)) {
+  if (!plan.settings.serves_program &&
+      (fault.request.has_value() || fault.kind >= FaultKind::kLoseResponse)) {
+    return "it needs an external program, and the line \"program\"";
+  }
+  if (plan.settings.serves_program && !SuitsProgram(fault)) {
+    return "it is not available with an external program";
+  }
+  if (fault.request.has_value() && fault.request->nth == 0) {
+    return "nth counts from 1";
+  }
+  if (fault.request.has_value() && fault.request->kind == RequestKind::kLease &&
+      !fault.request->prefix.empty()) {
+    return "requests for leases have no key, so none has the prefix";
+  }
+  if (fault.lasts == kForever && fault.kind < FaultKind::kLoseResponse && !MayLast(fault.kind)) {
     return "it cannot last forever";
   }
   if (row.node && fault.node != kCurrentLeader && !IsNode(plan, fault.node)) {
@@ -330,6 +305,32 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (row.amount.name != nullptr &&
       (fault.amount < row.amount.min || fault.amount > row.amount.max)) {
     return OutOfRangeError(row.amount.name, row.amount.min, row.amount.max, fault.amount);
+  }
+  return "";
+}
+
+std::string ValidateRecording(const Plan& plan) {
+  const Settings& settings = plan.settings;
+  const Recording& recording = plan.recording;
+  if (!settings.serves_program) {
+    return recording == Recording() ? "" : "inputs need the line \"program\"";
+  }
+  if (!plan.operations.empty() || settings.application != nullptr || settings.spares != 0 ||
+      settings.bootstrap != kBootstrapAsEtcd) {
+    return "a plan for a program has no operations, application or spares, and keeps its bootstrap";
+  }
+  if (!recording.ports.empty() && (recording.ports.size() != plan.clocks.size() ||
+                                   std::ranges::max(recording.ports) > 65'535)) {
+    return "each node needs one port, of at most 65535";
+  }
+  for (const ProgramInput& input : recording.inputs) {
+    const std::string wrong =
+        input.kind == ProgramInput::Kind::kInject                ? ValidateFault(plan, input.fault)
+        : input.begins_call() && !IsNode(plan, input.node.value) ? "there is no such node"
+                                                                 : "";
+    if (!wrong.empty()) {
+      return absl::StrCat("input at ", FormatTime(input.at), ": ", wrong);
+    }
   }
   return "";
 }
@@ -392,6 +393,10 @@ std::string WritePlan(const Plan& plan) {
   if (plan.settings.application != nullptr) {
     absl::StrAppend(&text, "application ", plan.settings.application->name, "\n");
   }
+  if (plan.settings.serves_program) {
+    absl::StrAppend(&text, "program ports=", absl::StrJoin(plan.recording.ports, ","),
+                    plan.recording.fails_on_hints ? " fail_on_hints=1\n" : "\n");
+  }
   absl::StrAppend(&text, "seed ", plan.seed, "\n");
   for (const SettingField& field : SettingFields()) {
     absl::StrAppend(&text, "set ", field.name, " ", plan.settings.*field.field, "\n");
@@ -407,7 +412,21 @@ std::string WritePlan(const Plan& plan) {
   for (const PlannedOperation& operation : plan.operations) {
     text += "op " + FormatTime(operation.at) + " " + Describe(operation) + "\n";
   }
+  for (const ProgramInput& input : plan.recording.inputs) {
+    absl::StrAppend(&text, Describe(input), "\n");
+  }
   return text;
+}
+
+std::optional<Fault> ParseFault(const Plan& plan, const std::string& text, std::string* error) {
+  try {
+    Fault fault = ReadFault(WordsOfLine("at 0 " + text));
+    *error = ValidateFault(plan, fault);
+    return error->empty() ? std::optional(std::move(fault)) : std::nullopt;
+  } catch (const BadLine& bad) {
+    *error = bad.why;
+    return std::nullopt;
+  }
 }
 
 std::optional<Plan> ReadPlan(std::string_view text, std::string* error,
@@ -486,7 +505,7 @@ std::string Validate(const Plan& plan) {
       return absl::StrCat(RowOf(operation.action).name, ": ", wrong);
     }
   }
-  return "";
+  return ValidateRecording(plan);
 }
 
 }  // namespace lockstep::sim

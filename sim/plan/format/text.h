@@ -21,6 +21,9 @@ std::string WritePlan(const Plan& plan);
 std::optional<Plan> ReadPlan(std::string_view text, std::string* error,
                              const Application* application = nullptr);
 
+// Parses a fault without a time, such as "crash node=1 for=2", and validates it for `plan`. Fails as ReadPlan() does.
+std::optional<Fault> ParseFault(const Plan& plan, const std::string& text, std::string* error);
+
 // Returns an error message, or an empty string if `plan` is valid.
 std::string Validate(const Plan& plan);
 

@@ -9,6 +9,8 @@
 #define LOCKSTEP_SIM_PLAN_GENERATE_DRAW_H_
 
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "sim/plan/plan.h"
 
@@ -28,6 +30,17 @@ Plan DrawPlan(std::uint64_t seed, Budget budget = Budget::kWithin,
 // The plan of this seed with five nodes and so many client operations a second, the rest as
 // DrawPlan() draws it: for measuring.
 Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second);
+
+// The kinds of faults that DrawProgramPlan() can generate.
+std::vector<FaultKind> GeneratedProgramFaults();
+
+struct ProgramPlanOptions {
+  std::int64_t nodes = 3;
+  std::vector<FaultKind> kinds = GeneratedProgramFaults();
+  std::string prefix = {};  // only requests for these keys trigger faults
+};
+// The plan of this seed for an external program (sim/plan/recording.h).
+Plan DrawProgramPlan(std::uint64_t seed, const ProgramPlanOptions& options);
 
 }  // namespace lockstep::sim
 

@@ -1,0 +1,116 @@
+// The simulated side of an external program (sim/plan/recording.h). It makes the program's calls as client 0 of the
+// simulated network, and begins the faults that wait for its requests. It is deterministic: sim/shell feeds it from
+// real sockets, and a replay from the plan.
+
+#ifndef LOCKSTEP_SIM_PROGRAM_PROGRAM_H_
+#define LOCKSTEP_SIM_PROGRAM_PROGRAM_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "net/transport.h"
+#include "sim/plan/recording.h"
+#include "sim/program/hints.h"
+#include "sim/workload/user.h"
+
+namespace lockstep::sim {
+
+// The properties that an external program breaks: by failing, and by a hint if those are to fail the run.
+inline constexpr char kProgramFailed[] = "command";
+inline constexpr char kProgramHint[] = "hint";
+
+// A healthy cluster has applied the command of a fault, such as a compaction, after half of this time.
+inline constexpr Duration kFaultEffectTime = Milliseconds(10);
+
+// A message for the program, the end of its call, or both.
+struct ProgramOutput {
+  NodeId node;
+  std::uint64_t call = 0;
+  std::optional<std::string> response = {};
+  std::optional<net::CallStatus> end = {};
+};
+
+class Program {
+ public:
+  // REQUIRES: `world` and `trace` outlive this.
+  Program(UserWorld& world, Trace& trace, std::function<void(const Fault&)> begin_fault);
+  ~Program();
+  Program(const Program&) = delete;
+  Program& operator=(const Program&) = delete;
+
+  // Handles an input that belongs to a call. Ignores it if the call has ended.
+  void Handle(const ProgramInput& input);
+  // Throws Violation if `failure` is not empty, or if there is a hint and the plan says so.
+  void Exit(const std::string& failure);
+  std::function<void(ProgramOutput)> on_output = [](const ProgramOutput&) {};
+
+  // Begins `fault` at the request that its trigger names, counted from now. Without a trigger, that is the next write.
+  void Arm(const Fault& fault) { armed_.push_back({fault}); }
+  void Disarm() { armed_.clear(); }
+  // Must be called when any fault begins.
+  void FaultBegins(const Fault& fault, const std::string& description);
+  const std::vector<Fault>& begun_faults() const { return begun_; }
+  // A line for each of them, with the request that it met, and after Exit() one for each hint.
+  const std::vector<std::string>& log() const { return log_; }
+
+  // ---- For sim/faults/program.cc. "The request" has triggered the fault that is beginning; there may be none.
+
+  void LoseRequest();
+  void LoseResponse();
+  // Keeps the request from the cluster until Release(fault). `fault` is the fault's number.
+  void HoldRequest(std::size_t fault);
+  // Ends all watch streams, and holds new ones likewise.
+  void BreakWatches(std::size_t fault);
+  void Release(std::size_t fault);
+  void ExpireTokens() { expired_tokens_.merge(tokens_); }
+  // Returns the member that gets the request, or 0.
+  NodeId member_of_request() const;
+  // Returns the lease whose loss the request's client would feel most: that of its oldest key. 0 if there is no lease.
+  LeaseId ChooseLease() const;
+
+ private:
+  struct Call;
+  struct Armed {
+    Fault fault;
+    std::uint64_t matches = 0;
+  };
+
+  void Begin(const ProgramInput& input);
+  void Send(Call& call, const std::string& request);
+  // Passes the call's inputs to the network, unless a fault holds them.
+  void Pump(Call& call);
+  // The call's task.
+  void Run(Call& call);
+  void Deliver(Call& call, std::optional<std::string> response, std::optional<net::CallStatus> end);
+  void RecordMessage(const Call& call, const char* what, const std::string& text);
+  void EraseSoon(const Call& call);
+
+  UserWorld& world_;
+  Trace& trace_;
+  const std::function<void(const Fault&)> begin_fault_;
+  WriteHints write_hints_;
+  WatchHints watch_hints_;
+
+  std::vector<Armed> armed_;
+  Call* triggering_ = nullptr;
+  std::set<std::size_t> watch_holds_;
+  std::set<std::string> tokens_;
+  std::set<std::string> expired_tokens_;
+
+  std::vector<Fault> begun_;
+  std::vector<std::string> log_;
+  std::vector<Evidence> triggers_;                        // the calls that have met a fault
+  std::uint64_t last_call_ = 0;                           // its number in the trace
+  std::map<std::uint64_t, std::unique_ptr<Call>> calls_;  // by ProgramInput::call
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_PROGRAM_PROGRAM_H_

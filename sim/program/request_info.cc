@@ -1,0 +1,153 @@
+#include "sim/program/request_info.h"
+
+#include <algorithm>
+
+#include "net/proto/etcd/election.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/kv.pb.h"
+
+namespace lockstep::sim {
+namespace {
+
+class RequestDecoder {
+ public:
+  template <class Request>
+  static RequestInfo Decode(const std::string& bytes) {
+    RequestDecoder decoder;
+    if (Request request; request.ParseFromString(bytes)) {
+      decoder.Add(request);
+    }
+    return std::move(decoder.info_);
+  }
+
+ private:
+  using enum RequestKind;
+
+  void Touch(RequestKind kind, const std::string& key, const std::string& end = "") {
+    info_.kind = info_.kind == kWrite ? kWrite : kind;
+    info_.ranges.push_back({key, end});
+  }
+  void Lock(const std::string& name, std::int64_t lease) {
+    Touch(kWrite, name);
+    info_.lease = lease;
+    info_.locks = info_.is_conditional = true;
+  }
+  void NameLease(std::int64_t lease) {
+    info_.kind = kLease;
+    info_.lease = lease;
+  }
+
+  void Add(const etcdserverpb::RangeRequest& range) {
+    Touch(kRead, range.key(), range.range_end());
+    info_.revision = range.revision();
+  }
+  void Add(const etcdserverpb::PutRequest& put) {
+    Touch(kWrite, put.key());
+    info_.puts.emplace_back(put.key(), put.value());
+    info_.lease = put.lease() != 0 ? put.lease() : info_.lease;
+  }
+  void Add(const etcdserverpb::DeleteRangeRequest& erase) {
+    Touch(kWrite, erase.key(), erase.range_end());
+  }
+  void Add(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& operations) {
+    for (const etcdserverpb::RequestOp& operation : operations) {
+      if (operation.has_request_range()) {
+        Add(operation.request_range());
+      } else if (operation.has_request_put()) {
+        Add(operation.request_put());
+      } else if (operation.has_request_delete_range()) {
+        Add(operation.request_delete_range());
+      } else if (operation.has_request_txn()) {
+        Add(operation.request_txn());
+      }
+    }
+  }
+  void Add(const etcdserverpb::TxnRequest& txn) {
+    Add(txn.success());
+    const std::size_t puts = info_.puts.size();
+    Add(txn.failure());
+    info_.puts.resize(puts);
+    for (const etcdserverpb::Compare& compare : txn.compare()) {
+      Touch(kRead, compare.key(), compare.range_end());
+      info_.is_conditional = true;
+      const bool is_absent =
+          compare.result() == etcdserverpb::Compare::EQUAL &&
+          compare.target() <= etcdserverpb::Compare::MOD &&
+          compare.version() + compare.create_revision() + compare.mod_revision() == 0;
+      info_.locks |=
+          is_absent && info_.lease != 0 && puts > 0 && info_.puts[0].first == compare.key();
+    }
+  }
+  void Add(const etcdserverpb::WatchRequest& watch) {
+    if (watch.has_create_request()) {
+      Touch(kWatch, watch.create_request().key(), watch.create_request().range_end());
+      info_.revision = watch.create_request().start_revision();
+      info_.is_conditional = !watch.create_request().filters().empty();
+    }
+  }
+  void Add(const etcdserverpb::LeaseGrantRequest& grant) { NameLease(grant.id()); }
+  void Add(const etcdserverpb::LeaseRevokeRequest& revoke) { NameLease(revoke.id()); }
+  void Add(const etcdserverpb::LeaseKeepAliveRequest& renewal) { NameLease(renewal.id()); }
+  void Add(const v3lockpb::LockRequest& lock) { Lock(lock.name(), lock.lease()); }
+  void Add(const v3lockpb::UnlockRequest& unlock) { Touch(kWrite, unlock.key()); }
+  void Add(const v3electionpb::CampaignRequest& campaign) {
+    Lock(campaign.name(), campaign.lease());
+  }
+  void Add(const v3electionpb::ResignRequest& resign) { Touch(kWrite, resign.leader().key()); }
+  void Add(const v3electionpb::ProclaimRequest& proclaim) {
+    Touch(kWrite, proclaim.leader().name());
+    info_.is_conditional = true;
+  }
+  void Add(const v1::ExecuteRequest& execute) {
+    info_ = Decode<etcdserverpb::TxnRequest>(execute.txn());
+    info_.has_session = true;
+  }
+
+  RequestInfo info_;
+};
+
+}  // namespace
+
+bool RequestInfo::Matches(const RequestTrigger& trigger) const {
+  const auto has_prefix = [&](const kv::KeyRange& range) {
+    return range.key.starts_with(trigger.prefix);
+  };
+  return (trigger.kind == RequestKind::kAny || trigger.kind == kind) &&
+         (trigger.prefix.empty() || std::ranges::any_of(ranges, has_prefix));
+}
+
+Revision RevisionOfResponse(const std::string& response) {
+  etcdserverpb::CompactionResponse only_header;
+  return {only_header.ParseFromString(response)
+              ? static_cast<std::uint64_t>(only_header.header().revision())
+              : 0};
+}
+
+RequestInfo DecodeRequestInfo(std::string_view method, const std::string& request) {
+  using Decoder = RequestDecoder;
+  static constexpr std::pair<std::string_view, RequestInfo (*)(const std::string&)> kDecoders[] = {
+      {"/etcdserverpb.KV/Range", Decoder::Decode<etcdserverpb::RangeRequest>},
+      {"/etcdserverpb.KV/Put", Decoder::Decode<etcdserverpb::PutRequest>},
+      {"/etcdserverpb.KV/DeleteRange", Decoder::Decode<etcdserverpb::DeleteRangeRequest>},
+      {"/etcdserverpb.KV/Txn", Decoder::Decode<etcdserverpb::TxnRequest>},
+      {"/etcdserverpb.Watch/Watch", Decoder::Decode<etcdserverpb::WatchRequest>},
+      {"/etcdserverpb.Lease/LeaseGrant", Decoder::Decode<etcdserverpb::LeaseGrantRequest>},
+      {"/etcdserverpb.Lease/LeaseRevoke", Decoder::Decode<etcdserverpb::LeaseRevokeRequest>},
+      {"/etcdserverpb.Lease/LeaseKeepAlive", Decoder::Decode<etcdserverpb::LeaseKeepAliveRequest>},
+      {"/v3lockpb.Lock/Lock", Decoder::Decode<v3lockpb::LockRequest>},
+      {"/v3lockpb.Lock/Unlock", Decoder::Decode<v3lockpb::UnlockRequest>},
+      {"/v3electionpb.Election/Campaign", Decoder::Decode<v3electionpb::CampaignRequest>},
+      {"/v3electionpb.Election/Proclaim", Decoder::Decode<v3electionpb::ProclaimRequest>},
+      {"/v3electionpb.Election/Resign", Decoder::Decode<v3electionpb::ResignRequest>},
+      {"/lockstep.v1.Kv/Execute", Decoder::Decode<v1::ExecuteRequest>},
+  };
+  for (const auto& [path, decode] : kDecoders) {
+    if (path == method) {
+      return decode(request);
+    }
+  }
+  return {};
+}
+
+}  // namespace lockstep::sim

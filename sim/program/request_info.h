@@ -1,0 +1,41 @@
+// Decodes what faults and hints need to know of a request of an external program.
+
+#ifndef LOCKSTEP_SIM_PROGRAM_REQUEST_INFO_H_
+#define LOCKSTEP_SIM_PROGRAM_REQUEST_INFO_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/kv/types.h"
+#include "sim/plan/fault.h"
+
+namespace lockstep::sim {
+
+struct RequestInfo {
+  using Puts = std::vector<std::pair<std::string, std::string>>;  // keys and values
+
+  bool Matches(const RequestTrigger& trigger) const;
+
+  RequestKind kind = RequestKind::kAny;
+  std::vector<kv::KeyRange> ranges;  // all that it reads, writes, compares or watches
+  Puts puts;                         // of a transaction, those that follow its success
+  bool is_conditional = false;       // it has a comparison, or is a watch with a filter
+  bool has_session = false;          // the server executes a retry only once
+  std::int64_t lease = 0;
+  // It takes a lock or campaigns: by those services, or by creating a key with a lease unless the key exists.
+  bool locks = false;
+  std::int64_t revision = 0;  // at which it reads, or from which it watches
+};
+
+// Returns the default for other methods, and for a malformed request.
+RequestInfo DecodeRequestInfo(std::string_view method, const std::string& request);
+
+// Returns the revision in the header of any response of etcd's API.
+Revision RevisionOfResponse(const std::string& response);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_PROGRAM_REQUEST_INFO_H_

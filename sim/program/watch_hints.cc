@@ -1,0 +1,122 @@
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/program/hints.h"
+#include "sim/trace/describe.h"
+#include "sim/workload/user.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A read and a watch of the same range belong together if one follows the other within this time.
+constexpr Duration kListAndWatchTime = Milliseconds(100);
+
+}  // namespace
+
+void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
+  if (request.kind == RequestKind::kWatch) {
+    streams_[call].creating.emplace_back(request, scheduler_.now());
+  } else if (request.kind == RequestKind::kRead && !request.has_session) {
+    reads_[call] = request;
+    for (const kv::KeyRange& keys : request.ranges) {
+      if (Range& range = RangeOf(keys); scheduler_.now() <= range.gap_read_by) {
+        range.gap.reset();
+      }
+    }
+  }
+}
+
+void WatchHints::Received(std::uint64_t call, const std::string& response) {
+  if (const auto read = reads_.find(call); read != reads_.end()) {
+    const Revision revision = read->second.revision > 0
+                                  ? Revision{static_cast<std::uint64_t>(read->second.revision)}
+                                  : RevisionOfResponse(response);
+    for (const kv::KeyRange& keys : read->second.ranges) {
+      Range& range = RangeOf(keys);
+      range.known = std::max(range.known, revision);
+      range.last_call = call;
+      range.is_broken = false;
+      range.read_at = scheduler_.now();
+    }
+  }
+  if (!streams_.contains(call)) {
+    return;
+  }
+  Stream& stream = streams_[call];
+  const auto watch = ParseAs<etcdserverpb::WatchResponse>(response);
+  if (watch.created() && !stream.creating.empty()) {
+    // A filter hides changes on purpose.
+    if (const auto& [request, sent] = stream.creating.front();
+        !watch.canceled() && !request.is_conditional) {
+      stream.watches[watch.watch_id()] =
+          &Created(call, request, sent, RevisionOfResponse(response));
+    }
+    stream.creating.pop_front();
+  } else if (const auto found = stream.watches.find(watch.watch_id());
+             found != stream.watches.end()) {
+    Range& range = *found->second;
+    for (const mvccpb::Event& event : watch.events()) {
+      range.known =
+          std::max(range.known, Revision{static_cast<std::uint64_t>(event.kv().mod_revision())});
+    }
+    if (watch.canceled()) {
+      Closed(call, range, /*is_broken=*/watch.compact_revision() != 0);
+      stream.watches.erase(found);
+    }
+  }
+}
+
+WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& request, SimTime sent,
+                                       Revision current) {
+  const kv::KeyRange& keys = request.ranges.front();
+  Range& range = RangeOf(keys);
+  const Revision before = std::min(
+      store_.revision(),
+      request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
+  const bool continues = range.watches++ == 0 && range.last_call != 0 &&
+                         (range.is_broken || sent <= range.read_at + kListAndWatchTime);
+  if (continues && !range.gap && range.known < before) {
+    const auto changes = store_.ChangesBetween(range.known, before);
+    const auto missed = std::ranges::find_if(
+        changes, [&](const auto& change) { return ModelStore::IsIn(change.key, keys); });
+    if (missed != changes.end()) {
+      range.gap = {
+          absl::StrCat("watch gap: a watch of ", Describe(keys), " began at revision ",
+                       before.value + 1, ", but the ", range.is_broken ? "broken watch" : "read",
+                       " before it had reached only ", range.known.value,
+                       "; it missed the change of ", Quoted(missed->key), " at revision ",
+                       missed->id.revision.value),
+          {CallEvidence(range.last_call), CallEvidence(call),
+           RevisionEvidence(missed->id.revision)}};
+      range.gap_read_by = scheduler_.now() + kListAndWatchTime;
+    }
+  }
+  range.known = std::max(range.known, before);
+  return range;
+}
+
+void WatchHints::Closed(std::uint64_t call, Range& range, bool is_broken) {
+  --range.watches;
+  range.is_broken = is_broken;
+  range.last_call = is_broken ? call : 0;
+}
+
+void WatchHints::Ended(std::uint64_t call, bool is_broken) {
+  reads_.erase(call);
+  if (const auto stream = streams_.extract(call)) {
+    for (const auto& [id, range] : stream.mapped().watches) {
+      Closed(call, *range, is_broken);
+    }
+  }
+}
+
+void WatchHints::AddTo(std::vector<Hint>* hints) const {
+  for (const auto& [keys, range] : ranges_) {
+    if (range.gap.has_value()) {
+      hints->push_back(*range.gap);
+    }
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,262 @@
+#include <algorithm>
+#include <iterator>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/election.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/program/hints.h"
+#include "sim/trace/describe.h"
+#include "sim/workload/user.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Bounds the search for a retry, and for the effect of a write.
+constexpr std::uint64_t kLaterWritesMax = 10'000;
+
+std::string_view ParentOfKey(std::string_view key) { return key.substr(0, key.rfind('/') + 1); }
+
+// Returns the amount by which `revision` has changed a decimal value. An absent key counts as 0.
+std::optional<std::uint64_t> IncrementOf(const ModelStore& store, const std::string& key,
+                                         Revision revision) {
+  std::int64_t numbers[2] = {};
+  for (const std::uint64_t age : {0U, 1U}) {
+    const std::optional<kv::KeyValue> found = store.Find(key, {revision.value - age});
+    if (found && !absl::SimpleAtoi(std::string(found->value.view()), &numbers[age])) {
+      return std::nullopt;
+    }
+  }
+  return static_cast<std::uint64_t>(numbers[0]) - static_cast<std::uint64_t>(numbers[1]);
+}
+
+// Returns the revision that deleted the key as it existed at `since`, or 0.
+Revision DeletionOf(const ModelStore& store, const std::string& key, Revision since) {
+  const auto exists = [&](std::uint64_t revision) {
+    const std::optional<kv::KeyValue> found = store.Find(key, {revision});
+    return found && found->create_revision <= since;
+  };
+  std::uint64_t low = since.value;
+  std::uint64_t high = store.revision().value;
+  if (!exists(low) || exists(high)) {
+    return {};
+  }
+  while (high - low > 1) {
+    const std::uint64_t middle = low + (high - low) / 2;
+    (exists(middle) ? low : high) = middle;
+  }
+  return {high};
+}
+
+}  // namespace
+
+void WriteHints::Sent(std::uint64_t call, std::uint64_t connection, std::string_view method,
+                      const RequestInfo& request) {
+  ++requests_[connection];
+  Link(connection, request.lease);
+  if (method.ends_with("/LeaseRevoke")) {
+    revoked_.emplace(request.lease, store_.revision());
+  } else if (request.kind == RequestKind::kWrite || method.ends_with("/LeaseGrant")) {
+    writes_[call] = {connection, request, scheduler_.now(), store_.revision()};
+  }
+}
+
+void WriteHints::Received(std::uint64_t call, std::uint64_t connection, std::string_view method,
+                          const std::string& response) {
+  const auto found = writes_.find(call);
+  if (found == writes_.end() || found->second.request.has_session) {
+    return;
+  }
+  Write& write = found->second;
+  if (method.ends_with("/LeaseGrant")) {
+    return Link(connection, ParseAs<etcdserverpb::LeaseGrantResponse>(response).id());
+  }
+  if (method.ends_with("/Lock")) {
+    write.request.puts = {{ParseAs<v3lockpb::LockResponse>(response).key(), ""}};
+  } else if (method.ends_with("/Campaign")) {
+    write.request.puts = {{ParseAs<v3electionpb::CampaignResponse>(response).leader().key(), ""}};
+  } else if (method.ends_with("/Txn") &&
+             !ParseAs<etcdserverpb::TxnResponse>(response).succeeded()) {
+    return;
+  }
+  write.revision = RevisionOfResponse(response);
+}
+
+void WriteHints::Ended(std::uint64_t call, history::Outcome outcome) {
+  if (const auto found = writes_.find(call); found != writes_.end()) {
+    found->second.ended = scheduler_.now();
+    found->second.is_unknown = outcome == history::Outcome::kUnknown;
+  }
+}
+
+// ---- Clients
+
+void WriteHints::Link(std::uint64_t connection, std::int64_t lease) {
+  if (lease == 0) {
+    return;
+  }
+  const std::uint64_t first = Representative(lease_users_.emplace(lease, connection).first->second);
+  if (const std::uint64_t own = Representative(connection); own != first) {
+    parents_[std::max(own, first)] = std::min(own, first);
+  }
+}
+
+std::uint64_t WriteHints::Representative(std::uint64_t connection) const {
+  while (parents_.contains(connection)) {
+    connection = parents_.at(connection);
+  }
+  return connection;
+}
+
+std::uint64_t WriteHints::ClientOf(const Write& write) const {
+  return requests_.at(write.connection) == 1 ? 0 : Representative(write.connection);
+}
+
+bool WriteHints::UsesLease(std::uint64_t connection, LeaseId lease) const {
+  const auto user = lease_users_.find(static_cast<std::int64_t>(lease.value));
+  return user != lease_users_.end() && Representative(user->second) == Representative(connection);
+}
+
+// ---- Writes that took effect twice
+
+const ModelStore::Change* WriteHints::EffectOf(const Write& write,
+                                               const std::set<Revision>& claimed) const {
+  if (write.request.puts.empty()) {
+    return nullptr;
+  }
+  const auto& [key, value] = write.request.puts.front();
+  const Revision last =
+      std::min(store_.revision(), Revision{write.sent_revision.value + kLaterWritesMax});
+  for (const ModelStore::Change& change : store_.ChangesBetween(write.sent_revision, last)) {
+    if (change.key == key && change.key_value && change.key_value->value.view() == value &&
+        !claimed.contains(change.id.revision)) {
+      return &change;
+    }
+  }
+  return nullptr;
+}
+
+std::string WriteHints::DescribeRepeat(const ModelStore::Change& first, const Write& retry) const {
+  const std::string& key = retry.request.puts.front().first;
+  const std::string& value = retry.request.puts.front().second;
+  const bool is_same_value = first.key_value->value.view() == value;
+  if (key == first.key && is_same_value) {
+    const auto replaced = store_.Find(key, {std::max(first.id.revision, retry.revision).value - 1});
+    // A condition shows that the program has meant to replace the other write.
+    return retry.request.is_conditional || (replaced && replaced->value.view() == value)
+               ? ""
+               : "the later one undid another write";
+  }
+  if (key == first.key) {
+    const auto is_repeated = [&](const auto& put) {
+      const std::optional<std::uint64_t> amount = IncrementOf(store_, put.first, first.id.revision);
+      return amount.value_or(0) != 0 && amount == IncrementOf(store_, put.first, retry.revision) &&
+             store_.Find(put.first, first.id.revision).has_value();
+    };
+    return retry.request.is_conditional && std::ranges::all_of(retry.request.puts, is_repeated)
+               ? "both changed the number by the same amount"
+               : "";
+  }
+  // A value that other writes have too, such as "done", identifies nothing.
+  const auto has_value = [&](const Writes::value_type& each) {
+    return each.second.revision != Revision() && !each.second.request.puts.empty() &&
+           each.second.request.puts.front().second == value;
+  };
+  return is_same_value && !value.empty() && ParentOfKey(key) == ParentOfKey(first.key) &&
+                 std::ranges::count_if(writes_, has_value) == 1
+             ? "the retry stored the same value as " + Quoted(key)
+             : "";
+}
+
+std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
+                                           const std::set<Revision>& claimed) const {
+  const RequestInfo& request = write->second.request;
+  const ModelStore::Change* const first = EffectOf(write->second, claimed);
+  auto later = std::next(write);
+  for (std::uint64_t i = 0; first != nullptr && later != writes_.end() && i < kLaterWritesMax;
+       ++i, ++later) {
+    const Write& retry = later->second;
+    if (retry.sent < write->second.ended || retry.revision == Revision() ||
+        retry.request.puts.size() != request.puts.size()) {
+      continue;
+    }
+    if (const std::string harm = DescribeRepeat(*first, retry); !harm.empty()) {
+      return Hint{absl::StrCat("repeated write: a write of ", Quoted(first->key),
+                               " had an unknown outcome, but took effect at revision ",
+                               first->id.revision.value, ", and its apparent retry at revision ",
+                               retry.revision.value, "; ", harm),
+                  {CallEvidence(write->first), CallEvidence(later->first),
+                   RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)}};
+    }
+    if (retry.request.puts == request.puts) {
+      break;  // a harmless retry
+    }
+  }
+  return std::nullopt;
+}
+
+// ---- Writes that outlasted a lock
+
+std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
+                                                  const std::set<Revision>& claimed) const {
+  const Write& acquired = lock->second;
+  const std::string& key = acquired.request.puts.front().first;
+  const std::int64_t lease = acquired.request.lease;
+  const Revision lost = DeletionOf(store_, key, acquired.revision);
+  if (lost == Revision() || store_.leases().contains({static_cast<std::uint64_t>(lease)}) ||
+      (revoked_.contains(lease) && revoked_.at(lease) < lost)) {
+    return std::nullopt;
+  }
+  std::optional<Hint> hint;
+  for (auto later = std::next(lock); later != writes_.end(); ++later) {
+    const Write& write = later->second;
+    const RequestInfo& request = write.request;
+    const auto has_key = [&](const kv::KeyRange& range) { return ModelStore::IsIn(key, range); };
+    if (request.puts.empty() && std::ranges::any_of(request.ranges, has_key)) {
+      return write.sent_revision < lost ? std::nullopt : hint;  // the program has released the lock
+    }
+    if (ClientOf(write) != ClientOf(acquired) || write.sent < acquired.ended) {
+      continue;
+    }
+    if (write.sent_revision >= lost &&
+        (hint || request.locks || request.kind == RequestKind::kLease)) {
+      break;
+    }
+    const ModelStore::Change* const effect = write.is_unknown ? EffectOf(write, claimed) : nullptr;
+    const Revision revision = effect != nullptr ? effect->id.revision : write.revision;
+    if (!hint && revision > lost && !request.is_conditional && request.lease == 0 &&
+        !request.puts.empty()) {
+      hint = {
+          absl::StrCat("unfenced write: the lease of lock ", Quoted(key), " expired at revision ",
+                       lost.value, ", and its client wrote ", Quoted(request.puts.front().first),
+                       " at revision ", revision.value, " without a condition"),
+          {CallEvidence(lock->first), CallEvidence(later->first), RevisionEvidence(lost),
+           RevisionEvidence(revision)}};
+    }
+  }
+  return hint;
+}
+
+void WriteHints::AddTo(std::vector<Hint>* hints) const {
+  std::set<Revision> claimed;  // by writes whose success the program has seen
+  for (const auto& [call, write] : writes_) {
+    if (!write.request.puts.empty() && !write.request.locks) {
+      claimed.insert(write.revision);
+    }
+  }
+  for (auto each = writes_.begin(); each != writes_.end(); ++each) {
+    const Write& write = each->second;
+    std::optional<Hint> hint;
+    if (write.request.locks && write.revision != Revision()) {
+      hint = FindUnfencedWrite(each, claimed);
+    } else if (write.is_unknown && write.request.lease == 0 && !write.request.has_session) {
+      hint = FindRepeat(each, claimed);
+    }
+    if (hint.has_value()) {
+      hints->push_back(*std::move(hint));
+    }
+  }
+}
+
+}  // namespace lockstep::sim

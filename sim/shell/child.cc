@@ -1,0 +1,186 @@
+#include "sim/shell/child.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <sstream>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "sim/hunt/stopwatch.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::size_t kOutputBytesMax = 1 << 20;
+constexpr Duration kTerminationGrace = Seconds(2);
+constexpr int kSupervisorPollMs = 5;
+
+void CheckSystemCall(bool succeeded, const char* name) {
+  if (!succeeded) {
+    throw std::system_error(errno, std::generic_category(), name);
+  }
+}
+
+std::vector<int> NumbersIn(const char* directory) {
+  std::vector<int> numbers;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator(directory, ignored)) {
+    if (int number = 0; absl::SimpleAtoi(entry.path().filename().string(), &number)) {
+      numbers.push_back(number);
+    }
+  }
+  return numbers;
+}
+
+// See proc(5). A child's ID is not reused before it is reaped, so signaling it is safe.
+std::vector<pid_t> OwnChildren() {
+  std::vector<pid_t> children = NumbersIn("/proc");
+  std::erase_if(children, [](pid_t process) {
+    std::string stat;
+    std::getline(std::ifstream("/proc/" + std::to_string(process) + "/stat"), stat, '\0');
+    char state = 0;
+    pid_t parent = 0;
+    std::istringstream(stat.substr(stat.rfind(')') + 1)) >> state >> parent;
+    return parent != getpid();
+  });
+  return children;
+}
+
+// Returns an errno.
+int SpawnCommand(std::vector<std::string> command, pid_t* process) {
+  std::vector<char*> arguments;
+  arguments.reserve(command.size() + 1);
+  for (std::string& word : command) {
+    arguments.push_back(word.data());
+  }
+  arguments.push_back(nullptr);
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  sigset_t signals;
+  sigemptyset(&signals);
+  posix_spawnattr_setsigmask(&attributes, &signals);
+  sigaddset(&signals, SIGINT);
+  sigaddset(&signals, SIGPIPE);
+  posix_spawnattr_setsigdefault(&attributes, &signals);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+  return posix_spawnp(process, arguments[0], nullptr, &attributes, arguments.data(), environ);
+}
+
+// Runs in the supervisor. The first byte on `socket` starts the command, and the end of its input stops it.
+Child::Exit Supervise(const std::vector<std::string>& command, int socket) {
+  Child::Exit exit;
+  if (char start = 0; read(socket, &start, 1) != 1) {
+    return exit;
+  }
+  pid_t process = 0;
+  exit.exec_error = SpawnCommand(command, &process);
+  bool has_exited = exit.exec_error != 0;
+  const auto has_children = [&] {
+    int status = 0;
+    pid_t reaped = 0;
+    while ((reaped = waitpid(-1, &status, WNOHANG)) > 0) {
+      if (reaped == process && !std::exchange(has_exited, true)) {
+        exit.status = status;
+      }
+    }
+    return reaped == 0;
+  };
+  pollfd stop{.fd = socket, .events = POLLIN, .revents = 0};
+  while (has_children() && !has_exited && poll(&stop, 1, kSupervisorPollMs) <= 0) {
+  }
+  // The children of an ended process become ours.
+  std::set<pid_t> signaled;
+  for (const Stopwatch watch; has_children(); poll(nullptr, 0, kSupervisorPollMs)) {
+    for (const pid_t child : OwnChildren()) {
+      if (const bool is_late = watch.Elapsed() > kTerminationGrace;
+          signaled.insert(child).second || is_late) {
+        kill(child, is_late ? SIGKILL : SIGTERM);
+      }
+    }
+  }
+  exit.leftovers = static_cast<int>(signaled.size() - signaled.count(process));
+  return exit;
+}
+
+}  // namespace
+
+Child::Child(const std::vector<std::string>& command,
+             const std::map<std::string, std::string>& environment, bool captures) {
+  int sockets[2];
+  int output[2];
+  CheckSystemCall(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) == 0, "socketpair");
+  CheckSystemCall(pipe2(output, O_CLOEXEC) == 0, "pipe");
+  std::signal(SIGCHLD, SIG_DFL);  // an inherited SIG_IGN would discard the exit status
+  supervisor_ = fork();
+  CheckSystemCall(supervisor_ >= 0, "fork");
+  if (supervisor_ != 0) {
+    close(sockets[1]);
+    close(output[1]);
+    socket_ = sockets[0];
+    output_pipe_ = output[0];
+    CheckSystemCall(fcntl(output_pipe_, F_SETFL, O_NONBLOCK) == 0, "fcntl");
+    return;
+  }
+  // The command stays in our process group, so that it can use the terminal. The group's signals must not end this.
+  sigset_t all;
+  sigfillset(&all);
+  sigprocmask(SIG_BLOCK, &all, nullptr);
+  prctl(PR_SET_CHILD_SUBREAPER, 1);
+  prctl(PR_SET_NAME, "supervisor");
+  if (captures) {
+    dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+    dup2(output[1], STDOUT_FILENO);
+    dup2(output[1], STDERR_FILENO);
+  }
+  // A copy of a member's socket would keep listening after that member has crashed.
+  for (const int descriptor : NumbersIn("/proc/self/fd")) {
+    if (descriptor > STDERR_FILENO && descriptor != sockets[1] &&
+        (captures || fcntl(descriptor, F_GETFD) == FD_CLOEXEC)) {
+      close(descriptor);
+    }
+  }
+  for (const auto& [name, value] : environment) {
+    setenv(name.c_str(), value.c_str(), 1);
+  }
+  const Exit exit = Supervise(command, sockets[1]);
+  send(sockets[1], &exit, sizeof(exit), MSG_NOSIGNAL);
+  _exit(0);
+}
+
+Child::~Child() {
+  close(socket_);
+  close(output_pipe_);
+  while (waitpid(supervisor_, nullptr, 0) < 0 && errno == EINTR) {
+  }
+}
+
+void Child::Start() const { CheckSystemCall(send(socket_, "", 1, MSG_NOSIGNAL) == 1, "send"); }
+
+void Child::Stop() const { shutdown(socket_, SHUT_WR); }
+
+std::optional<Child::Exit> Child::Poll() {
+  Exit exit{.status = SIGKILL};  // in case the supervisor itself was killed
+  const bool is_running = recv(socket_, &exit, sizeof(exit), MSG_DONTWAIT) < 0 && errno == EAGAIN;
+  char buffer[64 << 10];  // the capacity of a pipe
+  if (const ssize_t count = read(output_pipe_, buffer, sizeof(buffer)); count > 0) {
+    output_.append(buffer, static_cast<std::size_t>(count));
+    output_.erase(0, output_.size() > 2 * kOutputBytesMax ? kOutputBytesMax : 0);
+  }
+  return is_running ? std::nullopt : std::optional(exit);
+}
+
+}  // namespace lockstep::sim

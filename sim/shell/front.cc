@@ -1,0 +1,183 @@
+#include "sim/shell/front.h"
+
+#include <algorithm>
+#include <set>
+#include <stdexcept>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "net/status.h"
+#include "server/shell/rpc/reflection.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Both exceed the request limit, so that the member itself refuses a request that is too large.
+constexpr std::size_t kFrontMessageBytesMax = 64 << 20;
+constexpr std::size_t kJsonBodyBytesMax = 8 << 20;
+constexpr std::size_t kHttpConnectionsMax = 10'000;
+constexpr std::uint64_t kReservedDescriptors = 128;  // for the ports of members that restart
+
+server::rpc::Status ServerStatusOf(const net::CallStatus& status) {
+  return {.code = status.code,
+          .text = status.text,
+          .detail_name = status.detail.empty() ? std::string_view() : net::kErrorMetadataKey,
+          .detail = status.detail};
+}
+
+}  // namespace
+
+class Front::Stream final : public server::rpc::Exchange {
+ public:
+  Stream(Front& front, ProgramInput open, server::rpc::Client* client)
+      : front_(front), call_(open.call) {
+    front_.streams_[call_] = client;
+    open.kind = ProgramInput::Kind::kOpen;
+    front_.options_.submit(std::move(open));
+  }
+  ~Stream() override {
+    if (front_.streams_.erase(call_) != 0) {
+      front_.options_.submit({.kind = ProgramInput::Kind::kCancel, .call = call_});
+    }
+  }
+  Stream(const Stream&) = delete;
+  Stream& operator=(const Stream&) = delete;
+
+  void OnMessage(std::string message) override {
+    front_.options_.submit(
+        {.kind = ProgramInput::Kind::kSend, .call = call_, .data = std::move(message)});
+  }
+  void OnHalfClosed() override {
+    front_.options_.submit({.kind = ProgramInput::Kind::kClose, .call = call_});
+  }
+
+ private:
+  Front& front_;
+  const std::uint64_t call_;
+};
+
+Front::Front(std::unique_ptr<server::Listener> listener, const server::rpc::Methods& methods,
+             Options options)
+    : options_(std::move(options)), listener_(std::move(listener)) {
+  server::rpc::PortOptions port;
+  std::set<std::string> services;
+  for (const auto& [path, method] : methods) {
+    port.methods[path] = Forwarded(path, method);
+    services.insert(path.substr(1, path.rfind('/') - 1));
+  }
+  gateway_ = std::make_unique<server::etcd::Gateway>(
+      port.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
+      kHttpConnectionsMax);
+  server::rpc::AddReflection({services.begin(), services.end()}, &port.methods);
+  port.api = gateway_->Api(kJsonBodyBytesMax);
+  port.pages = options_.pages;
+  port.message_bytes_max = kFrontMessageBytesMax;
+  port.keepalive_interval = {};  // the program may stand still in a debugger
+  port.after_turn = [this] { gateway_->ExpireStreams(); };
+  port.serve_http = [this](int connection, const std::string& peer, bool) {
+    http_->Serve(connection, peer);
+  };
+  auto http = server::HttpServer::Start(
+      port.pages, port.api,
+      {.connections_bytes_max = kHttpConnectionsMax * server::HttpLimits::kConnectionBytes});
+  ThrowIfError(http.status());
+  http_ = *std::move(http);
+  port_ = std::make_unique<server::rpc::Port>(std::move(port));
+  const absl::Status status =
+      listener_->Start(kReservedDescriptors, [this](int connection) { port_->Serve(connection); });
+  if (!status.ok()) {
+    port_->Stop({});  // its thread uses the gateway, which is destroyed first
+    ThrowIfError(status);
+  }
+}
+
+Front::~Front() {
+  listener_.reset();
+  port_->Stop({});
+  http_.reset();
+  for (auto& [number, call] : calls_) {
+    options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
+    server::rpc::Call::Return(std::move(call));
+  }
+}
+
+server::rpc::Method Front::Forwarded(const std::string& path,
+                                     const server::rpc::Method& simulated) {
+  server::rpc::Method method{.message_bytes_max = simulated.message_bytes_max};
+  if (simulated.open != nullptr) {
+    method.open = [this, path](server::rpc::Client* client) {
+      return std::make_unique<Stream>(*this, NewCall(path, client->peer(), client->Metadata()),
+                                      client);
+    };
+    return method;
+  }
+  method.make = [] { return std::make_unique<server::rpc::Call>(); };
+  method.serve = [this, path](std::unique_ptr<server::rpc::Call> call) {
+    ProgramInput input = NewCall(path, *call->peer, call->metadata);
+    input.data = std::move(call->request);
+    if (call->deadline != Instant::Never()) {
+      // Virtual time runs slightly ahead, and the client's own timer should fire first.
+      input.timeout =
+          Microseconds(std::clamp(call->deadline - call->began, Duration(), kForever).ns / 1000) +
+          Milliseconds(20);
+    }
+    calls_[input.call] = std::move(call);
+    options_.submit(std::move(input));
+  };
+  return method;
+}
+
+ProgramInput Front::NewCall(const std::string& path, const std::string& peer,
+                            const server::rpc::CallMetadata& metadata) const {
+  ProgramInput input{.call = options_.next_call(), .node = options_.node, .method = path};
+  if (std::uint64_t port = 0; absl::SimpleAtoi(peer.substr(peer.rfind(':') + 1), &port)) {
+    input.connection = options_.node.value * 100'000 + port;
+  }
+  if (metadata.requires_leader) {
+    input.headers.emplace_back("hasleader", "true");
+  }
+  if (metadata.retries_elsewhere) {
+    input.headers.emplace_back(net::kNoWaitHeader, "true");
+  }
+  if (!metadata.token.empty()) {
+    input.headers.emplace_back("token", metadata.token);
+  }
+  return input;
+}
+
+void Front::Send(std::vector<ProgramOutput> outputs) {
+  port_->Run([this, outputs = std::move(outputs)] {
+    for (const ProgramOutput& output : outputs) {
+      Respond(output);
+    }
+  });
+}
+
+void Front::Respond(const ProgramOutput& output) {
+  if (const auto call = calls_.extract(output.call)) {
+    call.mapped()->status = ServerStatusOf(output.end.value());
+    if (output.response.has_value()) {
+      server::rpc::AppendMessage(*output.response, &call.mapped()->message);
+    }
+    server::rpc::Call::Return(std::move(call.mapped()));
+  } else if (const auto stream = streams_.find(output.call); stream == streams_.end()) {
+    return;
+  } else if (output.end.has_value()) {
+    streams_.extract(stream).mapped()->Finish(ServerStatusOf(*output.end));
+  } else {
+    stream->second->SendBytes(output.response.value());
+  }
+}
+
+void Front::PollCancellations() {
+  port_->Run([this] {
+    for (const auto& [number, call] : calls_) {
+      if (call->cancellation.is_canceled()) {
+        call->cancellation = {};
+        options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
+      }
+    }
+  });
+}
+
+}  // namespace lockstep::sim

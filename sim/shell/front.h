@@ -1,0 +1,72 @@
+// The real client port of one simulated member: lockstepd's gRPC server and JSON gateway, with methods that turn each
+// call into inputs of the simulation (sim/plan/recording.h). It exists while the member runs.
+
+#ifndef LOCKSTEP_SIM_SHELL_FRONT_H_
+#define LOCKSTEP_SIM_SHELL_FRONT_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+#include "server/shell/http/gateway.h"
+#include "server/shell/http/http_server.h"
+#include "server/shell/os/listener.h"
+#include "server/shell/rpc/port.h"
+#include "sim/program/program.h"
+
+namespace lockstep::sim {
+
+// Throws std::runtime_error with the message of an error.
+inline void ThrowIfError(const absl::Status& status) {
+  if (!status.ok()) {
+    throw std::runtime_error(std::string(status.message()));
+  }
+}
+
+class Front {
+ public:
+  // The functions are called on other threads.
+  struct Options {
+    NodeId node;
+    std::function<std::uint64_t()> next_call;  // returns a unique number
+    std::function<void(ProgramInput)> submit;
+    server::Pages pages;
+  };
+
+  // Listens, and serves the paths of the member's `methods`. Throws std::runtime_error if that fails.
+  Front(std::unique_ptr<server::Listener> listener, const server::rpc::Methods& methods,
+        Options options);
+  // Closes all connections, as the exit of a process would.
+  ~Front();
+  Front(const Front&) = delete;
+  Front& operator=(const Front&) = delete;
+
+  void Send(std::vector<ProgramOutput> outputs);
+  // Cancels the unary calls whose clients have left. Call it regularly.
+  void PollCancellations();
+
+ private:
+  class Stream;
+
+  server::rpc::Method Forwarded(const std::string& path, const server::rpc::Method& simulated);
+  ProgramInput NewCall(const std::string& path, const std::string& peer,
+                       const server::rpc::CallMetadata& metadata) const;
+  void Respond(const ProgramOutput& output);
+
+  const Options options_;
+  // Both belong to the port's thread, and are keyed by ProgramInput::call.
+  std::map<std::uint64_t, std::unique_ptr<server::rpc::Call>> calls_;
+  std::map<std::uint64_t, server::rpc::Client*> streams_;
+  std::unique_ptr<server::rpc::Port> port_;
+  std::unique_ptr<server::etcd::Gateway> gateway_;
+  std::unique_ptr<server::HttpServer> http_;
+  std::unique_ptr<server::Listener> listener_;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_SHELL_FRONT_H_

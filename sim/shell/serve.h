@@ -1,0 +1,27 @@
+// `lockstep-sim serve`, and `hunt` with a command. Both return an exit code, and throw UsageError.
+
+#ifndef LOCKSTEP_SIM_SHELL_SERVE_H_
+#define LOCKSTEP_SIM_SHELL_SERVE_H_
+
+#include <cstdint>
+#include <string>
+
+#include "sim/cli/commands.h"
+#include "sim/hunt/hunt.h"
+#include "sim/shell/live_run.h"
+
+namespace lockstep::sim {
+
+int Serve(const ServeCommand& command, const std::string& program);
+int HuntCommand(const ServeCommand& command, HuntOptions options, const std::string& program);
+
+// Returns the plan that the flags ask for.
+Plan PlanOf(const ServeCommand& command);
+
+// Replays the run, and writes its HTML report to `path`. The report cites the command `to_repeat`. Throws
+// std::runtime_error if that fails, or if the replay differs.
+void WriteReportOf(const LiveResult& result, const std::string& path, const std::string& to_repeat);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_SHELL_SERVE_H_
