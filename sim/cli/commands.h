@@ -39,6 +39,7 @@ struct ServeCommand {
 
 // The commands that need sockets and threads (sim/shell).
 struct ShellCommands {
+  Plan (*plan_of)(const ServeCommand& command);
   int (*serve)(const ServeCommand& command, const std::string& program);
   int (*hunt)(const ServeCommand& command, HuntOptions options, const std::string& program);
   void (*control)(const std::string& url, const std::string& verb, const std::string& argument);

@@ -121,12 +121,22 @@ class ServeCommandLine {
   // Takes the arguments after "--". Returns the number of those before it.
   int TakeCommand(int argc, char** argv) {
     char** const dashes = std::find(argv, argv + argc, std::string_view("--"));
-    if (dashes + 1 >= argv + argc ||
-        (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name())) {
+    if (dashes == argv + argc || (argv[1] != serve_->get_name() && argv[1] != hunt_->get_name())) {
       return argc;
     }
     command_.command.assign(dashes + 1, argv + argc);
+    if (command_.command.empty()) {
+      throw UsageError("expected a command after --");
+    }
     return static_cast<int>(dashes - argv);
+  }
+
+  void Validate(const ShellCommands* shell) {
+    if (shell != nullptr) {
+      command_.seed = 1;
+      shell->plan_of(command_);
+    }
+    ParseTime(timeout_, "--timeout: ");
   }
 
   // Returns nullopt if another command was given.
@@ -393,6 +403,9 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
       throw UsageError("hunt needs --seeds N, --time T or both");
     }
     if (hunt_dry_run) {
+      if (serve.has_value()) {
+        serve->Validate(shell);
+      }
       std::printf("the options are valid\n");
       return kExitClean;
     }

@@ -127,6 +127,9 @@ void Nemesis::EndAll() {
   for (std::size_t i = 0; i < faults_.size(); ++i) {
     End(i);
   }
+  for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
+    node->DisarmCrashes();
+  }
   StartAll();
 }
 

@@ -22,6 +22,8 @@
 
 namespace lockstep::sim {
 
+inline constexpr std::size_t kHintsMax = 10;
+
 struct Hint {
   std::string text;  // one line
   std::vector<Evidence> evidence;
@@ -77,10 +79,11 @@ class WriteHints {
   const ModelStore& store_;
   const Scheduler& scheduler_;
   Writes writes_;
-  std::map<std::uint64_t, std::uint64_t> requests_;    // their number, by connection
-  std::map<std::uint64_t, std::uint64_t> parents_;     // a union-find forest of connections
-  std::map<std::int64_t, std::uint64_t> lease_users_;  // the first connection that named each
-  std::map<std::int64_t, Revision> revoked_;           // when the program asked for that
+  std::map<std::uint64_t, std::uint64_t> value_counts_;  // of successful puts, by fingerprint
+  std::map<std::uint64_t, std::uint64_t> requests_;      // their number, by connection
+  std::map<std::uint64_t, std::uint64_t> parents_;       // a union-find forest of connections
+  std::map<std::int64_t, std::uint64_t> lease_users_;    // the first connection that named each
+  std::map<std::int64_t, Revision> revoked_;             // when the program asked for that
 };
 
 // Finds changes that fell between a broken watch, or a read, and the next watch of the same range.
@@ -100,7 +103,7 @@ class WatchHints {
     std::uint64_t watches = 0;
     std::uint64_t last_call = 0;  // the last read, or the last broken watch
     bool is_broken = false;
-    SimTime read_at;
+    SimTime continues_until;  // a later watch is unrelated to that call
     // Dropped if a read follows before `gap_read_by`.
     std::optional<Hint> gap;
     SimTime gap_read_by;
@@ -112,7 +115,9 @@ class WatchHints {
 
   Range& RangeOf(const kv::KeyRange& keys) { return ranges_[{keys.key, keys.end}]; }
   Range& Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
-  static void Closed(std::uint64_t call, Range& range, bool is_broken);
+  void Closed(std::uint64_t call, Range& range, bool is_broken) const;
+  // Returns the ranges that begin within `keys`, and creates that of `keys` itself.
+  std::vector<Range*> RangesIn(const kv::KeyRange& keys);
 
   const ModelStore& store_;
   const Scheduler& scheduler_;

@@ -13,7 +13,6 @@ namespace {
 
 // Each call has a stack, which takes two of the kernel's 65,530 memory mappings.
 constexpr std::size_t kProgramCallsMax = 25'000;
-constexpr std::size_t kHintsMax = 10;
 constexpr std::ptrdiff_t kTriggersInProof = 4;
 
 // etcd responds with this if it cannot tell whether a request took effect.
@@ -200,7 +199,7 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
     const history::Outcome outcome =
         is_canceled && call.is_watch() ? history::Outcome::kOk : call.method.OutcomeOf(*end);
     write_hints_.Ended(number, outcome);
-    watch_hints_.Ended(number, /*is_broken=*/!is_canceled);
+    watch_hints_.Ended(number, /*is_broken=*/end->code == absl::StatusCode::kUnavailable);
     if (world_.recorder.on()) {
       world_.recorder.CallEnded(call.traced, outcome, call.method.name(),
                                 response ? text : end->text);
@@ -297,7 +296,6 @@ void Program::Exit(const std::string& failure) {
   std::vector<Hint> hints;
   watch_hints_.AddTo(&hints);
   write_hints_.AddTo(&hints);
-  hints.resize(std::min(hints.size(), kHintsMax));
   for (const Hint& hint : hints) {
     log_.push_back("hint: " + hint.text);
     world_.recorder.Record(

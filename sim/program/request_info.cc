@@ -28,6 +28,10 @@ class RequestDecoder {
     info_.kind = info_.kind == kWrite ? kWrite : kind;
     info_.ranges.push_back({key, end});
   }
+  void Delete(const std::string& key, const std::string& end = "") {
+    Touch(kWrite, key, end);
+    info_.deletes.push_back({key, end});
+  }
   void Lock(const std::string& name, std::int64_t lease) {
     Touch(kWrite, name);
     info_.lease = lease;
@@ -48,7 +52,7 @@ class RequestDecoder {
     info_.lease = put.lease() != 0 ? put.lease() : info_.lease;
   }
   void Add(const etcdserverpb::DeleteRangeRequest& erase) {
-    Touch(kWrite, erase.key(), erase.range_end());
+    Delete(erase.key(), erase.range_end());
   }
   void Add(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& operations) {
     for (const etcdserverpb::RequestOp& operation : operations) {
@@ -74,7 +78,7 @@ class RequestDecoder {
       const bool is_absent =
           compare.result() == etcdserverpb::Compare::EQUAL &&
           compare.target() <= etcdserverpb::Compare::MOD &&
-          compare.version() + compare.create_revision() + compare.mod_revision() == 0;
+          (compare.version() | compare.create_revision() | compare.mod_revision()) == 0;
       info_.locks |=
           is_absent && info_.lease != 0 && puts > 0 && info_.puts[0].first == compare.key();
     }
@@ -90,11 +94,11 @@ class RequestDecoder {
   void Add(const etcdserverpb::LeaseRevokeRequest& revoke) { NameLease(revoke.id()); }
   void Add(const etcdserverpb::LeaseKeepAliveRequest& renewal) { NameLease(renewal.id()); }
   void Add(const v3lockpb::LockRequest& lock) { Lock(lock.name(), lock.lease()); }
-  void Add(const v3lockpb::UnlockRequest& unlock) { Touch(kWrite, unlock.key()); }
+  void Add(const v3lockpb::UnlockRequest& unlock) { Delete(unlock.key()); }
   void Add(const v3electionpb::CampaignRequest& campaign) {
     Lock(campaign.name(), campaign.lease());
   }
-  void Add(const v3electionpb::ResignRequest& resign) { Touch(kWrite, resign.leader().key()); }
+  void Add(const v3electionpb::ResignRequest& resign) { Delete(resign.leader().key()); }
   void Add(const v3electionpb::ProclaimRequest& proclaim) {
     Touch(kWrite, proclaim.leader().name());
     info_.is_conditional = true;

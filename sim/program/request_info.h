@@ -22,8 +22,9 @@ struct RequestInfo {
   RequestKind kind = RequestKind::kAny;
   std::vector<kv::KeyRange> ranges;  // all that it reads, writes, compares or watches
   Puts puts;                         // of a transaction, those that follow its success
-  bool is_conditional = false;       // it has a comparison, or is a watch with a filter
-  bool has_session = false;          // the server executes a retry only once
+  std::vector<kv::KeyRange> deletes;
+  bool is_conditional = false;  // it has a comparison, or is a watch with a filter
+  bool has_session = false;     // the server executes a retry only once
   std::int64_t lease = 0;
   // It takes a lock or campaigns: by those services, or by creating a key with a lease unless the key exists.
   bool locks = false;

@@ -9,10 +9,22 @@
 namespace lockstep::sim {
 namespace {
 
-// A read and a watch of the same range belong together if one follows the other within this time.
-constexpr Duration kListAndWatchTime = Milliseconds(100);
+// Calls for the same range belong together if one follows the other within these times.
+constexpr Duration kReadThenWatchTime = Milliseconds(100);
+constexpr Duration kWatchThenReadTime = Milliseconds(500);
+constexpr Duration kResumeTime = Seconds(10);
 
 }  // namespace
+
+std::vector<WatchHints::Range*> WatchHints::RangesIn(const kv::KeyRange& keys) {
+  std::vector<Range*> ranges = {&RangeOf(keys)};
+  for (auto each = ranges_.lower_bound({keys.key, ""});
+       !keys.end.empty() && each != ranges_.end() && ModelStore::IsIn(each->first.first, keys);
+       ++each) {
+    ranges.push_back(&each->second);
+  }
+  return ranges;
+}
 
 void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
   if (request.kind == RequestKind::kWatch) {
@@ -20,8 +32,10 @@ void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
   } else if (request.kind == RequestKind::kRead && !request.has_session) {
     reads_[call] = request;
     for (const kv::KeyRange& keys : request.ranges) {
-      if (Range& range = RangeOf(keys); scheduler_.now() <= range.gap_read_by) {
-        range.gap.reset();
+      for (Range* const range : RangesIn(keys)) {
+        if (scheduler_.now() <= range->gap_read_by) {
+          range->gap.reset();
+        }
       }
     }
   }
@@ -33,11 +47,13 @@ void WatchHints::Received(std::uint64_t call, const std::string& response) {
                                   ? Revision{static_cast<std::uint64_t>(read->second.revision)}
                                   : RevisionOfResponse(response);
     for (const kv::KeyRange& keys : read->second.ranges) {
+      for (Range* const covered : RangesIn(keys)) {
+        covered->known = std::max(covered->known, revision);
+      }
       Range& range = RangeOf(keys);
-      range.known = std::max(range.known, revision);
       range.last_call = call;
       range.is_broken = false;
-      range.read_at = scheduler_.now();
+      range.continues_until = scheduler_.now() + kReadThenWatchTime;
     }
   }
   if (!streams_.contains(call)) {
@@ -74,8 +90,8 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
   const Revision before = std::min(
       store_.revision(),
       request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
-  const bool continues = range.watches++ == 0 && range.last_call != 0 &&
-                         (range.is_broken || sent <= range.read_at + kListAndWatchTime);
+  const bool continues =
+      range.watches++ == 0 && range.last_call != 0 && sent <= range.continues_until;
   if (continues && !range.gap && range.known < before) {
     const auto changes = store_.ChangesBetween(range.known, before);
     const auto missed = std::ranges::find_if(
@@ -89,14 +105,15 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
                        missed->id.revision.value),
           {CallEvidence(range.last_call), CallEvidence(call),
            RevisionEvidence(missed->id.revision)}};
-      range.gap_read_by = scheduler_.now() + kListAndWatchTime;
+      range.gap_read_by = scheduler_.now() + kWatchThenReadTime;
     }
   }
   range.known = std::max(range.known, before);
   return range;
 }
 
-void WatchHints::Closed(std::uint64_t call, Range& range, bool is_broken) {
+void WatchHints::Closed(std::uint64_t call, Range& range, bool is_broken) const {
+  range.continues_until = scheduler_.now() + kResumeTime;
   --range.watches;
   range.is_broken = is_broken;
   range.last_call = is_broken ? call : 0;
@@ -113,7 +130,7 @@ void WatchHints::Ended(std::uint64_t call, bool is_broken) {
 
 void WatchHints::AddTo(std::vector<Hint>* hints) const {
   for (const auto& [keys, range] : ranges_) {
-    if (range.gap.has_value()) {
+    if (range.gap.has_value() && hints->size() < kHintsMax / 2) {
       hints->push_back(*range.gap);
     }
   }

@@ -8,6 +8,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "sim/program/hints.h"
 #include "sim/trace/describe.h"
+#include "sim/trace/trace.h"
 #include "sim/workload/user.h"
 
 namespace lockstep::sim {
@@ -81,6 +82,9 @@ void WriteHints::Received(std::uint64_t call, std::uint64_t connection, std::str
     return;
   }
   write.revision = RevisionOfResponse(response);
+  if (!write.request.puts.empty()) {
+    ++value_counts_[FingerprintOf(write.request.puts.front().second)];
+  }
 }
 
 void WriteHints::Ended(std::uint64_t call, history::Outcome outcome) {
@@ -149,22 +153,22 @@ std::string WriteHints::DescribeRepeat(const ModelStore::Change& first, const Wr
                : "the later one undid another write";
   }
   if (key == first.key) {
-    const auto is_repeated = [&](const auto& put) {
+    std::uint64_t sum = 0;
+    for (const auto& put : retry.request.puts) {
       const std::optional<std::uint64_t> amount = IncrementOf(store_, put.first, first.id.revision);
-      return amount.value_or(0) != 0 && amount == IncrementOf(store_, put.first, retry.revision) &&
-             store_.Find(put.first, first.id.revision).has_value();
-    };
-    return retry.request.is_conditional && std::ranges::all_of(retry.request.puts, is_repeated)
+      if (amount.value_or(0) == 0 || amount != IncrementOf(store_, put.first, retry.revision)) {
+        return "";
+      }
+      sum += *amount;
+    }
+    // Several numbers must be a transfer. Otherwise one may be the sequence number that makes a retry safe.
+    return retry.request.is_conditional && (retry.request.puts.size() == 1 || sum == 0)
                ? "both changed the number by the same amount"
                : "";
   }
   // A value that other writes have too, such as "done", identifies nothing.
-  const auto has_value = [&](const Writes::value_type& each) {
-    return each.second.revision != Revision() && !each.second.request.puts.empty() &&
-           each.second.request.puts.front().second == value;
-  };
   return is_same_value && !value.empty() && ParentOfKey(key) == ParentOfKey(first.key) &&
-                 std::ranges::count_if(writes_, has_value) == 1
+                 value_counts_.at(FingerprintOf(value)) == 1
              ? "the retry stored the same value as " + Quoted(key)
              : "";
 }
@@ -189,8 +193,10 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
                   {CallEvidence(write->first), CallEvidence(later->first),
                    RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)}};
     }
-    if (retry.request.puts == request.puts) {
-      break;  // a harmless retry
+    const bool is_own = ClientOf(retry) != 0 && ClientOf(retry) == ClientOf(write->second);
+    if (retry.request.puts == request.puts ||
+        (is_own && !request.is_conditional && retry.request.puts.front().first == first->key)) {
+      break;  // the retry was harmless, or the client has moved on
     }
   }
   return std::nullopt;
@@ -209,11 +215,13 @@ std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
     return std::nullopt;
   }
   std::optional<Hint> hint;
-  for (auto later = std::next(lock); later != writes_.end(); ++later) {
+  for (auto later = std::next(lock);
+       later != writes_.end() && later->second.sent_revision.value < lost.value + kLaterWritesMax;
+       ++later) {
     const Write& write = later->second;
     const RequestInfo& request = write.request;
     const auto has_key = [&](const kv::KeyRange& range) { return ModelStore::IsIn(key, range); };
-    if (request.puts.empty() && std::ranges::any_of(request.ranges, has_key)) {
+    if (std::ranges::any_of(request.deletes, has_key)) {
       return write.sent_revision < lost ? std::nullopt : hint;  // the program has released the lock
     }
     if (ClientOf(write) != ClientOf(acquired) || write.sent < acquired.ended) {
@@ -245,7 +253,7 @@ void WriteHints::AddTo(std::vector<Hint>* hints) const {
       claimed.insert(write.revision);
     }
   }
-  for (auto each = writes_.begin(); each != writes_.end(); ++each) {
+  for (auto each = writes_.begin(); each != writes_.end() && hints->size() < kHintsMax; ++each) {
     const Write& write = each->second;
     std::optional<Hint> hint;
     if (write.request.locks && write.revision != Revision()) {

@@ -88,6 +88,7 @@ Child::Exit Supervise(const std::vector<std::string>& command, int socket) {
   }
   pid_t process = 0;
   exit.exec_error = SpawnCommand(command, &process);
+  setpgid(0, 0);  // survives SIGKILL to the group
   bool has_exited = exit.exec_error != 0;
   const auto has_children = [&] {
     int status = 0;
@@ -102,6 +103,7 @@ Child::Exit Supervise(const std::vector<std::string>& command, int socket) {
   pollfd stop{.fd = socket, .events = POLLIN, .revents = 0};
   while (has_children() && !has_exited && poll(&stop, 1, kSupervisorPollMs) <= 0) {
   }
+  exit.was_stopped = !has_exited;
   // The children of an ended process become ours.
   std::set<pid_t> signaled;
   for (const Stopwatch watch; has_children(); poll(nullptr, 0, kSupervisorPollMs)) {

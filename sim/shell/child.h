@@ -16,9 +16,10 @@ namespace lockstep::sim {
 class Child {
  public:
   struct Exit {
-    int status = 0;      // as from waitpid()
-    int exec_error = 0;  // the errno if the command could not be started
-    int leftovers = 0;   // descendants that were still running
+    int status = 0;            // as from waitpid()
+    int exec_error = 0;        // the errno if the command could not be started
+    int leftovers = 0;         // descendants that were still running
+    bool was_stopped = false;  // Stop() came first
   };
 
   // Forks the supervisor. With `captures`, the command reads nothing, and writes to output(). Throws std::system_error.

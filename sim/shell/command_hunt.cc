@@ -52,9 +52,10 @@ class FaultShrinker {
     while (!best_ && runs_ < kAttemptsMax && HasTime()) {
       Rate();
     }
-    if (!best_ || Try({})) {
-      return Rate();
+    if (!best_) {
+      return;
     }
+    Try({});
     // One kind is usually to blame, and the last fault is the likeliest.
     std::set<FaultKind> tried;
     const std::vector<Fault> all = plan_.faults;
@@ -152,8 +153,12 @@ class CommandSubject final : public ExternalSubject {
     try {
       LiveResult result = RunLive(PlanOfSeed(seed), live_);
       if (result.run.failure.has_value()) {
-        if (hunt_.folder.has_value()) {
-          Save(result, SeedDirectory(seed));
+        try {
+          if (hunt_.folder.has_value()) {
+            Save(result, SeedDirectory(seed));
+          }
+        } catch (const std::runtime_error& error) {
+          result.run.failure->text += std::string("\nnot saved: ") + error.what();
         }
         result.run.failure->text = Explain(result);
         return result.run;
@@ -202,14 +207,22 @@ class CommandSubject final : public ExternalSubject {
     for (const Fault& fault : shrinker.faults()) {
       faults.push_back(Describe(fault));
     }
-    return absl::StrCat("  shrunk to ", Counted(faults.size(), "fault"), ", and ",
-                        shrinker.DescribeRate(), ":\n    ", CommandLine("", faults), "\n    ",
-                        absl::StrReplaceAll(Explain(*shrinker.best()), {{"\n", "\n    "}}), "\n");
+    return absl::StrCat(
+        "  shrunk to ", Counted(faults.size(), "fault"), ", and ", shrinker.DescribeRate(),
+        ":\n    ",
+        CommandLine(
+            !command_.timeout && shrinker.best()->exit_code == kExitTimedOut ? TimeoutFlag() : "",
+            faults),
+        "\n    ", absl::StrReplaceAll(Explain(*shrinker.best()), {{"\n", "\n    "}}), "\n");
   }
 
  private:
   std::string SeedDirectory(std::uint64_t seed) const {
     return absl::StrCat(*hunt_.folder, "/seed-", seed);
+  }
+
+  std::string TimeoutFlag() const {
+    return absl::StrCat(" --timeout ", live_.timeout->ns / 1'000'000, "ms");
   }
 
   std::string CommandLine(const std::string& flags, const std::vector<std::string>& faults) const {
@@ -220,7 +233,7 @@ class CommandSubject final : public ExternalSubject {
     absl::StrAppend(
         &line,
         command_.nodes == ServeCommand().nodes ? "" : absl::StrCat(" --nodes ", command_.nodes),
-        command_.timeout ? absl::StrCat(" --timeout ", command_.timeout->ns / 1'000'000, "ms") : "",
+        command_.timeout ? TimeoutFlag() : "",
         command_.fails_on_hints ? " --fail-on-hints --" : " --");
     for (const std::string& word : command_.command) {
       line += " " + ShellQuoted(word);

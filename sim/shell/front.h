@@ -45,6 +45,8 @@ class Front {
   Front(const Front&) = delete;
   Front& operator=(const Front&) = delete;
 
+  // Stops listening, so that the port can be bound again before the slower destructor runs.
+  void ReleasePort() { listener_.reset(); }
   void Send(std::vector<ProgramOutput> outputs);
   // Cancels the unary calls whose clients have left. Call it regularly.
   void PollCancellations();

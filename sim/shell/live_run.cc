@@ -1,6 +1,8 @@
 #include "sim/shell/live_run.h"
 
+#include <sys/resource.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -36,7 +38,8 @@ namespace {
 constexpr Duration kLookAhead = Microseconds(500);
 constexpr Duration kPollInterval = Milliseconds(10);
 constexpr Duration kAdvanceMax = Seconds(24 * 3600);
-constexpr int kExitTimedOut = 124;  // as in timeout(1)
+// Ctrl-C at a terminal also reaches the command, which gets this long to clean up.
+constexpr Duration kInterruptGrace = Seconds(5);
 
 std::unique_ptr<server::Listener> BindLoopback(std::uint64_t port) {
   auto listener = server::Listener::Bind({"127.0.0.1", static_cast<std::uint16_t>(port)});
@@ -162,8 +165,9 @@ class LiveRun {
     const RpcPort* const port = world_->calls().PortAt(ClientAddressOf(id));
     const std::uint32_t restart_count = world_->node(id).restart_count();
     if (member.front != nullptr && (port == nullptr || restart_count != member.restart_count)) {
-      member.front.reset();
+      member.front->ReleasePort();
       member.listener = BindLoopback(result_.recorded.recording.ports[id.value - 1]);
+      member.front.reset();
     }
     if (member.front == nullptr && port != nullptr) {
       member.restart_count = restart_count;
@@ -202,6 +206,9 @@ class LiveRun {
       Handle({.kind = ProgramInput::Kind::kHeal});
     } else if (verb == "inject") {
       if (const std::optional<Fault> fault = ParseFault(result_.recorded, argument, &error)) {
+        if (fault->node == kCurrentLeader && !fault->request && world_->Leader() == NodeId()) {
+          return respond("there is no leader at the moment");
+        }
         Handle({.kind = ProgramInput::Kind::kInject, .fault = *fault});
       }
     } else if (std::optional<Duration> left = ParseDuration(argument, Seconds(1));
@@ -231,8 +238,11 @@ class LiveRun {
       has_exited_ = true;
       Handle({.kind = ProgramInput::Kind::kExit, .data = exit ? Conclude(*exit) : ""});
     } else if (child_ && MustStop()) {
-      has_timed_out_ = !Interrupted();
-      child_->Stop();  // the cluster keeps serving while the command cleans up
+      const bool has_grace = Interrupted() && tcgetpgrp(STDIN_FILENO) == getpgrp();
+      stop_at_ = stop_at_.value_or(clock_.Elapsed() + (has_grace ? kInterruptGrace : Duration()));
+      if (clock_.Elapsed() >= *stop_at_) {
+        child_->Stop();  // the cluster keeps serving while the command cleans up
+      }
     }
   }
 
@@ -247,7 +257,7 @@ class LiveRun {
       return absl::StrCat("cannot run ", Printable(options_.command.front()), ": ",
                           std::strerror(exit.exec_error));
     }
-    if (has_timed_out_) {
+    if (exit.was_stopped && !Interrupted()) {
       result_.exit_code = kExitTimedOut;
       return absl::StrFormat("the command timed out after %g s", InSeconds(*options_.timeout));
     }
@@ -281,7 +291,7 @@ class LiveRun {
   Duration advanced_;
   SimTime batch_time_;  // inputs that arrive together share a time, so that the members batch them
   std::size_t copied_lines_ = 0;
-  bool has_timed_out_ = false;
+  std::optional<Duration> stop_at_;
   bool has_exited_ = false;
   std::map<std::string, std::string> environment_;
 
@@ -297,6 +307,9 @@ class LiveRun {
 LiveResult RunLive(const Plan& plan, const LiveOptions& options) {
   LiveRun run(plan, options);
   std::signal(SIGPIPE, SIG_IGN);
+  rlimit files{};
+  getrlimit(RLIMIT_NOFILE, &files);
+  const absl::Cleanup for_next_command = [&files] { setrlimit(RLIMIT_NOFILE, &files); };
   server::RaiseOpenFilesLimit(1 << 16);
   return run.Run();
 }

@@ -13,6 +13,8 @@
 
 namespace lockstep::sim {
 
+inline constexpr int kExitTimedOut = 124;  // as in timeout(1)
+
 struct LiveOptions {
   std::vector<std::string>
       command;                   // empty: prints the endpoints, and serves until SIGINT or SIGTERM
@@ -29,7 +31,7 @@ struct LiveResult {
   std::vector<Fault> faults;     // those that began
   std::vector<std::string> log;  // see Program::log()
   std::uint64_t calls = 0;
-  int exit_code = 0;  // the command's, as a shell reports it; 124 after the timeout
+  int exit_code = 0;  // the command's, as a shell reports it, or kExitTimedOut
   std::string output;
 };
 

@@ -6,6 +6,6 @@
 
 int main(int argc, char** argv) {
   namespace sim = lockstep::sim;
-  const sim::ShellCommands shell{sim::Serve, sim::HuntCommand, sim::CallControlPort};
+  const sim::ShellCommands shell{sim::PlanOf, sim::Serve, sim::HuntCommand, sim::CallControlPort};
   return sim::RunProgram(argc, argv, nullptr, &shell);
 }

@@ -97,8 +97,8 @@ Fault ReadFault(const LineWords& words) {
   fault.targets_trigger_node = row.node && arguments.Has("where");
   if (fault.targets_trigger_node || arguments.Has("when")) {
     fault.trigger = ReadProbe(arguments.Take(fault.targets_trigger_node ? "where" : "when"));
-  } else if (arguments.Has("on")) {
-    fault.request = {ReadEnum<RequestKind>(kRequestKindNames, arguments.Take("on")),
+  } else if (arguments.Has("on") || arguments.Has("nth") || arguments.Has("prefix")) {
+    fault.request = {ReadEnum<RequestKind>(kRequestKindNames, arguments.TakeOr("on", "write")),
                      ReadNumber(arguments.TakeOr("nth", "1")),
                      ReadBytes(arguments.TakeOr("prefix", ""))};
   }
@@ -258,11 +258,13 @@ bool IsNode(const Plan& plan, std::uint64_t id) {
   return id >= 1 && id <= static_cast<std::uint64_t>(plan.settings.nodes);
 }
 
-// Faults of simulated clients and drills would have no effect, and each port needs its member.
+// Faults of simulated clients and drills would have no effect, each port needs its member, and no stall can be healed.
 bool SuitsProgram(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
-  return !fault.trigger.has_value() && !row.client && !row.is_drill && !row.corrupts_files &&
-         !row.is_beyond_model && (!row.only_in_scenarios || fault.kind == FaultKind::kTransfer);
+  return !fault.trigger.has_value() && fault.kind != FaultKind::kDiskStall &&
+         fault.kind != FaultKind::kStateStall && !row.client && !row.is_drill &&
+         !row.corrupts_files && !row.is_beyond_model &&
+         (!row.only_in_scenarios || fault.kind == FaultKind::kTransfer);
 }
 
 std::string ValidateFault(const Plan& plan, const Fault& fault) {
