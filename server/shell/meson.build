@@ -71,10 +71,12 @@ settings_lib = static_library('settings', settings_src, include_directories : ro
   override_options : unity)
 settings_dep = declare_dependency(link_with : settings_lib, dependencies : settings_deps)
 
-# HTTP/1.1 and JSON, which `lockstep-sim serve` uses too.
+# HTTP/1.1, JSON, health checks and metrics, which `lockstep-sim serve` uses too.
 http_src = files('http/gateway.cc', 'http/http_server.cc', 'http/json_writer.cc', 'http/page_renderer.cc',
-  'http/websocket.cc', 'observe/health_pages.cc')
-http_deps = [node_services_dep, server_driver_dep, rpc_dep, dependency('libmicrohttpd'), cpp.find_library('wslay')]
+  'http/websocket.cc', 'observe/etcd_metrics.cc', 'observe/health_metrics.cc', 'observe/health_pages.cc',
+  'observe/metrics.cc', 'os/process_stats.cc')
+http_deps = [node_services_dep, server_driver_dep, peers_dep, dependency('libmicrohttpd'),
+  dependency('prometheus-cpp-core'), cpp.find_library('wslay')]
 http_lib = static_library('http', http_src, include_directories : root_inc, dependencies : http_deps,
   override_options : unity)
 http_dep = declare_dependency(link_with : http_lib, dependencies : http_deps)
@@ -96,16 +98,12 @@ server_src = files(
   'daemon/node.cc',
   'daemon/replica_runtime.cc',
   'observe/audit_log.cc',
-  'observe/etcd_metrics.cc',
-  'observe/health_metrics.cc',
   'observe/log.cc',
-  'observe/metrics.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
   'os/line_writer.cc',
   'os/memory.cc',
   'os/port_watch.cc',
-  'os/process_stats.cc',
   'rpc/certificates.cc',
   'rpc/node_transport.cc',
 )

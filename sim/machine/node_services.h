@@ -52,6 +52,8 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   NodeServices& operator=(const NodeServices&) = delete;
 
   void Listen();
+  // Counts requests in `metrics`, which must outlive this.
+  void ExportTo(server::RequestMetrics* metrics) { exported_ = metrics; }
   void StartTasks() { services_.StartTasks(&log_); }
   // Records the address that a peer announces, unless it has announced that address last.
   void AcceptPeer(NodeId peer, const server::Address& address);
@@ -70,11 +72,26 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   void SetPeers(const std::vector<server::PeerTarget>& peers) override { peers_ = peers; }
   std::vector<server::PeerLinkStats> Stats() const override;
 
-  void CountRequest(server::Method, absl::StatusCode, Duration) override {}
-  void CountRead(ReadPath) override {}
-  void CountOperations(const server::ReplyResult&) override {}
-  void AddWatches(std::int64_t number) override { watches_ += number; }
-  void AddWatchStreams(std::int64_t number) override { watch_streams_ += number; }
+  void CountRequest(server::Method method, absl::StatusCode code, Duration took) override {
+    Export(&RequestMetrics::CountRequest, method, code, took);
+  }
+  void CountRead(ReadPath path) override { Export(&RequestMetrics::CountRead, path); }
+  void CountOperations(const server::ReplyResult& reply) override {
+    Export(&RequestMetrics::CountOperations, reply);
+  }
+  void AddWatches(std::int64_t number) override {
+    watches_ += number;
+    Export(&RequestMetrics::AddWatches, number);
+  }
+  void AddWatchStreams(std::int64_t number) override {
+    watch_streams_ += number;
+    Export(&RequestMetrics::AddWatchStreams, number);
+  }
+  void Export(auto count, const auto&... arguments) {
+    if (exported_ != nullptr) {
+      (exported_->*count)(arguments...);
+    }
+  }
 
   Machine& machine_;
   Process& process_;
@@ -87,6 +104,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   std::vector<server::PeerTarget> peers_;
   std::map<NodeId, server::Address> announced_;
   server::PeerDirectory directory_;
+  server::RequestMetrics* exported_ = nullptr;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;
   const server::ServiceContext context_;

@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "net/status.h"
+#include "server/shell/observe/health_pages.h"
 #include "server/shell/rpc/reflection.h"
 
 namespace lockstep::sim {
@@ -70,7 +71,14 @@ Front::Front(std::unique_ptr<server::Listener> listener, const server::rpc::Meth
       kHttpConnectionsMax);
   server::rpc::AddReflection({services.begin(), services.end()}, &port.methods);
   port.api = gateway_->Api(kJsonBodyBytesMax);
-  port.pages = options_.pages;
+  metrics_.AddMethods(port.methods);
+  port.pages = [this](const std::string& target) -> std::optional<server::Page> {
+    const server::NodeSample sample = options_.sample();
+    if (target.substr(0, target.find('?')) == "/metrics") {
+      return server::Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
+    }
+    return server::HealthPage(target, sample.status, /*cluster_matches=*/true);
+  };
   port.message_bytes_max = kFrontMessageBytesMax;
   port.keepalive_interval = {};  // the program may stand still in a debugger
   port.after_turn = [this] { gateway_->ExpireStreams(); };

@@ -14,6 +14,7 @@
 
 #include "server/shell/http/gateway.h"
 #include "server/shell/http/http_server.h"
+#include "server/shell/observe/metrics.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/rpc/port.h"
 #include "sim/program/program.h"
@@ -34,7 +35,8 @@ class Front {
     NodeId node;
     std::function<std::uint64_t()> next_call;  // returns a unique number
     std::function<void(ProgramInput)> submit;
-    server::Pages pages;
+    // Returns the state of the member, without a status if it does not respond.
+    std::function<server::NodeSample()> sample;
   };
 
   // Listens, and serves the paths of the member's `methods`. Throws std::runtime_error if that fails.
@@ -47,6 +49,7 @@ class Front {
 
   // Stops listening, so that the port can be bound again before the slower destructor runs.
   void ReleasePort() { listener_.reset(); }
+  server::Metrics& metrics() { return metrics_; }
   void Send(std::vector<ProgramOutput> outputs);
   // Cancels the unary calls whose clients have left. Call it regularly.
   void PollCancellations();
@@ -60,6 +63,7 @@ class Front {
   void Respond(const ProgramOutput& output);
 
   const Options options_;
+  server::Metrics metrics_;
   // Both belong to the port's thread, and are keyed by ProgramInput::call.
   std::map<std::uint64_t, std::unique_ptr<server::rpc::Call>> calls_;
   std::map<std::uint64_t, server::rpc::Client*> streams_;

@@ -19,10 +19,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/base/parsing.h"
-#include "server/shell/observe/health_pages.h"
+#include "server/node/native/cluster_service.h"
 #include "server/shell/os/mailbox.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/stopwatch.h"
+#include "sim/machine/node_services.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/plan/format/text.h"
 #include "sim/shell/child.h"
@@ -164,7 +165,7 @@ class LiveRun {
   void UpdateFront(NodeId id, Member& member) {
     const RpcPort* const port = world_->calls().PortAt(ClientAddressOf(id));
     const std::uint32_t restart_count = world_->node(id).restart_count();
-    if (member.front != nullptr && (port == nullptr || restart_count != member.restart_count)) {
+    if (member.front != nullptr && restart_count != member.restart_count) {
       member.front->ReleasePort();
       member.listener = BindLoopback(result_.recorded.recording.ports[id.value - 1]);
       member.front.reset();
@@ -174,10 +175,11 @@ class LiveRun {
       const auto submit = [this](ProgramInput input) {
         tasks_.Put([this, input = std::move(input)]() mutable { Handle(std::move(input)); });
       };
-      member.front = std::make_unique<Front>(
-          std::move(member.listener), port->methods(),
-          Front::Options{id, [this] { return ++last_call_; }, submit,
-                         [this, id](const std::string& target) { return HealthPage(id, target); }});
+      member.front =
+          std::make_unique<Front>(std::move(member.listener), port->methods(),
+                                  Front::Options{id, [this] { return ++last_call_; }, submit,
+                                                 [this, id] { return Sample(id); }});
+      world_->node(id).machine().services().ExportTo(&member.front->metrics());
     }
     if (member.front != nullptr && !member.outputs.empty()) {
       member.front->Send(std::move(member.outputs));
@@ -186,17 +188,23 @@ class LiveRun {
   }
 
   // Runs on a port's thread. It only reads the world, so it is no input.
-  std::optional<server::Page> HealthPage(NodeId id, const std::string& target) {
-    const auto promise = std::make_shared<std::promise<Status>>();
-    std::future<Status> status = promise->get_future();
+  server::NodeSample Sample(NodeId id) {
+    const auto promise = std::make_shared<std::promise<server::NodeSample>>();
+    std::future<server::NodeSample> sample = promise->get_future();
     tasks_.Put([this, id, promise] {
       if (const SimNode& node = world_->node(id); node.running() && !node.paused()) {
-        promise->set_value(node.replica().GetStatus(node.LocalTime()));
+        const server::ServiceContext& context = node.services().context();
+        const Status status = node.replica().GetStatus(node.LocalTime());
+        promise->set_value({.status = status,
+                            .described = server::DescribeNode(context, status),
+                            .links = context.links(),
+                            .log_db_bytes = context.log_db_bytes(),
+                            .state_db_bytes = context.state_db_bytes()});
       }
     });
-    const bool responds = status.wait_for(std::chrono::seconds(1)) == std::future_status::ready;
-    return server::HealthPage(target, responds ? std::optional(status.get()) : std::nullopt,
-                              /*cluster_matches=*/true);
+    return sample.wait_for(std::chrono::seconds(1)) == std::future_status::ready
+               ? sample.get()
+               : server::NodeSample();
   }
 
   void Control(const std::string& verb, const std::string& argument,

@@ -176,6 +176,9 @@ void WatchResponseChecker::Check(Stream& stream, const WatchRefused& body, const
   const auto has_reason = [&](const CreateWatch& request) {
     const std::string& end = request.keys.end;
     return (body.reason == WatchRefused::Reason::kDenied && MayBeDenied(request)) ||
+           (body.reason == WatchRefused::Reason::kNoSuchRevision &&
+            static_cast<std::int64_t>(request.start.value) < 0) ||
+           (body.reason == WatchRefused::Reason::kTooMany && stream.watches.size() >= 200'000) ||
            (body.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(request.id)) ||
            (body.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
             end <= request.keys.key);

@@ -83,7 +83,7 @@ space is `\040`.
 
 With `on=KIND`, a fault waits for a request: a `read`, `write`, `watch`, `lease`, or any `request`. `prefix=BYTES` counts only those that
 name such a key, and `nth=N` takes the n-th. The first three faults below default to the next write, and all others begin at once.
-With `for=forever`, those below last until `heal`. The faults above are available too, except drills, disk stalls, those of simulated clients, and those
+With `for=forever`, those below last until `heal`. The faults above are available too, except drills, disk stalls, `clock-step-back`, those of simulated clients, and those
 that lose files or change the membership.
 
 | fault | fields | effect |

@@ -259,11 +259,12 @@ bool IsNode(const Plan& plan, std::uint64_t id) {
 }
 
 // Faults of simulated clients and drills would have no effect, each port needs its member, and no stall can be healed.
+// No real monotonic clock steps back.
 bool SuitsProgram(const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
-  return !fault.trigger.has_value() && fault.kind != FaultKind::kDiskStall &&
-         fault.kind != FaultKind::kStateStall && !row.client && !row.is_drill &&
-         !row.corrupts_files && !row.is_beyond_model &&
+  return !fault.trigger.has_value() && fault.kind != FaultKind::kClockStepBack &&
+         fault.kind != FaultKind::kDiskStall && fault.kind != FaultKind::kStateStall &&
+         !row.client && !row.is_drill && !row.corrupts_files && !row.is_beyond_model &&
          (!row.only_in_scenarios || fault.kind == FaultKind::kTransfer);
 }
 
