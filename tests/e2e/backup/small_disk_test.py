@@ -27,8 +27,8 @@ def disk(member):
     return Path(f'/proc/{member.process.pid}/root{member.data_dir}')
 
 
-def put_random_value(member, key):
-    value = random.Random(key).randbytes(VALUE_BYTES)
+def put_random_value(member, key, size=VALUE_BYTES):
+    value = random.Random(key).randbytes(size)
     member.wait('a put', lambda: member.ctl('put', key, '-', stdin=value, code=None).returncode == 0)
 
 
@@ -60,12 +60,16 @@ def test_freeing_space_waits_for_a_snapshot(member, disk):
     member.wait('free space', lambda: shutil.disk_usage(disk).free > 9 * MIB)
 
 
-def test_snapshot_is_aborted_before_writes_fill_the_disk(member, disk):
+# A checkpoint writes a value file if it has at least 1 MiB of values.
+@pytest.mark.parametrize('size', [VALUE_BYTES, MIB], ids=['write-ahead log', 'value files'])
+def test_snapshot_is_aborted_before_writes_fill_the_disk(member, disk, size):
     fill(member, disk, free_mib=26)
     with member.send('maintenance/snapshot').getresponse() as stream:
         stream.readline()
         for number in range(10):
-            put_random_value(member, f'more{number}')
+            put_random_value(member, f'more{number}', size)
+        if size == MIB:
+            assert (disk / 'state.db-wal').stat().st_size < MIB, 'the write-ahead log must not cause the abort'
         assert b'no space for a snapshot' in stream.readlines()[-1]
     member.cluster.put('after')
     assert member.is_running()
