@@ -252,6 +252,24 @@ def test_members_have_two_peer_urls(cluster):
     assert f'peers use only {third.peer_url}' in third.log()
 
 
+def test_follower_forwards_member_update_to_a_moved_leader(cluster):
+    def listed_urls():
+        members = follower.call('cluster/member/list', {'linearizable': True})['members']
+        return next(each['peerURLs'] for each in members if each['ID'] == member_id)
+
+    moved, follower = cluster.others(cluster.start().leader())
+    moved.put('k')
+    member_id, old_url = moved.call('maintenance/status')['header']['member_id'], moved.peer_url
+    moved.stop()
+    moved.peer_port = moved.spare_port
+    moved.start()
+    while (leader := cluster.leader()) is not moved:
+        leader.call('maintenance/transfer-leadership', {'targetID': member_id})
+    assert listed_urls() == [old_url]
+    follower.call('cluster/member/update', {'ID': member_id, 'peerURLs': [moved.peer_url]})
+    assert listed_urls() == [moved.peer_url]
+
+
 def test_log_shows_whether_a_member_was_removed(cluster):
     """Bitnami's image starts a member and waits for the first of these lines."""
     member_line, removed_line = 'established TCP streaming connection', 'has been permanently removed'
