@@ -24,6 +24,15 @@ def has_values(member, values):
     return [kv.value for kv in Client(member)('Range', **ALL_KEYS).kvs] == values
 
 
+def corrupt(path, fault):
+    if fault == 'missing':
+        path.unlink()
+    else:
+        content = bytearray(path.read_bytes())
+        content[len(content) // 2 + 1000] ^= 1
+        path.write_bytes(content)
+
+
 def reported_bytes(member):
     return int(member.call('maintenance/status')['dbSize'])
 
@@ -73,16 +82,26 @@ def test_bad_value_file_is_repaired(new_cluster, fault, mib):
     member = cluster.others(cluster.leader())[0]
     values = fill(member, mib)
     member.stop()
-    path = member.value_files()[0]
-    if fault == 'missing':
-        path.unlink()
-    else:
-        content = bytearray(path.read_bytes())
-        content[len(content) // 2 + 1000] ^= 1
-        path.write_bytes(content)
+    corrupt(member.value_files()[0], fault)
     names = {file.name for file in member.value_files()}
     member.start()
     assert cluster.wait_voters()[member] == 4
     assert has_values(member, values)
     [quarantine] = member.data_dir.glob('damaged-*')
     assert names <= {file.name for file in quarantine.iterdir()}
+
+
+@pytest.mark.parametrize('fault, lost_count', [('missing', 3), ('bit flip', 1)])
+def test_bad_value_file_is_salvaged(member, fault, lost_count):
+    values = fill(member.start(), 4)
+    fill(member, 3)  # writes all keys but the last to a second file
+    member.stop()
+    corrupt(member.value_files()[-1], fault)
+    refused = member.recover('--yes-lose-what-only-others-had', code=4)
+    assert f'state.db or its value files affect {lost_count} of its keys' in refused.stderr
+
+    report = json.loads(member.recover('--salvage', '--yes-lose-what-only-others-had', '--json').stdout)
+    lost = {int(each['key']) for each in report['lost']}
+    assert len(lost) == lost_count and not report['uncertain']
+    member.start('--cluster-name=recovered')
+    assert has_values(member, [value for number, value in enumerate(values) if number not in lost])
