@@ -66,6 +66,9 @@ if with_grpc
   test('conformance', debian_python,
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server'], protocol : 'tap',
     suite : 'asan', priority : 2, timeout : 900, depends : [lockstepd, lockstepctl])
+  test('served conformance', debian_python,
+    args : [files('conformance/node_test.py'), meson.project_build_root() / 'server', lockstep_sim],
+    protocol : 'tap', priority : 2, timeout : 900)
   test('differential', debian_python,
     args : [files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
     protocol : 'tap', timeout : 600, depends : [lockstepd])

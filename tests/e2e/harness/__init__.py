@@ -10,7 +10,8 @@ from .faults import Proxy, SyscallFault, can_mount, with_tmpfs
 from .member import ETCD_MODE, ETCDUTL, NATIVE, REAL_ETCD, Member, b64, ok, unb64
 from .ports import free_ports
 from .process import MIB, ROOT, Background, MemoryPeak, run, wait
+from .served import ServedCluster
 
 __all__ = ['AUTHORITY', 'ETCD_MODE', 'ETCDUTL', 'LEAF', 'MIB', 'NATIVE', 'NO_KEY_IDS', 'REAL_ETCD', 'ROOT', 'TIMING',
-           'TLS_TIMING', 'Background', 'Certificates', 'Cluster', 'Member', 'MemoryPeak', 'Proxy', 'SyscallFault',
-           'Writer', 'b64', 'can_mount', 'free_ports', 'ok', 'run', 'unb64', 'wait', 'with_tmpfs']
+           'TLS_TIMING', 'Background', 'Certificates', 'Cluster', 'Member', 'MemoryPeak', 'Proxy', 'ServedCluster',
+           'SyscallFault', 'Writer', 'b64', 'can_mount', 'free_ports', 'ok', 'run', 'unb64', 'wait', 'with_tmpfs']
