@@ -11,10 +11,11 @@ python_tests = {
     'moved cluster', 'repair', 'restarts', 'snapshot', 'soak', 'stalled member', 'two clusters', 'value files'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl import', 'ctl lock', 'doctor',
     'next steps', 'programs'],
-  'docs' : ['api page', 'library pages', 'manual', 'reference pages'],
+  'docs' : ['api page', 'chaos page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'floods', 'jwt', 'tls',
     'tls layouts', 'waiting calls'],
+  'serve' : ['serve command', 'serve faults', 'serve hints', 'serve hunt'],
 }
 under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
@@ -23,9 +24,14 @@ python_test_options = {
   'bench kubernetes' : {'depends' : lockstep_bench},
   'bench programs' : {'depends' : lockstep_bench},
   'bench table' : {'depends' : lockstep_bench},
+  'chaos page' : {'depends' : lockstep_sim},
   'library pages' : {'depends' : installed_libs, 'timeout' : 1200, 'priority' : 2},
   'members' : {'file' : 'membership_test.py'},  # module names must be unique, and tests/conformance has members_test.py
   'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 300, 'priority' : 0},
+  'serve command' : {'depends' : lockstep_sim},
+  'serve faults' : {'depends' : lockstep_sim},
+  'serve hints' : {'depends' : lockstep_sim},
+  'serve hunt' : {'depends' : lockstep_sim},
   'tls' : {'depends' : lockstep_bench},
 }
 foreach directory, names : python_tests

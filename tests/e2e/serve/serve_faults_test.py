@@ -1,0 +1,157 @@
+"""What a client observes of each fault. Faults last until `heal` or `advance`, so no test depends on real time."""
+
+import json
+
+import grpc  # type: ignore[import]
+import pytest
+
+from harness import auth, b64, ok
+from harness.rpc import Client
+
+TIMED_OUT = 'etcdserver: request timed out'
+KEY = {'key': b64('k')}
+
+
+def leader_id(member):
+    return member.call('maintenance/status').get('leader')
+
+
+@pytest.mark.parametrize('fault, contents', [('lose-response', {'k': 'v'}), ('lose-request', {})])
+def test_lost_message(serve, fault, contents):
+    member = serve('--fault', fault)[1]
+    assert Client(member, wait=False).error('Put', key=b'k', value=b'v') == TIMED_OUT
+    assert member.contents() == contents
+
+
+@pytest.mark.parametrize('trigger, index', [
+    ('on=write', 1), ('on=write nth=3', 4), ('on=write nth=2 prefix=/a/', 4), (r'on=write prefix=/b\040', 3),
+    ('on=read nth=2', 5), ('on=lease', 2), ('on=request nth=4', 3), ('on=request prefix=/c', None)])
+def test_trigger(serve, trigger, index):
+    client = Client(serve('--fault', f'lose-request {trigger}')[2], wait=False)
+    errors = [client.error('Range', key=b'/a/1'), client.error('Put', key=b'/a/1'), client.error('LeaseGrant', TTL=60),
+              client.error('Put', key=b'/b 1'), client.error('DeleteRange', key=b'/a/1'),
+              client.error('Txn', success=[{'request_range': {'key': b'/a/1'}}])]
+    assert errors == [TIMED_OUT if each == index else '' for each in range(6)]
+
+
+def test_generated_faults_repeat_and_obey_prefix(serve):
+    def failures(seed):
+        member = serve('--seed', seed, '--faults', 'lose-request', '--prefix', 'a')[1]
+        return [(key, i) for i in range(40) for key in 'ab' if 'code' in member.try_put(key)]
+    first = failures(1)
+    assert first == failures(1) != failures(2) and {key for key, _ in first} == {'a'}
+
+
+def test_delayed_request_arrives_after_its_client_has_left(serve):
+    cluster = serve('--fault', 'delay-request for=forever')
+    call = Client(cluster[1], wait=False).method('Put').future({'key': b'k', 'value': b'late'})
+    cluster[1].wait_log('fault: delay-request')
+    assert call.cancel()
+    cluster[1].put('k', 'next')
+    cluster[1].wait_value('k', 'next')
+    cluster.control('heal')
+    assert cluster[1].contents() == {'k': 'late'}
+
+
+@pytest.mark.parametrize('fault, events, compacted', [('break-watch', 2, 0), ('compact-watch', 0, 3)])
+def test_broken_watch(serve, fault, events, compacted):
+    cluster = serve('--fault', f'{fault} for=forever on=write')
+    watch = Client(cluster[1], wait=False).method('Watch', kind='stream_stream')
+    request = {'create_request': {'key': b'k', 'start_revision': 2}}
+    stream = watch(iter([request]), timeout=60)
+    assert next(stream).created
+    cluster[1].put('k')
+    with pytest.raises(grpc.RpcError, match='UNAVAILABLE'):
+        next(stream)
+    stream = watch(iter([request]), timeout=60)
+    cluster[1].put('k')
+    cluster.control('heal')
+    response = next(each for each in stream if not each.created)
+    assert (len(response.events), response.compact_revision) == (events, compacted)
+
+
+def test_compact(serve):
+    member = serve('--fault', 'compact for=0.01 on=read')[1]
+    first, _ = member.put('k'), member.put('k')
+    assert 'compacted' in member.try_call('kv/range', {**KEY, 'revision': first})['message']
+
+
+def test_expire_lease_takes_that_of_the_oldest_key(serve):
+    member = serve('--fault', 'expire-lease for=0.01 on=read')[1]
+    for key, lease in ('old', 2), ('new', 1):
+        member.put(key, lease=member.call('lease/grant', {'ID': lease, 'TTL': 600})['ID'])
+    assert member.contents() == {'new': 'v'}
+
+
+def test_stale_read(serve):
+    cluster = serve('--fault', 'stale-read for=forever on=write')
+    cluster[1].put('k')
+    for verb, argument, fresh in ('advance', '1s', 2), ('heal', '', 3):
+        cluster.control(verb, argument)
+        assert sum('kvs' in each.call('kv/range', {**KEY, 'serializable': True}) for each in cluster) == fresh
+
+
+def test_expire_token(serve):
+    member = auth.enable_auth(serve('--fault', 'expire-token on=write nth=2')[1])
+    root = auth.log_in(member, 'root')
+    assert [member.try_put('k', **root).get('message') for _ in range(3)] == [None, *[auth.INVALID_TOKEN] * 2]
+    ok(member.try_put('k', **auth.log_in(member, 'root')))
+
+
+def test_no_space(serve):
+    cluster = serve('--fault', 'no-space for=forever on=write')
+    assert 'database space exceeded' in cluster[1].try_put('k')['message']
+    assert 'NOSPACE' in cluster[1].request('GET', '/health').body
+    cluster.control('heal')
+    ok(cluster[1].try_put('k'))
+
+
+@pytest.mark.parametrize('fault, listening, end', [
+    ('crash node=1 for=100', [False, True, True], ('advance', '101s')),
+    ('crash-all for=100000', [False] * 3, ('heal',))])
+def test_crash_closes_the_port_until_the_restart(serve, fault, listening, end):
+    cluster = serve()
+    cluster[1].put('k')
+    with cluster[1].watch('k') as stream:
+        cluster.inject(fault)
+        assert b'result' not in stream.fp.read()  # returns once the connection is closed
+    assert [member.is_listening() for member in cluster] == listening
+    cluster.control(*end)
+    assert [member.contents() for member in cluster] == [{'k': 'v'}] * 3
+
+
+@pytest.mark.parametrize('fault', ['isolate', 'pause', 'disk-stall', 'slow-disk by_us=100000000'])
+def test_impaired_leader_is_replaced_and_heals(serve, fault):
+    cluster = serve()
+    old = cluster.leader()
+    follower, old_id = cluster.others(old)[0], leader_id(old)
+    cluster.inject(f'{fault} node=leader for=forever on=write')
+    connection = old.send('kv/put', KEY)
+    cluster[1].wait_log('fault: ')
+    cluster.control('advance', '30s')
+    assert old.is_listening() and leader_id(follower) not in (None, old_id)
+    cluster.control('heal')
+    cluster.control('advance', '101s')
+    assert json.load(connection.getresponse()) and ok(old.try_put('k'))
+
+
+@pytest.mark.parametrize('by_command', [False, True])
+def test_control(serve, sim, by_command):
+    cluster = serve('--fault', 'lose-request on=write nth=3')
+
+    def control(verb, argument='', fails=False):
+        if by_command:
+            return sim(verb, *argument.split(), env={'LOCKSTEP_SIM_URL': cluster.url}, code=2 if fails else 0).stderr
+        return cluster.control(verb, argument, 400 if fails else 200).get('error')
+    cluster[1].put('k', lease=cluster[1].call('lease/grant', {'TTL': 60})['ID'])
+    for duration, contents in ('20s', {'k': 'v'}), ('41s', {}):
+        control('advance', duration)
+        assert cluster[1].contents() == contents
+    control('inject', 'lose-request on=write')
+    assert cluster[1].try_put('k')['message'] == TIMED_OUT
+    control('heal')
+    ok(cluster[1].try_put('k'))
+    assert 'at most 24h' in control('advance', '25h', fails=True)
+    assert 'there is no fault' in control('inject', 'bogus', fails=True)
+    control('inject', 'crash-all for=100000')
+    assert 'leader' in control('inject', 'crash node=leader for=1', fails=True)

@@ -1,0 +1,113 @@
+"""Each pattern of each hint, next to correct programs that differ from it by a step."""
+
+import json
+import re
+
+import pytest
+
+from harness import b64, wait
+from harness.rpc import Client, put_op
+
+
+class Program:
+    """Each method is a step in the tables below. All but `grpc_put` use a new connection for each request."""
+
+    def __init__(self, cluster):
+        self.cluster, self.member = cluster, cluster[1]
+        self.put, self.delete = self.member.try_put, self.member.delete
+        self.client = Client(self.member, wait=False)
+        self.streams = []
+        self.lock_key = b64('lock')
+
+    def inject(self, *words):
+        self.cluster.inject(' '.join(words))
+
+    def grpc_put(self, key, value):
+        self.client.error('Put', key=key.encode(), value=value.encode())
+
+    def read(self, key, end=''):
+        self.member.call('kv/range', {'key': b64(key), 'range_end': b64(end)})
+
+    def swap(self, key, old, new):
+        self.member.try_call('kv/txn', {'compare': [{'key': b64(key), 'target': 'VALUE', 'value': b64(old)}],
+                                        'success': [put_op(b64(key), b64(new))]})
+
+    def watch(self, key, revision=0):
+        request = {'create_request': {'key': b64(key), 'start_revision': revision}}
+        self.streams.append(self.member.send('watch', request).getresponse())
+        assert json.loads(self.streams[-1].readline())['result']['created']
+
+    def lock(self, service=None):
+        self.lease = self.member.call('lease/grant', {'TTL': 60})['ID']
+        if service:
+            response = self.member.call(service, {'name': b64('lock'), 'lease': self.lease})
+            self.lock_key = response.get('leader', response)['key']
+        else:
+            self.member.call('kv/txn', {'compare': [{'key': self.lock_key, 'target': 'CREATE', 'create_revision': 0}],
+                                        'success': [put_op(self.lock_key, '', lease=self.lease)]})
+
+    def fenced(self, *keys):
+        """Puts each KEY, and deletes each -KEY, if the lock is still held."""
+        self.member.call('kv/txn', {
+            'compare': [{'key': self.lock_key, 'target': 'LEASE', 'lease': self.lease}],
+            'success': [{'request_delete_range': {'key': b64(key[1:])}} if key[0] == '-' else put_op(b64(key), '')
+                        for key in keys]})
+
+    def revoke(self):
+        self.member.call('lease/revoke', {'ID': self.lease})
+
+    def expire(self):
+        self.cluster.control('advance', '61s')
+
+
+def hints(cluster, steps, code=0):
+    program = Program(cluster)
+    for name, *arguments in map(str.split, steps.split(';')):
+        getattr(program, name)(*arguments)
+    return '\n'.join(re.findall('hint: (.*)', cluster.finish(code)))
+
+
+LOSE = 'inject lose-response'
+GAP = 'watch k; inject break-watch for=0; put k'
+
+
+@pytest.mark.parametrize('steps, hint', [
+    (f'put n 0; {LOSE}; swap n 0 5; swap n 5 10', 'repeated write: .*revision 3.*revision 4.*same amount'),
+    (f'put n 0; {LOSE}; swap n 0 5; swap n 0 5', ''),
+    (f'put n 0; {LOSE}; swap n 0 5; swap n 5 6', ''),
+    ('put n 0; inject lose-request; swap n 0 5; swap n 0 5; swap n 5 10', ''),
+    (f'{LOSE}; put q/1 job; put q/2 job', 'repeated write: .*same value as "q/2"'),
+    (f'{LOSE}; put q/1 job; put q/1 job', ''),
+    (f'{LOSE}; put q/1 done; put q/2 done; put q/3 done', ''),
+    (f'{LOSE}; grpc_put k a; put k b; grpc_put k a', 'repeated write: .*undid another write'),
+    (f'{LOSE}; grpc_put k a; grpc_put k b; grpc_put k a', ''),
+    (f'{LOSE}; put k a; put k b; swap k b a', ''),
+    (f'{GAP}; watch k', 'watch gap: .*broken watch.*"k" at revision 2'),
+    (f'{GAP}; watch k 2', ''),
+    (f'{GAP}; read k; watch k 3', ''),
+    (f'{GAP}; read a z; watch k 3', ''),
+    (f'{GAP}2; watch k', ''),
+    ('read k; put k; watch k 2', ''),
+    ('lock; expire; put k', 'unfenced write: .*"lock" expired at revision 3.*"k" at revision 4.*'),
+    ('lock lock/lock; expire; put k', 'unfenced write: .*'),
+    ('lock election/campaign; inject expire-lease for=0 on=write; put k', 'unfenced write: .*'),
+    ('lock; fenced -job; expire; put k', 'unfenced write: .*'),
+    ('lock; expire; fenced k', ''),
+    ('lock; put k; expire', ''),
+    ('lock; expire; lock; put k', ''),
+    ('lock; revoke; put k', ''),
+    ('lock; delete lock; expire; put k', ''),
+    ('lock; fenced result -lock; revoke; put k', ''),
+    ('lock; expire; grpc_put k a; grpc_put k b', ''),
+])
+def test_hint(serve, steps, hint):
+    assert re.fullmatch(hint, hints(serve('--fail-on-hints'), steps, code=1 if hint else 0))
+
+
+@pytest.mark.parametrize('steps, hint', [
+    ('read k; put k; watch k', 'watch gap: .*the read before it.*'),
+    (f'{GAP}; watch k; read k', ''),
+])
+def test_read_next_to_a_watch_without_fail_on_hints(serve, steps, hint):
+    # The two must be close in real time, so a busy machine may need another attempt.
+    wait(f'the hint {hint!r}', lambda: re.fullmatch(hint, hints(serve(), steps)), timeout=20)
