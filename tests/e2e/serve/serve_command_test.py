@@ -9,6 +9,8 @@ import pytest
 
 from harness import free_ports, wait
 
+pytest_plugins = ['serve_fixtures']
+
 
 def test_environment_and_standard_streams(sim):
     script = 'cat; echo $KEPT $ETCDCTL_ENDPOINTS $LOCKSTEP_ENDPOINTS $LOCKSTEP_SIM_URL "$0"; echo error >&2'
@@ -30,7 +32,8 @@ def test_environment_and_standard_streams(sim):
     ('serve --faults none,crash -- true', 2, 'expected none, or some of lose-response'),
     ('serve --prefix /a -- true', 2, 'needs --seed or --faults'),
     ('serve --fault bogus -- true', 2, 'there is no fault "bogus"'),
-    ('serve --fault "crash node=4 for=1" -- true', 2, 'no such node'),
+    ('serve --fault "crash node=4 for=1" -- true', 2, 'there is no node 4'),
+    ('serve --fault "disk-stall node=1 for=1" -- true', 2, 'not available with an external program'),
     ('serve --fault "lose-request on=write nth=0" -- true', 2, 'nth counts from 1'),
     ('serve --fault "lose-request on=lease prefix=a" -- true', 2, 'have no key'),
     ('serve --plan absent -- true', 2, 'absent'),

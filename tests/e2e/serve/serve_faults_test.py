@@ -8,6 +8,8 @@ import pytest
 from harness import auth, b64, ok
 from harness.rpc import Client
 
+pytest_plugins = ['serve_fixtures']
+
 TIMED_OUT = 'etcdserver: request timed out'
 KEY = {'key': b64('k')}
 
@@ -120,7 +122,7 @@ def test_crash_closes_the_port_until_the_restart(serve, fault, listening, end):
     assert [member.contents() for member in cluster] == [{'k': 'v'}] * 3
 
 
-@pytest.mark.parametrize('fault', ['isolate', 'pause', 'disk-stall', 'slow-disk by_us=100000000'])
+@pytest.mark.parametrize('fault', ['isolate', 'pause', 'slow-disk by_us=100000000'])
 def test_impaired_leader_is_replaced_and_heals(serve, fault):
     cluster = serve()
     old = cluster.leader()

@@ -8,6 +8,8 @@ import pytest
 from harness import b64, wait
 from harness.rpc import Client, put_op
 
+pytest_plugins = ['serve_fixtures']
+
 
 class Program:
     """Each method is a step in the tables below. All but `grpc_put` use a new connection for each request."""

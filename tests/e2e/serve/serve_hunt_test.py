@@ -8,6 +8,8 @@ import pytest
 from harness import run
 from harness.rpc import ALL_KEYS, Client
 
+pytest_plugins = ['serve_fixtures']
+
 # Makes 40 writes. PUTS succeeds in any case, and FRAGILE only if they all do.
 PUTS = '''curl -s --noproxy '*' -d '{"key":"aw=="}' "${ETCDCTL_ENDPOINTS%%,*}/v3/kv/put?[1-40]"'''
 FRAGILE = f'! {PUTS} | grep -o "request timed out"'
@@ -42,8 +44,8 @@ def test_recording_replays_to_the_same_trace_hash(serve, tmp_path):
     kinds = re.findall(r'^input \S+ (\w+)', (tmp_path / 'a plan').read_text(), re.MULTILINE)
     assert set(kinds) == {'call', 'open', 'send', 'close', 'cancel', 'inject', 'heal', 'exit'}
     html = (tmp_path / 'html').read_text()
-    for pattern in r'Put [^\n]{0,20}concurrent', r'Watch on n2, connection', 'lose-response', 'crash node=2':
-        assert re.search(pattern, html), pattern
+    for text in r'begins KV.Put { key: \"concurrent', 'begins Watch.Watch', 'lose-response', 'crash node=':
+        assert text in html
 
 
 def test_hunt_finds_shrinks_and_saves(hunt, sim, tmp_path):
