@@ -41,7 +41,9 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   config.read_bytes_max = config.bounds.reply_bytes_max;
   config.state_machine = StateMachineOf(settings);
   config.history_revisions_interval = config.raft.election_timeout * 4;
-  if (!settings.serves_program) {
+  if (settings.serves_program) {  // as with etcd's flags
+    config.limits.key_bytes_max = config.limits.value_bytes_max = config.limits.request_bytes_max;
+  } else {
     config.digest_interval = 8;       // runs are short
     config.commit_notice_delay = {};  // saves messages; only DrawLimits() enables it
   }

@@ -13,6 +13,7 @@ namespace {
 
 // Each call has a stack, which takes two of the kernel's 65,530 memory mappings.
 constexpr std::size_t kProgramCallsMax = 25'000;
+constexpr std::size_t kRequestTextMax = 120;
 constexpr std::ptrdiff_t kTriggersInProof = 4;
 
 // etcd responds with this if it cannot tell whether a request took effect.
@@ -233,8 +234,9 @@ void Program::FaultBegins(const Fault& fault, const std::string& description) {
   log_.push_back("fault: " + description);
   if (triggering_ != nullptr) {
     const TracedMethod& method = triggering_->method;
-    absl::StrAppend(&log_.back(), ", at ", method.name(), " ",
-                    method.Request(triggering_->requests.back()));
+    const std::string request = method.Request(triggering_->requests.back());
+    absl::StrAppend(&log_.back(), ", at ", method.name(), " ", request.substr(0, kRequestTextMax),
+                    request.size() > kRequestTextMax ? " ..." : "");
     triggers_.push_back(CallEvidence(triggering_->traced.number));
   }
 }
