@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Runs a session, a program that exercises an etcd client, against three nodes. Kills their leader on request.
 
-usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
+usage: run_session.py [--simulated | --secure [--proxy NAME]] BIN COMMAND...
 
+  --simulated   BIN/lockstep-sim serves the nodes, and its faults replace the signals below. Sets SESSION_SIMULATED.
   --secure      The nodes require client certificates, and authentication is enabled (secure.py has the users). The
                 variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
   --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
@@ -37,6 +38,7 @@ sys.path.insert(0, E2E)
 import proxies  # noqa: E402
 import secure  # noqa: E402
 from harness import Cluster, Member  # noqa: E402
+from simulated import SimulatedCluster  # noqa: E402
 
 # The limit for a session, in seconds. It allows for a busy machine.
 TIMEOUT = 240
@@ -57,6 +59,7 @@ class Session:
         self.skipped = ''
         self.count = 0
         environment = {**os.environ, 'PYTHONPATH': f'{HERE}:{E2E}', 'no_proxy': '127.0.0.1',
+                       'SESSION_SIMULATED': '1' if options.simulated else '',
                        'SESSION_CERTIFICATES': str(cluster.directory) if options.secure else ''}
         # The program gets its own process group, so that its children can be killed with it.
         self.process = subprocess.Popen([*options.command, ','.join(self.addresses.values())], stdin=subprocess.PIPE,
@@ -121,6 +124,10 @@ class Session:
         assert self.step or self.skipped, 'the session ran no step'
         for member in self.cluster.others(self.killed):
             assert member.is_running(), f'{member} has exited'
+        if isinstance(self.cluster, SimulatedCluster):
+            self.cluster.stop()
+            for line in self.cluster.server.err:
+                print(f'# {line}')
 
     def run(self) -> int:
         """Returns the exit code."""
@@ -140,7 +147,9 @@ class Session:
 
 def main() -> int:
     parser = argparse.ArgumentParser(usage=__doc__.partition('usage: ')[2])
-    parser.add_argument('--secure', action='store_true')
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument('--simulated', action='store_true')
+    kind.add_argument('--secure', action='store_true')
     parser.add_argument('--proxy', choices=proxies.NAMES)
     parser.add_argument('bin')
     parser.add_argument('command', nargs=argparse.REMAINDER)
@@ -151,11 +160,13 @@ def main() -> int:
         parser.error('--proxy needs --secure')
     # Unwind on SIGTERM, so that the nodes are killed too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with Cluster(options.bin, 3) as cluster:
+    with SimulatedCluster(options.bin) if options.simulated else Cluster(options.bin, 3) as cluster:
         stack = cluster.cleanup
         if options.secure:
             secure.configure_tls(cluster)
-        cluster.start().put('ready', '')
+        cluster.start()
+        if not options.simulated:
+            cluster.put('ready', '')
         if options.secure:
             secure.enable_authentication(cluster)
         proxy = proxies.start(options.proxy, cluster) if options.proxy else None
