@@ -1,5 +1,8 @@
 #include "server/tools/ctl/command.h"
 
+#include <openssl/pem.h>
+#include <openssl/x509.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
@@ -27,6 +30,24 @@ net::ClientOptions ClientOptionsOf(const Context& context) {
   options.session_time_to_live = std::min(context.timeout * 2 + Seconds(10), kSessionTimeToLiveMax);
   options.name = "lockstepctl";
   return options;
+}
+
+std::string DescribeCaller(const Context& context) {
+  if (!context.user.empty()) {
+    return "the user " + Quoted(context.user);
+  }
+  const std::unique_ptr<BIO, decltype(&BIO_free)> file(
+      BIO_new_file(context.tls.cert_file.c_str(), "r"), &BIO_free);
+  const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+      file == nullptr ? nullptr : PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr),
+      &X509_free);
+  char name[257];
+  if (certificate == nullptr ||
+      X509_NAME_get_text_by_NID(X509_get_subject_name(certificate.get()), NID_commonName, name,
+                                sizeof(name)) <= 0) {
+    return "this client";
+  }
+  return "the user " + Quoted(name) + " (the common name of --cert)";
 }
 
 CLI::App& CommandSet::Insert(CLI::App& parent, const char* name, const char* help,

@@ -43,6 +43,9 @@ struct Context {
 // Returns the options for a client of the cluster that the global flags name.
 net::ClientOptions ClientOptionsOf(const Context& context);
 
+// Returns the user that the flags name, for a message: "the user app (the common name of --cert)".
+std::string DescribeCaller(const Context& context);
+
 class Command {
  public:
   // The program prepares the context up to this level before it calls Run().

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <memory>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -195,6 +196,36 @@ std::size_t FindProgram(const CLI::App& app, const std::vector<std::string>& arg
   return static_cast<std::size_t>(std::find(begin, arguments.end(), "--") - arguments.begin());
 }
 
+std::size_t EditDistance(const std::string& a, const std::string& b) {
+  std::vector<std::size_t> row(b.size() + 1);
+  std::iota(row.begin(), row.end(), 0);
+  for (const char c : a) {
+    std::size_t diagonal = row[0]++;
+    for (std::size_t i = 1; i < row.size(); ++i) {
+      diagonal = std::exchange(
+          row[i], std::min({row[i] + 1, row[i - 1] + 1, diagonal + (c == b[i - 1] ? 0 : 1)}));
+    }
+  }
+  return row.back();
+}
+
+// Returns advice if `word` stands in the place of a command, and otherwise an empty string.
+std::string SuggestCommand(const CLI::App& app, const std::string& word) {
+  if (!app.get_subcommands().empty()) {
+    return SuggestCommand(*app.get_subcommands().front(), word);
+  }
+  const std::vector<const CLI::App*> commands = app.get_subcommands({});
+  if (commands.empty()) {
+    return "";
+  }
+  const auto distance = [&word](const CLI::App* each) {
+    return EditDistance(word, each->get_name());
+  };
+  const CLI::App* const nearest = std::ranges::min(commands, {}, distance);
+  return distance(nearest) <= 2 ? "; did you mean '" + nearest->get_name() + "'?"
+                                : "; --help lists the commands";
+}
+
 }  // namespace
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
@@ -247,7 +278,9 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     return Invalid(absl::StrCat("unknown argument '", *unknown, "'",
                                 unknown->starts_with('-')
                                     ? "; a key or value that begins with a dash must follow --"
-                                    : ""));
+                                : *unknown == "endpoint" || *unknown == "alarm"
+                                    ? "; that is a command of etcdctl: try 'status' or 'doctor'"
+                                    : SuggestCommand(app, *unknown)));
   }
   if (parsed.version) {
     invocation.print = DescribeVersion("lockstepctl");

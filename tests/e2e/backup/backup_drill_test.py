@@ -113,3 +113,4 @@ def test_snapshot_of_a_partitioned_member_is_reported_as_stale(new_cluster):
     assert file.read_bytes() == complete
     stale = isolated.ctl(*save, '--timeout=4s')
     assert json.loads(stale.stdout)['may_be_stale'] and 'may lack acknowledged writes' in stale.stderr
+    assert [isolated.client in line for line in stale.stderr.splitlines()] == [False, True]

@@ -190,8 +190,23 @@ def test_export_can_be_imported(ctl):
 def test_import_error_has_the_line_number(cluster, ctl):
     (cluster.directory / 'lines').write_text('{"key":"good","value":"1"}\n\n{"key":"bad"}\n')
     error = cluster.ctl('import', 'lines', code=2).stderr
-    assert 'line 3: expected either "value" or "value_base64"; imported 1 keys' in error
+    assert 'line 3: expected either "value" or "value_base64"; imported 1 key before' in error
     assert ctl('get', 'good') == '1\n'
+
+
+def test_import_names_the_keys_that_it_keeps(cluster, ctl):
+    ctl('put', 'kept key', 'mine')
+    (cluster.directory / 'lines').write_text('{"key":"fresh","value":"1"}\n{"key":"kept key","value":"1"}\n')
+    error = cluster.ctl('import', 'lines', code=3).stderr
+    assert 'kept 1 key with another value' in error and error.endswith(':\n  "kept key"\n')
+    assert cluster.ctl_json('import', 'lines', code=3)['kept_keys'] == [{'key': 'kept key'}]
+
+
+def test_unknown_command_gets_advice(cluster):
+    for words, advice in (('docter', "did you mean 'doctor'?"), ('member lsit', "did you mean 'list'?"),
+                          ('endpoint health', "try 'status'"), ('alarm list', "try 'status'"),
+                          ('nonsense', '--help lists the commands'), ('put k v more', "'more'\n")):
+        assert advice in cluster.ctl(*words.split(), code=2).stderr
 
 
 def exported(cluster):

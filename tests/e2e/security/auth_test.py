@@ -63,6 +63,9 @@ def test_certificate_names_the_user_except_at_the_gateway(member):
         result = member.ctl('--cacert=ca.pem', f'--cert={name}.pem', f'--key={name}.key', 'put', key, 'v', code=None)
         assert (result.returncode == 0) == allowed
         assert allowed or 'permission denied' in result.stderr
+    for flags, what in (([], 'root/k'), (['--prefix'], 'the whole prefix root/k')):
+        error = member.ctl('--cacert=ca.pem', '--cert=alice.pem', '--key=alice.key', 'get', 'root/k', *flags, code=4)
+        assert f'the user alice (the common name of --cert) may not read {what} ' in error.stderr
     assert 'code' in member.try_put('alice/k')
 
 

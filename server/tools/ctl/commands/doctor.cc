@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/command.h"
+#include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/output/output.h"
 
 namespace lockstep::server::ctl {
@@ -87,11 +88,12 @@ Printed Print(const Diagnosis& diagnosis, bool json) {
                     WithoutControlCharacters(finding.message),
                     "\n  next step: ", WithoutControlCharacters(finding.next_step), "\n\n");
   }
-  absl::StrAppend(
-      &printed.out, found.empty() ? "no" : std::to_string(found.size()),
-      found.size() == 1 ? " finding" : " findings",
-      view == nullptr ? "" : absl::StrCat("; checked ", checked, " of ", members, " members"),
-      "\n");
+  absl::StrAppend(&printed.out, found.empty() ? "no" : std::to_string(found.size()),
+                  found.size() == 1 ? " finding" : " findings",
+                  view == nullptr
+                      ? ""
+                      : absl::StrCat("; checked ", checked, " of ", Counted(members, "member")),
+                  "\n");
   return printed;
 }
 

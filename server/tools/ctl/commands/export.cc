@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
+#include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/import/requests.h"
 #include "server/tools/ctl/output/key_line.h"
 #include "storage/status.h"
@@ -96,7 +97,7 @@ class ExportCommand final : public Command {
       Log("the export is incomplete: discard its output");
       return Print(ttls.failure().value_or(*outcome.not_done()), context.json);
     }
-    Log(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
+    Log(absl::StrCat("exported ", Counted(outcome.value().keys, "key"), " as of revision ",
                      outcome.value().revision));
     return {};
   }

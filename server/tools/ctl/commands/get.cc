@@ -163,8 +163,7 @@ class GetCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    return IsRange() ? GetRange(*context.client, context.json)
-                     : GetKeys(*context.client, context.json);
+    return IsRange() ? GetRange(context) : GetKeys(context);
   }
 
  private:
@@ -218,9 +217,30 @@ class GetCommand final : public Command {
     return absl::OkStatus();
   }
 
-  Printed GetKeys(net::Client& client, bool json) const {
-    const net::Outcome<net::GetReply> outcome =
-        client.Get(keys_, {}, {.consistency = consistency_, .max_age = max_age_});
+  // Adds the user and the keys to "permission denied".
+  template <class T>
+  net::Outcome<T> ExplainDenial(const Context& context, net::Outcome<T> outcome) const {
+    std::optional<net::Error> error = outcome.error();
+    if (!error || error->cause != net::ErrorCause::kPermissionDenied) {
+      return outcome;
+    }
+    absl::StrAppend(&error->text, ": ", DescribeCaller(context), " may not read",
+                    range_.all         ? " all keys"
+                    : range_.prefix    ? " the whole prefix"
+                    : range_.given()   ? " the whole range from"
+                    : keys_.size() > 1 ? " all of"
+                                       : "");
+    for (const std::string& key : keys_) {
+      absl::StrAppend(&error->text, " ", Quoted(key));
+    }
+    return *error;
+  }
+
+  Printed GetKeys(const Context& context) const {
+    const bool json = context.json;
+    const net::Outcome<net::GetReply> outcome = ExplainDenial(
+        context,
+        context.client->Get(keys_, {}, {.consistency = consistency_, .max_age = max_age_}));
     if (!outcome.done()) {
       return PrintFailure(outcome, json);
     }
@@ -249,10 +269,13 @@ class GetCommand final : public Command {
   }
 
   // Writes to standard output while it reads, so that memory stays bounded.
-  Printed GetRange(net::Client& client, bool json) const {
+  Printed GetRange(const Context& context) const {
+    const bool json = context.json;
     KeyWriter writer(request_, raw_, json);
-    const net::Outcome<net::PagesRead> outcome = client.RangePages(
-        request_, [&writer](const pb::RangeResponse& page) { return writer.Write(page); });
+    const net::Outcome<net::PagesRead> outcome = ExplainDenial(
+        context, context.client->RangePages(request_, [&writer](const pb::RangeResponse& page) {
+          return writer.Write(page);
+        }));
     if (!std::cout) {
       return {};  // main() reports it
     }

@@ -21,6 +21,7 @@
 #include "server/shell/os/interrupt.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
+#include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/import/imported_leases.h"
 #include "server/tools/ctl/import/requests.h"
 #include "server/tools/ctl/line_reader.h"
@@ -59,7 +60,8 @@ class FileImporter {
       if (std::optional<Printed> failed = Accept(*read)) {
         return *failed;
       }
-      progress_.Show([this] { return absl::StrCat("imported ", written_, " keys so far"); });
+      progress_.Show(
+          [this] { return absl::StrCat("imported ", Counted(written_, "key"), " so far"); });
     }
     std::optional<Printed> failed = Finish();
     return failed ? *failed : Summary();
@@ -118,7 +120,7 @@ class FileImporter {
         existing.value().kvs().empty() ? 0 : existing.value().kvs(0).create_revision();
     const bool too_early = created != 0 && created < *tail;
     if (too_early && !overwrite_) {
-      ++kept_;
+      Keep(line.key);
       return std::nullopt;
     }
     std::optional<Printed> failed;
@@ -199,7 +201,7 @@ class FileImporter {
                      expected_[static_cast<std::size_t>(i)]) {
         ++equal_;
       } else {
-        ++kept_;
+        Keep(request.success(i).request_txn().compare(0).key());
       }
     }
     batch_.Clear();
@@ -225,13 +227,24 @@ class FileImporter {
             absl::StrCat("lockstepctl: ", message, "; ", Describe(), " before that\n")};
   }
 
-  std::string Describe() const { return absl::StrCat("imported ", written_, " keys"); }
+  void Keep(const std::string& key) {
+    if (++kept_ <= kKeptKeysListed) {
+      kept_keys_.push_back(key);
+    }
+  }
+
+  std::string Describe() const { return absl::StrCat("imported ", Counted(written_, "key")); }
 
   Printed Summary() const {
     const ExitCode code = kept_ == 0 ? ExitCode::kOk : ExitCode::kConditionFailed;
     if (json_) {
-      return PrintJson(
-          OkJson().Number("written", written_).Number("equal", equal_).Number("kept", kept_), code);
+      const auto to_json = [](const std::string& key) { return Json().Bytes("key", key).Object(); };
+      return PrintJson(OkJson()
+                           .Number("written", written_)
+                           .Number("equal", equal_)
+                           .Number("kept", kept_)
+                           .Raw("kept_keys", JsonArray(kept_keys_, to_json)),
+                       code);
     }
     Printed printed{code, Describe(), ""};
     if (equal_ > 0) {
@@ -239,13 +252,20 @@ class FileImporter {
     }
     printed.out += "\n";
     if (kept_ > 0) {
-      printed.err = absl::StrCat("lockstepctl: ", kept_,
-                                 " keys have another value, lease or place in a lock's queue, and "
-                                 "were left as they are: --overwrite "
-                                 "replaces them\n");
+      printed.err = absl::StrCat(
+          "lockstepctl: kept ", Counted(kept_, "key"),
+          " with another value, lease or place in a lock's queue, which --overwrite replaces:\n");
+    }
+    for (const std::string& key : kept_keys_) {
+      absl::StrAppend(&printed.err, "  ", Quoted(key), "\n");
+    }
+    if (kept_ > kKeptKeysListed) {
+      absl::StrAppend(&printed.err, "  and ", kept_ - kKeptKeysListed, " more\n");
     }
     return printed;
   }
+
+  static constexpr std::uint64_t kKeptKeysListed = 100;
 
   const bool overwrite_;
   const bool json_;
@@ -259,6 +279,7 @@ class FileImporter {
   std::uint64_t written_ = 0;
   std::uint64_t equal_ = 0;
   std::uint64_t kept_ = 0;
+  std::vector<std::string> kept_keys_;
   ProgressLogger progress_;
 };
 
@@ -368,8 +389,8 @@ Printed PrintCopyResult(const CopyResult& result, bool is_unprotected, bool json
                          .Bool("unprotected", is_unprotected));
   }
   return {ExitCode::kOk,
-          absl::StrCat("imported ", result.keys, " keys, up to revision ", result.source_revision,
-                       " of the source: clients can use them here\n"),
+          absl::StrCat("imported ", Counted(result.keys, "key"), ", up to revision ",
+                       result.source_revision, " of the source: clients can use them here\n"),
           ""};
 }
 

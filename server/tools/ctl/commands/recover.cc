@@ -19,6 +19,7 @@
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
+#include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/output/output.h"
 #include "storage/status.h"
 
@@ -45,8 +46,9 @@ void ExplainRecovery(const RecoverOptions& options, const RecoverPlan& plan) {
       << "This creates a NEW cluster, '" << options.new_cluster_name << "', with node "
       << plan.node.value << " as its only member, from " << options.data_dir.string() << ".\n"
       << "It will hold this node's data: up to index " << plan.last.index.value << " of term "
-      << plan.last.term.value << ", revision " << plan.held.revision.value << ", with " << plan.keys
-      << " keys and digest " << absl::StrFormat("%016x", plan.held.digest) << ".\n"
+      << plan.last.term.value << ", revision " << plan.held.revision.value << ", with "
+      << Counted(plan.keys, "key") << " and digest " << absl::StrFormat("%016x", plan.held.digest)
+      << ".\n"
       << "Entries up to index " << plan.applied.value
       << " are known to be committed; all later ones in this node's log will count as committed.\n"
       << "Every acknowledged write that has not reached this node is LOST.\n"

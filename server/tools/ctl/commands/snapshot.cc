@@ -29,6 +29,7 @@
 #include "server/shell/os/system_host.h"
 #include "server/tools/ctl/command.h"
 #include "server/tools/ctl/flags.h"
+#include "server/tools/ctl/import/counted.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
@@ -120,9 +121,9 @@ absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Dura
     if (outcome.done()) {
       return endpoint;
     }
-    absl::StrAppend(
-        &reasons, "; ",
-        outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason);
+    const std::string reason = outcome.error()->text;
+    absl::StrAppend(&reasons, "\n  ",
+                    reason.find(endpoint) == std::string::npos ? endpoint + ": " : "", reason);
   }
   return absl::UnavailableError(
       absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
@@ -401,15 +402,15 @@ class SnapshotRestoreCommand final : public Command {
                       "); their keys expire ", kRegrantedLeaseTtl.ns / Seconds(1).ns,
                       " s after the start unless they are renewed or written again\n");
     }
-    printed.out =
-        context.json
-            ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
-                              restored->revision.value, restored->keys, restored->leases)
-            : absl::StrFormat(
-                  "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
-                  "start it with: lockstepd %s\n",
-                  options_.data_dir.string(), options_.identity.node.value,
-                  restored->revision.value, restored->keys, restored->leases, start_flags_);
+    printed.out = context.json
+                      ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
+                                        restored->revision.value, restored->keys, restored->leases)
+                      : absl::StrFormat(
+                            "%s holds node %d of a new cluster: revision %d, %s, %s\n"
+                            "start it with: lockstepd %s\n",
+                            options_.data_dir.string(), options_.identity.node.value,
+                            restored->revision.value, Counted(restored->keys, "key"),
+                            Counted(restored->leases, "lease"), start_flags_);
     return printed;
   }
 

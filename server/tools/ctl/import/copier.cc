@@ -12,6 +12,7 @@
 #include "server/node/base/text.h"
 #include "server/tools/ctl/import/copy_mark.h"
 #include "server/tools/ctl/import/copy_plan.h"
+#include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/import/imported_leases.h"
 #include "server/tools/ctl/import/requests.h"
 
@@ -125,8 +126,8 @@ class Copier {
     }
     const std::optional<std::int64_t> target_keys = Count(&target_);
     if (target_keys && *target_keys > 0 && !options_.overwrite) {
-      return Refuse(absl::StrCat("the target already has ", *target_keys,
-                                 " keys in this range: --overwrite replaces them with the source's "
+      return Refuse(absl::StrCat("the target already has ", Counted(*target_keys, "key"),
+                                 " in this range: --overwrite replaces them with the source's "
                                  "and deletes the others"));
     }
     return target_keys && ReadSourceRevision() && Write();
@@ -368,7 +369,7 @@ class Copier {
     }
     const std::span<const CopyPlan::Put> puts(plan.puts);
     for (std::size_t done = 0; done < puts.size(); done += options_.keys_per_request) {
-      console_.ShowProgress(absl::StrCat("copied ", done, " of ", puts.size(), " keys"));
+      console_.ShowProgress(absl::StrCat("copied ", done, " of ", Counted(puts.size(), "key")));
       if (!Copy(puts.subspan(done, std::min(options_.keys_per_request, puts.size() - done)))) {
         return false;
       }
@@ -429,8 +430,8 @@ class Copier {
   // Applies the source's changes until the user asks to finish.
   bool Follow() {
     has_followed_ = true;
-    console_.Log(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
-                              " of the source; following its changes"));
+    console_.Log(absl::StrCat("copied ", Counted(source_keys_, "key"), " as of revision ",
+                              mark_.revision, " of the source; following its changes"));
     net::Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
     std::optional<std::int64_t> goal;
     Instant check_at = Now();
