@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,12 +29,22 @@ namespace lockstep::sim {
 // failures of one kind, and `text` says what was expected and what was observed.
 void Require(bool holds, const std::string& property, const std::string& text);
 
+// What both actions and checks can use. A name that the Application does not declare fails the run. The default
+// implementations are for test doubles.
+class ApplicationContext {
+ public:
+  virtual ~ApplicationContext() = default;
+
+  // Counts one of Application::probes.
+  virtual void Reached(std::string_view /*probe*/) const {}
+  // Returns this run's value of one of Application::parameters.
+  virtual std::string ParameterValue(std::string_view /*name*/) const { return {}; }
+};
+
 // The context of an action: one task of a simulated client process. Faults pause, partition or kill that process. A
 // kill unwinds the task from the call in which it is blocked.
-class Actor {
+class Actor : public ApplicationContext {
  public:
-  virtual ~Actor() = default;
-
   // Returns the client that the tasks of this process share. client().environment() has the clock, and starts tasks.
   virtual net::Client& client() = 0;
   // Returns the index of this process, from 0.
@@ -44,15 +55,15 @@ class Actor {
   // Returns a random number below `bound`. It depends only on the plan, and survives shrinking. REQUIRES: bound > 0.
   virtual std::uint64_t Choose(std::uint64_t bound) = 0;
   virtual void Sleep(Duration duration) = 0;
-  // Adds an event to the trace. The report of a failure shows the latest ones.
+  // Adds an event to the trace. The report of a failure shows the latest ones, and those that share words with its
+  // text.
   virtual void Note(const std::string& text) = 0;
 };
 
 // The committed data at one revision.
-class Committed {
+class Committed : public ApplicationContext {
  public:
-  virtual ~Committed() = default;
-
+  // Ranges and watches take static_cast<std::int64_t>(revision().value).
   virtual Revision revision() const = 0;
   virtual std::optional<kv::KeyValue> Get(const std::string& key) const = 0;
   // The result is sorted by key.
@@ -95,6 +106,20 @@ struct Application {
   // If false, the run fails when a command or query is invalid: it names another state machine, exceeds a limit, or
   // makes the state machine throw.
   bool expects_rejections = false;
+  // Coverage probes: states that a hunt should reach, such as "job redelivered". Each is one line of text.
+  std::vector<std::string> probes = {};
+  // Names and default values, which `--parameter NAME=VALUE` overrides. Plans record them. A value is printable ASCII
+  // without spaces.
+  std::map<std::string, std::string> parameters = {};
+
+  // If set, Perform() gets these two names once in each run. They must not be among `actions`. Each runs alone, in a
+  // new process of client 0 that is killed only when it returns. Its calls are retried for up to `action_timeout`.
+  //
+  // The plan's faults and times begin after the setup, but at most 60 s into the run; until it has returned, actions
+  // are skipped.
+  std::string setup_action = {};
+  // Runs when the cluster has recovered, before CheckEnd(). Both are skipped if the quorum is permanently lost.
+  std::string final_action = {};
 };
 
 }  // namespace lockstep::sim

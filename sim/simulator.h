@@ -27,7 +27,8 @@ struct ChaosOptions {
   std::uint64_t first_seed = 1;
   std::uint64_t seeds = 20;
   Duration shrink_time = Seconds(30);
-  std::string page = {};  // the file for the HTML report of a failure; empty: none
+  std::string page = {};        // the file for the HTML report of a failure; empty: none
+  bool require_probes = false;  // fails, without a plan, if no seed reaches one of the probes
 };
 
 // These return nullopt on success. Otherwise they return the failing plan, with the verdict in its comments.

@@ -58,12 +58,14 @@ struct PlanSource {
   std::optional<std::string> file;    // the path of a plan
   Budget budget = Budget::kWithin;    // for `seed`: whether faults stay within the fault model
   const Application* application = nullptr;
+  PlanParameters parameters = {};  // in place of the plan's values
 };
 
 struct RunCommand {
   PlanSource plan;
   bool trace = false;
   bool show_plan = false;
+  bool lists_probes = false;
   bool double_check = false;                // runs the plan twice, and compares the runs
   std::optional<std::string> history_file;  // output path of the client history
   std::optional<std::string> trace_json;    // file for the trace as JSON lines; "-" is stdout

@@ -215,6 +215,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
                       "Path to write the trace to, as JSON lines; - is standard output");
   run_app->add_option("--html", run.html, "Path to write an HTML report of the run to");
   run_app->add_flag("--show-plan", run.show_plan, "Print the plan without running it");
+  run_app->add_flag("--probes", run.lists_probes,
+                    "List the store's coverage probes that the run reaches");
   run_app->add_flag("--double-check", run.double_check, "Run twice and compare the traces");
   run_app
       ->add_option("--stop-at", run.stop_at,
@@ -244,8 +246,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
                      "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
   hunt_app->add_flag("--keep-going", hunt.keep_going, "Continue after a failure");
-  auto* require_probes = hunt_app->add_flag("--require-probes", hunt.require_probes,
-                                            "Fail if no seed reaches some coverage probe");
+  hunt_app->add_flag("--require-probes", hunt.require_probes,
+                     "Fail if no seed reaches some coverage probe");
   hunt_app->add_flag("--shrink,!--no-shrink", hunt.shrink,
                      "Shrink the quickest failure of each cause; the default");
   hunt_app->add_option("--shrink-time", hunt_shrink_time,
@@ -359,7 +361,16 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
       command->disabled()->group("");
     }
     run_app->remove_option(history);
-    hunt_app->remove_option(require_probes);
+  }
+  std::vector<std::string> parameters;
+  if (application != nullptr && !application->parameters.empty()) {
+    const std::string help = "A parameter of the application; may be repeated. Defaults: " +
+                             absl::StrJoin(application->parameters, " ", absl::PairFormatter("="));
+    for (CLI::App* command : {run_app, hunt_app, shrink_app}) {
+      command->add_option("--parameter", parameters, help)
+          ->type_name("NAME=VALUE")
+          ->allow_extra_args(false);
+    }
   }
 
   std::optional<ServeCommandLine> serve;
@@ -373,6 +384,18 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
     return app.exit(error) == 0 ? kExitClean : kExitUsage;
   }
 
+  if (application != nullptr) {
+    for (const std::string& text : parameters) {
+      if (const std::string wrong = ReadParameter(*application, text, &hunt.parameters);
+          !wrong.empty()) {
+        throw UsageError("--parameter: " + wrong);
+      }
+    }
+    run.plan.parameters = shrink.plan.parameters = hunt.parameters;
+    if (hunt.require_probes && application->probes.empty()) {
+      throw UsageError("--require-probes: the application declares no probe");
+    }
+  }
   if (format_app->parsed()) {
     std::fputs(PlanReferencePage().c_str(), stdout);
     return kExitClean;

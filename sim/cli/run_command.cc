@@ -15,9 +15,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "sim/cli/commands.h"
 #include "sim/faults/faults.h"
 #include "sim/history/file.h"
+#include "sim/hunt/application_report.h"
 #include "sim/hunt/hunt.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/shrink_report.h"
@@ -28,6 +30,7 @@
 #include "sim/trace/describe.h"
 #include "sim/trace/event.h"
 #include "sim/trace/trace.h"
+#include "sim/workload/actions.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
@@ -35,17 +38,22 @@ namespace {
 
 void PrintPlanSummary(const Plan& plan) {
   const Settings& settings = plan.settings;
-  absl::PrintF("cluster     %d nodes, election timeout %d ms, heartbeats every %d ms\n",
-               settings.nodes, settings.election_timeout_us / 1000,
+  if (!plan.parameters.empty()) {
+    absl::PrintF("parameters  %s\n", absl::StrJoin(plan.parameters, " ", absl::PairFormatter("=")));
+  }
+  absl::PrintF("cluster     %s, election timeout %d ms, heartbeats every %d ms\n",
+               Counted(plan.clocks.size(), "node"), settings.election_timeout_us / 1000,
                settings.heartbeat_interval_us / 1000);
   if (settings.serves_program) {
     const auto calls = std::ranges::count_if(plan.recording.inputs, &ProgramInput::begins_call);
     absl::PrintF("program     %s\n", Counted(static_cast<std::uint64_t>(calls), "recorded call"));
     return;
   }
-  const std::string keys =
-      UserApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
-  absl::PrintF("clients     %d, %d operations%s\n", settings.clients, plan.operations.size(), keys);
+  const std::string keys = UserApplicationOf(plan) != nullptr
+                               ? ""
+                               : " on " + Counted(static_cast<std::uint64_t>(settings.keys), "key");
+  absl::PrintF("clients     %d, %s%s\n", settings.clients,
+               Counted(plan.operations.size(), "operation"), keys);
   std::map<FaultKind, std::size_t> counts;
   std::size_t late = 0;
   for (const Fault& fault : plan.faults) {
@@ -57,7 +65,9 @@ void PrintPlanSummary(const Plan& plan) {
   }
   absl::PrintF("faults      for %.1f s: %s%s\n", static_cast<double>(settings.fault_phase_us) / 1e6,
                faults.empty() ? "none" : faults,
-               late == 0 ? "" : absl::StrFormat("; %d later ones are ignored", late));
+               late == 0   ? ""
+               : late == 1 ? "; 1 later one is ignored"
+                           : absl::StrFormat("; %d later ones are ignored", late));
 }
 
 // Describes whether a passing run has checked liveness.
@@ -81,11 +91,22 @@ void PrintOperations(const ClientCounts& operations) {
                operations.failed, operations.unknown);
 }
 
+// Accounts for the planned operations that have no outcome.
+void PrintOtherOperations(const Plan& plan, const ClientCounts& counts) {
+  const auto requests = static_cast<std::uint64_t>(std::ranges::count_if(
+      plan.operations,
+      [](const PlannedOperation& each) { return RowOf(each.action).is_single_request(); }));
+  // The world adds a few writes of its own.
+  const std::uint64_t ended = std::min(requests, counts.ok + counts.failed + counts.unknown);
+  absl::PrintF("others      watches and scripts: %d; skipped by a busy client or unfinished: %d\n",
+               plan.operations.size() - requests, requests - ended);
+}
+
 void PrintResult(const RunResult& result) {
-  absl::PrintF(
-      "consensus   %d elections, %d terms with a leader, %d entries committed, %d messages\n",
-      result.probes.Of(Probe::kElectionStarted), result.terms_led, result.committed,
-      result.messages);
+  absl::PrintF("consensus   %s, %s with a leader, %d %s committed, %s\n",
+               Counted(result.probes.Of(Probe::kElectionStarted), "election"),
+               Counted(result.terms_led, "term"), result.committed,
+               result.committed == 1 ? "entry" : "entries", Counted(result.messages, "message"));
   const double work = std::max(1e-9, InSeconds(result.work));
   absl::PrintF(
       "time        %.3f s simulated in %.3f s of one processor: %.0f x real time, %d events, %.0f "
@@ -94,15 +115,15 @@ void PrintResult(const RunResult& result) {
       static_cast<double>(result.events) / work);
 }
 
-void PrintProbes(const ProbeCounts& probes) {
-  std::string reached;
-  for (std::size_t i = 0; i < kProbeCount; ++i) {
+void PrintProbes(const ProbeCounts& probes, bool with_list) {
+  absl::PrintF("reached     %d of the store's %d probes%s\n",
+               std::ranges::count_if(probes.counts, [](std::uint64_t count) { return count > 0; }),
+               kProbeCount, with_list ? ":" : "; --probes lists them");
+  for (std::size_t i = 0; with_list && i < kProbeCount; ++i) {
     if (probes.counts[i] > 0) {
-      reached += (reached.empty() ? "" : ", ") + std::to_string(probes.counts[i]) + " " +
-                 Name(static_cast<Probe>(i));
+      absl::PrintF("%10d  %s\n", probes.counts[i], Name(static_cast<Probe>(i)));
     }
   }
-  absl::PrintF("reached     %s\n", reached.empty() ? "no rare state" : reached);
 }
 
 // An output file, or standard output for "-". Open() and Close() print an error and return false on failure.
@@ -185,14 +206,22 @@ class StopAt final : public story::Listener {
 // Throws UsageError if the file cannot be read or parsed.
 Plan LoadPlan(const PlanSource& source) {
   if (!source.file.has_value()) {
-    return DrawPlan(*source.seed, source.budget, source.application);
+    return WithParameters(DrawPlan(*source.seed, source.budget, source.application),
+                          source.parameters);
   }
   std::string error;
   std::optional<Plan> plan = ReadPlanFile(*source.file, source.application, &error);
   if (!plan.has_value()) {
     throw UsageError(error);
   }
-  return *std::move(plan);
+  return WithParameters(*std::move(plan), source.parameters);
+}
+
+// Returns the flags that load `plan` again.
+std::string SourceFlags(const PlanSource& source, const Plan& plan) {
+  return (source.file.has_value() ? "--plan " + ShellQuoted(*source.file)
+                                  : "--" + NameOf(*plan.origin)) +
+         ParameterFlags(source.parameters);
 }
 
 }  // namespace
@@ -207,9 +236,7 @@ int Run(const RunCommand& command, const std::string& program) {
     std::fputs(WritePlan(plan).c_str(), stdout);
     return kExitClean;
   }
-  const std::string what = command.plan.file.has_value()
-                               ? "--plan " + ShellQuoted(*command.plan.file)
-                               : "--" + NameOf(*plan.origin);
+  const std::string what = SourceFlags(command.plan, plan);
   if (plan.settings.serves_program && plan.recording.inputs.empty()) {
     throw UsageError("the plan has no recorded input: use serve " + what);
   }
@@ -245,12 +272,17 @@ int Run(const RunCommand& command, const std::string& program) {
   const bool has_own_clients = !has_application && !plan.settings.serves_program;
   if (has_own_clients) {
     PrintOperations(result.operations);
+    PrintOtherOperations(plan, result.operations);
+  } else if (has_application) {
+    for (const auto& [label, line] : SummaryLines(*command.plan.application, result.application)) {
+      absl::PrintF("%-12s%s\n", label, line);
+    }
   }
   if (has_own_clients && !result.failure.has_value() && !result.cut_off) {
     absl::PrintF("liveness    %s\n", DescribeLivenessPhase(plan, result.probes));
   }
   PrintResult(result);
-  PrintProbes(result.probes);
+  PrintProbes(result.probes, command.lists_probes);
   absl::PrintF("trace hash  %s%s\n", result.fingerprint.ToString(),
                runs_twice && !result.failure.has_value() ? ", twice" : "");
   if (command.history_file.has_value()) {
@@ -258,7 +290,7 @@ int Run(const RunCommand& command, const std::string& program) {
         !status.ok()) {
       throw UsageError(status.ToString());
     }
-    absl::PrintF("history     %d operations in %s\n", history.operations.size(),
+    absl::PrintF("history     %s in %s\n", Counted(history.operations.size(), "operation"),
                  *command.history_file);
   }
   if (command.html.has_value()) {
@@ -273,6 +305,9 @@ int Run(const RunCommand& command, const std::string& program) {
   if (result.excused.has_value()) {
     absl::PrintF("excused     a disk had lost what its syncs had promised; then: %s: %s\n",
                  result.excused->property, result.excused->text);
+  }
+  if (has_application && result.application.revisions == 0) {
+    absl::PrintF("warning     %s\n", kNothingChanged);
   }
   absl::PrintF("verdict     clean\n");
   return kExitClean;
@@ -344,6 +379,12 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program) {
   } else {
     std::fputs(text.c_str(), stdout);
     absl::FPrintF(stderr, "breaks: %s\n%s\n", result->failure.property, Describe(*result));
+  }
+  if (!result->finished) {
+    const std::string source = command.out_file.has_value() ? ShrinkInPlace(*command.out_file)
+                                                            : SourceFlags(command.plan, plan);
+    std::fflush(stdout);
+    absl::FPrintF(stderr, "to shrink further: %s\n", ToShrinkFurther(source, *result, program));
   }
   return kExitClean;
 }

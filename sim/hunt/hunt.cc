@@ -14,6 +14,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "sim/hunt/application_report.h"
+#include "sim/hunt/crash_site.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/hunt_report.h"
 #include "sim/hunt/shrink.h"
@@ -21,6 +23,7 @@
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/worker_pool.h"
 #include "sim/plan/generate/draw.h"
+#include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
@@ -96,6 +99,7 @@ class Hunter {
     if (options_.external != nullptr) {
       record_.program += "-" + std::to_string(FingerprintOf(options_.external->ToRepeat(0)));
     }
+    record_.program += ParameterFlags(options_.parameters);
     std::filesystem::create_directories(*options_.folder);
     if (!std::filesystem::exists(RecordFile())) {
       return;
@@ -110,9 +114,10 @@ class Hunter {
       throw std::runtime_error(RecordFile() + ": " + error);
     }
     if (earlier->program != record_.program) {
-      throw std::runtime_error(
-          RecordFile() + " is of another build of this program" +
-          (options_.external != nullptr ? ", or of another command line" : ""));
+      throw std::runtime_error(RecordFile() + " is of another build of this program" +
+                               (options_.external != nullptr      ? ", or of another command line"
+                                : options_.application != nullptr ? ", or has other parameters"
+                                                                  : ""));
     }
     if (earlier->first_seed != record_.first_seed ||
         earlier->double_check != record_.double_check || earlier->beyond != record_.beyond) {
@@ -121,7 +126,7 @@ class Hunter {
     }
     record_ = *earlier;
     to_repeat_.assign(record_.under_way.begin(), record_.under_way.end());
-    Say("going on after " + std::to_string(record_.seeds) + " seeds\n");
+    Say("going on after " + Counted(record_.seeds, "seed") + "\n");
   }
 
   void Search() {
@@ -161,7 +166,7 @@ class Hunter {
     const RunFunction run = options_.application == nullptr || options_.double_check
                                 ? options_.run
                                 : RunOfApplicationSeed(seed - options_.first_seed);
-    return WriteReport(RunGuarded(run, DrawPlan(seed, options_.budget, options_.application), {}));
+    return WriteReport(RunGuarded(run, HuntedPlan(seed, options_), {}));
   }
 
   bool MaySendMore() const {
@@ -220,6 +225,12 @@ class Hunter {
         finding.explanation = options_.external->Investigate(
             finding.quickest().seed, finding.quickest().failure, finding.folder);
       } else {
+        if (options_.application != nullptr && finding.quickest().failure.property == kCrash &&
+            !Interrupted()) {
+          const std::string site =
+              FindCrashSite(HuntedPlan(finding.quickest().seed, options_), options_.seed_time_max);
+          finding.explanation = site.empty() ? "" : "  in progress at the crash: " + site + "\n";
+        }
         if (options_.shrink && !Interrupted()) {
           Shrink(finding);
         }
@@ -246,7 +257,7 @@ class Hunter {
     if (!show_progress_) {
       absl::FPrintF(stderr, "shrinking seed %d\n", seed);
     }
-    finding.shrunk = sim::Shrink(DrawPlan(seed, options_.budget, options_.application), shrink);
+    finding.shrunk = sim::Shrink(HuntedPlan(seed, options_), shrink);
     ClearProgress();
     if (finding.shrunk.has_value() &&
         !SameWay(finding.shrunk->failure, finding.quickest().failure)) {
@@ -295,11 +306,11 @@ class Hunter {
     last_progress_ = elapsed;
     const double seconds = InSeconds(record_.took);
     ClearProgress();
-    absl::FPrintF(
-        stderr, "%d%s seeds in %.0f s (%.0f a minute), %.0f simulated seconds, %d failures%s",
-        record_.seeds, options_.seeds.has_value() ? " of " + std::to_string(*options_.seeds) : "",
-        seconds, static_cast<double>(record_.seeds) * 60 / seconds, InSeconds(record_.simulated),
-        record_.failures.size(), show_progress_ ? "" : "\n");
+    absl::FPrintF(stderr, "%s%s in %.0f s (%.0f a minute), %.0f simulated seconds, %s%s",
+                  options_.seeds.has_value() ? std::to_string(record_.seeds) + " of " : "",
+                  Counted(options_.seeds.value_or(record_.seeds), "seed"), seconds,
+                  static_cast<double>(record_.seeds) * 60 / seconds, InSeconds(record_.simulated),
+                  Counted(record_.failures.size(), "failure"), show_progress_ ? "" : "\n");
     std::fflush(stderr);
   }
 
@@ -316,6 +327,10 @@ class Hunter {
 };
 
 }  // namespace
+
+Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options) {
+  return WithParameters(DrawPlan(seed, options.budget, options.application), options.parameters);
+}
 
 void CatchInterrupts() {
   struct sigaction action = {};

@@ -54,7 +54,10 @@ struct HuntOptions {
   RunFunction run = RunPlan;
   const Application* application = nullptr;  // null: the store itself
   const ExternalSubject* external = nullptr;
+  PlanParameters parameters = {};  // in place of the application's defaults
 };
+
+Plan HuntedPlan(std::uint64_t seed, const HuntOptions& options);
 
 // How a program of this simulator ends.
 enum ExitCode : int {

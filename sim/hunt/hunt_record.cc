@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "sim/hunt/application_report.h"
 #include "sim/hunt/run_report.h"
 
 namespace lockstep::sim {
@@ -34,6 +35,7 @@ void HuntRecord::Count(std::uint64_t seed, const RunResult& result) {
   operations.failed += result.operations.failed;
   operations.unknown += result.operations.unknown;
   probes.Add(result.probes);
+  application.Add(result.application);
   excused += result.excused.has_value() ? 1 : 0;
   for (std::size_t i = 0; i < faults.size(); ++i) {
     faults[i] += result.faults[i];
@@ -104,6 +106,7 @@ std::string WriteRecord(const HuntRecord& record) {
       {"probes", record.probes.counts},
       {"faults", record.faults},
       {"actions", record.actions},
+      {"application", CountsToJson(record.application)},
       {"excused", record.excused},
       {"failures", failures},
   };
@@ -139,6 +142,9 @@ std::optional<HuntRecord> ReadRecord(std::string_view text, std::string* error) 
     json.at("probes").get_to(record.probes.counts);
     json.at("faults").get_to(record.faults);
     json.at("actions").get_to(record.actions);
+    if (json.contains("application")) {
+      record.application = CountsFromJson(json.at("application"));
+    }
     json.at("excused").get_to(record.excused);
     for (const Json& each : json.at("failures")) {
       HuntFailure& failure = record.failures.emplace_back();

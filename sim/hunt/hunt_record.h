@@ -46,6 +46,7 @@ struct HuntRecord {
   ProbeCounts probes;
   FaultCounts faults{};
   ActionCounts actions{};
+  ApplicationCounts application;
   std::uint64_t excused = 0;          // runs that what a lying disk had lost has ended
   std::vector<HuntFailure> failures;  // in the order found
 

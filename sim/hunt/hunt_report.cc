@@ -11,11 +11,13 @@
 
 #include "absl/strings/str_format.h"
 #include "sim/faults/faults.h"
+#include "sim/hunt/application_report.h"
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
 #include "sim/hunt/worker_pool.h"
 #include "sim/plan/generate/draw.h"
+#include "sim/trace/describe.h"
 #include "sim/workload/actions.h"
 
 namespace lockstep::sim {
@@ -70,9 +72,9 @@ void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text
   text += "operations: " + FormatCounts(ActionsOf(record)) + "\n";
   absl::StrAppendFormat(&text,
                         "answers: %d ok, %d certainly not done, %d unknown; %d entries committed, "
-                        "%d terms with a leader\n",
+                        "%s with a leader\n",
                         record.operations.ok, record.operations.failed, record.operations.unknown,
-                        record.committed, record.terms_led);
+                        record.committed, Counted(record.terms_led, "term"));
   if (with_probes) {
     text += "rare states reached:\n";
     for (std::size_t i = 0; i < kProbeCount; ++i) {
@@ -85,8 +87,29 @@ void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text
   }
 }
 
-void PrintFinding(const Finding& finding, const std::string& to_repeat, std::string& text) {
+bool HasChangedNothing(const HuntRecord& record) {
+  return record.seeds > 0 && record.failures.empty() && record.application.revisions == 0;
+}
+
+void PrintApplication(const Application& application, const HuntRecord& record, bool with_unreached,
+                      std::string& text) {
+  for (const auto& [label, line] : SummaryLines(application, record.application)) {
+    absl::StrAppendFormat(&text, "%s: %s\n", label, line);
+  }
+  if (with_unreached) {
+    for (const std::string& probe : UnreachedProbes(application, record.application)) {
+      absl::StrAppendFormat(&text, "never reached: %s\n", probe);
+    }
+  }
+  if (HasChangedNothing(record)) {
+    absl::StrAppendFormat(&text, "warning: %s\n", kNothingChanged);
+  }
+}
+
+void PrintFinding(const Finding& finding, const HuntOptions& options, const std::string& program,
+                  std::string& text) {
   const HuntFailure& quickest = finding.quickest();
+  const std::string to_repeat = ToRepeat(quickest, options, program);
   const std::size_t times = finding.cause.failures.size();
   absl::StrAppendFormat(&text, "broken: %s, %d time%s\n", quickest.failure.property, times,
                         times == 1 ? "" : "s");
@@ -94,14 +117,21 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
     return failure.text.substr(0, failure.text.find('\n')) + "\n";
   };
   text += "  " + verdict(quickest.failure);
-  absl::StrAppendFormat(&text, "  quickest with seed %d, after %d events\n", quickest.seed,
-                        quickest.events);
+  // A process that crashed has not reported its events.
+  absl::StrAppendFormat(&text, "  quickest with seed %d%s\n", quickest.seed,
+                        quickest.events == 0 ? "" : ", after " + Counted(quickest.events, "event"));
   text += "  to repeat: " + to_repeat + "\n";
   if (quickest.failure.property == kCrash) {
     text += "  to see where: gdb -ex run --args " + to_repeat + "\n";
   }
   if (finding.shrunk.has_value()) {
     text += "  shrunk: " + Describe(*finding.shrunk) + "\n";
+    if (!finding.shrunk->finished) {
+      const std::string source = finding.folder.empty()
+                                     ? "--" + NameOf(quickest, options)
+                                     : ShrinkInPlace(finding.folder + "/shrunk.txt");
+      text += "  to shrink further: " + ToShrinkFurther(source, *finding.shrunk, program) + "\n";
+    }
     if (verdict(finding.shrunk->failure) != verdict(quickest.failure)) {
       text += "  in the shrunk plan: " + verdict(finding.shrunk->failure);
     }
@@ -134,7 +164,8 @@ bool Close(File file) {
 }  // namespace
 
 std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
-  return NameOf(PlanOrigin{failure.seed, options.budget == Budget::kBeyond});
+  return NameOf(PlanOrigin{failure.seed, options.budget == Budget::kBeyond}) +
+         ParameterFlags(options.parameters);
 }
 
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
@@ -153,7 +184,11 @@ HuntSummary::Ending HuntSummary::Verdict() const {
   if (interrupted) {
     return {"interrupted", kExitInterrupted};
   }
-  if (options.require_probes && !record.NeverReached().empty()) {
+  const bool has_reached_all =
+      options.application == nullptr
+          ? record.NeverReached().empty()
+          : UnreachedProbes(*options.application, record.application).empty();
+  if (options.require_probes && !has_reached_all) {
     return {"never reached", kExitFailure};
   }
   return {"clean", kExitClean};
@@ -162,12 +197,12 @@ HuntSummary::Ending HuntSummary::Verdict() const {
 std::string HuntSummary::Text() const {
   std::string text = VersionOf(options.application) + "\n";
   for (const Finding& finding : findings) {
-    PrintFinding(finding, ToRepeat(finding.quickest(), options, program), text);
+    PrintFinding(finding, options, program, text);
   }
   const double took = std::max(1e-9, InSeconds(record.took));
   const double work = std::max(1e-9, InSeconds(record.work));
-  absl::StrAppendFormat(&text, "%d seeds from %d%s in %.1f s: %.0f a minute with %u %s\n",
-                        record.seeds, record.first_seed,
+  absl::StrAppendFormat(&text, "%s from %d%s in %.1f s: %.0f a minute with %u %s\n",
+                        Counted(record.seeds, "seed"), record.first_seed,
                         record.double_check ? ", each run twice," : "", took,
                         static_cast<double>(record.seeds) * 60 / took, options.jobs,
                         options.jobs == 1 ? "job" : "jobs");
@@ -183,8 +218,11 @@ std::string HuntSummary::Text() const {
         InSeconds(record.simulated), InSeconds(record.simulated) / work,
         static_cast<double>(record.events) / work, record.events, record.messages);
   }
-  if (options.application == nullptr && options.external == nullptr) {
-    PrintCoverage(record, /*with_probes=*/record.failures.empty() || options.keep_going, text);
+  const bool with_probes = record.failures.empty() || options.keep_going;
+  if (options.application != nullptr) {
+    PrintApplication(*options.application, record, with_probes, text);
+  } else if (options.external == nullptr) {
+    PrintCoverage(record, with_probes, text);
   }
   if (record.excused > 0) {
     absl::StrAppendFormat(&text, "ended by what a lying disk had lost, which is excused: %d\n",
@@ -193,7 +231,7 @@ std::string HuntSummary::Text() const {
   if (interrupted) {
     text += "interrupted\n";
   }
-  if (record.failures.empty() && record.seeds >= 3) {
+  if (record.failures.empty() && record.seeds >= 30) {  // MissedOneIn() needs a large n
     absl::StrAppendFormat(&text,
                           "a bug that breaks one seed in %d would have been missed with a "
                           "probability of 5 %%, one in %d with 50 %%\n",
@@ -257,6 +295,13 @@ std::string HuntSummary::JsonLine() const {
                {"probes", probes},
                {"never_reached", never},
                {"version", VersionOf(options.application)}};
+  if (const Application* const application = options.application) {
+    Json counts = CountsToJson(WithZeros(*application, record.application));
+    counts["never_reached"] = UnreachedProbes(*application, record.application);
+    counts["parameters"] = HuntedPlan(record.first_seed, options).parameters;
+    counts["warnings"] = HasChangedNothing(record) ? Json::array({kNothingChanged}) : Json::array();
+    json["application"] = counts;
+  }
   if (!record.failures.empty()) {  // reports the first failure
     json["property"] = record.failures.front().failure.property;
     json["seed"] = record.failures.front().seed;
@@ -268,7 +313,7 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
                     const std::string& program) {
   std::filesystem::create_directories(finding.folder);
   const HuntFailure& quickest = finding.quickest();
-  const Plan plan = DrawPlan(quickest.seed, options.budget, options.application);
+  const Plan plan = HuntedPlan(quickest.seed, options);
   std::string command = ToRepeat(quickest, options, program);
   ReplaceFile(finding.folder + "/plan.txt",
               DescribeFailedPlan(plan, quickest.failure, "", command));

@@ -18,7 +18,7 @@ struct Finding {
   Cause cause;
   std::optional<ShrinkResult> shrunk;
   std::string folder;       // of its artifacts; empty if none were asked for
-  std::string explanation;  // from ExternalSubject::Investigate()
+  std::string explanation;  // further lines of the summary
 
   const HuntFailure& quickest() const { return cause.failures.front(); }
 };

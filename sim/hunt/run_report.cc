@@ -3,15 +3,18 @@
 #include <cctype>
 #include <cstring>
 #include <exception>
+#include <nlohmann/json.hpp>
 #include <type_traits>
 
 #include "core/assert.h"
+#include "sim/hunt/application_report.h"
 
 namespace lockstep::sim {
 namespace {
 
-// Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes and, if the run failed,
-// 'E' (excused) or 'F', the property, a zero byte and the text. Writer and reader are the same program.
+// Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes, a line of JSON about the
+// application and, if the run failed, 'E' (excused) or 'F', the property, a zero byte and the text. Writer
+// and reader are the same program.
 template <class Result, class Visit>
 void VisitFixedFields(Result& result, const Visit& visit) {
   const auto visit_all = [&]<class... Fields>(Fields&... fields) {
@@ -38,6 +41,11 @@ std::string WriteReport(const RunResult& result) {
   VisitFixedFields(result, [&](const auto& field) {
     report.append(reinterpret_cast<const char*>(&field), sizeof(field));
   });
+  nlohmann::ordered_json json = CountsToJson(result.application);
+  for (const ClientOutage& outage : result.outages) {
+    json["outages"].push_back({outage.client, outage.from_ms, outage.to_ms});
+  }
+  report += json.dump() + '\n';
   const bool excused = result.excused.has_value();
   if (const std::optional<Failure>& failure = excused ? result.excused : result.failure) {
     report += (excused ? 'E' : 'F') + failure->property + '\0' + failure->text;
@@ -52,6 +60,14 @@ RunResult ReadReport(std::string_view report) {
     std::memcpy(&field, report.data(), sizeof(field));
     report.remove_prefix(sizeof(field));
   });
+  const std::string_view line = report.substr(0, report.find('\n'));
+  auto json = nlohmann::ordered_json::parse(line);
+  result.application = CountsFromJson(json);
+  for (const auto& outage : json["outages"]) {
+    result.outages.push_back({outage.at(0).get<std::uint64_t>(), outage.at(1).get<std::int64_t>(),
+                              outage.at(2).get<std::int64_t>()});
+  }
+  report.remove_prefix(line.size() + 1);
   if (!report.empty()) {
     const std::size_t end = report.find('\0');
     CORE_ASSERT(end != std::string_view::npos);
@@ -74,7 +90,8 @@ RunResult ResultOf(const WorkerPool::Outcome& outcome) {
     return ReadReport(outcome.answer);
   }
   const bool crashed = outcome.fate == WorkerPool::Fate::kCrashed;
-  return {.failure = Failure{crashed ? kCrash : kHang, outcome.death}};
+  return {.failure = crashed ? Failure{kCrash, "the process crashed (" + outcome.death + ")"}
+                             : Failure{kHang, outcome.death}};
 }
 
 std::string CauseOf(const Failure& failure) {

@@ -40,6 +40,9 @@ constexpr Round kRounds[] = {{1, 4},          {4, 4},           {4, 16},        
 // Steps that leave the number of faults, operations and nodes alone are worth less.
 constexpr std::uint64_t kSeedsForLooks = 4;
 
+// Runs on one node are cheap.
+constexpr std::size_t kCutVariants = 48;
+
 // From so few faults and operations on, pairs of them are tried.
 constexpr std::size_t kPairsBelow = 24;
 
@@ -99,6 +102,7 @@ class Shrinker {
     WorkerPool pool(options_.jobs, kHangTime, work);
     pool_ = &pool;
     for (const Round& round : kRounds) {
+      Pass("one node", 1, &Shrinker::ReplaceNodeFaults);
       while (!Over() && Sweep(round)) {
       }
     }
@@ -140,7 +144,11 @@ class Shrinker {
     Plan hit_plan;
     RunResult hit_result;
     const std::uint64_t total = count * seeds_tried_;
-    const std::uint64_t events_max = best_result_.events * kEventsFactor + kEventsMore;
+    // A process that crashed has not reported its events.
+    const std::string events_max =
+        failure_.property == kCrash
+            ? ""
+            : std::to_string(best_result_.events * kEventsFactor + kEventsMore);
     std::uint64_t next = 0;
     while (true) {
       while (!hit.has_value() && next < total && pool_->HasIdle() && !Over()) {
@@ -158,7 +166,7 @@ class Shrinker {
         if (harmless_.count(FingerprintOf(text)) > 0) {
           continue;
         }
-        pool_->Order(id, std::to_string(events_max) + "\n" + text);
+        pool_->Order(id, events_max + "\n" + text);
         under_way.emplace(id, std::move(candidate));
       }
       if (!pool_->Busy()) {
@@ -256,6 +264,38 @@ class Shrinker {
                                         InSeconds(watch_.Elapsed()), runs_, name,
                                         Describe(SizeOf(best_)), best_result_.events));
     }
+  }
+
+  // To an application, most faults of nodes are only a delay, and removing any one of them changes all timing. This
+  // replaces them all by cuts of the clients: by none, by the observed outages, and by random parts of those.
+  void ReplaceNodeFaults() {
+    const auto replaced = std::ranges::count_if(
+        best_.faults, [](const Fault& fault) { return !RowOf(fault.kind).client; });
+    if (UserApplicationOf(best_) == nullptr || replaced == 0 || Try(OnOneNode(best_, {}))) {
+      return;
+    }
+    std::vector<ClientOutage> outages = best_result_.outages;
+    std::erase_if(outages,
+                  [](const ClientOutage& each) { return each.to_ms - each.from_ms < 100; });
+    // The plan must not grow.
+    outages.erase(outages.begin(), outages.end() - std::min(replaced, std::ssize(outages)));
+    TryFirst(kCutVariants, [&](std::size_t variant) {
+      Random random(variant);
+      std::vector<Fault> cuts;
+      for (auto [client, from_ms, to_ms] : outages) {
+        if (variant > 0) {
+          from_ms = variant % 2 == 0 ? random.Between(from_ms, to_ms - 1) : from_ms;
+          to_ms = random.Between(from_ms + 1, to_ms);
+        }
+        // On a healthy node, the first call of the outage may begin earlier.
+        from_ms = std::max<std::int64_t>(0, from_ms - 50 * static_cast<std::int64_t>(variant % 3));
+        cuts.push_back({.at = SimTime{} + Milliseconds(from_ms),
+                        .kind = FaultKind::kClientCut,
+                        .lasts = Milliseconds(to_ms - from_ms),
+                        .client = client});
+      }
+      return OnOneNode(best_, cuts);
+    });
   }
 
   void EndSooner() {

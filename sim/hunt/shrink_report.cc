@@ -1,5 +1,6 @@
 #include "sim/hunt/shrink_report.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
@@ -19,8 +20,8 @@ nlohmann::ordered_json SizeToJson(const PlanSize& size, std::uint64_t events) {
 }
 
 std::string SizeInBrief(const PlanSize& size, std::uint64_t events) {
-  return Counted(events, "event") + ", " + Counted(size.faults, "fault") + ", " +
-         Counted(size.operations, "operation") + ", " +
+  return (events == 0 ? "" : Counted(events, "event") + ", ") + Counted(size.faults, "fault") +
+         ", " + Counted(size.operations, "operation") + ", " +
          Counted(static_cast<std::uint64_t>(size.nodes), "node");
 }
 
@@ -37,10 +38,9 @@ std::string AsRemark(const std::string& text) {
 }  // namespace
 
 std::string Describe(const ShrinkResult& result) {
-  return absl::StrFormat("%s -> %s; %.1f s, %d runs%s",
-                         SizeInBrief(result.before, result.events_before),
+  return absl::StrFormat("%s -> %s; %.1f s, %s%s", SizeInBrief(result.before, result.events_before),
                          SizeInBrief(result.after, result.events_after), InSeconds(result.took),
-                         result.runs, result.finished ? "" : ", stopped early");
+                         Counted(result.runs, "run"), result.finished ? "" : ", stopped early");
 }
 
 std::string ToJson(const ShrinkResult& result) {
@@ -62,6 +62,17 @@ std::string ToJson(const ShrinkResult& result) {
 std::string ToRepeat(const std::string& path, const Failure& failure, const std::string& program) {
   return program + " run --plan " + ShellQuoted(path) +
          (failure.property == kDeterminism ? " --double-check" : " --trace");
+}
+
+std::string ToShrinkFurther(const std::string& source, const ShrinkResult& result,
+                            const std::string& program) {
+  const std::int64_t minutes = std::max<std::int64_t>(10, 2 * result.took.ns / Seconds(60).ns);
+  return absl::StrFormat("%s shrink %s --time %dm%s", program, source, minutes,
+                         result.failure.property == kDeterminism ? " --double-check" : "");
+}
+
+std::string ShrinkInPlace(const std::string& path) {
+  return "--plan " + ShellQuoted(path) + " --out " + ShellQuoted(path);
 }
 
 std::string DescribeShrunkPlan(const ShrinkResult& result, const std::string& origin,

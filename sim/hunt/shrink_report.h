@@ -21,6 +21,12 @@ std::string DescribeShrunkPlan(const ShrinkResult& result, const std::string& or
 // Returns the command that reproduces the failure of the plan at `path`.
 std::string ToRepeat(const std::string& path, const Failure& failure, const std::string& program);
 
+// Returns the command that continues a shrink that stopped early. `source` is the flags that name the plan.
+std::string ToShrinkFurther(const std::string& source, const ShrinkResult& result,
+                            const std::string& program);
+// Returns the flags that replace the plan at `path` with a smaller one.
+std::string ShrinkInPlace(const std::string& path);
+
 // Returns one line with the sizes before and after, and the cost of shrinking.
 std::string Describe(const ShrinkResult& result);
 

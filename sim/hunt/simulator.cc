@@ -10,6 +10,8 @@
 #include <stdexcept>
 #include <utility>
 
+#include "absl/strings/str_join.h"
+#include "sim/hunt/application_report.h"
 #include "sim/hunt/run_report.h"
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
@@ -37,15 +39,15 @@ Plan ParsePlanOrThrow(const Application& application, const std::string& text) {
   return *std::move(plan);
 }
 
-std::optional<Failure> FailureOf(const RunFunction& run, const Plan& plan) {
+RunResult RunSilently(const RunFunction& run, const Plan& plan) {
   const google::protobuf::LogSilencer silencer;  // corrupt messages are part of the simulation
-  return RunGuarded(run, plan, {}).failure;
+  return RunGuarded(run, plan, {});
 }
 
 constexpr char kReplayInTest[] = "SurvivesPlan(application, \"a file with this text\")";
 
 std::optional<std::string> Replay(const Plan& plan, const RunFunction& run) {
-  const std::optional<Failure> failure = FailureOf(run, plan);
+  const std::optional<Failure> failure = RunSilently(run, plan).failure;
   return failure.has_value() ? std::optional(DescribeFailedPlan(plan, *failure, "", kReplayInTest))
                              : std::nullopt;
 }
@@ -70,9 +72,15 @@ std::optional<std::string> FindFailure(const Application& application,
   if (options.seeds == 0) {
     throw std::invalid_argument("ChaosOptions::seeds is 0");
   }
+  if (options.require_probes && application.probes.empty()) {
+    throw std::invalid_argument("ChaosOptions::require_probes: the application declares no probe");
+  }
+  ApplicationCounts counts;
   for (std::uint64_t i = 0; i < options.seeds; ++i) {
     const Plan plan = DrawPlan(options.first_seed + i, Budget::kWithin, Validated(application));
-    const std::optional<Failure> failure = FailureOf(RunOfApplicationSeed(i), plan);
+    const RunResult result = RunSilently(RunOfApplicationSeed(i), plan);
+    counts.Add(result.application);
+    const std::optional<Failure>& failure = result.failure;
     if (!failure.has_value()) {
       continue;
     }
@@ -87,6 +95,13 @@ std::optional<std::string> FindFailure(const Application& application,
     }
     return shrunk.has_value() ? DescribeShrunkPlan(*shrunk, NameOf(*plan.origin), kReplayInTest)
                               : DescribeFailedPlan(plan, *failure, "", kReplayInTest);
+  }
+  if (counts.revisions == 0) {
+    std::fprintf(stderr, "%s: warning: %s\n", application.name.c_str(), kNothingChanged);
+  }
+  if (const auto unreached = UnreachedProbes(application, counts);
+      options.require_probes && !unreached.empty()) {
+    return "never reached: " + absl::StrJoin(unreached, ", ");
   }
   return std::nullopt;
 }

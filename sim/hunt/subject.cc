@@ -34,6 +34,27 @@ std::string Validate(const Application& application) {
       return "per_second of the action " + action.name + " must be from 0.001 to 1000";
     }
   }
+  for (const std::string& name : {application.setup_action, application.final_action}) {
+    if (!name.empty() && (!IsValidName(name) || !names.insert(name).second)) {
+      return absl::StrCat("the name of the action ", Quoted(name), kNames, ", and unique");
+    }
+  }
+  for (const std::string& probe : application.probes) {
+    if (probe.empty() || !IsUtf8(probe) || Printable(probe) != probe) {
+      return "the probe " + Quoted(probe) + " must be one line of text";
+    }
+  }
+  PlanParameters parameters;
+  for (const auto& [name, value] : application.parameters) {
+    if (!IsValidName(name) || name.starts_with('-')) {
+      return absl::StrCat("the name of the parameter ", Quoted(name), kNames,
+                          ", and not begin with '-'");
+    }
+    if (std::string wrong = ReadParameter(application, absl::StrCat(name, "=", value), &parameters);
+        !wrong.empty()) {
+      return wrong;
+    }
+  }
   if (application.action_timeout < Seconds(1) || application.action_timeout > Seconds(86'400)) {
     return "action_timeout must be from one second to one day";
   }

@@ -7,7 +7,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "core/random.h"
@@ -198,6 +200,9 @@ struct PlanOrigin {
   friend bool operator==(const PlanOrigin&, const PlanOrigin&) = default;
 };
 
+// Values of Application::parameters, by name.
+using PlanParameters = std::map<std::string, std::string>;
+
 struct Plan {
   std::uint64_t seed = 0;  // seeds the choices made during the run: delays, losses, timeouts
   Settings settings;
@@ -206,6 +211,7 @@ struct Plan {
   std::vector<PlannedOperation> operations;  // sorted by time
   std::optional<PlanOrigin> origin = {};
   Recording recording = {};
+  PlanParameters parameters = {};
 
   friend bool operator==(const Plan&, const Plan&) = default;
 };

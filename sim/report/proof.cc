@@ -5,9 +5,11 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
+#include "absl/strings/str_split.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {
@@ -147,6 +149,11 @@ Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
   return found;
 }
 
+// Finds the command of a state machine, with its response.
+Positions ResponseAt(const std::vector<Event>& events, Index index) {
+  return FindAll(events, {.kinds = {Kind::kExecute}, .what = "response", .index = index});
+}
+
 // Finds the revision's event, and its possible causes in the same entry: lease expiry or revocation, or a command.
 Positions RevisionEvents(const std::vector<Event>& events, std::uint64_t revision) {
   Positions found = FindLast(events, {.kinds = {Kind::kExecute}, .number = revision});
@@ -154,7 +161,8 @@ Positions RevisionEvents(const std::vector<Event>& events, std::uint64_t revisio
     return {};
   }
   const Index index = events[found.front()].index;
-  for (const char* cause : {"expire", "revoke", "command"}) {
+  const bool has_response = !ResponseAt(events, index).empty();
+  for (const char* cause : {"expire", "revoke", has_response ? "response" : "command"}) {
     Append(found, FindAll(events, {.kinds = {Kind::kExecute}, .what = cause, .index = index}));
   }
   return found;
@@ -242,6 +250,11 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
     case Evidence::Kind::kRevision:
       return RevisionEvents(events, evidence.operation);
     case Evidence::Kind::kExecuted:
+      if (Positions found = ResponseAt(events, evidence.index); !found.empty()) {
+        Append(found,
+               FindAll(events, {.kinds = {kExecute}, .what = "expire", .index = evidence.index}));
+        return found;
+      }
       return FindAll(events, {.kinds = {kExecute}, .index = evidence.index});
     case Evidence::Kind::kWatch:
       return WatchHistory(events, evidence);
@@ -285,7 +298,41 @@ Positions LastEventsOfNamed(const std::vector<Event>& events) {
   return found;
 }
 
+std::set<std::string> DistinctWords(const std::string& text) {
+  return absl::StrSplit(text, absl::ByAnyChar(" \"'(),./:;=[]{}"), absl::SkipEmpty());
+}
+
 }  // namespace
+
+void ProofCandidates::Add(const Evidence& evidence, std::string text) {
+  constexpr std::size_t kKept = 200;
+  constexpr std::size_t kTextMax = 400;
+  latest_.emplace_front(evidence,
+                        text.size() > kTextMax ? text.substr(0, kTextMax) : std::move(text));
+  if (latest_.size() > kKept) {
+    latest_.pop_back();
+  }
+}
+
+void ProofCandidates::Select(const std::string& verdict, std::vector<Evidence>* evidence) const {
+  constexpr std::size_t kSelected = 8;
+  const std::set<std::string> wanted = DistinctWords(verdict);
+  std::vector<std::pair<std::size_t, std::size_t>>
+      ranks;  // the weight of missing words, and the position
+  for (std::size_t i = 0; i < latest_.size(); ++i) {
+    const std::set<std::string> words = DistinctWords(latest_[i].second);
+    std::size_t missing = 0;
+    for (const std::string& word : wanted) {
+      const bool may_be_id = word.find_first_of("0123456789") != std::string::npos;
+      missing += i < 2 || words.contains(word) ? 0 : may_be_id ? 4 : 1;
+    }
+    ranks.emplace_back(missing, i);
+  }
+  std::ranges::sort(ranks);
+  for (std::size_t i = 0; i < ranks.size() && i < kSelected; ++i) {
+    evidence->push_back(latest_[ranks[i].second].first);
+  }
+}
 
 std::vector<std::size_t> ProofOf(const std::vector<Event>& events) {
   Positions proof;

@@ -4,6 +4,9 @@
 #define LOCKSTEP_SIM_REPORT_PROOF_H_
 
 #include <cstddef>
+#include <deque>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "sim/trace/event.h"
@@ -16,6 +19,17 @@ namespace lockstep::sim::story {
 // as that of an assertion, it is the last event before the verdict and the last events of the nodes
 // and clients that the verdict names. Empty for a clean run, and for a story without an end.
 std::vector<std::size_t> ProofOf(const std::vector<Event>& events);
+
+// An application's latest notes, commands or revisions, from which the evidence of a failure is selected.
+class ProofCandidates {
+ public:
+  void Add(const Evidence& evidence, std::string text);
+  // Appends up to eight to `evidence`: the last two, and those that share the most words with `verdict`.
+  void Select(const std::string& verdict, std::vector<Evidence>* evidence) const;
+
+ private:
+  std::deque<std::pair<Evidence, std::string>> latest_;  // newest first
+};
 
 }  // namespace lockstep::sim::story
 

@@ -39,10 +39,14 @@ void Users::Kill(std::size_t client) {
 
 void Users::CheckApplication() {
   application_->Check();
+  if (is_in_phase() && clients_[0].scripts == 0) {
+    application_->EndPhase();
+    Restart(0);
+  }
   // Background tasks left by an action, such as lease renewals, would keep the run from ending.
   const Plan& plan = world_.plan;
-  if (world_.scheduler.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
-      plan.operations.empty() || world_.scheduler.now() <= plan.operations.back().at ||
+  if (application_->plan_time() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
+      plan.operations.empty() || application_->plan_time() <= plan.operations.back().at ||
       std::ranges::any_of(clients_, [](const Client& client) { return client.scripts > 0; })) {
     return;
   }
@@ -64,7 +68,21 @@ void Users::StartProcess(Client& client) {
   }
 }
 
+void Users::BeginPhase(const std::string& action) {
+  if (world_.scheduler.now() > SimTime{}) {
+    Restart(0);
+  }
+  StartScript(application_->BeginPhase(action));
+  CheckApplication();  // the action may have returned already
+}
+
 void Users::Begin(const PlannedOperation& operation) {
+  if (!is_in_phase()) {
+    StartScript(operation);
+  }
+}
+
+void Users::StartScript(const PlannedOperation& operation) {
   const auto perform = [this, &operation](Process& process) {
     // Seeded by the operation's time, so that removing one operation from a plan does not change another.
     User user(world_, process, operation,
@@ -110,6 +128,9 @@ void Users::StepWallClock(std::size_t index, Duration by) {
 }
 
 void Users::Restart(std::size_t client) {
+  if (client == 0 && is_in_phase()) {
+    return;
+  }
   Kill(client);
   StartProcess(clients_[client]);
 }

@@ -26,11 +26,17 @@ class Users {
   // Starts an operation whose planned time has come.
   void Begin(const PlannedOperation& operation);
 
+  // Starts the application's setup action or final action. REQUIRES: idle().
+  void BeginPhase(const std::string& action);
+  bool is_in_phase() const { return application_.has_value() && application_->is_in_phase(); }
+  void BeginPlan() { application_->BeginPlan(); }
+  const std::optional<ApplicationRun>& application() const { return application_; }
+
   // ---- Faults of one client. Pauses nest.
   void Pause(std::size_t client);
   void Resume(std::size_t client);
   void StepWallClock(std::size_t client, Duration by);
-  // Kills the client's process and starts a new one.
+  // Kills the client's process and starts a new one, unless it runs the setup action.
   void Restart(std::size_t client);
 
   // Describes a long-lived watch that is missing an event up to `revision`. Returns an empty string if there is none.
@@ -60,6 +66,7 @@ class Users {
   };
 
   void StartProcess(Client& client);
+  void StartScript(const PlannedOperation& operation);
   void Kill(std::size_t client);
   void CheckApplication();
 

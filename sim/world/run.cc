@@ -90,6 +90,10 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   result.terms_led = world.judge().terms_led();
   result.operations = world.clients().counts();
   result.probes = world.probes();
+  if (const std::optional<ApplicationRun>& application = world.users().application()) {
+    result.application = application->counts();
+    result.outages = application->outages();
+  }
   const Reference& reference = world.judge().reference();
   result.probes.counts[static_cast<std::size_t>(Probe::kRetryServedFromSavedReply)] +=
       reference.replays();

@@ -9,6 +9,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/types.h"
 #include "sim/base/probes.h"
@@ -16,6 +17,7 @@
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/workload/client.h"
+#include "sim/workload/scripts/application_run.h"
 
 namespace lockstep::sim {
 
@@ -52,6 +54,8 @@ struct RunResult {
   ProbeCounts probes;
   FaultCounts faults{};
   ActionCounts actions{};
+  ApplicationCounts application = {};
+  std::vector<ClientOutage> outages = {};  // of the application's clients
 };
 
 class World;

@@ -189,8 +189,11 @@ World::World(const Plan& plan, Trace& trace)
 }
 
 void World::Start() {
+  const Application* const application = plan_.settings.application;
+  const bool has_setup = application != nullptr && !application->setup_action.empty();
   // Faults at time zero begin before the nodes start, so that first starts can fail too.
-  for (; next_fault_ < plan_.faults.size() && plan_.faults[next_fault_].at == SimTime{};
+  for (;
+       !has_setup && next_fault_ < plan_.faults.size() && plan_.faults[next_fault_].at == SimTime{};
        ++next_fault_) {
     BeginOrArm(plan_.faults[next_fault_]);
   }
@@ -200,6 +203,14 @@ void World::Start() {
     }
   }
   nemesis_.ApplyPendingCrashes();
+  if (has_setup) {
+    users_.BeginPhase(application->setup_action);
+    while (users_.is_in_phase() && now() < SimTime{} + kSetupWaitMax) {
+      RunUntil(now() + Seconds(1));
+    }
+    users_.BeginPlan();
+    operation_delay_ = plan_delay_ = now() - SimTime{};
+  }
   ScheduleNextOperation();
   ScheduleNextFault();
 }
@@ -212,7 +223,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     }
     return;
   }
-  RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
+  RunUntil(SimTime{} + plan_delay_ + Microseconds(plan_.settings.fault_phase_us));
   Heal();
   SuspendLastingFaultsIfNeeded();
   CatchUp();
@@ -222,6 +233,11 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   }
   if (!nemesis_.lasting().empty()) {
     EndLastingFaults();
+    CatchUp();
+  }
+  if (const Application* const application = plan_.settings.application;
+      application != nullptr && !application->final_action.empty() && MajorityIsLeft()) {
+    users_.BeginPhase(application->final_action);
     CatchUp();
   }
   for (const SimTime since = now(); MajorityIsLeft() && !(AddressesAreListed(*this, since) &&
@@ -366,7 +382,7 @@ void World::ScheduleNextOperation() {
 
 void World::ScheduleNextFault() {
   if (next_fault_ < plan_.faults.size()) {
-    scheduler_.At(plan_.faults[next_fault_].at, EventKind::kFault, 0, 0, next_fault_);
+    scheduler_.At(plan_.faults[next_fault_].at + plan_delay_, EventKind::kFault, 0, 0, next_fault_);
     ++next_fault_;
   }
 }

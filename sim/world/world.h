@@ -46,7 +46,7 @@ class World {
   // REQUIRES: Validate(plan) is empty; plan and trace outlive the world.
   World(const Plan& plan, Trace& trace);
 
-  // Starts all nodes. To be called first, and once.
+  // Starts all nodes, and runs the application's setup action. To be called first, and once.
   void Start();
 
   // Runs the plan to its end and checks everything. Throws Violation or AssertionFailure as soon as
@@ -164,6 +164,7 @@ class World {
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
   Duration operation_delay_;  // of the liveness phase's load, after the times of the plan
+  Duration plan_delay_;       // the time that the application's setup action took
   std::size_t next_fault_ = 0;
   bool healed_ = false;
   Backups backups_;

@@ -88,3 +88,12 @@ def test_run_reports_whether_it_checked_liveness(sim, plan):
 def test_malformed_count_gets_a_short_error(sim):
     output = sim('hunt', '--seeds', '1,000', code=2)
     assert "--seeds: expected a positive number, not '1,000'" in output
+
+
+def test_run_accounts_for_all_operations_and_lists_probes_on_request(sim, plan):
+    Path(plan).write_text('lockstep-plan 1\nset nodes 1\nset client_queue_max 1\nop 2 client=1 etcd-kv keys=0\n'
+                          + 'op 2 client=0 put keys=0\n' * 5)
+    output = sim('run', '--plan', plan)
+    assert 'operations  2 ok' in output and 'scripts: 1; skipped by a busy client or unfinished: 3\n' in output
+    assert ' 1 node, ' in output and ' 1 term with a leader' in output
+    assert 'leader elected' not in output and '1  leader elected\n' in sim('run', '--plan', plan, '--probes')

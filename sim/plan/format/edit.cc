@@ -159,6 +159,22 @@ Plan WithoutNodes(const Plan& plan, std::uint64_t nodes) {
   return less;
 }
 
+Plan OnOneNode(Plan plan, const std::vector<Fault>& cuts) {
+  plan.settings.nodes = 1;
+  plan.clocks.resize(1);
+  std::erase_if(plan.faults, [](const Fault& fault) { return !RowOf(fault.kind).client; });
+  plan.faults.insert(plan.faults.end(), cuts.begin(), cuts.end());
+  std::ranges::stable_sort(plan.faults, {}, &Fault::at);
+  return WithDefaults(plan, 0, SizeOf(plan).settings);
+}
+
+Plan WithParameters(Plan plan, const PlanParameters& parameters) {
+  for (const auto& [name, value] : parameters) {
+    plan.parameters[name] = value;
+  }
+  return plan;
+}
+
 Plan WithClientMerged(Plan plan, std::uint64_t from, std::uint64_t to) {
   for (PlannedOperation& operation : plan.operations) {
     operation.client = operation.client == from ? to : operation.client;

@@ -45,6 +45,12 @@ Plan WithoutTime(Plan plan, SimTime from, SimTime to, bool drop);
 // a node which is gone, and cuts between a group and nobody, go too.
 Plan WithoutNodes(const Plan& plan, std::uint64_t nodes);
 
+// With one node, default settings, and `cuts` in place of all faults but those of clients.
+Plan OnOneNode(Plan plan, const std::vector<Fault>& cuts);
+
+// With these values for some of the application's parameters.
+Plan WithParameters(Plan plan, const PlanParameters& parameters);
+
 // With operations of client `from` done by client `to`, which meets its faults too.
 Plan WithClientMerged(Plan plan, std::uint64_t from, std::uint64_t to);
 // With key `from` named `to` wherever it is used.

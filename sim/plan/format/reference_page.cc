@@ -46,6 +46,7 @@ Only operations that come five election timeouts after `fault_phase_us`, or late
 | `lockstep-plan 1` | the first line |
 | `origin seed=N beyond=0` | the seed that the plan was drawn from, and 1 for `--beyond`. Only reports use it |
 | `application NAME` | the [application](../develop/library.md) that the plan needs |
+| `parameter NAME=VALUE` | a parameter of the application |
 | `seed N` | seeds the random choices during the run: delays, losses and timeouts |
 | `set NAME NUMBER` | a [setting](#settings); one that is missing has its default |
 | `clock node=N offset=TIME drift_ppm=N` | the error of a node's clock; without the line it has none |
@@ -112,7 +113,7 @@ Names that end in `_us` are microseconds, and those in `_permille` a share in a 
 constexpr char kProbes[] = R"(
 ## Probes
 
-A probe counts how often a run reaches a rare state. `run` and `hunt` print the counts. To trigger a fault, write the
+A probe counts how often a run reaches a rare state. `run --probes` and `hunt` print the counts. To trigger a fault, write the
 probe's name with a hyphen for each space: `at 1 crash node=1 for=0.5 where=leader-elected`.
 
 )";

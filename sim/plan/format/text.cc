@@ -166,6 +166,14 @@ class PlanReader {
         throw BadLine{"the plan is for the application \"" + words[1] +
                       "\": run it with the simulator that was built with it"};
       }
+    } else if (words[0] == "parameter") {
+      ExpectWords(words, 2, "a parameter is one NAME=VALUE");
+      const std::string wrong = application_ == nullptr
+                                    ? "a parameter needs an application"
+                                    : ReadParameter(*application_, words[1], &plan_.parameters);
+      if (!wrong.empty()) {
+        throw BadLine{wrong};
+      }
     } else if (words[0] == "program") {
       ReadProgram(words);
     } else if (words[0] == "input") {
@@ -196,6 +204,9 @@ class PlanReader {
   Plan Finish() {
     if (application_ != nullptr && plan_.settings.application == nullptr) {
       throw BadLine{"the line \"application " + application_->name + "\" is missing"};
+    }
+    if (application_ != nullptr) {  // adds the defaults
+      plan_.parameters.insert(application_->parameters.begin(), application_->parameters.end());
     }
     if (plan_.settings.nodes < 1 || plan_.settings.nodes > 63) {
       throw BadLine{absl::StrCat("there cannot be ", plan_.settings.nodes, " nodes")};
@@ -299,6 +310,10 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
     return "there is no client " + std::to_string(fault.client);
   }
+  if (fault.kind == FaultKind::kRunStandalone && plan.settings.application != nullptr &&
+      !plan.settings.application->setup_action.empty()) {
+    return "it must precede the node's first start, but faults wait for the setup action";
+  }
   if (row.is_drill && HasCustomBounds(plan.settings)) {
     return "it needs the default bounds of sessions and replies";
   }
@@ -393,6 +408,9 @@ std::string WritePlan(const Plan& plan) {
   if (plan.settings.application != nullptr) {
     absl::StrAppend(&text, "application ", plan.settings.application->name, "\n");
   }
+  for (const auto& [name, value] : plan.parameters) {
+    absl::StrAppend(&text, "parameter ", name, "=", value, "\n");
+  }
   if (plan.settings.serves_program) {
     absl::StrAppend(&text, "program ports=", absl::StrJoin(plan.recording.ports, ","),
                     plan.recording.fails_on_hints ? " fail_on_hints=1\n" : "\n");
@@ -416,6 +434,22 @@ std::string WritePlan(const Plan& plan) {
     absl::StrAppend(&text, Describe(input), "\n");
   }
   return text;
+}
+
+std::string ReadParameter(const Application& application, const std::string& text,
+                          PlanParameters* parameters) {
+  const std::size_t equals = text.find('=');
+  if (equals == std::string::npos ||
+      !std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; })) {
+    return "a parameter must be NAME=VALUE in printable ASCII without spaces, not \"" + text + "\"";
+  }
+  const std::string name = text.substr(0, equals);
+  if (!application.parameters.contains(name)) {
+    return "there is no parameter \"" + name + "\"";
+  }
+  return parameters->emplace(name, text.substr(equals + 1)).second
+             ? ""
+             : "\"" + name + "\" is given twice";
 }
 
 std::optional<Fault> ParseFault(const Plan& plan, const std::string& text, std::string* error) {

@@ -27,6 +27,10 @@ std::optional<Fault> ParseFault(const Plan& plan, const std::string& text, std::
 // Returns an error message, or an empty string if `plan` is valid.
 std::string Validate(const Plan& plan);
 
+// Parses "NAME=VALUE" into `parameters`. Returns an error message, or an empty string if it suits the application.
+std::string ReadParameter(const Application& application, const std::string& text,
+                          PlanParameters* parameters);
+
 // Returns the reference of the plan format, as Markdown. A test compares it with docs/simulator/plans.md.
 std::string PlanReferencePage();
 

@@ -64,6 +64,11 @@ void AdaptToApplication(const Application& application, Random random, Draft& pl
   std::erase_if(plan.faults, [](const Fault& fault) {
     return RowOf(fault.kind).is_drill || fault.kind == FaultKind::kAlterMemory;
   });
+  if (!application.setup_action.empty()) {  // the nodes start before any fault
+    std::erase_if(plan.faults,
+                  [](const Fault& fault) { return fault.kind == FaultKind::kRunStandalone; });
+  }
+  plan.parameters = application.parameters;
   plan.operations.clear();
   AddActions(application, random.Child(0), plan);
   AddClientFaults(random.Child(1), plan);

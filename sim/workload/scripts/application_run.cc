@@ -6,26 +6,61 @@
 #include <stdexcept>
 #include <string_view>
 #include <utility>
+#include <variant>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
+#include "core/kv/codec.h"
+#include "core/kv/command/requests.h"
 #include "sim/report/traced_transport.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
-constexpr std::size_t kNotesInEvidence = 8;
+// Returns the events that may explain the data at `revision`: that revision, the previous versions of its first keys,
+// and the latest lease expiry.
+std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) {
+  constexpr std::size_t kKeysShown = 2;
+  std::vector<Evidence> evidence = {RevisionEvidence(revision)};
+  const auto changes = reference.store().ChangesBetween(revision.Previous(), revision);
+  for (const ModelStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
+    if (const auto before = reference.store().Find(change.key, revision.Previous())) {
+      evidence.push_back(RevisionEvidence(before->mod_revision));
+    }
+  }
+  if (!reference.expiries().empty()) {
+    evidence.push_back(
+        {.kind = Evidence::Kind::kExecuted, .index = reference.expiries().back().by});
+  }
+  return evidence;
+}
+
+}  // namespace
+
+void ApplicationCounts::Add(const ApplicationCounts& other) {
+  for (const auto& [name, count] : other.actions) {
+    actions[name] += count;
+  }
+  for (const auto& [name, count] : other.probes) {
+    probes[name] += count;
+  }
+  calls.ok += other.calls.ok;
+  calls.failed += other.calls.failed;
+  calls.unknown += other.calls.unknown;
+  revisions += other.revisions;
+}
 
 // Makes each request part of the trace hash: one that differs between two runs may never reach the log.
-class ApplicationTransport final : public net::StreamingTransport {
+class ApplicationRun::Transport final : public net::StreamingTransport {
  public:
-  ApplicationTransport(const UserWorld& world, Process& process, std::size_t client, Trace& trace)
-      : world_(world),
+  Transport(ApplicationRun& run, Process& process, std::size_t client)
+      : run_(run),
+        world_(run.world_),
         process_(process),
-        trace_(trace),
-        transport_(world.calls, process, {.client = client}, world.recorder) {}
+        client_(client),
+        transport_(world_.calls, process, {.client = client}, world_.recorder) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
@@ -34,8 +69,11 @@ class ApplicationTransport final : public net::StreamingTransport {
                .text = "the process was killed",
                .was_sent = false}};
     }
-    trace_.Add(FingerprintOf(request));
-    net::CallResult result = transport_.Call(address, method, request, parameters);
+    run_.trace_.Add(FingerprintOf(request));
+    if (world_.recorder.on() && method == "/lockstep.v1.Kv/Apply") {
+      RememberCommand(request);
+    }
+    net::CallResult result = CountedCall(address, method, request, parameters);
     const bool is_for_machine =
         method == "/lockstep.v1.Kv/Apply" || method == "/lockstep.v1.Kv/Query";
     if (is_for_machine && result.status.code == absl::StatusCode::kInvalidArgument &&
@@ -64,16 +102,65 @@ class ApplicationTransport final : public net::StreamingTransport {
   }
 
  private:
+  void RememberCommand(std::string_view request) {
+    if (v1::ApplyRequest apply; apply.ParseFromString(std::string(request))) {
+      run_.sent_.try_emplace({apply.session().id(), apply.session().sequence()},
+                             Sent{client_, world_.scheduler.now()});
+    }
+  }
+
+  net::CallResult CountedCall(const std::string& address, std::string_view method,
+                              std::string_view request, const net::CallParameters& parameters) {
+    constexpr Duration kSlow = Milliseconds(200);
+    const SimTime began = run_.plan_time();
+    story::OperationCounts& calls = run_.counts_.calls;
+    ++calls.unknown;  // the process may be killed during the call
+    net::CallResult result = transport_.Call(address, method, request, parameters);
+    if (TracedMethod(method).OutcomeOf(result.status) != history::Outcome::kUnknown) {
+      --calls.unknown;
+      ++(result.status.ok() ? calls.ok : calls.failed);
+    }
+    if (!run_.is_in_phase() && (!result.status.ok() || run_.plan_time() - began >= kSlow)) {
+      run_.AddOutage(client_, began);
+    }
+    return result;
+  }
+
+  ApplicationRun& run_;
   const UserWorld& world_;
   Process& process_;
-  Trace& trace_;
+  const std::size_t client_;
   TracedTransport transport_;
 };
 
-class CommittedAt final : public Committed {
+template <class Interface>
+class ApplicationRun::Context : public Interface {
  public:
-  CommittedAt(const Reference& reference, Revision revision)
-      : reference_(reference), revision_(revision) {}
+  explicit Context(ApplicationRun& run) : run_(run) {}
+
+  void Reached(std::string_view probe) const override {
+    if (std::ranges::count(run_.application_.probes, probe) == 0) {
+      throw std::invalid_argument("Application::probes does not list " + Quoted(probe));
+    }
+    ++run_.counts_.probes[std::string(probe)];
+  }
+  std::string ParameterValue(std::string_view name) const override {
+    const PlanParameters& parameters = run_.world_.plan.parameters;
+    const auto found = parameters.find(std::string(name));
+    if (found == parameters.end()) {
+      throw std::invalid_argument("Application::parameters does not list " + Quoted(name));
+    }
+    return found->second;
+  }
+
+ protected:
+  ApplicationRun& run_;
+};
+
+class ApplicationRun::CommittedAt final : public Context<Committed> {
+ public:
+  CommittedAt(ApplicationRun& run, Revision revision)
+      : Context(run), reference_(run.world_.judge.reference()), revision_(revision) {}
 
   Revision revision() const override { return revision_; }
   std::optional<kv::KeyValue> Get(const std::string& key) const override {
@@ -102,36 +189,16 @@ class CommittedAt final : public Committed {
   mutable std::unique_ptr<StateMachine> machine_;
 };
 
-// Returns the events that may explain the data at `revision`: that revision, the previous versions of its first keys,
-// and the latest lease expiry.
-std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) {
-  constexpr std::size_t kKeysShown = 2;
-  std::vector<Evidence> evidence = {RevisionEvidence(revision)};
-  const auto changes = reference.store().ChangesBetween(revision.Previous(), revision);
-  for (const ModelStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
-    if (const auto before = reference.store().Find(change.key, revision.Previous())) {
-      evidence.push_back(RevisionEvidence(before->mod_revision));
-    }
-  }
-  if (!reference.expiries().empty()) {
-    evidence.push_back(
-        {.kind = Evidence::Kind::kExecuted, .index = reference.expiries().back().by});
-  }
-  return evidence;
-}
-
-}  // namespace
-
 void Require(bool holds, const std::string& property, const std::string& text) {
   if (!holds) {
     throw Violation::OfApplication(property, text);
   }
 }
 
-class ApplicationRun::Task final : public Actor {
+class ApplicationRun::Task final : public Context<Actor> {
  public:
   Task(ApplicationRun& run, const PlannedOperation& operation, Process& process)
-      : run_(run), operation_(operation), process_(process), random_(operation.variant) {}
+      : Context(run), operation_(operation), process_(process), random_(operation.variant) {}
 
   net::Client& client() override { return run_.ClientOf(operation_.client, process_); }
   std::uint64_t client_id() const override { return operation_.client; }
@@ -150,7 +217,6 @@ class ApplicationRun::Task final : public Actor {
   }
 
  private:
-  ApplicationRun& run_;
   const PlannedOperation& operation_;
   Process& process_;
   Random random_;
@@ -160,7 +226,23 @@ ApplicationRun::ApplicationRun(UserWorld& world, Trace& trace)
     : world_(world),
       trace_(trace),
       application_(*world.plan.settings.application),
+      awaits_final_action_(!application_.final_action.empty()),
+      plan_delay_(application_.setup_action.empty() ? Duration() : kSetupWaitMax),
       workload_(application_.workload()) {}
+
+const PlannedOperation& ApplicationRun::BeginPhase(const std::string& action) {
+  return phase_.emplace(PlannedOperation{.at = world_.scheduler.now(),
+                                         .action = ClientAction::kApplication,
+                                         .name = action,
+                                         .variant = world_.plan.seed});
+}
+
+void ApplicationRun::EndPhase() {
+  if (phase_->name == application_.final_action) {
+    awaits_final_action_ = false;
+  }
+  phase_.reset();
+}
 
 void ApplicationRun::Perform(const PlannedOperation& operation, Process& process) {
   story::TraceRecorder& recorder = world_.recorder;
@@ -168,7 +250,9 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
   if (recorder.on()) {
     recorder.Called(call, operation.name, "action " + operation.name);
   }
-  const SimTime faults_end = SimTime{} + Microseconds(world_.plan.settings.fault_phase_us);
+  ++counts_.actions[operation.name];
+  const SimTime faults_end =
+      SimTime{} + plan_delay_ + Microseconds(world_.plan.settings.fault_phase_us);
   running_[call.number] = {
       &operation, std::max(faults_end, world_.scheduler.now()) + application_.action_timeout};
   const auto unregister = absl::MakeCleanup([&] { running_.erase(call.number); });
@@ -195,11 +279,13 @@ net::Client& ApplicationRun::ClientOf(std::size_t client, Process& process) {
     if (application_.configure_client != nullptr) {
       application_.configure_client(options);
     }
+    if (is_in_phase()) {
+      options.call_timeout = application_.action_timeout;
+    }
     options.endpoints.clear();
     options.discovery_srv = "cluster.test";
-    auto created = net::Client::Create(
-        std::move(options), &process,
-        std::make_shared<ApplicationTransport>(world_, process, client, trace_));
+    auto created = net::Client::Create(std::move(options), &process,
+                                       std::make_shared<Transport>(*this, process, client));
     if (!created.ok()) {
       throw std::invalid_argument("configure_client: " + std::string(created.status().message()));
     }
@@ -210,15 +296,57 @@ net::Client& ApplicationRun::ClientOf(std::size_t client, Process& process) {
 
 void ApplicationRun::Note(std::uint64_t client, const std::string& text) {
   trace_.Add(FingerprintOf(text));
-  notes_.push_back(world_.recorder.NextCall());
+  const std::uint64_t number = world_.recorder.NextCall();
   if (world_.recorder.on()) {
-    world_.recorder.Record({.kind = story::Kind::kNote,
-                            .client = client,
-                            .number = notes_.back(),
-                            .text = Printable(text)});
+    world_.recorder.Record(
+        {.kind = story::Kind::kNote, .client = client, .number = number, .text = Printable(text)});
+    notes_.Add({.kind = Evidence::Kind::kNote, .operation = number}, text);
   }
-  if (notes_.size() > kNotesInEvidence) {
-    notes_.pop_front();
+}
+
+void ApplicationRun::AddOutage(std::uint64_t client, SimTime since) {
+  constexpr std::int64_t kBackoffMs = 500;
+  const ClientOutage outage{client, since.ns / 1'000'000, plan_time().ns / 1'000'000};
+  const auto last =
+      std::ranges::find(outages_.rbegin(), outages_.rend(), client, &ClientOutage::client);
+  if (last != outages_.rend() && outage.from_ms <= last->to_ms + kBackoffMs) {
+    *last = {client, std::min(last->from_ms, outage.from_ms), outage.to_ms};
+  } else {
+    outages_.push_back(outage);
+  }
+}
+
+void ApplicationRun::TraceCommands() {
+  const Reference& reference = world_.judge.reference();
+  while (traced_ < reference.last_index()) {
+    traced_ = traced_.Next();
+    const std::optional<kv::CommandResult>& result = reference.ResultAt(traced_);
+    const auto* const done = result ? std::get_if<kv::TransactionResult>(&*result) : nullptr;
+    if (done == nullptr || kv::OutputOf(*done) == nullptr) {
+      continue;
+    }
+    const raft::Entry& entry = world_.judge.canonical().At(traced_).entry;
+    const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
+    const auto* const transact = command ? std::get_if<kv::Transact>(&*command) : nullptr;
+    if (transact == nullptr || !transact->invocation.has_value()) {
+      continue;
+    }
+    const auto sent = sent_.find({transact->session.value, transact->sequence});
+    if (sent == sent_.end() || std::exchange(sent->second.is_executed, true)) {
+      continue;  // a retry gets the saved response
+    }
+    const std::string& input = transact->invocation->input;
+    const std::string response(kv::OutputOf(*done)->view());
+    // page_proof.js reads the client and the time.
+    world_.recorder.Record(
+        {.kind = story::Kind::kExecute,
+         .what = "response",
+         .term = entry.term,
+         .index = traced_,
+         .text = absl::StrCat(
+             Quoted(input), done->succeeded ? " returns " + Quoted(response) : " fails",
+             " (sent by client ", sent->second.client, " at ", FormatTime(sent->second.at), ")")});
+    commands_.Add({.kind = Evidence::Kind::kExecuted, .index = traced_}, input + " " + response);
   }
 }
 
@@ -238,22 +366,31 @@ void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence
   if (!failure.has_value()) {
     return;
   }
-  evidence.insert(evidence.end(), failure->evidence().begin(), failure->evidence().end());
-  for (const std::uint64_t note : notes_) {
-    evidence.push_back({.kind = Evidence::Kind::kNote, .operation = note});
+  if (evidence.front().kind == Evidence::Kind::kCall) {  // the checks name their own revisions
+    revisions_.Select(failure->what(), &evidence);
   }
+  evidence.insert(evidence.end(), failure->evidence().begin(), failure->evidence().end());
+  commands_.Select(failure->what(), &evidence);
+  notes_.Select(failure->what(), &evidence);
   throw Violation::OfApplication(Printable(failure->property()), Printable(failure->what()),
                                  std::move(evidence));
 }
 
 void ApplicationRun::Check() {
+  if (!sent_.empty()) {
+    TraceCommands();
+  }
   const Reference& reference = world_.judge.reference();
   const std::vector<ModelStore::Change>& changes = reference.store().changes();
   for (Revision checked; checked_changes_ < changes.size(); ++checked_changes_) {
     const Revision revision = changes[checked_changes_].id.revision;
     if (std::exchange(checked, revision) != revision) {
+      counts_.revisions += is_in_phase() ? 0 : 1;
+      if (world_.recorder.on() && !reference.has_machine()) {
+        revisions_.Add(RevisionEvidence(revision), changes[checked_changes_].key);
+      }
       Call("CheckState()", EvidenceOf(reference, revision),
-           [&] { workload_->CheckState(CommittedAt(reference, revision)); });
+           [&] { workload_->CheckState(CommittedAt(*this, revision)); });
     }
   }
   CheckTimeouts();
@@ -273,9 +410,12 @@ void ApplicationRun::CheckTimeouts() const {
 }
 
 void ApplicationRun::CheckEnd() {
+  if (awaits_final_action_) {
+    return;
+  }
   const Reference& reference = world_.judge.reference();
   Call("CheckEnd()", EvidenceOf(reference, reference.revision()),
-       [&] { workload_->CheckEnd(CommittedAt(reference, reference.revision())); });
+       [&] { workload_->CheckEnd(CommittedAt(*this, reference.revision())); });
 }
 
 }  // namespace lockstep::sim

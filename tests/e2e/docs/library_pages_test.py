@@ -85,6 +85,21 @@ def test_hunt_artifacts(project):
             assert f'{name} on Lockstep ' in text and '-sim run --' in text, file
 
 
+def test_printed_commands_keep_the_parameter(project):
+    for command in next(project.glob('ledger-hunt/01-*/repeat.txt')).read_text().splitlines()[:2]:
+        code, output = shell(command, project, {})
+        assert code == 1 and '\nparameters  accounts=2\n' in output, output
+        assert re.search(r'^actions .* 1 first-deposit.*\ncalls .*\nrevisions +\d+\nprobes ', output, re.MULTILINE)
+    code, output = shell('build/ledger-sim run --seed 1 --parameter acounts=2', project, {})
+    assert code == 2 and 'there is no parameter "acounts"' in output
+
+
+def test_run_warns_if_nothing_changed(project):
+    (project / 'empty.plan').write_text('lockstep-plan 1\napplication ledger\n')
+    code, output = shell('build/ledger-sim run --plan empty.plan', project, {})
+    assert code == 0 and 'warning     no planned action changed a key' in output
+
+
 def test_examples_build_with_a_subproject(directory):
     """Compiles only one example and a sample of the libraries."""
     project = shutil.copytree(ROOT / 'docs/examples', directory / 'with-subproject')

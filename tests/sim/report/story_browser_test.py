@@ -300,6 +300,10 @@ def check_faults_near_the_proof(page):
     assert 'A  still active for=60.0' in texts and 'B  shortly before for=1.0' in texts, texts
 
 
+def check_faults_that_delayed_a_command(page):
+    assert page.js('lockstep.suspects.map(lockstep.text)') == ['still active for=60.0'] + ['elsewhere for=9.0'] * 2
+
+
 def check_singulars(page):
     assert '3 nodes, 1 client · plan: 1 operation, 0 faults' in page.element('facts').text, page.element('facts').text
 
@@ -421,6 +425,7 @@ def main():
             check_filters, check_search, check_themes, check_narrow)]
         checks += [(check_failing, failing), (check_large, large), (check_truncated_logs, large)]
         checks += [(check_provenance, failing), (check_note, failing), (check_faults_near_the_proof, faults),
+                   (check_faults_that_delayed_a_command, os.path.join(folder, 'delayed.html')),
                    (check_singulars, faults), (check_no_labels_overlap, busy), (check_no_labels_overlap, failing)]
         print(f'1..{len(checks) + 2}')
         try:

@@ -3,6 +3,7 @@
 //   failing.html  the same with a verdict that names two leaders, a message, an operation and
 //                 a note, and whose text tries to leave its place
 //   faults.html   a violation on one node, among faults of which few are near it
+//   delayed.html  the same faults, and a proof that has only a command, which some of them delayed
 //   large.html    a run of more than 100,000 events in which a log is truncated
 
 #include <algorithm>
@@ -46,7 +47,7 @@ void Write(const std::string& path, const Plan& plan, const std::vector<story::E
   std::printf("%s: %zu events, %ld bytes\n", path.c_str(), events.size(), bytes);
 }
 
-void WriteFaults(const std::string& path) {
+void WriteFaults(const std::string& folder) {
   Plan plan;
   plan.settings.nodes = 3;
   plan.settings.clients = 1;
@@ -80,7 +81,23 @@ void WriteFaults(const std::string& path) {
                     .kind = story::Kind::kVerdict,
                     .what = "a property",
                     .evidence = {{.kind = Evidence::Kind::kSent, .node = {1}}}});
-  Write(path, plan, events);
+  Write(folder + "/faults.html", plan, events);
+
+  using enum story::Kind;
+  events.resize(events.size() - 2);
+  events.push_back({.at = at(33), .kind = kCall, .node = {2}, .client = 0, .number = 1});
+  events.push_back(
+      {.at = at(35), .kind = kCallEnd, .what = "unknown", .node = {2}, .client = 0, .number = 1});
+  events.push_back({.at = at(45),
+                    .kind = kExecute,
+                    .what = "response",
+                    .index = {5},
+                    .text = "\"release\" returns \"ok\" (sent by client 0 at 33.000000)"});
+  events.push_back({.at = at(45),
+                    .kind = kVerdict,
+                    .what = "a property",
+                    .evidence = {{.kind = Evidence::Kind::kExecuted, .index = {5}}}});
+  Write(folder + "/delayed.html", plan, events);
 }
 
 }  // namespace
@@ -116,7 +133,7 @@ int main(int argc, char** argv) {
                                    .number = 1'000'000,
                                    .text = "balance <i>90</i>"});
   Write(folder + "/failing.html", plan, events);
-  WriteFaults(folder + "/faults.html");
+  WriteFaults(folder);
 
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     const Plan large = lockstep::sim::DrawBenchmarkPlan(seed, 200);

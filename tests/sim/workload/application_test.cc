@@ -4,26 +4,35 @@
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
+#include <unistd.h>
 
+#include <csignal>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "net/client.h"
 #include "net/client/lease_keeper.h"
 #include "net/client/lock.h"
 #include "net/client/watcher.h"
 #include "sim/gtest.h"
+#include "sim/hunt/hunt.h"
+#include "sim/hunt/shrink.h"
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/rapidcheck.h"
+#include "sim/report/proof.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
@@ -33,12 +42,18 @@ struct Hooks {
   std::function<void(Actor&)> perform;
   std::function<void(const Committed&)> check_state = [](const Committed&) {};
   std::function<void(const Committed&)> check_end = [](const Committed&) {};
+  std::function<void(Actor&)> set_up = nullptr;
+  std::function<void(Actor&)> finish = nullptr;
 };
 
 class HookedWorkload final : public Workload {
  public:
   explicit HookedWorkload(Hooks hooks) : hooks_(std::move(hooks)) {}
-  void Perform(std::string_view, Actor& actor) override { hooks_.perform(actor); }
+  void Perform(std::string_view action, Actor& actor) override {
+    (action == "set-up"   ? hooks_.set_up
+     : action == "finish" ? hooks_.finish
+                          : hooks_.perform)(actor);
+  }
   void CheckState(const Committed& data) override { hooks_.check_state(data); }
   void CheckEnd(const Committed& data) override { hooks_.check_end(data); }
 
@@ -47,9 +62,11 @@ class HookedWorkload final : public Workload {
 };
 
 Application ApplicationOf(const Hooks& hooks) {
-  return {.name = "app", .actions = {{"act", 1}}, .workload = [hooks] {
-            return std::make_unique<HookedWorkload>(hooks);
-          }};
+  return {.name = "app",
+          .actions = {{"act", 1}},
+          .workload = [hooks] { return std::make_unique<HookedWorkload>(hooks); },
+          .setup_action = hooks.set_up ? "set-up" : "",
+          .final_action = hooks.finish ? "finish" : ""};
 }
 
 constexpr char kTwoActions[] =
@@ -69,11 +86,14 @@ std::string VerdictOf(const Application& application, const std::string& more_li
 }
 
 // CommandCounter counts its commands. `Flaw` selects a planted bug.
-enum class Flaw : std::uint8_t { kNone, kUnsaved, kGlobal, kUnloadable };
+enum class Flaw : std::uint8_t { kNone, kUnsaved, kGlobal, kUnloadable, kCrashes };
 template <Flaw kFlaw>
 class CommandCounter final : public StateMachine {
  public:
   std::string Apply(std::string_view) override {
+    if (kFlaw == Flaw::kCrashes) {
+      std::raise(SIGKILL);
+    }
     static int calls = 0;
     count_ = kFlaw == Flaw::kGlobal ? ++calls : count_ + 1;
     return Query("");
@@ -269,6 +289,9 @@ TEST(ApplicationTest, AnInvalidApplicationIsRefused) {
   EXPECT_NE(problem([](Application& each) { each.actions.push_back({"act"}); }), "");
   EXPECT_NE(problem([](Application& each) { each.actions[0].per_second = 0; }), "");
   EXPECT_NE(problem([](Application& each) { each.state_machine = {"name", nullptr}; }), "");
+  EXPECT_NE(problem([](Application& each) { each.setup_action = "act"; }), "");
+  EXPECT_NE(problem([](Application& each) { each.probes = {"two\nlines"}; }), "");
+  EXPECT_NE(problem([](Application& each) { each.parameters["name"] = "two words"; }), "");
 }
 
 Application FailsInOneActionOfFive() {
@@ -305,6 +328,193 @@ TEST(ApplicationTest, RapidCheckShrinksThePlan) {
   ASSERT_TRUE(result.is<rc::detail::FailureResult>());
   const std::string& report = result.get<rc::detail::FailureResult>().description;
   ExpectOneStep(application, report.substr(0, report.rfind('\n')));
+}
+
+// Test doubles that were written for release 0.3 must not become abstract.
+struct ActorDouble final : Actor {
+  net::Client& client() override { throw std::logic_error("no client"); }
+  std::uint64_t client_id() const override { return 0; }
+  std::uint64_t restarts() const override { return 0; }
+  std::uint64_t Choose(std::uint64_t) override { return 0; }
+  void Sleep(Duration) override {}
+  void Note(const std::string&) override {}
+};
+static_assert(!std::is_abstract_v<ActorDouble>);
+
+Plan TwoActionsAnd(const Application& application, const std::string& more_lines) {
+  std::string error;
+  return ReadPlan(kTwoActions + more_lines, &error, &application).value();
+}
+
+void PutAKey(Actor& actor) { actor.client().Put("key", "value"); }
+
+struct Hunted {
+  int code = 0;
+  std::string text;
+  nlohmann::json json;
+};
+
+Hunted HuntOf(const Application& application, HuntOptions options) {
+  options.application = &application;
+  options.json = true;
+  testing::internal::CaptureStdout();
+  testing::internal::CaptureStderr();
+  const int code = Hunt(options, "app-sim");
+  return {code, testing::internal::GetCapturedStderr(),
+          nlohmann::json::parse(testing::internal::GetCapturedStdout())};
+}
+
+void ExpectHas(const std::string& text, const std::string& part, bool has = true) {
+  EXPECT_EQ(absl::StrContains(text, part), has) << part << "\nin:\n" << text;
+}
+
+TEST(ApplicationTest, RequiredProbesMustBeReached) {
+  Application application =
+      ApplicationOf({.perform = [](Actor& actor) { actor.Reached("acted"); },
+                     .check_end = [](const Committed& data) { data.Reached("ended"); }});
+  ExpectHas(VerdictOf(application), "Application::probes does not list \"acted\"");
+  application.probes = {"acted", "ended"};
+  EXPECT_EQ(HuntOf(application, {.seeds = 1, .require_probes = true}).code, kExitClean);
+  application.probes.emplace_back("rare state");
+  Hunted hunted = HuntOf(application, {.seeds = 2, .require_probes = true});
+  EXPECT_EQ(hunted.code, kExitFailure);
+  ExpectHas(hunted.text, " acted, 2 ended, 0 rare state\nnever reached: rare state\n");
+  EXPECT_EQ(hunted.json["application"]["never_reached"].dump(), "[\"rare state\"]");
+  EXPECT_EQ(FindFailure(application, {.seeds = 1, .require_probes = true}),
+            "never reached: rare state");
+  EXPECT_TRUE(Survives(application, {.seeds = 1}));
+}
+
+TEST(ApplicationTest, CountsActionsCallsAndRevisions) {
+  const Application application = ApplicationOf({PutAKey});
+  const ApplicationCounts counts = RunPlan(TwoActionsAnd(application, "set nodes 1\n")).application;
+  EXPECT_EQ(counts.actions.at("act"), 2U);
+  EXPECT_EQ(counts.calls.ok, 4U) << "each client opens a session, and puts";
+  EXPECT_EQ(counts.calls.failed + counts.calls.unknown, 0U);
+  EXPECT_EQ(counts.revisions, 2U);
+  const auto calls =
+      RunPlan(TwoActionsAnd(application, "at 1 crash-all for=2\n")).application.calls;
+  EXPECT_GT(calls.failed, 0U);
+}
+
+TEST(ApplicationTest, AHuntWarnsIfOnlyTheSetupChangedAKey) {
+  Hunted idle = HuntOf(ApplicationOf({.perform = [](Actor&) {}, .set_up = PutAKey}), {.seeds = 3});
+  ExpectHas(idle.text, " act, 3 set-up\ncalls: ");
+  ExpectHas(idle.text, "revisions: 0\nwarning: no planned action changed a key");
+  ExpectHas(idle.text, "would have been missed", false);
+  EXPECT_EQ(idle.json["application"]["warnings"].size(), 1U);
+  const Hunted busy = HuntOf(ApplicationOf({PutAKey}), {.seeds = 1});
+  ExpectHas(busy.text, "warning", false);
+  ExpectHas(busy.text, "\n1 seed from 1 ");
+}
+
+TEST(ApplicationTest, PlansAndCommandsRecordParameters) {
+  Application application =
+      ApplicationOf({[](Actor& actor) { Require(false, "mode", actor.ParameterValue("mode")); }});
+  ExpectHas(VerdictOf(application), "Application::parameters does not list \"mode\"");
+  application.parameters["mode"] = "safe";
+  ExpectHas(PlanOfSeed(application, 1), "\nparameter mode=safe\n");
+  EXPECT_EQ(VerdictOf(application), "mode: safe");
+  EXPECT_EQ(VerdictOf(application, "parameter mood=x\n"), "line 6: there is no parameter \"mood\"");
+
+  const std::string directory = testing::TempDir() + "application_" + std::to_string(getpid());
+  HuntOptions options{.seeds = 1,
+                      .shrink_time = Duration{1},
+                      .folder = directory,
+                      .resume = true,
+                      .parameters = {{"mode", "a;b"}}};
+  const Hunted hunted = HuntOf(application, options);
+  const std::string shrunk = directory + "/01-mode/shrunk.txt";
+  ExpectHas(hunted.text, "to repeat: app-sim run --seed 1 --parameter mode='a;b'\n");
+  ExpectHas(hunted.text, "stopped early\n  to shrink further: app-sim shrink --plan " + shrunk);
+  ExpectHas(ReplayPlanFile(application, shrunk).value_or(""), "# a;b\n");
+  EXPECT_EQ(HuntOf(application, options).json["application"], hunted.json["application"]);
+  options.application = &application;
+  options.parameters.clear();
+  EXPECT_EQ(Hunt(options, "app-sim"), kExitUsage) << "--resume needs the same parameters";
+  std::filesystem::remove_all(directory);
+}
+
+TEST(ApplicationTest, SetupPrecedesThePlanAndTheFinalActionFollowsIt) {
+  std::string order;
+  const auto step = [&order](char name, Duration takes) {
+    return [=, &order](Actor& actor) {
+      actor.Sleep(takes);
+      order += actor.client().Put("key", "value").done() ? name : '!';
+    };
+  };
+  const Application application = ApplicationOf(
+      {.perform = step('a', Seconds(1)),
+       .check_end =
+           [&order](const Committed&) { Require(false, "order", std::exchange(order, "")); },
+       .set_up = step('s', Seconds(9)),
+       .finish = step('f', Seconds(1))});
+  EXPECT_EQ(VerdictOf(application, "at 0 crash-all for=2\n"), "order: saaf");
+  EXPECT_EQ(VerdictOf(application, "at 2.5 client-restart client=0\n"), "order: saf");
+  EXPECT_EQ(VerdictOf(application, "set loss_permille 1000\nat 1 client-restart client=0\n"),
+            "order: sf");
+}
+
+TEST(ApplicationTest, APhaseThatDoesNotReturnIsAHang) {
+  const auto sleep = [](Actor& actor) { actor.Sleep(Seconds(1000)); };
+  for (Application application : {ApplicationOf({.perform = PutAKey, .set_up = sleep}),
+                                  ApplicationOf({.perform = PutAKey, .finish = sleep})}) {
+    application.action_timeout = Seconds(5);
+    ExpectHas(VerdictOf(application),
+              "hang: the action " + application.setup_action + application.final_action);
+  }
+}
+
+TEST(ApplicationTest, ACrashNamesTheCallbackAndTheCommand) {
+  Application application =
+      ApplicationOf({[](Actor& actor) { actor.client().Apply("tally", "add 7"); }});
+  application.state_machine = StateMachineTypeOf<CommandCounter<Flaw::kCrashes>>("tally");
+  const std::string text = HuntOf(application, {.seeds = 3, .shrink = false}).text;
+  ExpectHas(text, "the process crashed (signal: Killed)\n");
+  ExpectHas(text, "in progress at the crash: Apply(\"add 7\")\n");
+  ExpectHas(text, "after 0 events", false);
+}
+
+TEST(ApplicationTest, TheProofHasTheCommandsOrRevisionsThatTheVerdictConcerns) {
+  for (const bool has_machine : {true, false}) {
+    Application application = ApplicationOf({[has_machine](Actor& actor) {
+      for (int job = 100; job < 120; ++job) {
+        const std::string name = std::to_string(job);
+        actor.Note("releases " + name);
+        has_machine ? actor.client().Apply("tally", "release " + name).done()
+                    : actor.client().Put("job/" + name, "free").done();
+      }
+      Require(false, "one worker", "job 102 has two");
+    }});
+    if (has_machine) {
+      application.state_machine = StateMachineTypeOf<CommandCounter<Flaw::kNone>>("tally");
+    }
+    story::Recorder recorder;
+    RunPlan(TwoActionsAnd(application, ""), {.listener = &recorder});
+    std::string proof;
+    for (const std::size_t i : story::ProofOf(recorder.events())) {
+      proof += recorder.events()[i].text + "\n";
+    }
+    ExpectHas(proof, has_machine
+                         ? "releases 102\n\"release 102\" returns \"3\" (sent by client 0 at 2."
+                         : "releases 102\nrevision 4: put job/102");
+    ExpectHas(proof, "releases 103", false);
+  }
+}
+
+TEST(ApplicationTest, ShrinkingReplacesAnOutageOfNodesByAClientCut) {
+  const Application application = ApplicationOf({[](Actor& actor) {
+    const Instant began = actor.client().environment().Now();
+    PutAKey(actor);
+    Require(actor.client().environment().Now() < began + Milliseconds(1900), "prompt", "late");
+  }});
+  const std::optional<ShrinkResult> shrunk =
+      Shrink(TwoActionsAnd(application, "at 1.9 crash node=1 for=3\nat 1.9 crash node=2 for=3\n"),
+             {.time = Seconds(500)});
+  ASSERT_TRUE(shrunk.has_value());
+  EXPECT_EQ(shrunk->plan.settings.nodes, 1);
+  ASSERT_EQ(shrunk->plan.faults.size(), 1U);
+  EXPECT_EQ(shrunk->plan.faults[0].kind, FaultKind::kClientCut);
 }
 
 }  // namespace
