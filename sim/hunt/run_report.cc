@@ -12,8 +12,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes, a line of JSON about the
-// application and, if the run failed, 'E' (excused) or 'F', the property, a zero byte and the text. Writer
+// Calls visit(field) for each fixed-size field of a RunResult. A report consists of their bytes, a line of JSON about
+// the application and, if the run failed, 'E' (excused) or 'F', the property, a zero byte and the text. Writer
 // and reader are the same program.
 template <class Result, class Visit>
 void VisitFixedFields(Result& result, const Visit& visit) {
