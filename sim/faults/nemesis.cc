@@ -127,9 +127,6 @@ void Nemesis::EndAll() {
   for (std::size_t i = 0; i < faults_.size(); ++i) {
     End(i);
   }
-  for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
-    node->DisarmCrashes();
-  }
   StartAll();
 }
 

@@ -18,6 +18,14 @@ namespace lockstep::sim {
 // The cluster has bootstrapped by this time.
 inline constexpr SimTime kProgramStart = SimTime{} + Seconds(10);
 
+// The general faults that such a plan may have. They can be healed, and leave each member at its port.
+inline constexpr FaultKind kServedClusterFaults[] = {
+    FaultKind::kCrash,     FaultKind::kCrashAll,  FaultKind::kStop,     FaultKind::kPause,
+    FaultKind::kTransfer,  FaultKind::kPartition, FaultKind::kOneWay,   FaultKind::kCutLink,
+    FaultKind::kIsolate,   FaultKind::kSlowLink,  FaultKind::kFlapLink, FaultKind::kClog,
+    FaultKind::kLoss,      FaultKind::kDelay,     FaultKind::kSlowDisk, FaultKind::kClockJump,
+    FaultKind::kClockDrift};
+
 struct ProgramInput {
   enum class Kind : std::uint8_t {
     kCall,    // begins a unary call with the request `data`

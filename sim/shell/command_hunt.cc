@@ -243,7 +243,7 @@ class CommandSubject final : public ExternalSubject {
 
   void Save(const LiveResult& result, const std::string& directory) const {
     std::filesystem::create_directories(directory);
-    ReplaceFile(directory + "/plan.txt", WritePlan(result.recorded));
+    ReplaceFile(directory + "/plan.txt", RecordedPlan(result));
     ReplaceFile(directory + "/output.txt", result.output);
     WriteReportOf(result, directory + "/story.html",
                   program_ + " run --plan " + ShellQuoted(directory + "/plan.txt"));

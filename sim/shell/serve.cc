@@ -65,7 +65,7 @@ int ServeOrThrow(const ServeCommand& command, const std::string& program) {
   const std::string to_repeat =
       command.record ? program + " run --plan " + ShellQuoted(*command.record) : "";
   if (command.record.has_value()) {
-    if (!(std::ofstream(*command.record) << WritePlan(result.recorded) << std::flush)) {
+    if (!(std::ofstream(*command.record) << RecordedPlan(result) << std::flush)) {
       ThrowCannotWrite(*command.record);
     }
     absl::FPrintF(stderr, "lockstep-sim: recorded %s with trace hash %s; to replay: %s\n",
@@ -99,6 +99,11 @@ Plan PlanOf(const ServeCommand& command) {
   std::ranges::stable_sort(plan->faults, {}, &Fault::at);
   plan->recording.fails_on_hints |= command.fails_on_hints;
   return *std::move(plan);
+}
+
+std::string RecordedPlan(const LiveResult& result) {
+  return absl::StrFormat("# %s, trace hash %s\n%s", VersionOf(nullptr),
+                         result.run.fingerprint.ToString(), WritePlan(result.recorded));
 }
 
 void WriteReportOf(const LiveResult& result, const std::string& path,

@@ -18,6 +18,9 @@ int HuntCommand(const ServeCommand& command, HuntOptions options, const std::str
 // Returns the plan that the flags ask for.
 Plan PlanOf(const ServeCommand& command);
 
+// Returns the recording as a plan, with its version and trace hash in a comment.
+std::string RecordedPlan(const LiveResult& result);
+
 // Replays the run, and writes its HTML report to `path`. The report cites the command `to_repeat`. Throws
 // std::runtime_error if that fails, or if the replay differs.
 void WriteReportOf(const LiveResult& result, const std::string& path, const std::string& to_repeat);

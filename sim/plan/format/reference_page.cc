@@ -84,8 +84,7 @@ space is `\040`.
 
 With `on=KIND`, a fault waits for a request: a `read`, `write`, `watch`, `lease`, or any `request`. `prefix=BYTES` counts only those that
 name such a key, and `nth=N` takes the n-th. The first three faults below default to the next write, and all others begin at once.
-With `for=forever`, those below last until `heal`. The faults above are available too, except drills, disk stalls, `clock-step-back`, those of simulated clients, and those
-that lose files or change the membership.
+With `for=forever`, those below last until `heal`.
 
 | fault | fields | effect |
 |---|---|---|
@@ -159,6 +158,11 @@ std::string PlanReferencePage() {
   for (const FaultRow& row : ProgramFaultRows()) {
     absl::StrAppend(&page, "| `", row.name, "` | ", FieldsOf(row), " | ", row.help, " |\n");
   }
+  const auto append_name = [](std::string* to, FaultKind kind) {
+    absl::StrAppend(to, "`", RowOf(kind).name, "`");
+  };
+  absl::StrAppend(&page, "\nOf the [other faults](#faults), these are available: ",
+                  absl::StrJoin(kServedClusterFaults, ", ", append_name), ".\n");
   page += kOperations;
   for (const ActionRow& row : ActionRows()) {
     absl::StrAppend(

@@ -269,14 +269,9 @@ bool IsNode(const Plan& plan, std::uint64_t id) {
   return id >= 1 && id <= static_cast<std::uint64_t>(plan.settings.nodes);
 }
 
-// Faults of simulated clients and drills would have no effect, each port needs its member, and no stall can be healed.
-// No real monotonic clock steps back.
 bool SuitsProgram(const Fault& fault) {
-  const FaultRow& row = RowOf(fault.kind);
-  return !fault.trigger.has_value() && fault.kind != FaultKind::kClockStepBack &&
-         fault.kind != FaultKind::kDiskStall && fault.kind != FaultKind::kStateStall &&
-         !row.client && !row.is_drill && !row.corrupts_files && !row.is_beyond_model &&
-         (!row.only_in_scenarios || fault.kind == FaultKind::kTransfer);
+  return !fault.trigger.has_value() && (fault.kind >= FaultKind::kLoseResponse ||
+                                        std::ranges::count(kServedClusterFaults, fault.kind) != 0);
 }
 
 std::string ValidateFault(const Plan& plan, const Fault& fault) {
