@@ -1,5 +1,6 @@
 // Compares an external program's traffic with the committed data, and finds patterns that usually are bugs of that
 // program. They are only hints, since its intent is unknown. docs/simulator/serve.md has the rules.
+// A note is an event that a correct program survives, and so is reported only after a failure.
 
 #ifndef LOCKSTEP_SIM_PROGRAM_HINTS_H_
 #define LOCKSTEP_SIM_PROGRAM_HINTS_H_
@@ -46,7 +47,7 @@ class WriteHints {
 
   // Whether the client behind `connection` is known to use `lease`.
   bool UsesLease(std::uint64_t connection, LeaseId lease) const;
-  void AddTo(std::vector<Hint>* hints) const;
+  void AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const;
 
  private:
   // Also a lease grant, since that shows that a client has noticed the loss of its lock.
@@ -73,6 +74,10 @@ class WriteHints {
   std::string DescribeRepeat(const ModelStore::Change& first, const Write& retry) const;
   std::optional<Hint> FindRepeat(Writes::const_iterator write,
                                  const std::set<Revision>& claimed) const;
+  // Adds the last write that took effect despite an error, and the last key that expired.
+  void AddNotesTo(const std::set<Revision>& claimed, std::vector<Hint>* notes) const;
+  // Returns the revision at which the key of a successful put vanished, if its lease has expired. Otherwise returns 0.
+  Revision ExpiryOf(const Write& put) const;
   std::optional<Hint> FindUnfencedWrite(Writes::const_iterator lock,
                                         const std::set<Revision>& claimed) const;
 
@@ -95,7 +100,7 @@ class WatchHints {
   void Sent(std::uint64_t call, const RequestInfo& request);
   void Received(std::uint64_t call, const std::string& response);
   void Ended(std::uint64_t call, bool is_broken);
-  void AddTo(std::vector<Hint>* hints) const;
+  void AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const;
 
  private:
   struct Range {
@@ -116,14 +121,19 @@ class WatchHints {
   Range& RangeOf(const kv::KeyRange& keys) { return ranges_[{keys.key, keys.end}]; }
   Range& Created(std::uint64_t call, const RequestInfo& request, SimTime sent, Revision current);
   void Closed(std::uint64_t call, Range& range, bool is_broken) const;
+  // Returns the first change of `keys` in (after, last], or null.
+  const ModelStore::Change* FirstChange(const kv::KeyRange& keys, Revision after,
+                                        Revision last) const;
   // Returns the ranges that begin within `keys`, and creates that of `keys` itself.
   std::vector<Range*> RangesIn(const kv::KeyRange& keys);
 
   const ModelStore& store_;
   const Scheduler& scheduler_;
   std::map<std::pair<std::string, std::string>, Range> ranges_;
-  std::map<std::uint64_t, RequestInfo> reads_;  // in flight, by call
-  std::map<std::uint64_t, Stream> streams_;     // by call
+  std::map<std::uint64_t, std::pair<RequestInfo, Revision>>
+      reads_;  // by call, with the revision at its start
+  std::optional<Hint> last_stale_read_;
+  std::map<std::uint64_t, Stream> streams_;  // by call
 };
 
 }  // namespace lockstep::sim

@@ -119,7 +119,7 @@ void Program::Send(Call& call, const std::string& request) {
   triggering_ = &call;
   for (Armed& armed : armed_) {
     const RequestTrigger trigger = armed.fault.request.value_or(RequestTrigger());
-    if (info.Matches(trigger) && ++armed.matches == trigger.nth) {
+    if (info.Matches(trigger) && ++armed.matches == trigger.nth && HasTarget(armed.fault.kind)) {
       begin_fault_(armed.fault);
     }
   }
@@ -199,6 +199,9 @@ void Program::Deliver(Call& call, std::optional<std::string> response,
     const bool is_canceled = end->code == absl::StatusCode::kCancelled;
     const history::Outcome outcome =
         is_canceled && call.is_watch() ? history::Outcome::kOk : call.method.OutcomeOf(*end);
+    ++(outcome == history::Outcome::kOk     ? counts_.ok
+       : outcome == history::Outcome::kFail ? counts_.failed
+                                            : counts_.unknown);
     write_hints_.Ended(number, outcome);
     watch_hints_.Ended(number, /*is_broken=*/end->code == absl::StatusCode::kUnavailable);
     if (world_.recorder.on()) {
@@ -228,6 +231,12 @@ void Program::RecordMessage(const Call& call, const char* what, const std::strin
 }
 
 // ---- Faults
+
+bool Program::HasTarget(FaultKind kind) const {
+  return kind == FaultKind::kExpireToken
+             ? !tokens_.empty()
+             : kind != FaultKind::kExpireLease || ChooseLease() != LeaseId();
+}
 
 void Program::FaultBegins(const Fault& fault, const std::string& description) {
   begun_.push_back(fault);
@@ -296,27 +305,37 @@ LeaseId Program::ChooseLease() const {
 
 void Program::Exit(const std::string& failure) {
   std::vector<Hint> hints;
-  watch_hints_.AddTo(&hints);
-  write_hints_.AddTo(&hints);
-  for (const Hint& hint : hints) {
-    log_.push_back("hint: " + hint.text);
-    world_.recorder.Record(
-        {.kind = story::Kind::kNote, .what = "hint", .client = 0, .text = log_.back()});
-  }
-  if (failure.empty() && (hints.empty() || !world_.plan.recording.fails_on_hints)) {
+  std::vector<Hint> notes;
+  watch_hints_.AddTo(&hints, &notes);
+  write_hints_.AddTo(&hints, &notes);
+  if (failure.empty() && hints.empty()) {
     return;
   }
-  std::vector<Evidence> evidence = hints.empty() ? std::vector<Evidence>() : hints.front().evidence;
-  if (hints.empty() && last_call_ != 0) {
-    evidence.assign(triggers_.end() - std::min(std::ssize(triggers_), kTriggersInProof),
+  const std::string kind = hints.empty() ? "note" : "hint";
+  const std::vector<Hint>& findings = hints.empty() ? notes : hints;
+  for (const Hint& finding : findings) {
+    log_.push_back(kind + ": " + finding.text);
+    world_.recorder.Record(
+        {.kind = story::Kind::kNote, .what = kind, .client = 0, .text = log_.back()});
+  }
+  if (failure.empty() && !world_.plan.recording.fails_on_hints) {
+    return;
+  }
+  std::vector<Evidence> evidence =
+      findings.empty() ? std::vector<Evidence>() : findings.front().evidence;
+  if (hints.empty()) {
+    evidence.insert(evidence.end(),
+                    triggers_.end() - std::min(std::ssize(triggers_), kTriggersInProof),
                     triggers_.end());
+  }
+  if (findings.empty() && last_call_ != 0) {
     evidence.push_back(CallEvidence(last_call_));
   }
-  const std::string first_line =
+  std::string text =
       failure.empty() ? hints.front().text.substr(0, hints.front().text.find(':')) : failure;
-  throw Violation::OfApplication(
-      failure.empty() ? kProgramHint : kProgramFailed,
-      absl::StrCat(first_line, log_.empty() ? "" : "\n", absl::StrJoin(log_, "\n")), evidence);
+  text.insert(std::min(text.find('\n'), text.size()),
+              log_.empty() ? "" : "\n" + absl::StrJoin(log_, "\n"));
+  throw Violation::OfApplication(failure.empty() ? kProgramHint : kProgramFailed, text, evidence);
 }
 
 }  // namespace lockstep::sim

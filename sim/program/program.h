@@ -49,6 +49,7 @@ class Program {
   void Handle(const ProgramInput& input);
   // Throws Violation if `failure` is not empty, or if there is a hint and the plan says so.
   void Exit(const std::string& failure);
+  const story::OperationCounts& counts() const { return counts_; }
   std::function<void(ProgramOutput)> on_output = [](const ProgramOutput&) {};
 
   // Begins `fault` at the request that its trigger names, counted from now. Without a trigger, that is the next write.
@@ -91,6 +92,8 @@ class Program {
   void Deliver(Call& call, std::optional<std::string> response, std::optional<net::CallStatus> end);
   void RecordMessage(const Call& call, const char* what, const std::string& text);
   void EraseSoon(const Call& call);
+  // False if there is no token or lease for the fault to expire.
+  bool HasTarget(FaultKind kind) const;
 
   UserWorld& world_;
   Trace& trace_;
@@ -104,6 +107,7 @@ class Program {
   std::set<std::string> tokens_;
   std::set<std::string> expired_tokens_;
 
+  story::OperationCounts counts_;
   std::vector<Fault> begun_;
   std::vector<std::string> log_;
   std::vector<Evidence> triggers_;                        // the calls that have met a fault

@@ -26,11 +26,21 @@ std::vector<WatchHints::Range*> WatchHints::RangesIn(const kv::KeyRange& keys) {
   return ranges;
 }
 
+const ModelStore::Change* WatchHints::FirstChange(const kv::KeyRange& keys, Revision after,
+                                                  Revision last) const {
+  for (const ModelStore::Change& change : store_.ChangesBetween(std::min(after, last), last)) {
+    if (ModelStore::IsIn(change.key, keys)) {
+      return &change;
+    }
+  }
+  return nullptr;
+}
+
 void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
   if (request.kind == RequestKind::kWatch) {
     streams_[call].creating.emplace_back(request, scheduler_.now());
   } else if (request.kind == RequestKind::kRead && !request.has_session) {
-    reads_[call] = request;
+    reads_[call] = {request, store_.revision()};
     for (const kv::KeyRange& keys : request.ranges) {
       for (Range* const range : RangesIn(keys)) {
         if (scheduler_.now() <= range->gap_read_by) {
@@ -43,10 +53,19 @@ void WatchHints::Sent(std::uint64_t call, const RequestInfo& request) {
 
 void WatchHints::Received(std::uint64_t call, const std::string& response) {
   if (const auto read = reads_.find(call); read != reads_.end()) {
-    const Revision revision = read->second.revision > 0
-                                  ? Revision{static_cast<std::uint64_t>(read->second.revision)}
+    const auto& [request, committed] = read->second;
+    const Revision revision = request.revision > 0
+                                  ? Revision{static_cast<std::uint64_t>(request.revision)}
                                   : RevisionOfResponse(response);
-    for (const kv::KeyRange& keys : read->second.ranges) {
+    for (const kv::KeyRange& keys : request.ranges) {
+      if (const auto* const missed =
+              request.revision > 0 ? nullptr : FirstChange(keys, revision, committed)) {
+        last_stale_read_ = {
+            absl::StrCat("a serializable read of ", Describe(keys),
+                         " was stale: it missed the change of ", Quoted(missed->key),
+                         " at revision ", missed->id.revision.value),
+            {CallEvidence(call), RevisionEvidence(missed->id.revision)}};
+      }
       for (Range* const covered : RangesIn(keys)) {
         covered->known = std::max(covered->known, revision);
       }
@@ -92,11 +111,8 @@ WatchHints::Range& WatchHints::Created(std::uint64_t call, const RequestInfo& re
       request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision - 1)} : current);
   const bool continues =
       range.watches++ == 0 && range.last_call != 0 && sent <= range.continues_until;
-  if (continues && !range.gap && range.known < before) {
-    const auto changes = store_.ChangesBetween(range.known, before);
-    const auto missed = std::ranges::find_if(
-        changes, [&](const auto& change) { return ModelStore::IsIn(change.key, keys); });
-    if (missed != changes.end()) {
+  if (continues && !range.gap) {
+    if (const ModelStore::Change* const missed = FirstChange(keys, range.known, before)) {
       range.gap = {
           absl::StrCat("watch gap: a watch of ", Describe(keys), " began at revision ",
                        before.value + 1, ", but the ", range.is_broken ? "broken watch" : "read",
@@ -128,7 +144,10 @@ void WatchHints::Ended(std::uint64_t call, bool is_broken) {
   }
 }
 
-void WatchHints::AddTo(std::vector<Hint>* hints) const {
+void WatchHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const {
+  if (last_stale_read_.has_value()) {
+    notes->push_back(*last_stale_read_);
+  }
   for (const auto& [keys, range] : ranges_) {
     if (range.gap.has_value() && hints->size() < kHintsMax / 2) {
       hints->push_back(*range.gap);

@@ -193,6 +193,15 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
                   {CallEvidence(write->first), CallEvidence(later->first),
                    RevisionEvidence(first->id.revision), RevisionEvidence(retry.revision)}};
     }
+    if (!request.is_conditional && retry.revision < first->id.revision &&
+        retry.request.puts != request.puts && retry.request.puts.front().first == first->key) {
+      return Hint{
+          absl::StrCat("late write: a put of ", Quoted(first->key),
+                       " had an unknown outcome, and at revision ", first->id.revision.value,
+                       " overwrote a put that was sent after it had failed"),
+          {CallEvidence(write->first), CallEvidence(later->first),
+           RevisionEvidence(first->id.revision)}};
+    }
     const bool is_own = ClientOf(retry) != 0 && ClientOf(retry) == ClientOf(write->second);
     if (retry.request.puts == request.puts ||
         (is_own && !request.is_conditional && retry.request.puts.front().first == first->key)) {
@@ -204,14 +213,22 @@ std::optional<Hint> WriteHints::FindRepeat(Writes::const_iterator write,
 
 // ---- Writes that outlasted a lock
 
+Revision WriteHints::ExpiryOf(const Write& put) const {
+  const std::int64_t lease = put.request.lease;
+  if (put.revision == Revision() || put.request.puts.empty() ||
+      store_.leases().contains({static_cast<std::uint64_t>(lease)})) {
+    return {};
+  }
+  const Revision lost = DeletionOf(store_, put.request.puts.front().first, put.revision);
+  return revoked_.contains(lease) && revoked_.at(lease) < lost ? Revision() : lost;
+}
+
 std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
                                                   const std::set<Revision>& claimed) const {
   const Write& acquired = lock->second;
   const std::string& key = acquired.request.puts.front().first;
-  const std::int64_t lease = acquired.request.lease;
-  const Revision lost = DeletionOf(store_, key, acquired.revision);
-  if (lost == Revision() || store_.leases().contains({static_cast<std::uint64_t>(lease)}) ||
-      (revoked_.contains(lease) && revoked_.at(lease) < lost)) {
+  const Revision lost = ExpiryOf(acquired);
+  if (lost == Revision()) {
     return std::nullopt;
   }
   std::optional<Hint> hint;
@@ -246,13 +263,42 @@ std::optional<Hint> WriteHints::FindUnfencedWrite(Writes::const_iterator lock,
   return hint;
 }
 
-void WriteHints::AddTo(std::vector<Hint>* hints) const {
+void WriteHints::AddNotesTo(const std::set<Revision>& claimed, std::vector<Hint>* notes) const {
+  std::set<Revision> deleted;  // by the program
+  bool has_unknown = false;
+  bool has_expiry = false;
+  for (auto each = writes_.rbegin(); each != writes_.rend(); ++each) {
+    const Write& write = each->second;
+    if (!write.request.deletes.empty()) {
+      deleted.insert(write.revision);
+    }
+    if (const auto* const effect =
+            write.is_unknown && !has_unknown ? EffectOf(write, claimed) : nullptr) {
+      has_unknown = true;
+      notes->push_back(
+          {absl::StrCat("a write of ", Quoted(effect->key),
+                        " failed with an unknown outcome, but took effect at revision ",
+                        effect->id.revision.value),
+           {CallEvidence(each->first), RevisionEvidence(effect->id.revision)}});
+    }
+    const Revision lost = write.request.lease != 0 && !has_expiry ? ExpiryOf(write) : Revision();
+    if (lost != Revision() && !deleted.contains(lost)) {
+      has_expiry = true;
+      notes->push_back({absl::StrCat(Quoted(write.request.puts.front().first),
+                                     " expired with its lease at revision ", lost.value),
+                        {CallEvidence(each->first), RevisionEvidence(lost)}});
+    }
+  }
+}
+
+void WriteHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const {
   std::set<Revision> claimed;  // by writes whose success the program has seen
   for (const auto& [call, write] : writes_) {
     if (!write.request.puts.empty() && !write.request.locks) {
       claimed.insert(write.revision);
     }
   }
+  AddNotesTo(claimed, notes);
   for (auto each = writes_.begin(); each != writes_.end() && hints->size() < kHintsMax; ++each) {
     const Write& write = each->second;
     std::optional<Hint> hint;

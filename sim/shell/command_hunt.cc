@@ -7,12 +7,10 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/hunt_report.h"
 #include "sim/hunt/stopwatch.h"
@@ -26,23 +24,11 @@ namespace {
 
 constexpr int kRepeatsToRate = 3;  // runs that estimate how often a set of faults fails
 constexpr int kAttemptsMax = 12;   // of a set that rarely fails
-constexpr std::ptrdiff_t kOutputLinesShown = 12;
 constexpr Duration kFirstRunTimeout = Seconds(600);
 
-// Returns the failure's text, followed by the end of the command's output.
-std::string Explain(const LiveResult& result) {
-  std::string text = result.run.failure.value().text;
-  const std::vector<std::string> lines =
-      absl::StrSplit(result.output, '\n', absl::SkipWhitespace());
-  for (auto line = lines.end() - std::min(std::ssize(lines), kOutputLinesShown);
-       line != lines.end(); ++line) {
-    absl::StrAppend(&text, "\n| ",
-                    Printable(absl::StrReplaceAll(line->substr(0, 300), {{"\t", "    "}})));
-  }
-  return text;
-}
+bool HasHint(const Failure& failure) { return failure.text.find("\nhint: ") != std::string::npos; }
 
-// Finds fewer faults with which the command fails for the same cause.
+// Finds fewer faults with which the command fails for the same cause, and still gets a hint if it had one.
 class FaultShrinker {
  public:
   FaultShrinker(Plan plan, const Failure& failure, const LiveOptions& live, Duration time)
@@ -96,7 +82,8 @@ class FaultShrinker {
     Plan plan = plan_;
     plan.faults = faults;
     LiveResult result = RunLive(plan, live_);
-    if (!result.run.failure || CauseOf(*result.run.failure) != cause_ || Interrupted()) {
+    if (!result.run.failure || CauseOf(*result.run.failure) != cause_ || Interrupted() ||
+        (best_ && HasHint(*best_->run.failure) && !HasHint(*result.run.failure))) {
       return false;
     }
     plan_.faults = result.faults;  // these include any that the command injects itself
@@ -160,7 +147,6 @@ class CommandSubject final : public ExternalSubject {
         } catch (const std::runtime_error& error) {
           result.run.failure->text += std::string("\nnot saved: ") + error.what();
         }
-        result.run.failure->text = Explain(result);
         return result.run;
       }
       for (const std::string& line : result.log) {
@@ -213,7 +199,8 @@ class CommandSubject final : public ExternalSubject {
         CommandLine(
             !command_.timeout && shrinker.best()->exit_code == kExitTimedOut ? TimeoutFlag() : "",
             faults),
-        "\n    ", absl::StrReplaceAll(Explain(*shrinker.best()), {{"\n", "\n    "}}), "\n");
+        "\n    ", absl::StrReplaceAll(shrinker.best()->run.failure->text, {{"\n", "\n    "}}),
+        "\n");
   }
 
  private:
@@ -262,7 +249,7 @@ Duration RunWithoutFaults(Plan plan, const LiveOptions& live) {
   const Stopwatch watch;
   const LiveResult result = RunLive(plan, live);
   if (result.run.failure.has_value()) {
-    throw UsageError("even without faults, " + Explain(result));
+    throw UsageError("even without faults, " + result.run.failure->text);
   }
   if (result.calls == 0) {
     throw UsageError(

@@ -26,6 +26,24 @@ server::rpc::Status ServerStatusOf(const net::CallStatus& status) {
           .detail = status.detail};
 }
 
+// Ends with its client's connection, and then calls `on_end`. lockstepd still responds to a client that has half-closed,
+// which hides that a client has timed out.
+class WatchedResponse final : public server::HttpResponse {
+ public:
+  WatchedResponse(std::unique_ptr<HttpResponse> response, std::function<void()> on_end)
+      : response_(std::move(response)), on_end_(std::move(on_end)) {}
+  ~WatchedResponse() override { on_end_(); }
+  WatchedResponse(const WatchedResponse&) = delete;
+  WatchedResponse& operator=(const WatchedResponse&) = delete;
+
+  std::optional<Chunk> Next() override { return response_->Next(); }
+  bool ends_with_client() const override { return true; }
+
+ private:
+  const std::unique_ptr<HttpResponse> response_;
+  const std::function<void()> on_end_;
+};
+
 }  // namespace
 
 class Front::Stream final : public server::rpc::Exchange {
@@ -86,7 +104,7 @@ Front::Front(std::unique_ptr<server::Listener> listener, const server::rpc::Meth
     http_->Serve(connection, peer);
   };
   auto http = server::HttpServer::Start(
-      port.pages, port.api,
+      port.pages, WithCancellation(port.api),
       {.connections_bytes_max = kHttpConnectionsMax * server::HttpLimits::kConnectionBytes});
   ThrowIfError(http.status());
   http_ = *std::move(http);
@@ -107,6 +125,26 @@ Front::~Front() {
     options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
     server::rpc::Call::Return(std::move(call));
   }
+}
+
+// A connection of HTTP/1.1 has one call at a time, so its address identifies the call.
+server::HttpApi Front::WithCancellation(server::HttpApi api) {
+  api.serve = [this, serve = api.serve](server::HttpRequest request, std::function<void()> wake) {
+    const auto cancel = [this, peer = request.peer] {
+      for (const auto& [number, call] : calls_) {
+        if (*call->peer == peer) {
+          options_.submit({.kind = ProgramInput::Kind::kCancel, .call = number});
+        }
+      }
+    };
+    std::unique_ptr<server::HttpResponse> response = serve(std::move(request), std::move(wake));
+    if (!response->ends_with_client()) {
+      response = std::make_unique<WatchedResponse>(std::move(response),
+                                                   [this, cancel] { port_->Run(cancel); });
+    }
+    return response;
+  };
+  return api;
 }
 
 server::rpc::Method Front::Forwarded(const std::string& path,

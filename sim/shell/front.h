@@ -57,6 +57,7 @@ class Front {
  private:
   class Stream;
 
+  server::HttpApi WithCancellation(server::HttpApi api);
   server::rpc::Method Forwarded(const std::string& path, const server::rpc::Method& simulated);
   ProgramInput NewCall(const std::string& path, const std::string& peer,
                        const server::rpc::CallMetadata& metadata) const;

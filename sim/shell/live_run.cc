@@ -18,6 +18,8 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "core/base/parsing.h"
 #include "server/node/native/cluster_service.h"
 #include "server/shell/os/mailbox.h"
@@ -50,6 +52,18 @@ std::unique_ptr<server::Listener> BindLoopback(std::uint64_t port) {
 
 SimTime CeilToMicroseconds(SimTime time) {
   return SimTime{} + Microseconds((time.ns + 999) / 1000);
+}
+
+// Returns `text` and, unless it is empty, the end of the command's output.
+std::string WithOutput(std::string text, const std::string& output) {
+  constexpr std::ptrdiff_t kOutputLinesShown = 12;
+  const std::vector<std::string> lines = absl::StrSplit(output, '\n', absl::SkipWhitespace());
+  for (auto line = lines.end() - std::min(std::ssize(lines), kOutputLinesShown);
+       !text.empty() && line != lines.end(); ++line) {
+    absl::StrAppend(&text, "\n| ",
+                    Printable(absl::StrReplaceAll(line->substr(0, 300), {{"\t", "    "}})));
+  }
+  return text;
 }
 
 // The thread that calls Run() owns the world. The ports' threads reach it only through `tasks_`.
@@ -244,7 +258,8 @@ class LiveRun {
     const std::optional<Child::Exit> exit = child_ ? child_->Poll() : std::nullopt;
     if (exit.has_value() || (!child_ && MustStop())) {
       has_exited_ = true;
-      Handle({.kind = ProgramInput::Kind::kExit, .data = exit ? Conclude(*exit) : ""});
+      Handle({.kind = ProgramInput::Kind::kExit,
+              .data = exit ? WithOutput(Conclude(*exit), child_->output()) : ""});
     } else if (child_ && MustStop()) {
       const bool has_grace = Interrupted() && tcgetpgrp(STDIN_FILENO) == getpgrp();
       stop_at_ = stop_at_.value_or(clock_.Elapsed() + (has_grace ? kInterruptGrace : Duration()));

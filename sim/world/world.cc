@@ -164,7 +164,8 @@ World::World(const Plan& plan, Trace& trace)
     judge_.clocks().Trust();
   }
   network_.TellTo(recorder_);
-  recorder_.SetSources(judge_, clients_.counts());
+  recorder_.SetSources(judge_,
+                       plan.settings.serves_program ? program_.counts() : clients_.counts());
   SeedSqlite(Random(plan.seed).Child(kSqlite).Next());
   const Random nodes = Random(plan.seed).Child(kNodes);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {

@@ -3,7 +3,7 @@
 
 usage: run_session.py [--simulated | --secure [--proxy NAME]] BIN COMMAND...
 
-  --simulated   BIN/lockstep-sim serves the nodes, and its faults replace the signals below. Sets SESSION_SIMULATED.
+  --simulated   BIN/lockstep-sim serves the nodes, and its faults replace the signals below.
   --secure      The nodes require client certificates, and authentication is enabled (secure.py has the users). The
                 variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
   --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
@@ -59,7 +59,6 @@ class Session:
         self.skipped = ''
         self.count = 0
         environment = {**os.environ, 'PYTHONPATH': f'{HERE}:{E2E}', 'no_proxy': '127.0.0.1',
-                       'SESSION_SIMULATED': '1' if options.simulated else '',
                        'SESSION_CERTIFICATES': str(cluster.directory) if options.secure else ''}
         # The program gets its own process group, so that its children can be killed with it.
         self.process = subprocess.Popen([*options.command, ','.join(self.addresses.values())], stdin=subprocess.PIPE,

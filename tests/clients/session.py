@@ -15,7 +15,6 @@ TIMEOUT = 60
 
 # The directory with the certificates, under run_session.py --secure. Otherwise empty.
 SECURE = os.environ.get('SESSION_CERTIFICATES', '')
-SIMULATED = bool(os.environ.get('SESSION_SIMULATED'))
 
 
 def step(name: str) -> None:

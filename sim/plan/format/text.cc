@@ -397,7 +397,7 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
 
 }  // namespace
 
-std::string WritePlan(const Plan& plan) {
+std::string WritePlan(const Plan& plan, bool with_inputs) {
   std::string text = absl::StrCat(kFirstLine, "\n");
   if (plan.origin.has_value()) {
     absl::StrAppend(&text, "origin seed=", plan.origin->seed,
@@ -427,6 +427,9 @@ std::string WritePlan(const Plan& plan) {
   }
   for (const PlannedOperation& operation : plan.operations) {
     text += "op " + FormatTime(operation.at) + " " + Describe(operation) + "\n";
+  }
+  if (!with_inputs) {
+    return text;
   }
   for (const ProgramInput& input : plan.recording.inputs) {
     absl::StrAppend(&text, Describe(input), "\n");

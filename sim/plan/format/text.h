@@ -14,7 +14,7 @@ namespace lockstep::sim {
 
 // Returns text that ReadPlan() parses into an equal plan.
 // REQUIRES: Validate(plan) is empty, and the faults and operations are sorted by time.
-std::string WritePlan(const Plan& plan);
+std::string WritePlan(const Plan& plan, bool with_inputs = true);
 
 // Parses and validates a plan, and sorts it by time. On failure, returns nullopt and sets `error` to the line and the
 // cause. The plan may name `application` or, if that is null, the built-in CountersApplication().

@@ -178,7 +178,7 @@ std::string PageData(const Plan& plan, const std::vector<Event>& events,
       {"election_timeout_us", plan.settings.election_timeout_us},
       {"planned", {{"operations", plan.operations.size()}, {"faults", plan.faults.size()}}},
       {"totals", nlohmann::json::parse(JsonLine(last))["totals"]},
-      {"plan", WritePlan(plan)},
+      {"plan", WritePlan(plan, /*with_inputs=*/false)},
       {"settings", nlohmann::json::array()},
       {"proof", ProofOf(events)},
       {"about", about.value}};

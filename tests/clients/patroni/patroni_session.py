@@ -19,7 +19,7 @@ import time
 from typing import Any
 
 from harness import b64, free_ports, wait
-from session import SIMULATED, control, expect, step
+from session import control, expect, step
 
 TTL = 20  # the minimum that Patroni accepts
 SETTINGS = {'ttl': TTL, 'loop_wait': 2, 'retry_timeout': 8}
@@ -41,21 +41,18 @@ def call(address: str, path: str, body: Any) -> Any:
     return json.loads(request(address, f'/v3/{path}', body) or '{}')
 
 
-def watched(patroni: 'Patroni', members: list[str]) -> list[str]:
+def watched(members: list[str]) -> list[str]:
     """The members that have a watch."""
-    if SIMULATED:  # there are no metrics, so rely on Patroni's log
-        selected = re.findall(r'Selected new etcd server http://(\S+)', patroni.log())
-        return [member for member in members if member in selected[-1:]]
     return [member for member in members
             if re.search(r'^etcd_debugging_mvcc_watcher_total [1-9]', request(member, '/metrics'), re.MULTILINE)]
 
 
-def leader_has_the_watch(patroni: 'Patroni', members: list[str]) -> bool:
+def leader_has_the_watch(members: list[str]) -> bool:
     """Whether the leader serves the watch. If not, transfers leadership to the member that does."""
     statuses = {member: call(member, 'maintenance/status', {}) for member in members}
     ids = {member: status['header']['member_id'] for member, status in statuses.items()}
     leaders = [member for member, status in statuses.items() if status.get('leader') == ids[member]]
-    holders = watched(patroni, members)
+    holders = watched(members)
     if len(leaders) == len(holders) == 1 and leaders != holders:
         call(leaders[0], 'maintenance/transfer-leadership', {'targetID': ids[holders[0]]})
     return len(leaders) == 1 and leaders == holders
@@ -123,18 +120,18 @@ def run(patroni: Patroni, members: list[str]) -> None:
     wait('a primary', patroni.is_primary)
     wait('Patroni holds the leader key', lambda: 'the leader with the lock' in patroni.log())
     started = patroni.get('/patroni')['postmaster_start_time']
-    wait('the leader has the watch', lambda: leader_has_the_watch(patroni, members))
+    wait('the leader has the watch', lambda: leader_has_the_watch(members))
     change_settings(patroni, members[0], 1)
 
     step('the leader hangs for longer than the TTL: the watch moves, and the primary stays')
-    wait('the leader has the watch', lambda: leader_has_the_watch(patroni, members))
+    wait('the leader has the watch', lambda: leader_has_the_watch(members))
     hanging = control('pause')
     others = [member for member in members if member != hanging]
     end = time.monotonic() + TTL + 4
     while time.monotonic() < end:
         assert 'demot' not in patroni.log().lower(), 'Patroni has demoted its primary'
         time.sleep(0.5)
-    assert watched(patroni, others), 'Patroni has no watch at another member'
+    assert watched(others), 'Patroni has no watch at another member'
     change_settings(patroni, others[0], 2)
 
     step('the member resumes: PostgreSQL has run as primary throughout')

@@ -103,5 +103,5 @@ def test_members_advertise_their_ports_and_are_healthy(serve, nodes):
     cluster = serve('--nodes', nodes)
     urls = [url for each in cluster[nodes].call('cluster/member/list')['members'] for url in each['clientURLs']]
     assert len(urls) == nodes and set(urls) == {member.client_url for member in cluster}
-    for path, status in {'/health': 200, '/livez': 200, '/readyz': 200, '/version': 200, '/metrics': 404}.items():
+    for path, status in {'/health': 200, '/livez': 200, '/readyz': 200, '/version': 200, '/metrics': 200}.items():
         assert {member.request('GET', path).status for member in cluster} == {status}, path

@@ -27,6 +27,24 @@ class Program:
     def grpc_put(self, key, value):
         self.client.error('Put', key=key.encode(), value=value.encode())
 
+    def abandon(self, key, value):
+        """Closes the connection of a delayed put, as a client does at its timeout."""
+        self.inject('delay-request for=forever')
+        connection = self.member.send('kv/put', {'key': b64(key), 'value': b64(value)})
+        wait('the fault', lambda: 'fault: delay-request' in self.member.log())
+        connection.close()
+        wait('the cancellation', lambda: re.search(r'"Canceled",grpc_method="Put"[^}]*} 1',
+                                                   str(self.member.request('GET', '/metrics').body)))
+
+    def heal(self):
+        self.cluster.control('heal')
+
+    def stale_read(self, key):
+        self.inject('isolate node=1 for=forever')
+        self.cluster.control('advance', '10s')
+        self.cluster[2].put(key, 'new')
+        self.member.call('kv/range', {'key': b64(key), 'serializable': True})
+
     def read(self, key, end=''):
         self.member.call('kv/range', {'key': b64(key), 'range_end': b64(end)})
 
@@ -62,11 +80,11 @@ class Program:
         self.cluster.control('advance', '61s')
 
 
-def hints(cluster, steps, code=0):
+def hints(cluster, steps, code=0, kind='hint'):
     program = Program(cluster)
     for name, *arguments in map(str.split, steps.split(';')):
         getattr(program, name)(*arguments)
-    return '\n'.join(re.findall('hint: (.*)', cluster.finish(code)))
+    return '\n'.join(re.findall(f'{kind}: (.*)', cluster.finish(code)))
 
 
 LOSE = 'inject lose-response'
@@ -84,6 +102,8 @@ GAP = 'watch k; inject break-watch for=0; put k'
     (f'{LOSE}; grpc_put k a; put k b; grpc_put k a', 'repeated write: .*undid another write'),
     (f'{LOSE}; grpc_put k a; grpc_put k b; grpc_put k a', ''),
     (f'{LOSE}; put k a; put k b; swap k b a', ''),
+    ('abandon k a; put k b; heal', 'late write: .*"k".*revision 3.*'),
+    ('abandon k a; heal; put k b', ''),
     (f'{GAP}; watch k', 'watch gap: .*broken watch.*"k" at revision 2'),
     (f'{GAP}; watch k 2', ''),
     (f'{GAP}; read k; watch k 3', ''),
@@ -113,3 +133,15 @@ def test_hint(serve, steps, hint):
 def test_read_next_to_a_watch_without_fail_on_hints(serve, steps, hint):
     # The two must be close in real time, so a busy machine may need another attempt.
     wait(f'the hint {hint!r}', lambda: re.fullmatch(hint, hints(serve(), steps)), timeout=20)
+
+
+@pytest.mark.parametrize('steps, note', [
+    (f'{LOSE}; put k a', 'a write of "k" failed .* took effect at revision 2'),
+    ('inject lose-request; put k a', ''),
+    ('lock; expire', '"lock" expired with its lease at revision 3'),
+    ('lock; delete lock; expire', ''),
+    ('stale_read k', 'a serializable read .* was stale: .* at revision 2'),
+])
+def test_note_after_a_failure(serve, steps, note):
+    cluster = serve('--', 'sh', '-c', 'env | grep ^LOCKSTEP_; exec sleep 600')
+    assert re.fullmatch(note, hints(cluster, steps, code=143, kind='note'))
