@@ -99,7 +99,7 @@ class Hunter {
     if (options_.external != nullptr) {
       record_.program += "-" + std::to_string(FingerprintOf(options_.external->ToRepeat(0)));
     }
-    record_.program += ParameterFlags(options_.parameters);
+    record_.program += ParameterFlags(HuntedPlan(options_.first_seed, options_).parameters);
     std::filesystem::create_directories(*options_.folder);
     if (!std::filesystem::exists(RecordFile())) {
       return;

@@ -124,6 +124,7 @@ void PrintFinding(const Finding& finding, const HuntOptions& options, const std:
   if (quickest.failure.property == kCrash) {
     text += "  to see where: gdb -ex run --args " + to_repeat + "\n";
   }
+  text += finding.explanation;
   if (finding.shrunk.has_value()) {
     text += "  shrunk: " + Describe(*finding.shrunk) + "\n";
     if (!finding.shrunk->finished) {
@@ -136,7 +137,6 @@ void PrintFinding(const Finding& finding, const HuntOptions& options, const std:
       text += "  in the shrunk plan: " + verdict(finding.shrunk->failure);
     }
   }
-  text += finding.explanation;
   if (!finding.folder.empty()) {
     text += "  artifacts: " + finding.folder + "\n";
   }

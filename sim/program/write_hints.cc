@@ -307,7 +307,8 @@ void WriteHints::AddTo(std::vector<Hint>* hints, std::vector<Hint>* notes) const
     } else if (write.is_unknown && write.request.lease == 0 && !write.request.has_session) {
       hint = FindRepeat(each, claimed);
     }
-    if (hint.has_value()) {
+    // Several attempts of one write may have an unknown outcome.
+    if (hint.has_value() && std::ranges::count(*hints, hint->text, &Hint::text) == 0) {
       hints->push_back(*std::move(hint));
     }
   }

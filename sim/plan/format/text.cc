@@ -446,7 +446,7 @@ std::string ReadParameter(const Application& application, const std::string& tex
   }
   const std::string name = text.substr(0, equals);
   if (!application.parameters.contains(name)) {
-    return "there is no parameter \"" + name + "\"";
+    return "there is no parameter \"" + name + "\"; --help lists them";
   }
   return parameters->emplace(name, text.substr(equals + 1)).second
              ? ""

@@ -97,6 +97,7 @@ GAP = 'watch k; inject break-watch for=0; put k'
     (f'put n 0; {LOSE}; swap n 0 5; swap n 5 6', ''),
     ('put n 0; inject lose-request; swap n 0 5; swap n 0 5; swap n 5 10', ''),
     (f'{LOSE}; put q/1 job; put q/2 job', 'repeated write: .*same value as "q/2"'),
+    (f'inject lose-request; put q/1 job; {LOSE}; put q/1 job; put q/2 job', 'repeated write: .*'),
     (f'{LOSE}; put q/1 job; put q/1 job', ''),
     (f'{LOSE}; put q/1 done; put q/2 done; put q/3 done', ''),
     (f'{LOSE}; grpc_put k a; put k b; grpc_put k a', 'repeated write: .*undid another write'),

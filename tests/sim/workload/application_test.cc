@@ -415,7 +415,8 @@ TEST(ApplicationTest, PlansAndCommandsRecordParameters) {
   application.parameters["mode"] = "safe";
   ExpectHas(PlanOfSeed(application, 1), "\nparameter mode=safe\n");
   EXPECT_EQ(VerdictOf(application), "mode: safe");
-  EXPECT_EQ(VerdictOf(application, "parameter mood=x\n"), "line 6: there is no parameter \"mood\"");
+  EXPECT_EQ(VerdictOf(application, "parameter mood=x\n"),
+            "line 6: there is no parameter \"mood\"; --help lists them");
 
   const std::string directory = testing::TempDir() + "application_" + std::to_string(getpid());
   HuntOptions options{.seeds = 1,
