@@ -311,7 +311,7 @@ class Replica::Impl {
   }
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
-  bool HoldsWrites() const { return HasBacklog() || is_paced_; }
+  bool HoldsWrites() const { return HasBacklog() || is_paced_; }  // at the limit, or near it
 
   // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
   Instant AcknowledgesAt() const {

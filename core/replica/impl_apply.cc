@@ -16,7 +16,7 @@
 namespace lockstep {
 // reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
 void Replica::Impl::ProcessAfterInput() {
-  administration_.ProposeOwnRemoval(node_.now(), node_, requests_);
+  administration_.ProposeOwnRemoval(node_.now(), node_, requests_);  // only if that was requested
   forwarding_.SendAndExpire(node_, requests_);
   ProposeQueued();
   ApplyCommitted();

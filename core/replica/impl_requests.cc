@@ -1,5 +1,5 @@
-// Admits requests, and turns commands into log entries. The backlog is the data applied since the checkpoint in flight
-// began. hosted() is the user-defined state machine, if any.
+// Admits requests, and turns commands into log entries. A member HoldsWrites() while its writes to state.db lag behind,
+// and a leader then also BlocksWrites() that others forward. hosted() is the user-defined state machine, if any.
 
 #include <algorithm>
 #include <optional>

@@ -18,7 +18,7 @@ namespace lockstep::sim {
 // The cluster has bootstrapped by this time.
 inline constexpr SimTime kProgramStart = SimTime{} + Seconds(10);
 
-// The general faults that such a plan may have. They can be healed, and leave each member at its port.
+// The faults of nodes and links that such a plan may have. They can be healed, and leave each member at its port.
 inline constexpr FaultKind kServedClusterFaults[] = {
     FaultKind::kCrash,     FaultKind::kCrashAll,  FaultKind::kStop,     FaultKind::kPause,
     FaultKind::kTransfer,  FaultKind::kPartition, FaultKind::kOneWay,   FaultKind::kCutLink,
@@ -57,7 +57,7 @@ struct ProgramInput {
 
 struct Recording {
   std::vector<std::uint64_t> ports;  // the loopback port that each member advertises; may be empty
-  bool fails_on_hints = false;       // see sim/program/hints.h
+  bool fails_on_hints = false;       // traffic that suggests a bug fails the run
   std::vector<ProgramInput> inputs;  // sorted by time
 
   friend bool operator==(const Recording&, const Recording&) = default;

@@ -39,7 +39,7 @@ class LogBatchWriter {
   std::string bytes_;
 };
 
-// Rebuilds the log from its live batches.
+// Rebuilds the log from the batches that log compaction has not freed.
 class LogBatchReader {
  public:
   // Decodes the next batch. Returns an error message, which is empty on success.

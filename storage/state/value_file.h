@@ -1,4 +1,4 @@
-// A value file holds the values of one large checkpoint. It is a SQLite database beside state.db, written once and
+// A value file holds the values of one large batch of entries. It is a SQLite database beside state.db, written once and
 // without a journal, so each byte is written once; in state.db it would pass through the write-ahead log. The index in
 // state.db has the position and the checksum of each block of values (storage/state/block_format.h).
 //

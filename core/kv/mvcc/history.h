@@ -142,7 +142,7 @@ class History {
   std::size_t size() const { return tree_.live_count(); }  // keys that are not deleted
   // The approximate memory of keys and versions, without values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
-  // bytes(), plus the memory needed to delete all keys in one entry: a tombstone and a checkpoint row for each.
+  // bytes(), plus the memory needed to delete all keys in one entry: a tombstone for each, and its copy for the disk.
   std::size_t reserved_bytes() const {
     constexpr std::size_t kDeleteBytes = 144;
     return bytes() + kDeleteBytes * size() + live_key_bytes_;

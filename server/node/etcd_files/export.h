@@ -26,7 +26,7 @@ struct Exported {
 };
 
 // Streams the database sequentially, about `step_bytes` at a time. Its first pages describe the rest, so a first pass
-// over the index computes the layout. `check` is called after each step of both passes; an error aborts the export.
+// over the keys computes the layout. `check` is called after each step of both passes; an error aborts the export.
 // Memory is needed for one step, and for the IDs of all leases.
 absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, const ExportSink& sink,
                                            const std::function<absl::Status()>& check,

@@ -56,7 +56,7 @@ class DriverObserver {
   virtual ~DriverObserver() = default;
   // Called on the core thread, after the effects that contained the events, with the status at that time.
   virtual void OnEvents(const std::vector<Event>& events, const Status& status) = 0;
-  // Called on the core thread if ReplicaConfig::audits is set.
+  // Called on the core thread with the records for the audit log, if there is one.
   virtual void OnAudit(const std::vector<kv::AuditRecord>& /*records*/) {}
   // Called on the core thread about twenty times a second while it is busy.
   virtual void OnSample(const Status& status) = 0;

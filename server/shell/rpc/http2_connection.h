@@ -172,7 +172,7 @@ class Http2Connection {
   bool ChargeReceived(Stream& stream, std::size_t bytes);
   void ReleaseReceived(Stream& stream, std::size_t bytes);
 
-  // How much input to take next in one Receive(); 0: no more.
+  // Receive() parses its input in pieces, so that it can stop early. Returns the size of the next one; 0: stop.
   std::size_t NextPieceBytes(int pieces_taken) const;
   // Null if too many are in use.
   std::shared_ptr<void> TakeAnonymousTicket() const;
