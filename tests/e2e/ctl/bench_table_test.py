@@ -17,7 +17,7 @@ def compare(programs, tmp_path):
 def test_table_has_both_stores_and_their_ratio(compare):
     lines = [line.split(' | ') for line in compare('put-256B').stdout.splitlines() if line.startswith('| ')][1:]
     assert [cells[1] for cells in lines] == ['operations a second', 'resident MiB']
-    assert '--keys 100 --warmup 0.1s --duration 0.12s' in lines[0][5]
+    assert '--keys 100 --warmup 0.22s --duration 0.1s' in lines[0][5]
     for cells in lines:
         lockstep, etcd = map(float, cells[2].replace(',', '').split(' / '))
         assert float(cells[3].split()[0]) == pytest.approx(lockstep / etcd, rel=0.02, abs=0.01)
