@@ -81,7 +81,8 @@ TEST_F(ForwardingTest, AFollowerWithAWatchWaitsForNoHeartbeat) {
   EXPECT_TRUE(replicas_.replica(follower_).machine().Find("k").has_value());
 }
 
-TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForACommit) {
+TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForAFrequentCommit) {
+  replicas_.Put(leader_, "previous", "v");
   replicas_.Submit(leader_, PutCommand("k", "v"));
   EXPECT_EQ(DeliverAll(), 4) << "two appends and their responses";
 }
