@@ -50,15 +50,15 @@ if get_option('b_sanitize') == 'none'
   endforeach
 endif
 
-sim_main = files('cli/main.cc')
+sim_main = files('shell/main.cc')
 sim_main_deps = quick_deps + [sim_cli_dep]
 if with_grpc
-  sim_main = files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc', 'shell/live_run.cc',
-    'shell/main.cc', 'shell/serve.cc')
+  sim_main += files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc',
+    'shell/live_run.cc', 'shell/serve.cc')
   sim_main_deps += http_dep
 endif
 
-lockstep_sim = executable('lockstep-sim', sim_main,
+lockstep_sim = executable('lockstep-sim', sim_main, cpp_args : with_grpc ? [] : ['-DLOCKSTEP_CORE_ONLY'],
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : sim_main_deps, override_options : unity,
   install : true, install_tag : 'tools')

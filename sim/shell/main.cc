@@ -1,11 +1,18 @@
-// lockstep-sim: the simulator of the store itself, which can also serve external programs.
+// lockstep-sim: the simulator of the store itself. Unless built with --core-only, it also serves external programs.
 
 #include "sim/cli/commands.h"
+
+#ifndef LOCKSTEP_CORE_ONLY
 #include "sim/shell/control.h"
 #include "sim/shell/serve.h"
+#endif
 
 int main(int argc, char** argv) {
   namespace sim = lockstep::sim;
+#ifdef LOCKSTEP_CORE_ONLY
+  return sim::RunProgram(argc, argv, nullptr);
+#else
   const sim::ShellCommands shell{sim::PlanOf, sim::Serve, sim::HuntCommand, sim::CallControlPort};
   return sim::RunProgram(argc, argv, nullptr, &shell);
+#endif
 }
