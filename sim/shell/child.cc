@@ -80,14 +80,43 @@ int SpawnCommand(std::vector<std::string> command, pid_t* process) {
   return posix_spawnp(process, arguments[0], nullptr, &attributes, arguments.data(), environ);
 }
 
+// Returns an errno. `output` is the descriptor that captures the command's output, or -1.
+int PrepareSupervisor(const std::map<std::string, std::string>& environment, int socket,
+                      int output) {
+  // The command stays in our process group, so that it can use the terminal. The group's signals must not end this.
+  sigset_t all;
+  sigfillset(&all);
+  if (sigprocmask(SIG_BLOCK, &all, nullptr) != 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 ||
+      prctl(PR_SET_NAME, "supervisor") != 0) {
+    return errno;
+  }
+  if (output >= 0 && (dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) < 0 ||
+                      dup2(output, STDOUT_FILENO) < 0 || dup2(output, STDERR_FILENO) < 0)) {
+    return errno;
+  }
+  // A copy of a member's socket would keep listening after that member has crashed.
+  for (const int descriptor : NumbersIn("/proc/self/fd")) {
+    if (descriptor > STDERR_FILENO && descriptor != socket &&
+        (output >= 0 || fcntl(descriptor, F_GETFD) == FD_CLOEXEC)) {
+      close(descriptor);
+    }
+  }
+  for (const auto& [name, value] : environment) {
+    if (setenv(name.c_str(), value.c_str(), 1) != 0) {
+      return errno;
+    }
+  }
+  return 0;
+}
+
 // Runs in the supervisor. The first byte on `socket` starts the command, and the end of its input stops it.
-Child::Exit Supervise(const std::vector<std::string>& command, int socket) {
+Child::Exit Supervise(const std::vector<std::string>& command, int socket, int setup_error) {
   Child::Exit exit;
   if (char start = 0; read(socket, &start, 1) != 1) {
     return exit;
   }
   pid_t process = 0;
-  exit.exec_error = SpawnCommand(command, &process);
+  exit.exec_error = setup_error != 0 ? setup_error : SpawnCommand(command, &process);
   setpgid(0, 0);  // survives SIGKILL to the group
   bool has_exited = exit.exec_error != 0;
   const auto has_children = [&] {
@@ -137,30 +166,10 @@ Child::Child(const std::vector<std::string>& command,
     CheckSystemCall(fcntl(output_pipe_, F_SETFL, O_NONBLOCK) == 0, "fcntl");
     return;
   }
-  // The command stays in our process group, so that it can use the terminal. The group's signals must not end this.
-  sigset_t all;
-  sigfillset(&all);
-  sigprocmask(SIG_BLOCK, &all, nullptr);
-  prctl(PR_SET_CHILD_SUBREAPER, 1);
-  prctl(PR_SET_NAME, "supervisor");
-  if (captures) {
-    dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-    dup2(output[1], STDOUT_FILENO);
-    dup2(output[1], STDERR_FILENO);
-  }
-  // A copy of a member's socket would keep listening after that member has crashed.
-  for (const int descriptor : NumbersIn("/proc/self/fd")) {
-    if (descriptor > STDERR_FILENO && descriptor != sockets[1] &&
-        (captures || fcntl(descriptor, F_GETFD) == FD_CLOEXEC)) {
-      close(descriptor);
-    }
-  }
-  for (const auto& [name, value] : environment) {
-    setenv(name.c_str(), value.c_str(), 1);
-  }
-  const Exit exit = Supervise(command, sockets[1]);
-  send(sockets[1], &exit, sizeof(exit), MSG_NOSIGNAL);
-  _exit(0);
+  close(sockets[0]);
+  const int error = PrepareSupervisor(environment, sockets[1], captures ? output[1] : -1);
+  const Exit exit = Supervise(command, sockets[1], error);
+  _exit(send(sockets[1], &exit, sizeof(exit), MSG_NOSIGNAL) < 0 ? 1 : 0);
 }
 
 Child::~Child() {

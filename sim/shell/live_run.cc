@@ -13,6 +13,7 @@
 #include <future>
 #include <map>
 #include <memory>
+#include <system_error>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -331,7 +332,9 @@ LiveResult RunLive(const Plan& plan, const LiveOptions& options) {
   LiveRun run(plan, options);
   std::signal(SIGPIPE, SIG_IGN);
   rlimit files{};
-  getrlimit(RLIMIT_NOFILE, &files);
+  if (getrlimit(RLIMIT_NOFILE, &files) != 0) {
+    throw std::system_error(errno, std::generic_category(), "getrlimit");
+  }
   const absl::Cleanup for_next_command = [&files] { setrlimit(RLIMIT_NOFILE, &files); };
   server::RaiseOpenFilesLimit(1 << 16);
   return run.Run();
