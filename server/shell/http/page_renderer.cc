@@ -10,8 +10,8 @@
 namespace lockstep::server {
 namespace {
 
-// The pause after a page, as a multiple of the CPU time that it took.
-constexpr int kPauseFactor = 3;
+// The pause after a page, as a multiple of the CPU time that it took. Both threads together use a quarter of a core.
+constexpr int kPauseFactor = 7;
 
 std::chrono::nanoseconds ThreadCpuTime() {
   timespec time{};

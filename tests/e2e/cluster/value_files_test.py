@@ -50,8 +50,9 @@ def test_value_files_survive_a_crash_and_are_reclaimed(member, directory):
     call = Client(member)
     call('DeleteRange', **ALL_KEYS)
     call('Compact', revision=call('Put', key=b'last').header.revision, physical=True)
-    # Later entries remove the compacted versions, and only a checkpoint after those frees their space.
-    member.wait('the deletion of the files', lambda: member.save_snapshot() and not member.value_files(), 30)
+    call('Put', key=b'last')  # the entry after a compaction removes its versions
+    member.save_snapshot()  # only a checkpoint frees space
+    member.wait('the deletion of the files', lambda: not member.value_files(), 20)
     member.wait('a smaller size', lambda: reported_bytes(member) < MIB, 20)
 
 

@@ -95,14 +95,13 @@ def post_over_http2(member, path, body, connections, streams):
 
 
 def thread_cpu_seconds(member, thread_name):
-    """Returns the CPU time of the busiest thread with this name."""
     ticks = []
     for task in Path(f'/proc/{member.process.pid}/task').iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             name, _, fields = (task / 'stat').read_text().partition('(')[2].rpartition(') ')
-            ticks += [sum(map(int, fields.split()[11:13]))] if name == thread_name else []
+            ticks += [int(each) for each in fields.split()[11:13] if name == thread_name]
     assert ticks, f'there is no thread {thread_name}'
-    return max(ticks) / os.sysconf('SC_CLK_TCK')
+    return sum(ticks) / os.sysconf('SC_CLK_TCK')
 
 
 def test_many_connections(member):
