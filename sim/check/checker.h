@@ -6,6 +6,7 @@
 #define LOCKSTEP_SIM_CHECK_CHECKER_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <vector>
 
@@ -23,6 +24,7 @@ namespace lockstep::sim {
 struct CheckContext {
   const Settings& settings;
   std::size_t planned_operations;
+  const std::uint64_t& program_inputs;  // of an external program, so far
   const Judge& judge;
   const FaultFreePeriod& fault_free;
   const LivenessPhase& liveness;

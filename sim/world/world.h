@@ -161,6 +161,7 @@ class World {
   const std::unique_ptr<NodeListener> refused_;  // reports refused connections
   const std::unique_ptr<Buggifier> buggifier_;
 
+  std::uint64_t program_inputs_ = 0;
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
   Duration operation_delay_;  // of the liveness phase's load, after the times of the plan

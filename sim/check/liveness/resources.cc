@@ -425,7 +425,7 @@ class SpinChecker : public Checker {
     // All other requests count as equal, and those of all operations may have been queued.
     // Without any frame, a test submits the requests itself.
     // An external program may have any number of equal requests queued, up to all that it has sent.
-    const std::uint64_t queued_max = context_.settings.serves_program ? causes.first
+    const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs
                                      : is_range                       ? 0
                                                                       : context_.planned_operations;
     if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
