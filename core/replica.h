@@ -9,6 +9,7 @@
 #define LOCKSTEP_CORE_REPLICA_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -239,6 +240,8 @@ class Replica {
   // Whether a pending request may be waiting for other members or for a disk. False while it waits for its turn at a
   // member that makes progress.
   bool MayBeStuck(RequestId id) const;
+  // Calls `visit` with each pending request and its current phase.
+  void VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const;
 
   // A client's request on a stream of watches, which begins with the first (core/watch.h). Whoever has a
   // member watch is told what that member has applied.

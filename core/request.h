@@ -44,6 +44,16 @@ struct Request {
   Instant running_deadline = {};
 };
 
+// Where a request spends its time.
+enum class RequestPhase : std::uint8_t {
+  kQueue,        // waiting for its turn, or for memory
+  kReplication,  // waiting for a leader or for other members
+  kSync,         // waiting for this member's log or checkpoint
+  kApply,        // being executed, or waiting for the execution of others
+  kLoad,         // waiting for values from the disk
+  kSend,         // being encoded, and read by the client
+};
+
 // How the replica established that its state was fresh enough for a read.
 enum class ReadPath : std::uint8_t {
   kQuorum = 1,  // a quorum has confirmed this leader

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <variant>
 #include <vector>
 
@@ -40,7 +41,8 @@ using WatchRequest = std::variant<CreateWatch, CancelWatch, RequestWatchProgress
 // Every CreateWatch gets a WatchCreated or a WatchRefused, in request order.
 struct WatchCreated {
   WatchId id = 0;
-  Revision revision;  // the store's revision; by default the watch reports all later changes
+  Revision revision;      // the store's revision; by default the watch reports all later changes
+  std::string user = {};  // who has created it, if known
 };
 struct WatchRefused {
   enum class Reason : std::uint8_t {

@@ -34,6 +34,7 @@
 #include "net/error.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/inspect.pb.h"
 #include "net/proto/kv.pb.h"
 #include "net/srv.h"
 #include "net/tls.h"
@@ -364,6 +365,12 @@ class Client {
 
   // What the node at `endpoint` says of itself. Asks no other, and once only.
   Outcome<v1::StatusResponse> Status(const std::string& endpoint, CallOptions options = {});
+  // Like Status(), for the methods of net/proto/inspect.proto.
+  Outcome<v1::UsageResponse> Usage(const std::string& endpoint, const v1::UsageRequest& request,
+                                   CallOptions options = {});
+  Outcome<v1::ActivityResponse> Activity(const std::string& endpoint, CallOptions options = {});
+  Outcome<v1::DiagnosticsResponse> Diagnostics(const std::string& endpoint,
+                                               CallOptions options = {});
 
   // Cancels running calls, which end as kClosed (unknown, if they may have been sent), and refuses
   // later ones.

@@ -147,6 +147,7 @@ class Replica::Impl {
     const bool is_busy = (is_applying() && !is_load_stalled) || BlocksWrites();
     return !requests_.IsStartedRead(id) && (!is_busy || node_.leader() == NodeId());
   }
+  void VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const;
 
   void Persisted(WriteId id, Instant now) {
     withheld_write_ = id;

@@ -309,6 +309,27 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   forwarding_.Respond(received.from, reply, node_);
 }
 
+void Replica::Impl::VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const {
+  using enum RequestPhase;
+  const auto phase_of_entry = [this](Index index) {
+    if (index > node_.durable_index() && node_.durable_index() < node_.log().last_index()) {
+      return kSync;
+    }
+    return index > node_.commit_index() ? kReplication : applier_.is_loading() ? kLoad : kApply;
+  };
+  requests_.VisitAll([&](RequestId id, const Awaited& awaited) {
+    if (const auto* const entry = std::get_if<AwaitsEntry>(&awaited)) {
+      visit(id, phase_of_entry(entry->position.index));
+    } else if (const auto* const read = std::get_if<AwaitsRead>(&awaited)) {
+      visit(id, read->is_started ? reads_.PhaseOf(id)
+                : read->index    ? phase_of_entry(*read->index)
+                                 : kReplication);
+    } else {
+      visit(id, HoldsWrites() ? kSync : kReplication);
+    }
+  });
+}
+
 void Replica::Impl::ProposeQueued() {
   for (const Forwarding::Command& queued : forwarding_.TakeQueuedIfLeader(node_, requests_)) {
     Request request{.id = queued.request,

@@ -232,6 +232,9 @@ void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
 void Replica::Maintained(Instant now) { impl_->Maintained(now); }
 void Replica::Cancel(RequestId id, Instant now) { impl_->Cancel(id, now); }
 bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
+void Replica::VisitPending(const std::function<void(RequestId, RequestPhase)>& visit) const {
+  impl_->VisitPending(visit);
+}
 void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
 bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
 bool Replica::has_starved_read() const { return impl_->has_starved_read(); }

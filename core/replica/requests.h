@@ -47,10 +47,11 @@ struct AwaitsRead {
   ReadPath path = ReadPath::kQuorum;  // once the index is known
   bool waits_for_leader = false;
   kv::Credentials credentials = {};
-  std::uint64_t client = 0;       // identifies the connection
-  Instant running_deadline = {};  // extends the deadline once the read has started
-  bool is_started = false;        // its index is applied
-  bool was_preempted = false;     // it restarted, since an entry may have removed its data
+  std::uint64_t client = 0;         // identifies the connection
+  Instant running_deadline = {};    // extends the deadline once the read has started
+  std::optional<Index> index = {};  // the read index, once it is known
+  bool is_started = false;          // its index is applied
+  bool was_preempted = false;       // it restarted, since an entry may have removed its data
   // If set, the read is only a barrier: this request resumes once the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };
@@ -75,6 +76,17 @@ class Requests {
   // Returns null if the request is no longer pending. REQUIRES: the request is a read.
   AwaitsRead* FindRead(RequestId id);
   bool IsStartedRead(RequestId id) const;
+  // Calls `visit` with the ID and the Awaited of each pending request.
+  void VisitAll(const auto& visit) const {
+    for (const Waiter& waiter : waiters_) {
+      if (waiter.is_command) {
+        visit(waiter.request, AwaitsEntry{waiter.position});
+      }
+    }
+    for (const auto& [id, pending] : pending_) {
+      visit(id, pending.awaited);
+    }
+  }
 
   std::size_t size() const { return pending_.size() + commands_; }
   std::size_t reads() const;

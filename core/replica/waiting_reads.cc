@@ -172,6 +172,7 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
       awaited.path = ReadPath::kLocal;
       break;
   }
+  awaited.index = read_index;
   requests.Accept(request.id, request.deadline, std::move(awaited));
   if (read_index) {
     confirmed_.emplace(*read_index, request.id);
@@ -235,6 +236,7 @@ void WaitingReads::HandleReadIndexes(const raft::NodeEffects& from_node, NodeId 
     for (const RequestId request : ready.requests) {
       if (AwaitsRead* const awaited = requests.FindRead(request)) {
         awaited->path = ready.forwarded ? ReadPath::kForwarded : ReadPath::kQuorum;
+        awaited->index = ready.read_index;
         confirmed_.emplace(ready.read_index, request);
       }
     }
@@ -306,6 +308,14 @@ bool WaitingReads::HasWork(const kv::Machine& machine) const {
                          (short_slice_.left() == 0 || long_slice_.left() < long_slice_.units());
   return !ready_.empty() || !long_.empty() || may_admit ||
          (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index());
+}
+
+RequestPhase WaitingReads::PhaseOf(RequestId id) const {
+  const auto found = running_.find(id);
+  if (found == running_.end()) {
+    return RequestPhase::kQueue;
+  }
+  return found->second->work.is_loading() ? RequestPhase::kLoad : RequestPhase::kApply;
 }
 
 kv::Effort WaitingReads::RenewSlices() {

@@ -60,6 +60,8 @@ class WaitingReads {
   // Starts the next slices, and returns the work done in the last ones.
   kv::Effort RenewSlices();
 
+  // REQUIRES: the read has started.
+  RequestPhase PhaseOf(RequestId id) const;
   bool has_running() const { return !running_.empty(); }
   // Returns true if the next entry must wait for a read. `compacts_to` is 0 unless the entry is a compaction.
   bool BlocksApply(Revision compacts_to, const Requests& requests) const;

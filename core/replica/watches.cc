@@ -227,7 +227,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   Watch& created = *watch;
   stream.watches.emplace(created.id, &created);
   watches_.emplace(created.number, std::move(watch));
-  Send(stream, WatchCreated{created.id, machine.revision()});
+  Send(stream, WatchCreated{created.id, machine.revision(), std::string(authorizer.sender().name)});
   if (request.tells_progress) {
     next_progress_ = std::min(next_progress_, now + progress_interval_);
   }

@@ -159,8 +159,11 @@ std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, st
   if (!error) {
     // There is no other member to try, so connecting may take as long as an attempt.
     const Duration connect_timeout = std::max(options_.connect_timeout, call.attempt_timeout_);
-    const Instant deadline =
-        environment_.Now() + std::min(connect_timeout, kTimeoutMax / 2) + call.attempt_timeout_;
+    // A scan takes as long as the store is large.
+    const Instant deadline = path.ends_with("/GetUsage")
+                                 ? call.deadline_
+                                 : environment_.Now() + std::min(connect_timeout, kTimeoutMax / 2) +
+                                       call.attempt_timeout_;
     const CallParameters parameters =
         ParametersOf(call, std::min(deadline, call.deadline_), connect_timeout);
     // Retry once if the token has expired.

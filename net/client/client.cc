@@ -343,14 +343,43 @@ Outcome<NodeId> Client::TransferLeadership(NodeId target, CallOptions options) {
   });
 }
 
-Outcome<v1::StatusResponse> Client::Status(const std::string& endpoint, CallOptions options) {
-  Caller::Call call(*caller_, options, Caller::Route::kLeader);
-  v1::StatusResponse response;
-  if (const std::optional<Error> error = caller_->InvokeAt(
-          call, endpoint, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), &response)) {
+namespace {
+
+template <class Response>
+Outcome<Response> CallMember(Caller& caller, const std::string& endpoint, std::string_view path,
+                             const google::protobuf::MessageLite& request,
+                             const CallOptions& options) {
+  Caller::Call call(caller, options, Caller::Route::kLeader);
+  Response response;
+  if (const std::optional<Error> error =
+          caller.InvokeAt(call, endpoint, path, request, &response)) {
     return *error;
   }
   return response;
+}
+
+}  // namespace
+
+Outcome<v1::StatusResponse> Client::Status(const std::string& endpoint, CallOptions options) {
+  return CallMember<v1::StatusResponse>(*caller_, endpoint, "/lockstep.v1.Cluster/Status",
+                                        v1::StatusRequest(), options);
+}
+
+Outcome<v1::UsageResponse> Client::Usage(const std::string& endpoint,
+                                         const v1::UsageRequest& request, CallOptions options) {
+  return CallMember<v1::UsageResponse>(*caller_, endpoint, "/lockstep.v1.Inspect/GetUsage", request,
+                                       options);
+}
+
+Outcome<v1::ActivityResponse> Client::Activity(const std::string& endpoint, CallOptions options) {
+  return CallMember<v1::ActivityResponse>(*caller_, endpoint, "/lockstep.v1.Inspect/GetActivity",
+                                          v1::ActivityRequest(), options);
+}
+
+Outcome<v1::DiagnosticsResponse> Client::Diagnostics(const std::string& endpoint,
+                                                     CallOptions options) {
+  return CallMember<v1::DiagnosticsResponse>(
+      *caller_, endpoint, "/lockstep.v1.Inspect/GetDiagnostics", v1::DiagnosticsRequest(), options);
 }
 
 }  // namespace lockstep::net

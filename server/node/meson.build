@@ -1,6 +1,6 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'auth', 'backup', 'native', 'etcd', 'membership',
-    'assembly']
+foreach layer : ['base', 'rpc', 'etcd_files', 'inspect', 'datadir', 'runtime', 'auth', 'backup', 'native', 'etcd',
+    'membership', 'assembly']
   subdir(layer)
 endforeach
 
@@ -14,7 +14,7 @@ node_base_lib = static_library('node_base', node_base_lib_src, cpp_args : versio
 node_base_dep = declare_dependency(dependencies : node_deps, compile_args : version_arg, link_with : node_base_lib)
 
 # The data directory and etcd's file formats.
-node_files_lib_src = node_etcd_files_src + node_datadir_src
+node_files_lib_src = node_etcd_files_src + node_inspect_src + node_datadir_src
 node_files_lib = static_library('node_files', node_files_lib_src, include_directories : root_inc,
   dependencies : node_base_dep, override_options : unity)
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)

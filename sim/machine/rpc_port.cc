@@ -220,13 +220,15 @@ std::set<std::uint64_t> RpcPort::AbandonedReads() const {
   return abandoned;
 }
 
+// The port keeps the call, because a posted function may outlive the node.
 void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
-  process_.Post({},
-                [this, is_open = is_open_, returned = std::shared_ptr<rpc::Call>(std::move(call))] {
-                  if (*is_open) {
-                    Respond(returned);
-                  }
-                });
+  const auto returned = returned_.insert(returned_.end(), std::move(call));
+  process_.Post({}, [this, is_open = is_open_, returned] {
+    if (*is_open) {
+      Respond(*returned);
+      returned_.erase(returned);
+    }
+  });
 }
 
 void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {

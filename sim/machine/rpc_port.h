@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -79,6 +80,7 @@ class RpcPort final : public server::rpc::CallReturn {
   const Options options_;
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
+  std::list<std::shared_ptr<server::rpc::Call>> returned_;      // until Respond()
   std::set<std::uint64_t> reads_;  // Range calls that have not been returned
   SimTime last_timeout_;
   // Shared with posted functions, which may outlive the port.

@@ -33,8 +33,8 @@ MAY_USE = {
 LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'drills', 'workload', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
-    'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/auth',
-               'node/backup', 'node/native',
+    'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
+               'node/auth', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
                'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl/doctor', 'tools/ctl',

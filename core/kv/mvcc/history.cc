@@ -97,6 +97,7 @@ History& History::operator=(History&& other) noexcept {
   std::swap(index_, other.index_);
   std::swap(tree_, other.tree_);
   std::swap(shortcuts_, other.shortcuts_);
+  keys_created_ = other.keys_created_;
   keeps_history_ = other.keeps_history_;
   compacted_ = other.compacted_;
   sweep_ = other.sweep_;
@@ -169,6 +170,7 @@ void History::Delete(const HashedKey& at, const RowId& id) {
 }
 
 Key* History::MakeKey(std::string_view bytes) {
+  ++keys_created_;
   key_bytes_ += kKeyOverheadBytes + bytes.size();
   return Key::Make(bytes);
 }

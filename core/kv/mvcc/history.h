@@ -91,6 +91,12 @@ class History {
     }
     return version == nullptr || version->is_delete() ? nullptr : version;
   }
+  // Returns the newest version from `later` back that is not after `revision`. It may be a delete, or null.
+  const Version* OlderAt(const Version& later, Revision revision, Work& work) const;
+  // Returns an iterator over the keys from `key` on, including deleted ones that have history.
+  auto KeysFrom(std::string_view key) const { return tree_.From(key); }
+  // The number of keys that have ever been added to this index.
+  std::size_t keys_created() const { return keys_created_; }
   // Changes whenever a version may have moved, or was erased other than by compaction.
   std::uint64_t moves() const { return moves_; }
 
@@ -192,8 +198,6 @@ class History {
     auto operator<=>(const Shortcut&) const = default;
   };
 
-  // The newest version at or before `revision`, which may be a delete. REQUIRES: `later` is after `revision`.
-  const Version* OlderAt(const Version& later, Revision revision, Work& work) const;
   // `now` is the range's current number of keys.
   Task<std::uint64_t> CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                 Work& work) const;
@@ -219,6 +223,7 @@ class History {
   Versions versions_;
   mutable ValueCache cache_;
   std::size_t key_bytes_ = 0;
+  std::size_t keys_created_ = 0;
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;
   absl::btree_set<Shortcut> shortcuts_;  // every kVersionsPerShortcut-th version of each key

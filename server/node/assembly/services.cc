@@ -5,6 +5,7 @@
 #include "server/node/etcd/services.h"
 #include "server/node/membership/bootstrap.h"
 #include "server/node/native/cluster_service.h"
+#include "server/node/native/inspect_service.h"
 #include "server/node/native/kv_service.h"
 
 namespace lockstep::server {
@@ -39,8 +40,10 @@ rpc::Methods Services::EtcdMethods() {
   return methods;
 }
 
-rpc::Methods Services::NativeMethods() {
-  rpc::Methods methods = MethodsOf({ClusterRpcs(&backups_), NativeKvRpcs()}, &context_, &batcher_);
+rpc::Methods Services::NativeMethods(RpcTable extra) {
+  rpc::Methods methods =
+      MethodsOf({ClusterRpcs(&backups_), NativeKvRpcs(), InspectRpcs(run_), std::move(extra)},
+                &context_, &batcher_);
   health_.AddTo(&methods);
   client_guard_.GuardClientPort(&methods, run_);
   return methods;

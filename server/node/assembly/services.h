@@ -37,7 +37,7 @@ class Services {
 
   // These return the methods of the client port.
   rpc::Methods EtcdMethods();
-  rpc::Methods NativeMethods();  // lockstep.v1
+  rpc::Methods NativeMethods(RpcTable extra = {});  // lockstep.v1, with the owner's `extra`
   // Submits the buffered requests. The client port calls this after each batch of calls.
   void FlushRequests() { batcher_.Flush(); }
 

@@ -52,7 +52,7 @@ absl::Status CheckAdmission(const UnaryCall& call, PasswordQueue::Admission admi
 // Returns a handler that runs `serve` in the queue's task, where it may block.
 template <class Request, class Response>
 UnaryHandler WithPassword(PasswordQueue* passwords,
-                          absl::StatusOr<Response> (*serve)(const UnaryCall&, const Request&)) {
+                          absl::StatusOr<Response> (*serve)(UnaryCall&, const Request&)) {
   return [=](CallPtr& call) {
     // This is ample for a name and a password. Unauthenticated clients can fill the queue with such requests.
     constexpr std::size_t kBytesMax = 16 << 10;
@@ -63,10 +63,15 @@ UnaryHandler WithPassword(PasswordQueue* passwords,
     }
     const std::string peer = *call->peer;
     std::string().swap(call->metadata.token);  // frees the token, which is already resolved
+    RequestTrace& trace = call->StartTrace();
+    trace.kind = RequestKind::kAuth;
     const auto waiting = std::make_shared<CallPtr>(std::move(call));
-    auto run = [serve, waiting, request = std::move(request)](PasswordQueue::Admission admission) {
+    auto run = [serve, waiting, &trace,
+                request = std::move(request)](PasswordQueue::Admission admission) {
+      trace.Spend(RequestPhase::kQueue, (*waiting)->node.Now());
       const absl::Status admitted = CheckAdmission(**waiting, admission);
       absl::StatusOr<Response> response = admitted.ok() ? serve(**waiting, request) : admitted;
+      trace.Spend(RequestPhase::kApply, (*waiting)->node.Now());
       ReturnCall(*waiting, [response = std::move(response)](UnaryCall& done) mutable {
         if (!response.ok()) {
           return done.Fail(response.status());
@@ -80,15 +85,18 @@ UnaryHandler WithPassword(PasswordQueue* passwords,
   };
 }
 
-ReplyResult ExecuteForCall(const UnaryCall& call, RequestBody body, kv::Credentials credentials) {
+ReplyResult ExecuteForCall(UnaryCall& call, RequestBody body, kv::Credentials credentials) {
+  RequestTrace& trace = call.trace.value();
+  trace.Spend(RequestPhase::kApply, call.node.Now());  // hashing
   return call.node.dispatcher->Execute({.body = std::move(body),
                                         .deadline = StepDeadline(call),
                                         .forwards = true,
                                         .waits_for_leader = call.metadata.waits_for_leader(),
-                                        .credentials = std::move(credentials)});
+                                        .credentials = std::move(credentials),
+                                        .trace = &trace});
 }
 
-absl::StatusOr<pb::AuthenticateResponse> Authenticate(const UnaryCall& call,
+absl::StatusOr<pb::AuthenticateResponse> Authenticate(UnaryCall& call,
                                                       const pb::AuthenticateRequest& request) {
   const ServiceContext& node = call.node;
   const ReplyResult read = ExecuteForCall(
@@ -129,7 +137,7 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(const UnaryCall& call,
 }
 
 template <class Response>
-absl::StatusOr<Response> Change(const UnaryCall& call, kv::AuthChange change) {
+absl::StatusOr<Response> Change(UnaryCall& call, kv::AuthChange change) {
   if (std::optional<absl::Status> error =
           ErrorOf(ExecuteForCall(call, std::move(change), call.credentials))) {
     return *std::move(error);
@@ -137,7 +145,7 @@ absl::StatusOr<Response> Change(const UnaryCall& call, kv::AuthChange change) {
   return Response();
 }
 
-absl::StatusOr<pb::AuthUserAddResponse> AddUser(const UnaryCall& call,
+absl::StatusOr<pb::AuthUserAddResponse> AddUser(UnaryCall& call,
                                                 const pb::AuthUserAddRequest& request) {
   kv::AuthChange change{.action = Action::kAddUser,
                         .user = request.name(),
@@ -151,7 +159,7 @@ absl::StatusOr<pb::AuthUserAddResponse> AddUser(const UnaryCall& call,
 
 // As in etcd, a client may give a hash in place of the password. With neither, the user cannot log in.
 absl::StatusOr<pb::AuthUserChangePasswordResponse> ChangePassword(
-    const UnaryCall& call, const pb::AuthUserChangePasswordRequest& request) {
+    UnaryCall& call, const pb::AuthUserChangePasswordRequest& request) {
   kv::AuthChange change{.action = Action::kChangePassword, .user = request.name()};
   if (!request.password().empty()) {
     LOCKSTEP_ASSIGN_OR_RETURN(change.password_hash,

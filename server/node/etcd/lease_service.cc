@@ -128,7 +128,10 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void Renew(std::uint64_t sequence) {
     const Renewal& renewal = in_flight_.at(sequence - first_);
-    const auto on_reply = [service = &service_, stream = id_, sequence](
+    const auto trace =
+        std::make_shared<RequestTrace>(&service_.node_, peer_, service_.node_.Now(), 0);
+    trace->kind = RequestKind::kLease;
+    const auto on_reply = [service = &service_, stream = id_, sequence, trace](
                               ReplyResult reply, const ResponseBudget::Hold&) {
       service->run_([service, stream, sequence, reply = std::move(reply)] {
         if (KeepAlive* const open = service->streams_.Find(stream)) {
@@ -143,7 +146,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
                               .waits_for_leader = true,
                               .credentials = client_.credentials(),
                               .client = ClientIdOf(client_.peer()),
-                              .is_paced = true});
+                              .is_paced = true,
+                              .trace = trace.get()});
   }
 
   void OnReply(std::uint64_t sequence, const ReplyResult& reply) {
@@ -197,6 +201,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   LeaseService& service_;
   rpc::Client& client_;
+  const std::shared_ptr<const std::string> peer_ = std::make_shared<std::string>(client_.peer());
   const std::uint64_t id_;
   std::deque<std::int64_t> waiting_;  // lease IDs not yet submitted
   std::deque<Renewal> in_flight_;

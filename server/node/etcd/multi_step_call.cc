@@ -33,7 +33,7 @@ void MultiStepCalls::SubmitDetachedAs(kv::Credentials credentials, RequestBody b
 }
 
 void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-                            ReplyCallback done) {
+                            ReplyCallback done, RequestRecord* trace) {
   context_.dispatcher->Submit({.body = std::move(body),
                                .deadline = Instant::Never(),
                                .done = std::move(done),
@@ -42,7 +42,8 @@ void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::
                                .credentials = std::move(credentials),
                                .client = client,
                                .is_paced = true,
-                               .stuck_timeout = context_.thresholds.request_timeout});
+                               .stuck_timeout = context_.thresholds.request_timeout,
+                               .trace = trace});
 }
 
 MultiStepCall::MultiStepCall(MultiStepCalls* calls, rpc::Client* client, Handler handler,
@@ -70,6 +71,7 @@ void MultiStepCall::OnMessage(std::string message) {
   } else if (const absl::Status size = CheckSize(message.size(), node()); !size.ok()) {
     End(size);
   } else {
+    untraced_bytes_ = message.size();
     task_ = handler_(*this, message);
     EndIfReturned();
   }
@@ -108,13 +110,25 @@ Task<ReplyResult> MultiStepCall::TrySubmit(RequestBody&& body, const ReplyHandle
           orphaned(reply);
         }
       };
-  calls_.Submit(std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
-                [calls = &calls_, on_reply](ReplyResult reply, ResponseBudget::Hold hold) {
-                  // std::function requires copyable captures.
-                  calls->run_([on_reply, reply = std::move(reply),
-                               held = std::make_shared<ResponseBudget::Hold>(
-                                   std::move(hold))]() mutable { on_reply(reply); });
-                });
+  if (trace_ == nullptr) {
+    trace_ = std::make_shared<RequestTrace>(&node(), std::make_shared<std::string>(client_.peer()),
+                                            node().Now(), std::exchange(untraced_bytes_, 0));
+    trace_->Classify(body);
+  }
+  trace_->Spend(RequestPhase::kSend, node().Now());
+  calls_.Submit(
+      std::move(body), RefreshCredentials(), ClientIdOf(client_.peer()),
+      [calls = &calls_, on_reply, trace = trace_](ReplyResult reply, ResponseBudget::Hold hold) {
+        // std::function requires copyable captures.
+        calls->run_([on_reply, reply = std::move(reply),
+                     held = std::make_shared<ResponseBudget::Hold>(std::move(hold))]() mutable {
+          on_reply(reply);
+        });
+      },
+      trace_.get());
+  if (codes_ == Codes::kUnknown) {
+    trace_ = nullptr;
+  }
   co_await Suspend(&awaits_reply_);
   co_return std::move(*reply_);
 }

@@ -45,7 +45,7 @@ class MultiStepCalls final : public WatchSink {
   friend class MultiStepCall;
 
   void Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
-              ReplyCallback done);
+              ReplyCallback done, RequestRecord* trace = nullptr);
 
   const ServiceContext& context_;
   RunOnPort run_;
@@ -100,6 +100,8 @@ class MultiStepCall final : public rpc::Exchange {
     FillHeader(node(), revision, response.mutable_header());
     client_.Send(response);
   }
+  // Counts response bytes in the activity table. REQUIRES: Codes::kExact, and a step has completed.
+  void CountSent(std::uint64_t bytes) { trace_->sent_bytes += bytes; }
   // Waits until the send buffer has capacity.
   Task<> AwaitWritable();
 
@@ -128,6 +130,10 @@ class MultiStepCall final : public rpc::Exchange {
   bool has_ended_ = false;
   WatchId watch_ = 0;                       // the latest watch, or 0
   std::uint64_t unacknowledged_bytes_ = 0;  // of watch responses, not yet reported as read
+
+  // A scan counts as one request. A lock or election waits between its steps, so each of them counts instead.
+  std::shared_ptr<RequestTrace> trace_;
+  std::size_t untraced_bytes_ = 0;  // of the request
 
   const Handler handler_;
   const Codes codes_;

@@ -209,6 +209,7 @@ Task<absl::Status> ServeRangeStream(MultiStepCall& call, pb::RangeRequest reques
       --remaining;
       Encode(each, chunk.add_kvs());
       bytes += kv::PayloadOf(each);
+      call.CountSent(KeyValueFieldBytes(each));
     }
     if (remaining == 0) {
       FillHeader(call.node(), first.revision, chunk.mutable_header());
@@ -306,6 +307,7 @@ Task<absl::Status> SendAsOneMessage(MultiStepCall& call, const kv::Range& range,
       return false;
     }
     bytes -= part->bytes();
+    call.CountSent(part->bytes());
     call.client().SendPart(std::move(part));
     return keys > 0;
   };

@@ -4,7 +4,6 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -143,7 +142,10 @@ class WatchService::Stream final : public rpc::Exchange {
   }
   ~Stream() override {
     service_.context_.metrics->AddWatchStreams(-1);
-    service_.context_.metrics->AddWatches(-watches_);
+    service_.context_.metrics->AddWatches(-std::ssize(watches_));
+    for (const auto& [id, watch] : watches_) {
+      activity().CloseWatch(watch.row);
+    }
     service_.streams_.Remove(id_.value);
     service_.context_.dispatcher->EndWatch(id_);
   }
@@ -166,8 +168,9 @@ class WatchService::Stream final : public rpc::Exchange {
         client_.Finish(ToStatus(Error(Reason::kOverloaded)));
         return;
       }
-      pending_creates_.push_back(request.create_request().fragment());
       CreateWatch create = DecodeCreate(request.mutable_create_request());
+      pending_creates_.push_back(
+          {request.create_request().fragment(), std::string(LabelOf(create.keys))});
       create.credentials = client_.credentials();
       dispatcher.Watch(id_, std::move(create), &service_);
     } else if (request.has_cancel_request()) {
@@ -195,6 +198,17 @@ class WatchService::Stream final : public rpc::Exchange {
   }
 
  private:
+  struct PendingCreate {
+    bool is_fragmented = false;
+    std::string key;
+  };
+  struct OpenWatch {
+    bool is_fragmented = false;
+    ActivityTable::Row* row = nullptr;
+  };
+
+  ActivityTable& activity() const { return service_.context_.dispatcher->activity(); }
+
   pb::WatchResponse Response(WatchId watch, Revision revision) {
     pb::WatchResponse response;
     FillHeader(service_.context_, revision, response.mutable_header());
@@ -202,16 +216,14 @@ class WatchService::Stream final : public rpc::Exchange {
     return response;
   }
 
-  void CountWatches(std::int64_t number) {
-    watches_ += number;
-    service_.context_.metrics->AddWatches(number);
-  }
-
   void Send(const WatchCreated& created, EventCache*) {
-    CountWatches(1);
-    if (pending_creates_.front()) {
-      fragmented_.insert(created.id);
-    }
+    service_.context_.metrics->AddWatches(1);
+    const RequestRecord request{.peer = peer_,
+                                .user = created.user.substr(0, kLabelBytesMax),
+                                .kind = RequestKind::kWatch,
+                                .key = pending_creates_.front().key};
+    watches_[created.id] = {pending_creates_.front().is_fragmented,
+                            activity().OpenWatch(request, service_.context_.Now())};
     pending_creates_.pop_front();
     pb::WatchResponse response = Response(created.id, created.revision);
     response.set_created(true);
@@ -235,8 +247,9 @@ class WatchService::Stream final : public rpc::Exchange {
       response.set_cancel_reason(ReasonOf(*canceled.denial));
     }
     if (!is_compacted) {
-      CountWatches(-1);
-      fragmented_.erase(canceled.id);
+      service_.context_.metrics->AddWatches(-1);
+      activity().CloseWatch(watches_.at(canceled.id).row);
+      watches_.erase(canceled.id);
     }
     client_.Send(response);
   }
@@ -270,7 +283,8 @@ class WatchService::Stream final : public rpc::Exchange {
 
   void SendEvents(WatchId id, Revision revision, Events all, EventCache* cache) {
     pb::WatchResponse head = Response(id, revision);
-    const bool is_fragmented = fragmented_.count(id) != 0;
+    const auto [is_fragmented, row] = watches_.at(id);
+    std::size_t total = 0;
     std::size_t begin = 0;
     std::size_t size = 0;  // of the events from `begin` on
     for (std::size_t i = 0; i < all.size(); ++i) {
@@ -282,7 +296,9 @@ class WatchService::Stream final : public rpc::Exchange {
         begin = i;
       }
       size += MessageFieldBytes(next);
+      total += next;
     }
+    activity().CountEvents(row, total, service_.context_.Now());
     head.clear_fragment();
     SendMessage(head, all.subspan(begin), size, cache);
   }
@@ -307,9 +323,9 @@ class WatchService::Stream final : public rpc::Exchange {
   WatchService& service_;
   rpc::Client& client_;
   const WatchStreamId id_;
-  std::deque<bool> pending_creates_;  // the `fragment` flag of each create request in flight
-  std::set<WatchId> fragmented_;
-  std::int64_t watches_ = 0;
+  const std::shared_ptr<const std::string> peer_ = std::make_shared<std::string>(client_.peer());
+  std::deque<PendingCreate> pending_creates_;
+  std::map<WatchId, OpenWatch> watches_;
   std::uint64_t unacknowledged_bytes_ = 0;
 };
 

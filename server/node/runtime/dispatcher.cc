@@ -163,6 +163,8 @@ void Dispatcher::Reject(ClientRequest& request) {
 void Dispatcher::Reject(Control& control) {
   if (const auto* query = std::get_if<StatusQuery>(&control)) {
     query->done(nullptr);
+  } else if (const auto* inspection = std::get_if<Inspection>(&control)) {
+    inspection->done(nullptr);
   } else if (const auto* checkpoint = std::get_if<CheckpointQuery>(&control)) {
     checkpoint->done(false);
   }
@@ -199,6 +201,10 @@ AdmissionCounts Dispatcher::admission() const {
 
 std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& replica) {
   scheduler_->SetMembers(replica.node().membership().membership.members.size());
+  if (request.trace != nullptr && !request.credentials.name.empty()) {
+    request.trace->user =
+        replica.machine().auth().Resolve(request.credentials).name.substr(0, kLabelBytesMax);
+  }
   const Instant now = environment_.Now();
   if (!scheduler_->CanStart(request) || Buggify(BuggifyPoint::kQueueRequest)) {
     request.queued_at = now;
@@ -228,6 +234,9 @@ std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
 
 void Dispatcher::FailWaiting(const ClientRequest& request, ReplyResult reply) {
   RemoveFromQueueSize(request);
+  if (request.trace != nullptr) {
+    request.trace->Spend(RequestPhase::kQueue, environment_.Now());
+  }
   request.done(std::move(reply), {});
 }
 
@@ -288,12 +297,16 @@ void Dispatcher::CompleteCheckpointQueries(const Replica& replica, Instant now) 
   }
 }
 
-void Dispatcher::Respond(Reply reply) {
+void Dispatcher::SamplePhases(const Replica& replica, Instant now) {
+  scheduler_->SamplePhases(replica, now);
+}
+
+void Dispatcher::Respond(Reply reply, Instant now) {
   ReplyResult result =
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
   // A counted reply is a large read. It counts against the replica's memory budget, not the scheduler's.
-  auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes);
+  auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes, now);
   if (reply.is_counted) {
     hold = large_reads_.Charge(bytes);
     unread_large_reads_.emplace_back(reply.id, hold->Observe());

@@ -25,6 +25,7 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
+#include "server/node/runtime/activity_table.h"
 #include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/node/runtime/tasks.h"
@@ -109,6 +110,8 @@ class Dispatcher {
     // If not 0, the request fails once it has been stuck for this long, so that the client tries another member. It is
     // stuck while it is queued on a member without a leader, or while it may be waiting for other members or a disk.
     Duration stuck_timeout = {};
+    RequestRecord* trace =
+        nullptr;             // gets the user and the phases; must live until `done` is called
     std::size_t bytes = 0;   // set on admission
     Instant queued_at = {};  // when it was queued
   };
@@ -145,6 +148,8 @@ class Dispatcher {
   // Calls `done` exactly once: with the replica's status on the core thread, in order with other inputs, or with null
   // if that thread has stopped. `done` must not block.
   void GetStatus(StatusCallback done) { Enqueue(StatusQuery{std::move(done)}); }
+  // Like GetStatus(), for the replica itself.
+  void Inspect(std::function<void(const Replica*)> done) { Enqueue(Inspection{std::move(done)}); }
   // Blocks for the status. Returns nullopt on timeout or after a stop. REQUIRES: not on the core thread.
   std::optional<Status> GetStatusNow(Duration timeout);
 
@@ -176,11 +181,15 @@ class Dispatcher {
   bool auth_is_enabled() const { return auth_is_enabled_; }
   // Recent sync durations, which the log's writer records.
   SyncTimes& log_syncs() { return log_syncs_; }
+  ActivityTable& activity() { return activity_; }
 
   // ---- Control inputs that services queue for the core thread
 
   struct StatusQuery {
     StatusCallback done;
+  };
+  struct Inspection {
+    std::function<void(const Replica*)> done;
   };
   struct CheckpointQuery {
     std::function<void(bool stored)> done;
@@ -202,8 +211,8 @@ class Dispatcher {
   struct Corruption {
     absl::Status error;
   };
-  using Control = std::variant<StatusQuery, CheckpointQuery, WatchInput, WatchBytesConsumed,
-                               EndedWatch, Corruption>;
+  using Control = std::variant<StatusQuery, Inspection, CheckpointQuery, WatchInput,
+                               WatchBytesConsumed, EndedWatch, Corruption>;
 
  protected:
   // `environment` must outlive this.
@@ -237,7 +246,9 @@ class Dispatcher {
   // Call this whenever the replica's checkpoint may have advanced.
   void CompleteCheckpointQueries(const Replica& replica, Instant now);
 
-  void Respond(Reply reply);
+  // Updates the traces of the requests in flight. Call it before new inputs, which end the current phases.
+  void SamplePhases(const Replica& replica, Instant now);
+  void Respond(Reply reply, Instant now);
   // Returns the large reads that clients have consumed, for Replica::ResponseTaken(). Poll while the replica waits.
   std::vector<RequestId> TakeConsumedReads();
   // Returns the number of large reads that TakeConsumedReads() has yet to return.
@@ -269,6 +280,7 @@ class Dispatcher {
   const AdmissionLimits limits_;
   net::Environment& environment_;
   SyncTimes log_syncs_{environment_};
+  ActivityTable activity_{environment_};
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;

@@ -29,6 +29,7 @@ ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
       replica_(std::move(replica)) {}
 
 void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
+  SamplePhases(replica_, LocalTime());
   if (std::vector<RequestId> consumed = TakeConsumedReads(); !consumed.empty()) {
     Step(LargeReadsConsumed{std::move(consumed)});
   }
@@ -110,6 +111,7 @@ void ReplicaLoop::Handle(Control& control) {
                           const Status status = replica_.GetStatus(LocalTime());
                           query.done(&status);
                         },
+                        [this](const Inspection& inspection) { inspection.done(&replica_); },
                         [this](CheckpointQuery& query) {
                           Accept(std::move(query), replica_);
                           Step(CheckpointRequest());
@@ -200,8 +202,9 @@ void ReplicaLoop::CarryOut(Effects& effects) {
 }
 
 void ReplicaLoop::RespondAll(std::vector<Reply> replies, std::vector<WatchResponse> events) {
+  const Instant now = LocalTime();
   for (Reply& reply : replies) {
-    Respond(std::move(reply));
+    Respond(std::move(reply), now);
   }
   Notify(std::move(events));
 }

@@ -139,7 +139,10 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
       InFlight{std::move(request.done), &lane, cost, std::holds_alternative<Read>(request.body),
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
-               now});
+               now, request.trace});
+  if (request.trace != nullptr) {
+    request.trace->Spend(RequestPhase::kQueue, now);
+  }
   return {last_id_,         request.deadline,         std::move(request.body),
           request.forwards, request.waits_for_leader, std::move(request.credentials),
           request.client};
@@ -226,10 +229,31 @@ std::vector<RequestId> RequestScheduler::FindCanceled(
   return canceled;
 }
 
-RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t bytes) {
+// Fast requests are never sampled. The interval grows with the cost of a sample.
+void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
+  const Duration interval =
+      Milliseconds(2) + Microseconds(20) * static_cast<std::int64_t>(in_flight_.size());
+  if (in_flight_.empty() ||
+      now < std::max(phases_sampled_at_, in_flight_.begin()->second.started) + interval) {
+    return;
+  }
+  phases_sampled_at_ = now;
+  replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
+    if (const auto found = in_flight_.find(id);
+        found != in_flight_.end() && found->second.trace != nullptr) {
+      found->second.trace->Spend(phase, now);
+    }
+  });
+}
+
+RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t bytes,
+                                                    Instant now) {
   auto node = in_flight_.extract(id);
   CORE_ASSERT(!node.empty());  // each started request gets exactly one reply
   InFlight& request = node.mapped();
+  if (request.trace != nullptr) {
+    request.trace->Spend(RequestPhase::kApply, now);
+  }
   Lane& lane = *request.lane;
   --lane.in_flight;
   lane.reserved_bytes -= request.cost.response_bytes;

@@ -52,13 +52,16 @@ class RequestScheduler {
   std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
                                       absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
+  // Adds the time since the last sample to the current phase of each request in flight, if a sample is due.
+  void SamplePhases(const Replica& replica, Instant now);
+
   struct Finished {
     ReplyCallback done;
     // Nullopt if the response must be dropped: the reservations were far too small, and memory is exhausted.
     std::optional<ResponseBudget::Hold> hold;
   };
   // `bytes` is the response's size, or 0 if a read reached large_read_bytes, so the replica charged its own budget.
-  Finished Finish(RequestId id, std::uint64_t bytes);
+  Finished Finish(RequestId id, std::uint64_t bytes, Instant now = {});
   // Returns the callbacks of all requests in flight. No request may start afterwards.
   std::vector<ReplyCallback> Abandon();
 
@@ -89,6 +92,7 @@ class RequestScheduler {
     CancelToken cancellation;
     Instant stuck_at;  // when it times out if it is stuck from `sampled_at` on
     Instant sampled_at;
+    RequestRecord* trace = nullptr;
   };
 
   Lane& LaneOf(const ClientRequest& request);
@@ -108,6 +112,7 @@ class RequestScheduler {
   std::deque<Lane*> turns_;                    // the lanes with waiting requests
   Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
   std::map<RequestId, InFlight> in_flight_;
+  Instant phases_sampled_at_;
   Cost total_;  // sum over in_flight_
 };
 

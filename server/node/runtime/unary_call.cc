@@ -123,6 +123,11 @@ void UnaryCall::Complete() {
   if (responder != nullptr) {
     responder(*this);
   }
+  if (trace && continuation != nullptr) {
+    trace->Discard();
+  } else if (trace) {
+    trace->sent_bytes = message.size() + (tail == nullptr ? 0 : tail->bytes());
+  }
   reply.reset();  // frees the values, which may be large
 }
 
@@ -146,6 +151,9 @@ void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder re
   request.client = call->peer == nullptr ? 1 : ClientIdOf(*call->peer);  // 1: the node itself
   request.is_paced = call->has_flow_control;
   request.cancellation = call->cancellation;
+  RequestTrace& trace = call->StartTrace();
+  trace.Classify(request.body);
+  request.trace = &trace;
   request.done = ReturnWithReply(call, std::move(responder));
   batcher.Submit(std::move(request));
 }
@@ -182,6 +190,7 @@ rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext
                       flags = method.flags](std::unique_ptr<rpc::Call> made) {
         CallPtr call(static_cast<UnaryCall*>(made.release()));
         call->is_slow_method = (flags & rpc::kSlow) != 0;
+        call->received_bytes = call->request.size();
         const absl::Status status = handler(call);
         CORE_ASSERT(status.ok() == (call == nullptr));
         if (!status.ok()) {

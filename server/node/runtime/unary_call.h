@@ -81,6 +81,9 @@ class UnaryCall final : public rpc::Call {
   // Returns the deadline for the replica. The native API has a default, and etcd's is capped by the request timeout.
   Instant ReplyDeadline() const;
 
+  // Makes the call count in the activity table.
+  RequestTrace& StartTrace() { return trace.emplace(&node, peer, began, received_bytes); }
+
   void Complete() override;
   bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return !is_slow_method && hold.is_contended(); }
@@ -93,6 +96,8 @@ class UnaryCall final : public rpc::Call {
   Responder responder;
   std::optional<ReplyResult> reply;
   ResponseBudget::Hold hold;  // until the client has read the response
+  std::size_t received_bytes = 0;
+  std::optional<RequestTrace> trace;
 };
 
 // Returns the call to its port. Thread-safe.

@@ -322,6 +322,8 @@ std::vector<Setting> MakeSettings() {
             "Minimum level to log: debug, info, warning or error."),
       OneOf("log-format", "Log", "FORMAT", {"logfmt", "json"}, &S::log_format,
             "Log format: logfmt or json. Each event is one line on standard error."),
+      Number("slow-request-ms", "Log", kMilliseconds, 0, 3'600'000, &S::slow_request,
+             "Duration from which a request is logged as slow, with its client and key. 0: never."),
   };
 }
 

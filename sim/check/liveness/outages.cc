@@ -26,7 +26,9 @@ class WarningChecker : public Checker {
              const std::vector<server::Field>& fields) override {
     const LivenessPhase& liveness = context_.liveness;
     const Duration timeout = Microseconds(context_.settings.election_timeout_us);
-    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
+    // A slow request may have begun during the faults, or its client may not read.
+    if (event == "slow-request" || !liveness.Covers(node.now() - timeout) ||
+        !liveness.IsTarget(node.id())) {
       return;
     }
     std::string text(event);

@@ -628,6 +628,11 @@ class Translation {
   }
 
   absl::Status TranslateLog() {
+    constexpr char kSlow[] = "warning-unary-request-duration";
+    LOCKSTEP_ASSIGN_OR_RETURN(const Duration slow, DurationOf(kSlow, Duration{1}));
+    if (slow != Duration()) {  // in etcd, 0 selects the default
+      settings_.slow_request = slow;
+    }
     const std::string level = values_.Get("log-level");
     // Lockstep has no level above error.
     const bool is_above = level == "panic" || level == "dpanic" || level == "fatal";

@@ -179,9 +179,10 @@ std::vector<Flag> MakeFlags() {
       {"debug", "false", Use::kSupported, "Same as --log-level debug."},
       {"enable-log-rotation", "false", Use::kRefused, "use journald or logrotate"},
       {"log-rotation-config-json", "", Use::kIgnored, "the log is not rotated"},
-      {"warning-apply-duration", "100ms", Use::kIgnored, "latencies are exported as metrics"},
-      {"warning-unary-request-duration", "300ms", Use::kIgnored,
-       "latencies are exported as metrics"},
+      {"warning-apply-duration", "100ms", Use::kIgnored,
+       "--warning-unary-request-duration covers all phases of a request"},
+      {"warning-unary-request-duration", "300ms", Use::kSupported,
+       "Duration from which a request is logged as slow."},
 
       {"auth-token", "simple", Use::kSupported,
        "Token type: simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m].",

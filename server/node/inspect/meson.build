@@ -1,0 +1,1 @@
+node_inspect_src = files('usage.cc')
