@@ -142,12 +142,12 @@ bool UsageScan::CountVersions(const kv::History& history, const kv::Key& key, kv
 
 std::optional<v1::UsageResponse> UsageScan::Step(const kv::History& history, Revision revision,
                                                  std::uint64_t units) {
+  const Revision compacted = history.keeps_history() ? history.compacted() : revision;
   if (response_.revision() == 0) {
     response_.set_revision(revision.value);
-    response_.set_compact_revision(history.compacted().value);
+    response_.set_compact_revision(compacted.value);
     keys_created_ = history.keys_created();
-  } else if (history.compacted().value != response_.compact_revision() ||
-             (!history.keeps_history() && revision.value != response_.revision())) {
+  } else if (compacted.value != response_.compact_revision()) {
     response_.set_approximate(true);
   }
   const std::size_t added =

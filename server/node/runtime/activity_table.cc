@@ -197,6 +197,15 @@ void ActivityTable::CloseWatch(Row* watch) {
   watch->counts.set_watches(watch->counts.watches() - 1);
 }
 
+std::uint64_t ActivityTable::watches() const {
+  const net::MonitorLock lock(*monitor_);
+  std::uint64_t sum = 0;
+  for (const Row& row : rows_) {
+    sum += row.counts.watches();
+  }
+  return sum;
+}
+
 void ActivityTable::Describe(Instant now, v1::ActivityResponse* response) {
   std::vector<Row> rows;
   std::deque<RequestRecord> slow;

@@ -46,6 +46,7 @@ class ActivityTable {
   Row* OpenWatch(const RequestRecord& request, Instant now);
   void CountEvents(Row* watch, std::uint64_t bytes, Instant now);
   void CloseWatch(Row* watch);
+  std::uint64_t watches() const;
 
   // Reports the current and the previous window. A key or prefix with less than a twentieth of its client's load of
   // that kind is added to the next shorter prefix.

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/command.h"
+#include "server/tools/ctl/doctor/causes.h"
 #include "server/tools/ctl/import/counted.h"
 #include "server/tools/ctl/output/output.h"
 
@@ -62,7 +63,9 @@ class DoctorCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    return Print(Examine(*context.client, context.endpoints, context.timeout), context.json);
+    Diagnosis diagnosis = Examine(*context.client, context.endpoints, context.timeout);
+    AddCauses(*context.client, context.timeout / 2, &diagnosis);
+    return Print(diagnosis, context.json);
   }
 };
 

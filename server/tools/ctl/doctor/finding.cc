@@ -26,6 +26,15 @@ std::string FormatSize(std::uint64_t bytes) {
   return absl::StrFormat("%.1f MiB", static_cast<double>(bytes) / (1 << 20));
 }
 
+std::string FormatBytes(std::uint64_t bytes) {
+  for (const auto& [shift, unit] : {std::pair(30, "GiB"), {20, "MiB"}, {10, "KiB"}}) {
+    if (bytes >> shift != 0) {
+      return absl::StrFormat("%.1f %s", static_cast<double>(bytes) / (1 << shift), unit);
+    }
+  }
+  return absl::StrCat(bytes, " B");
+}
+
 std::string FormatNodes(const std::vector<std::uint64_t>& nodes) {
   return absl::StrCat(nodes.size() == 1 ? "node " : "nodes ", absl::StrJoin(nodes, ", "));
 }

@@ -36,6 +36,8 @@ inline constexpr FindingKind kClientPortUnreachable{"client-port-unreachable", k
 inline constexpr FindingKind kMemberLagging{"member-lagging", kWarning, true};
 inline constexpr FindingKind kSlowDisk{"slow-disk", kWarning};
 inline constexpr FindingKind kDiskStalled{"disk-stalled", kCritical};
+inline constexpr FindingKind kSlowRequests{"slow-requests", kWarning};
+inline constexpr FindingKind kRepeatedLists{"repeated-lists", kWarning};
 inline constexpr FindingKind kDiskFilling{"disk-filling", kWarning};
 inline constexpr FindingKind kQuotaFilling{"quota-filling", kWarning};
 inline constexpr FindingKind kMemoryFilling{"memory-filling", kWarning};
@@ -67,6 +69,8 @@ using Findings = std::vector<Finding>;
 std::string FormatDuration(Duration time);
 std::string FormatSize(std::uint64_t bytes);
 std::string FormatNodes(const std::vector<std::uint64_t>& nodes);
+// For tables: "12 B", "1.5 KiB", "2.0 GiB".
+std::string FormatBytes(std::uint64_t bytes);
 
 }  // namespace lockstep::server::ctl
 

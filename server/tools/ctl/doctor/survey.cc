@@ -72,6 +72,19 @@ const v1::StatusResponse* Survey::View() const {
   return best;
 }
 
+std::string Survey::ViewEndpoint() const {
+  const auto found = std::ranges::find_if(responses, [view = View()](const EndpointStatus& each) {
+    return each.status && &*each.status == view;
+  });
+  return found == responses.end() ? "" : found->endpoint;
+}
+
+net::Error ErrorOf(const EndpointStatus& response) {
+  return {.kind = response.is_denied ? net::ErrorKind::kInvalid : net::ErrorKind::kUnreachable,
+          .certain = true,
+          .text = response.endpoint + ": " + response.reason};
+}
+
 const v1::StatusResponse* Survey::StatusOf(std::uint64_t node) const {
   const v1::StatusResponse* const view = View();
   for (const EndpointStatus& response : responses) {

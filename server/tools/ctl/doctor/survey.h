@@ -24,6 +24,9 @@ struct EndpointStatus {
   bool is_discovered = false;  // the endpoint is from a member list, not from the user
 };
 
+// Returns "ENDPOINT: REASON" as an error. REQUIRES: the response has no status.
+net::Error ErrorOf(const EndpointStatus& response);
+
 struct Survey {
   Instant began;
   std::vector<EndpointStatus> responses;
@@ -31,6 +34,8 @@ struct Survey {
   // Returns the most authoritative status: from the leader with the highest term, else from the node with the highest
   // term and the longest log. Among several clusters, the one with the most responses wins. Null if no node responded.
   const v1::StatusResponse* View() const;
+  // Returns the endpoint of View(), or "".
+  std::string ViewEndpoint() const;
   // Returns the status of a node in View()'s cluster, or null.
   const v1::StatusResponse* StatusOf(std::uint64_t node) const;
   // Returns the status of each member that responded, in the order of the member list.
