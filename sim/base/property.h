@@ -55,6 +55,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"audit-log", "A node records each change of a key and each administrative command once, with its user and revision."},
   {"import", "An import equals its source, and resumes after an interruption."},
   {"health-report", "Readiness, status, warnings in the log and `doctor` report the true state."},
+  {"inspection", "`usage` reports the keys and history of its revision, and `top` counts each request."},
   {"state-machine-contract", "A hosted state machine gets valid requests, is restored by its rows, and cannot be changed by other requests."},
   {"state-machine-determinism", "A hosted state machine gives the same result for the same command."},
   {"", "Storage"},

@@ -82,6 +82,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
     draw(&limits.admission.pending_requests_max, {2, 4});
     draw(&limits.admission.uncommitted_bytes_max, {1, 2000});
   }
+  draw(&thresholds.usage_step_units, {3, 20});
   return limits;
 }
 
@@ -201,6 +202,7 @@ std::string NodeServices::HeldResources() const {
       {"bytes of responses", counts.response_bytes},
       {"requests of the replica", driver_.replica().pending_requests()},
       {"watches", static_cast<std::uint64_t>(watches_)},
+      {"watches in the activity table", context_.dispatcher->activity().watches()},
       {"watch streams", static_cast<std::uint64_t>(watch_streams_)},
       {"watch streams of the replica", driver_.replica().GetSizes().watch_streams},
       {"open calls", client_port_.has_value() ? client_port_->open_calls() : 0}};

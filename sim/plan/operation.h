@@ -62,6 +62,7 @@ enum class ClientAction : std::uint8_t {
   kDeleteAny,  // a key of any workload
   kStalledClient,
   kIdleKeepAlive,
+  kUsage,
 };
 
 // A busy client queues the operation.

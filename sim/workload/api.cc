@@ -38,6 +38,8 @@ std::vector<ActionRow> ApiActions() {
              "Script: a lock or an election with the client library."),
       script(ClientAction::kImport, "import", Import, "Script: `lockstepctl import --from`."),
       script(ClientAction::kDoctor, "doctor", RunDoctor, "Script: `lockstepctl doctor`."),
+      script(ClientAction::kUsage, "usage", InspectUsage,
+             "Script: the requests of `lockstepctl usage` and `top`."),
       script(ClientAction::kLibraryAdmin, "library-admin", AdministerWithLibrary,
              "Script: one of the other calls of the client library."),
       script(ClientAction::kInvalidRequest, "invalid-request", SendInvalidRequest,

@@ -12,6 +12,7 @@ sim_src += files(
   'scripts/counters.cc',
   'scripts/doctor_script.cc',
   'scripts/import_script.cc',
+  'scripts/inspect_script.cc',
   'scripts/invalid_requests.cc',
   'scripts/kv_scripts.cc',
   'scripts/lease_scripts.cc',

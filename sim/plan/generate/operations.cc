@@ -120,7 +120,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
     const ClientAction action = row.action;
     Random times = random.Child(static_cast<std::uint64_t>(action));
     // Most other scripts check the data that kEtcdKv writes.
-    if (!row.is_script() || (action >= kAuthAdmin && action != kDoctor) ||
+    if (!row.is_script() || (action >= kAuthAdmin && action != kDoctor && action != kUsage) ||
         (action != kEtcdKv && times.Chance(1, 2))) {
       continue;
     }

@@ -11,6 +11,7 @@
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/lock.pb.h"
+#include "net/proto/inspect.pb.h"
 #include "net/proto/kv.pb.h"
 #include "sim/workload/scripts/auth_checker.h"
 #include "sim/workload/scripts/library_client.h"
@@ -292,6 +293,12 @@ void CallAdminMethod(User& user, AuthChecker& checker) {
   } else if (kind == 1) {
     checker.Call<v1::MembersResponse>("/lockstep.v1.Cluster/Members", v1::MembersRequest(),
                                       {{Need::kUser}}, true);
+  } else if (kind == 2 && user.number % 3 == 0) {
+    checker.Call<v1::UsageResponse>("/lockstep.v1.Inspect/GetUsage", v1::UsageRequest(),
+                                    {{Need::kRoot}}, true);
+  } else if (kind == 2 && user.number % 3 == 1) {
+    checker.Call<v1::ActivityResponse>("/lockstep.v1.Inspect/GetActivity", v1::ActivityRequest(),
+                                       {{Need::kRoot}}, true);
   } else if (kind == 2) {
     checker.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
                                          pb::DefragmentRequest(), {{Need::kRoot}}, true);

@@ -45,6 +45,8 @@ void LockWithLibrary(User& user);
 void Import(User& user);
 // Runs `lockstepctl doctor`.
 void RunDoctor(User& user);
+// Sends the requests of `lockstepctl usage` and `top`.
+void InspectUsage(User& user);
 // Makes one of the other calls of net::Client: status, snapshot, compaction, leases, or a membership change.
 void AdministerWithLibrary(User& user);
 // Sends a request that is malformed or invalid for its method.
