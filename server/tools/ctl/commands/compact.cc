@@ -18,7 +18,8 @@ class CompactCommand final : public Command {
   void DeclareFlags(CLI::App& app) override {
     app.add_option("REVISION", revision_text_, "Oldest revision that stays readable.")->required();
     app.add_flag("--physical", physical_,
-                 "Wait until the compacted history is removed from the member's disk.");
+                 "No effect on Lockstep, which frees disk space in the background. Only etcd waits "
+                 "for the removal.");
   }
 
   absl::Status Parse(const Context&) override {

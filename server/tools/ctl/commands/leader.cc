@@ -1,6 +1,7 @@
 // `lockstepctl leader transfer`.
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -11,6 +12,16 @@
 
 namespace lockstep::server::ctl {
 namespace {
+
+// Whether the cluster is known to have one voter, and no learner that awaits its promotion.
+bool HasOneVoter(const Context& context) {
+  const auto list = context.client->Members({.timeout = context.timeout / 5});
+  const auto votes = [](const v1::Member& member) {
+    return member.standing() != v1::Member::LEARNER || member.promote();
+  };
+  return list.done() &&
+         std::count_if(list.value().members().begin(), list.value().members().end(), votes) == 1;
+}
 
 class LeaderTransferCommand final : public Command {
  public:
@@ -26,7 +37,14 @@ class LeaderTransferCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
-    const net::Outcome<NodeId> outcome = context.client->TransferLeadership(target_);
+    net::Environment& clock = context.client->environment();
+    const Instant deadline = clock.Now() + context.timeout;
+    if (target_ == NodeId() && HasOneVoter(context)) {
+      const char* const reason = "there is no other voter to transfer leadership to";
+      return Print(net::NotDone{net::ErrorKind::kNotReady, reason}, context.json);
+    }
+    const net::Outcome<NodeId> outcome =
+        context.client->TransferLeadership(target_, {.timeout = deadline - clock.Now()});
     if (!outcome.done()) {
       return PrintFailure(outcome, context.json);
     }

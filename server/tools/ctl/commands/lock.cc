@@ -193,6 +193,9 @@ class HoldCommand final : public CommandWithOptions<HoldOptions> {
   }
 
   Printed Run(const Context& context) override {
+    if (options_.name.empty()) {  // release 0.3 and etcdctl accept it
+      Log("warning: NAME is empty, so every key that begins with / counts as a holder");
+    }
     CatchInterrupts();
     return Holder(options_, context).Run();
   }
