@@ -2,6 +2,7 @@
 
 #include <CLI/CLI.hpp>
 #include <cstdint>
+#include <iostream>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,7 @@ class DeleteCommand final : public Command {
     app.add_option("KEY", keys_, "Key to operate on.")->expected(0, 1);
     range_.AddTo(app);
     app.add_flag("--previous,--prev-kv", previous_, "Print the deleted keys and values.");
+    app.add_flag("--dry-run", dry_run_, "Only print the keys that would be deleted.");
   }
 
   absl::Status Parse(const Context&) override {
@@ -34,11 +36,35 @@ class DeleteCommand final : public Command {
   }
 
   Printed Run(const Context& context) override {
+    if (dry_run_) {
+      return ListKeys(*context.client, context.json);
+    }
     return range_.given() || previous_ ? DeleteRange(*context.client, context.json)
                                        : DeleteKey(*context.client, context.json);
   }
 
  private:
+  Printed ListKeys(net::Client& client, bool json) const {
+    pb::RangeRequest request;
+    SetKeys(selected_, &request);
+    request.set_keys_only(!previous_);
+    const auto outcome = client.RangePages(request, [&](const pb::RangeResponse& page) {
+      for (const mvccpb::KeyValue& each : page.kvs()) {
+        const std::string value = previous_ ? " " + Quoted(each.value()) : "";
+        std::cout << (json ? ToJson(each, previous_).Line() : Quoted(each.key()) + value + "\n");
+      }
+      return std::cout.good();
+    });
+    if (!outcome.done()) {
+      return std::cout ? PrintFailure(outcome, json) : Printed();  // main() reports a failed write
+    }
+    const net::PagesRead& read = outcome.value();
+    const ExitCode code = read.keys == 0 ? ExitCode::kNotFound : ExitCode::kOk;
+    const Json total = OkJson().Number("revision", read.revision).Number("would_delete", read.keys);
+    return json ? PrintJson(total, code)
+                : PrintLine(absl::StrCat("would delete ", read.keys), code);
+  }
+
   Printed DeleteKey(net::Client& client, bool json) const {
     const net::Outcome<net::DeleteReply> outcome = client.Delete(selected_.key);
     if (!outcome.done()) {
@@ -82,13 +108,16 @@ class DeleteCommand final : public Command {
       absl::StrAppend(&printed.out, Quoted(previous.key()), " ", Quoted(previous.value()), "\n");
     }
     absl::StrAppend(&printed.out, "deleted ", response.deleted(), "\n");
-    printed.err = response.deleted() == 0 ? kNoSuchKey : "";
+    printed.err = response.deleted() == 0 ? kNoSuchKey
+                                          : absl::StrCat("lockstepctl: deleted at revision ",
+                                                         response.header().revision(), "\n");
     return printed;
   }
 
   std::vector<std::string> keys_;
   RangeFlags range_;
   bool previous_ = false;
+  bool dry_run_ = false;
   kv::KeyRange selected_;
 };
 
