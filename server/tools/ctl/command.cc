@@ -13,6 +13,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/request_limits.h"
+#include "net/client/caller.h"
+#include "net/shell/grpc_transport.h"
 #include "server/tools/ctl/flags.h"
 
 namespace lockstep::server::ctl {
@@ -30,6 +32,11 @@ net::ClientOptions ClientOptionsOf(const Context& context) {
   options.session_time_to_live = std::min(context.timeout * 2 + Seconds(10), kSessionTimeToLiveMax);
   options.name = "lockstepctl";
   return options;
+}
+
+net::Caller CallerOf(const Context& context) {
+  const net::ClientOptions& options = context.client->options();
+  return {options, &context.client->environment(), net::MakeGrpcTransport(options)};
 }
 
 std::string DescribeCaller(const Context& context) {

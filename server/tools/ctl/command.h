@@ -43,6 +43,9 @@ struct Context {
 // Returns the options for a client of the cluster that the global flags name.
 net::ClientOptions ClientOptionsOf(const Context& context);
 
+// Returns a connection for the calls that net::Client does not offer. REQUIRES: context.client is set.
+net::Caller CallerOf(const Context& context);
+
 // Returns the user that the flags name, for a message: "the user app (the common name of --cert)".
 std::string DescribeCaller(const Context& context);
 
@@ -106,6 +109,7 @@ using AddCommand = void(CLI::App& app, CommandSet& commands);
 AddCommand AddAuth, AddCas, AddCompact, AddCompletion, AddDelete, AddDoctor, AddDowngrade, AddElect,
     AddExport, AddGet, AddImport, AddLeader, AddLease, AddLock, AddMember, AddPut, AddPutIfAbsent,
     AddRecover, AddRole, AddSession, AddSnapshot, AddStatus, AddTxn, AddUser, AddWatch;
+AddCommand AddAlarm, AddApply, AddCert, AddHistory;
 
 // --help lists the commands in this order.
 inline constexpr AddCommand* kCommands[] = {
@@ -115,9 +119,11 @@ inline constexpr AddCommand* kCommands[] = {
     AddPutIfAbsent,  // put.cc
     AddCas,          // put.cc
     AddTxn,          // txn.cc
+    AddApply,        // apply.cc
     AddCompact,      // compact.cc
     AddLease,        // lease.cc
     AddWatch,        // watch.cc
+    AddHistory,      // history.cc
     AddLock,         // lock.cc
     AddElect,        // lock.cc
     AddExport,       // export.cc
@@ -127,6 +133,8 @@ inline constexpr AddCommand* kCommands[] = {
     AddMember,       // member.cc
     AddLeader,       // leader.cc
     AddSession,      // session.cc
+    AddAlarm,        // alarm.cc
+    AddCert,         // cert.cc
     AddAuth,         // auth.cc
     AddUser,         // auth.cc
     AddRole,         // auth.cc

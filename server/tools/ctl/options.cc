@@ -32,7 +32,8 @@ constexpr char kFooter[] =
     "  1  key, lease or session not found (put with an unknown --lease: 4)\n"
     "  2  invalid arguments; nothing was sent (import: nothing from the invalid line on)\n"
     "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
-    "existing keys have other values or leases; status: the members' data is inconsistent\n"
+    "existing keys have other values or leases; status: the members' data is inconsistent; "
+    "alarm disarm: an automatic alarm remains\n"
     "  4  certainly not done: the request had no effect; status: a node did not respond\n"
     "  5  unknown: the request may have taken effect, or still may; lock, elect: lost while held; "
     "import: only partly done\n"
@@ -171,7 +172,6 @@ absl::Status SetUser(const std::string& text, Context* context) {
 }
 
 absl::Status SetGlobalFlags(const GlobalFlags& parsed, Context* context) {
-  context->json = parsed.json;
   LOCKSTEP_ASSIGN_OR_RETURN(context->timeout, ParseTime("--timeout", parsed.timeout));
   LOCKSTEP_RETURN_IF_ERROR(SetEndpoints(parsed, context));
   net::TlsFiles& tls = context->tls = parsed.tls;
@@ -275,12 +275,11 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     if (unknown == extras.end()) {
       return Invalid(absl::StrReplaceAll(error.what(), {{"\n", " "}}));
     }
-    return Invalid(absl::StrCat("unknown argument '", *unknown, "'",
-                                unknown->starts_with('-')
-                                    ? "; a key or value that begins with a dash must follow --"
-                                : *unknown == "endpoint" || *unknown == "alarm"
-                                    ? "; that is a command of etcdctl: try 'status' or 'doctor'"
-                                    : SuggestCommand(app, *unknown)));
+    return Invalid(absl::StrCat(
+        "unknown argument '", *unknown, "'",
+        unknown->starts_with('-') ? "; a key or value that begins with a dash must follow --"
+        : *unknown == "endpoint"  ? "; that is a command of etcdctl: try 'status' or 'doctor'"
+                                  : SuggestCommand(app, *unknown)));
   }
   if (parsed.version) {
     invocation.print = DescribeVersion("lockstepctl");
@@ -290,6 +289,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     parsed.tls.key_file = TlsKeyOfKeyVariable();
   }
   absl::StatusOr<std::unique_ptr<Command>> command = commands.TakeSelected(app);
+  invocation.context.json = parsed.json;
   // An invalid global flag is reported before a missing command.
   if (!command.ok() || (*command)->needs() >= Command::Needs::kGlobalFlags) {
     LOCKSTEP_RETURN_IF_ERROR(SetGlobalFlags(parsed, &invocation.context));

@@ -152,7 +152,7 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
       }
       for (const mvccpb::Event& event : watcher.events()) {
         if (options_.program.empty()) {
-          std::cout << (context.json ? EventJson(event, options_.with_previous) : EventText(event));
+          std::cout << FormatEvent(event, context.json, options_.with_previous);
         } else if (std::optional<Printed> failed = RunProgramFor(event, options_)) {
           return *failed;
         }
@@ -171,6 +171,10 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
 };
 
 }  // namespace
+
+std::string FormatEvent(const mvccpb::Event& event, bool json, bool with_previous) {
+  return json ? EventJson(event, with_previous) : EventText(event);
+}
 
 void AddWatch(CLI::App& app, CommandSet& commands) {
   commands.Add<WatchCommand>(

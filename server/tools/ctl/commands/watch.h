@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "core/kv/types.h"
+#include "net/proto/etcd/kv.pb.h"
 
 namespace lockstep::server::ctl {
 
@@ -17,6 +18,9 @@ struct WatchOptions {
   bool with_previous = false;
   std::vector<std::string> program;  // empty: print the events
 };
+
+// Returns the line that `watch` and `history` print for an event.
+std::string FormatEvent(const mvccpb::Event& event, bool json, bool with_previous);
 
 }  // namespace lockstep::server::ctl
 
