@@ -3,11 +3,13 @@
 import contextlib
 import json
 import signal
+import subprocess
 import time
 
 import pytest
 
 from harness import REAL_ETCD, Proxy, run, wait
+from harness.auth import FAST_BCRYPT, enable_auth, user_flag
 from harness.steps import Loop
 
 
@@ -60,6 +62,98 @@ def test_range_is_deleted(cluster, ctl):
     assert output == 'gone/00000 0\ngone/00001 1\ngone/00002 2\ndeleted 3\n'
     ctl('delete', '--prefix', 'gone/', code=1)
     ctl('delete', '--prefix', '', code=2)
+
+
+def test_dry_run_lists_what_delete_removes(member):
+    fill(member.start(), '', 3)
+    for words, keys in (('00001', '1'), ('--prefix 0', '012'), ('--from-key 00001', '12'), ('--all', '012'),
+                        ('0 --range-end 00002', '01'), ('absent', '')):
+        output = member.ctl('delete', '--dry-run', *words.split(), code=0 if keys else 1).stdout
+        assert output.splitlines() == [*(f'0000{key}' for key in keys), f'would delete {len(keys)}']
+    assert member.ctl('rm', '--dry-run', '--previous', '00001').stdout == '00001 1\nwould delete 1\n'
+    *listed, total = map(json.loads, member.ctl('--json', 'delete', '--dry-run', '--all').stdout.splitlines())
+    assert len(listed) == total['would_delete'] == 3
+    done = member.ctl('delete', '--all')
+    assert (done.stdout, done.stderr) == ('deleted 3\n', f'lockstepctl: deleted at revision {total["revision"] + 1}\n')
+
+
+def test_history_has_all_retained_versions(member):
+    member.start().ctl('history', 'h/a', code=1)
+    for words in ('put h/a 1', 'put h/b 1', 'put h/a 2', 'delete h/a', 'put h/a 3', 'put other 1'):
+        member.ctl(*words.split())
+    lines = ['2 put h/a 1', '3 put h/b 1', '4 put h/a 2', '5 delete h/a', '6 put h/a 3']
+    assert member.ctl('history', 'h/b').stdout == '3 put h/b 1\n'
+    assert member.ctl('history', '--prefix', 'h/').stdout.splitlines() == lines
+    for revision, retained in ((4, lines[1:]), (5, [lines[1], *lines[3:]])):
+        member.ctl('compact', revision)
+        done = member.ctl('history', '--prefix', 'h/')
+        assert done.stdout.splitlines() == retained and f'before revision {revision} was compacted' in done.stderr
+    assert member.ctl('history', '--prefix', 'h/', '--revision=4').stdout.splitlines() == lines[3:]
+    member.ctl('compact', 7)
+    event, end = map(json.loads, member.ctl('--json', 'history', 'h/a').stdout.splitlines())
+    assert event['value'] == '3' and end == {'ok': True, 'revision': 7, 'events': 1, 'compacted': 7}
+
+
+@pytest.mark.parametrize('compacts', [False, True])
+def test_interrupted_history_has_no_gap(member, compacts):
+    member.start()
+    revisions = [member.put('k', 'v' * 500_000) for _ in range(48)]
+    with subprocess.Popen(member.ctl_command('history', 'k'), stdout=subprocess.PIPE) as history:
+        assert history.stdout
+        first = history.stdout.readline()  # the full pipe now blocks the command
+        later = member.restart().put('k')
+        if compacts:
+            member.ctl('compact', later)
+        printed = [int(line.split()[0]) for line in (first, *history.stdout)]
+    assert history.returncode == (4 if compacts else 0)
+    assert printed == (revisions[:len(printed)] if compacts else revisions)
+
+
+def test_history_of_etcd_is_complete_or_refused(new_cluster):
+    etcd = new_cluster(1, REAL_ETCD).start().leader()
+    etcd.put('k')
+    etcd.put('other')
+    done = etcd.ctl('history', 'k', code=None)
+    assert (done.returncode, done.stdout, '3.5.13' in done.stderr) in ((0, '2 put k v\n', False), (4, '', True))
+
+
+def test_history_and_alarms_need_permission(member):
+    member.start(FAST_BCRYPT).put('alice/k')
+    member.call('maintenance/alarm', {'action': 'ACTIVATE', 'memberID': 1, 'alarm': 'NOSPACE'})
+    enable_auth(member)
+    assert member.ctl(user_flag('alice'), 'history', '--prefix', 'alice/').stdout == '2 put alice/k v\n'
+    for words in ('history --from-key alice/', 'alarm disarm', 'delete --all --dry-run'):
+        assert 'permission denied' in member.ctl(user_flag('alice'), *words.split(), code=4).stderr
+    member.ctl('alarm', 'list', code=4)
+    assert member.ctl(user_flag('root'), 'alarm', 'disarm').stdout == 'node 1 NOSPACE disarmed\n'
+
+
+def test_alarms_are_listed_and_disarmed(member):
+    member.start('--data-bytes-max=100000')
+    for alarm in ('NOSPACE', 'CORRUPT'):
+        member.call('maintenance/alarm', {'action': 'ACTIVATE', 'memberID': 1, 'alarm': alarm})
+    assert member.ctl('alarm', 'list').stdout == 'node 1 NOSPACE raised\nnode 1 CORRUPT raised\n'
+    assert member.ctl_json('alarm', 'disarm')['alarms'][1] == {'node_id': 1, 'type': 'CORRUPT', 'state': 'disarmed'}
+    assert member.ctl('alarm', 'list').stdout == ''
+    member.ctl('put', 'a', 'v' * 85_000)
+    member.ctl('put', 'b', 'v' * 20_000, code=None)
+    wait('the alarm', lambda: member.ctl('alarm', 'list').stdout)
+    assert member.ctl('alarm', 'disarm', code=3).stdout == 'node 1 NOSPACE automatic\n'
+
+
+def test_transfer_with_one_voter_is_not_retried(member):
+    member.start().put('k')
+    assert member.ctl_json('leader', 'transfer', timeout='20s', code=4)['error'] == 'not-ready'
+    member.ctl('leader', 'transfer', member.id)
+
+
+def test_empty_lock_name_gets_a_warning(cluster):
+    for words in (['lock', ''], ['elect', '', 'v']):
+        assert 'NAME is empty' in cluster.ctl(*words, '--', 'true').stderr
+
+
+def test_physical_compaction_promises_no_wait(member):
+    assert 'No effect on Lockstep' in member.ctl('compact', '--help').stdout
 
 
 def test_lease_commands(ctl):
@@ -204,7 +298,7 @@ def test_import_names_the_keys_that_it_keeps(cluster, ctl):
 
 def test_unknown_command_gets_advice(cluster):
     for words, advice in (('docter', "did you mean 'doctor'?"), ('member lsit', "did you mean 'list'?"),
-                          ('endpoint health', "try 'status'"), ('alarm list', "try 'status'"),
+                          ('endpoint health', "try 'status'"), ('alarm disram', "did you mean 'disarm'?"),
                           ('nonsense', '--help lists the commands'), ('put k v more', "'more'\n")):
         assert advice in cluster.ctl(*words.split(), code=2).stderr
 

@@ -58,13 +58,14 @@ def shell(commands, cwd, env):
 def test_tutorial(build_dir, directory, project, ledger_programs):
     installation = Installation(build_dir, directory / 'installed')
     ports = dict(zip(('7101', '7102', '7103', '7201', '7202', '7203'), free_ports(6)))
+    path = {'PATH': f'{ledger_programs}:{os.environ["PATH"]}'}
     printed = ''
     for fails, commands in re.findall(r'^```sh( fails)?\n(.*?)^```$', PAGE, re.DOTALL | re.MULTILINE):
         commands = re.sub(r'(?<=127\.0\.0\.1:)\d+', lambda port: str(ports[port[0]]), commands)
-        code, output = shell(commands, project, installation.env | BUILD_ENV)
+        code, output = shell(commands, project, installation.env | BUILD_ENV | path)
         assert code == (1 if fails else 0), f'{commands}exits with {code}: {output}'
         printed += output
-        if 'ledger query' in commands:
+        if 'query ledger' in commands:
             assert re.findall(r'^(ok|\d+)$', output, re.MULTILINE) == ['ok', 'ok', '30'], output
             shutil.copy(project / 'build/ledger', ledger_programs / 'lockstepd')
     assert '# breaks: each job has one result' in printed
@@ -114,8 +115,21 @@ def test_examples_build_with_a_subproject(directory):
 
 
 def ledger(member, verb, text):
-    """Runs the ledger's client against the member, and returns its result or error."""
-    return output_of(*member.program(), verb, member.client, text, code=None).strip()
+    """Returns the ledger's response, or the outcome and the error."""
+    result = member.ctl_json(verb, 'ledger', text, timeout='10s')
+    return result['response'] if result['ok'] else f'{result["outcome"]}: {result["message"]}'
+
+
+def test_requests_to_the_ledger_are_bytes(new_cluster, ledger_programs):
+    member, = new_cluster(programs=ledger_programs).start()
+    (member.directory / 'command').write_bytes(b'deposit a\0\xff 5')
+    assert member.ctl('apply', 'ledger', '--file=command').stdout == 'ok\n'
+    assert member.ctl('query', 'ledger', '-', '--raw', stdin=b'balance a\0\xff').stdout == '5'
+    assert member.ctl('query', 'ledger', '-', stdin=b'balance a\0\xfe').stdout == '0\n'
+    assert ledger(member, 'apply', '') == 'invalid'
+    member.ctl('apply', 'other', 'deposit a 1', code=4)
+    for words in ('', 'a --file=command', '--file=absent', 'a --raw --json'):
+        member.ctl('apply', 'ledger', *words.split(), code=2)
 
 
 def test_ledger_survives_kills_under_load(new_cluster, ledger_programs):
@@ -138,7 +152,7 @@ def test_lockstepd_and_lockstepctl_do_not_harm_the_ledger(new_cluster, programs,
     assert ledger(member, 'apply', 'deposit alice 7') == 'ok'
     assert member.get('lockstep/machine/ledger/alice') == '7'
     assert 'only its commands can change them' in member.ctl_json('delete', 'lockstep/machine/ledger/alice')['message']
-    assert ledger(member, 'query', 'nonsense') == 'not done: the state machine rejected the request: unknown query'
+    assert ledger(member, 'query', 'nonsense') == 'not-done: the state machine rejected the request: unknown query'
     snapshot = member.save_snapshot()
     assert ledger(member, 'apply', 'deposit alice 1') == 'ok'
     member.kill()
