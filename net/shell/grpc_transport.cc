@@ -1,5 +1,7 @@
 // The transport of a real client, on gRPC's library, and Client::Connect(), which creates it.
 
+#include "net/shell/grpc_transport.h"
+
 #include <grpcpp/channel.h>
 #include <grpcpp/client_context.h>
 #include <grpcpp/completion_queue.h>
@@ -309,6 +311,10 @@ class GrpcTransport final : public StreamingTransport {
 
 }  // namespace
 
+std::shared_ptr<StreamingTransport> MakeGrpcTransport(const ClientOptions& options) {
+  return std::make_shared<GrpcTransport>(options);
+}
+
 absl::StatusOr<std::unique_ptr<Client>> Client::Connect(ClientOptions options) {
   absl::Status status;
   if (!options.discovery_srv.empty()) {
@@ -321,7 +327,7 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Connect(ClientOptions options) {
   if (!status.ok()) {
     return status;
   }
-  auto transport = std::make_shared<GrpcTransport>(options);
+  auto transport = MakeGrpcTransport(options);
   return Create(std::move(options), &SystemEnvironment(), std::move(transport));
 }
 
