@@ -94,6 +94,7 @@ def test_each_finding_has_an_alert_and_a_row_in_the_manual():
     findings = {name: severity.lower() for name, severity in re.findall(r'\{"([a-z-]+)",\s+k(\w+)', source)}
     assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', PAGE, re.MULTILINE))
     del findings['client-port-unreachable']  # it depends on where doctor runs
+    del findings['repeated-lists'], findings['slow-requests']  # they name clients, which the metrics do not
     labels = {name: rule['labels'] for name, rule in packaged_rules().items()}
     assert {name: each for name, each in labels.items() if 'finding' in each} == {
         name: {'severity': severity, 'finding': name} for name, severity in findings.items()}

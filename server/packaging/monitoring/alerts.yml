@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical, finding: alarm-raised}
         annotations:
           summary: An alarm was raised in {{ $labels.job }}, which refuses writes.
-          next_step: Remove its cause, then run 'etcdctl alarm disarm'.
+          next_step: Remove its cause, then run 'lockstepctl alarm disarm'.
       - alert: LockstepOtherCluster
         expr: lockstep_other_cluster == 1
         for: 1m

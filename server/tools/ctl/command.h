@@ -106,10 +106,10 @@ class CommandSet {
 
 // Adds a command, or a family of commands, to the parser. The definitions are in commands/.
 using AddCommand = void(CLI::App& app, CommandSet& commands);
-AddCommand AddAuth, AddCas, AddCompact, AddCompletion, AddDelete, AddDoctor, AddDowngrade, AddElect,
-    AddExport, AddGet, AddImport, AddLeader, AddLease, AddLock, AddMember, AddPut, AddPutIfAbsent,
-    AddRecover, AddRole, AddSession, AddSnapshot, AddStatus, AddTxn, AddUser, AddWatch;
-AddCommand AddAlarm, AddApply, AddCert, AddHistory;
+AddCommand AddAlarm, AddApply, AddAuth, AddBundle, AddCas, AddCert, AddCompact, AddCompletion,
+    AddDelete, AddDoctor, AddDowngrade, AddElect, AddExport, AddGet, AddHistory, AddImport,
+    AddLeader, AddLease, AddLock, AddMember, AddPut, AddPutIfAbsent, AddRecover, AddRole,
+    AddSession, AddSnapshot, AddStatus, AddTop, AddTxn, AddUsage, AddUser, AddWatch;
 
 // --help lists the commands in this order.
 inline constexpr AddCommand* kCommands[] = {
@@ -130,6 +130,9 @@ inline constexpr AddCommand* kCommands[] = {
     AddImport,       // import.cc
     AddStatus,       // status.cc
     AddDoctor,       // doctor.cc
+    AddUsage,        // usage.cc
+    AddTop,          // top.cc
+    AddBundle,       // bundle.cc
     AddMember,       // member.cc
     AddLeader,       // leader.cc
     AddSession,      // session.cc

@@ -4,6 +4,7 @@ ctl_src = files('job/job.cc', 'job/program.cc', 'line_reader.cc', 'output/key_li
   'commands/delete.cc', 'commands/doctor.cc', 'commands/downgrade.cc', 'commands/export.cc', 'commands/get.cc',
   'commands/import.cc', 'commands/leader.cc', 'commands/lease.cc', 'commands/lock.cc', 'commands/member.cc',
   'commands/put.cc', 'commands/recover.cc', 'commands/session.cc', 'commands/snapshot.cc', 'commands/status.cc',
+  'commands/bundle.cc', 'commands/top.cc', 'commands/usage.cc',
   'commands/txn.cc', 'commands/watch.cc', 'flags.cc', 'options.cc',
   'commands/alarm.cc', 'commands/apply.cc', 'commands/cert.cc', 'commands/history.cc', 'pki.cc')
 # lockstepctl mostly waits for the network: -O1 compiles sooner.

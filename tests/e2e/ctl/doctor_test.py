@@ -320,7 +320,7 @@ def test_raised_alarm(cluster):
     cluster.launch(nodes=[1])
     cluster.put('k', 'v')
     cluster[1].call('maintenance/alarm', {'action': 'ACTIVATE', 'memberID': 1, 'alarm': 'NOSPACE'})
-    cluster.expect(CRITICAL, {('alarm-raised', 1): 'etcdctl alarm disarm'})
+    cluster.expect(CRITICAL, {('alarm-raised', 1): 'lockstepctl alarm disarm'})
     assert 'alarm raised' in cluster.try_ctl('status').stdout
 
 

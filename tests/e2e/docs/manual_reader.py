@@ -19,8 +19,8 @@ from manual_pages import ADDRESS, Block, Link, parse
 # Each walkthrough starts on new machines, and each of its pages continues from the previous one.
 WALKTHROUGHS = [
     ['getting-started.md'],
-    ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'troubleshooting.md', 'upgrades.md',
-     'restore.md', 'disaster-recovery.md', 'members.md'],
+    ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'usage-and-load.md', 'troubleshooting.md',
+     'upgrades.md', 'restore.md', 'disaster-recovery.md', 'members.md'],
     ['migrate-from-etcd.md'],
 ]
 # These need etcd's unit, so they run only where migrate-from-etcd.md links to them.

@@ -108,6 +108,12 @@ void CheckSlowRequests(const v1::ActivityResponse& member, Findings* found) {
       phases.empty() || longest->first == "replication") {
     return;
   }
+  if (longest->first == "sync" && std::ranges::any_of(*found, [&member](const Finding& each) {
+        return each.node == member.node_id() &&
+               (each.kind == &findings::kSlowDisk || each.kind == &findings::kDiskStalled);
+      })) {
+    return;
+  }
   const v1::Activity& busiest =
       *std::ranges::max_element(member.rows(), {}, &v1::Activity::duration_ns);
   found->push_back(

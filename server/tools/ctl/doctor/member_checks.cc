@@ -167,7 +167,7 @@ void CheckAlarms(const v1::StatusResponse& view, Findings* found) {
     found->push_back({&findings::kAlarmRaised, alarm.node_id(),
                       absl::StrCat("the alarm ", alarm.type(), " was raised for node ",
                                    alarm.node_id(), ", so the cluster refuses writes"),
-                      "Remove its cause, then run 'etcdctl alarm disarm' (package etcd-client)."});
+                      "Remove its cause, then run 'lockstepctl alarm disarm'."});
   }
 }
 
