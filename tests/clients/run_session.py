@@ -119,7 +119,8 @@ class Session:
         if code:
             self.errors.seek(0)
             stderr = self.errors.read().decode(errors='replace').splitlines()
-            raise AssertionError('\n'.join([f'the session exited with {code}', *self.output[-20:], *stderr[-40:]]))
+            # The error comes first, so that a truncated log still shows it.
+            raise AssertionError('\n'.join([f'the session exited with {code}', *stderr[-40:], *self.output[-20:]]))
         assert self.step or self.skipped, 'the session ran no step'
         for member in self.cluster.others(self.killed):
             assert member.is_running(), f'{member} has exited'

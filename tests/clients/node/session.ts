@@ -202,7 +202,9 @@ async function main(): Promise<void> {
   await writer.awaitPuts(20);
   await writer.stop();
   const newest = (await client.get('count').exec()).kvs[0];
-  const returned = connect({ hosts: `${SCHEME}://${killed}` });
+  // By default, grpc-js shares connections within a process. If another client's connection to this member is still in
+  // its reconnect backoff, a new client fails without contacting the member.
+  const returned = connect({ hosts: `${SCHEME}://${killed}`, grpcOptions: { 'grpc.use_local_subchannel_pool': 1 } });
   assert.equal(await returned.get('count'), newest.value.toString());
 
   step('watches have missed and repeated nothing');
