@@ -5,6 +5,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "core/base/status_macros.h"
 
 namespace lockstep::net {
 namespace {
@@ -32,9 +33,7 @@ absl::Status CheckAddress(const char* field, const std::string& address) {
 }
 
 absl::StatusOr<raft::MembershipChange> OneStanding(std::uint64_t id, raft::Standing standing) {
-  if (absl::Status status = CheckId("node_id", id); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckId("node_id", id));
   return raft::MembershipChange{.add = {}, .standings = {{{id}, standing}}, .updates = {}};
 }
 
@@ -51,9 +50,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest
     }
   }
   if (request.replaces() != 0) {
-    if (absl::Status status = CheckId("replaces", request.replaces()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckId("replaces", request.replaces()));
     if (request.stay_learner()) {
       return Wrong("replaces", "a node that stays a learner cannot replace a member");
     }
@@ -84,9 +81,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::DemoteRequest& req
 }
 
 absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::ReplaceRequest& request) {
-  if (absl::Status status = CheckId("leaving_id", request.leaving_id()); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckId("leaving_id", request.leaving_id()));
   absl::StatusOr<raft::MembershipChange> change =
       OneStanding(request.node_id(), raft::Standing::kVoter);
   if (change.ok()) {
@@ -96,21 +91,14 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::ReplaceRequest& re
 }
 
 absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::UpdateMemberRequest& request) {
-  if (absl::Status status = CheckId("node_id", request.node_id()); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckId("node_id", request.node_id()));
   raft::MemberUpdate update{.id = {request.node_id()}};
   if (request.has_peer_address()) {
-    if (absl::Status status = CheckAddress("peer_address", request.peer_address()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckAddress("peer_address", request.peer_address()));
     update.peer_address = request.peer_address();
   }
   if (request.has_client_address()) {
-    if (absl::Status status = CheckAddress("client_address", request.client_address());
-        !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckAddress("client_address", request.client_address()));
     update.client_address = request.client_address();
   }
   if (request.has_priority()) {
@@ -124,9 +112,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::UpdateMemberReques
 
 absl::StatusOr<TransferLeadership> DecodeTransfer(const v1::TransferLeadershipRequest& request) {
   if (request.node_id() != 0) {
-    if (absl::Status status = CheckId("node_id", request.node_id()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckId("node_id", request.node_id()));
   }
   return TransferLeadership{{request.node_id()}};
 }

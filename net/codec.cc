@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
 #include "core/base/message_scratch.h"
+#include "core/base/status_macros.h"
 #include "core/raft/membership.h"
 #include "core/request.h"
 #include "net/proto/peer.pb.h"
@@ -153,9 +154,7 @@ absl::StatusOr<raft::LogPosition> DecodePosition(bool present, const v1::LogPosi
   if (!present) {
     return Wrong(field, "is missing");
   }
-  if (absl::Status status = CheckNumber(position.index(), field); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(position.index(), field));
   if ((position.index() == 0) != (position.term() == 0)) {
     return Wrong(field,
                  absl::StrFormat("index %u with term %u", position.index(), position.term()));
@@ -173,9 +172,7 @@ absl::StatusOr<raft::Entry> DecodeEntry(v1::Entry* entry, Term term, raft::LogPo
   if (entry->index() != before.index.value + 1) {
     return Wrong("index", absl::StrFormat("%u follows %u", entry->index(), before.index.value));
   }
-  if (absl::Status status = CheckNumber(entry->index(), "index"); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(entry->index(), "index"));
   if (entry->term() == 0 || entry->term() < before.term.value) {
     return Wrong("term", absl::StrFormat("%u follows %u", entry->term(), before.term.value));
   }
@@ -183,10 +180,7 @@ absl::StatusOr<raft::Entry> DecodeEntry(v1::Entry* entry, Term term, raft::LogPo
     return Wrong("term",
                  absl::StrFormat("%u is above the message's, %u", entry->term(), term.value));
   }
-  if (absl::Status status = CheckNumber(entry->cluster_time_ns(), "cluster_time_ns");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(entry->cluster_time_ns(), "cluster_time_ns"));
   if (entry->cluster_time_ns() < time_before.value) {
     return Wrong("cluster_time_ns",
                  absl::StrFormat("%u follows %u", entry->cluster_time_ns(), time_before.value));
@@ -217,42 +211,32 @@ absl::StatusOr<raft::Entry> DecodeEntry(v1::Entry* entry, Term term, raft::LogPo
 }
 
 absl::StatusOr<raft::Body> Decode(const v1::RequestVote& body, Term term) {
-  const absl::StatusOr<raft::LogPosition> last_log =
-      DecodePosition(body.has_last_log(), body.last_log(), term, "request_vote.last_log");
-  if (!last_log.ok()) {
-    return last_log.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const raft::LogPosition last_log,
+      DecodePosition(body.has_last_log(), body.last_log(), term, "request_vote.last_log"));
   // A candidate has moved to a new term (§3.4), or would (§9.6).
-  if (last_log->term == term) {
+  if (last_log.term == term) {
     return Wrong("request_vote.last_log", "has an entry of the term that is campaigned in");
   }
   if (body.pre_vote() && body.transfer()) {
     return Wrong("request_vote.transfer", "with a pre-vote");
   }
-  return raft::RequestVote{body.pre_vote(), *last_log, body.transfer()};
+  return raft::RequestVote{body.pre_vote(), last_log, body.transfer()};
 }
 
 absl::StatusOr<raft::Body> Decode(v1::AppendEntries* body, Term term) {
-  const absl::StatusOr<raft::LogPosition> previous =
-      DecodePosition(body->has_previous(), body->previous(), term, "append_entries.previous");
-  if (!previous.ok()) {
-    return previous.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const raft::LogPosition previous,
+      DecodePosition(body->has_previous(), body->previous(), term, "append_entries.previous"));
   raft::AppendEntries decoded;
-  decoded.previous = *previous;
+  decoded.previous = previous;
   decoded.entries.reserve(static_cast<std::size_t>(body->entries_size()));
-  if (absl::Status status =
-          CheckNumber(body->previous_time_ns(), "append_entries.previous_time_ns");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(
+      CheckNumber(body->previous_time_ns(), "append_entries.previous_time_ns"));
   decoded.previous_time = {body->previous_time_ns()};
-  if (absl::Status status = CheckNumber(body->disputed_index(), "append_entries.disputed_index");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body->disputed_index(), "append_entries.disputed_index"));
   decoded.disputed = {body->disputed_index()};
-  raft::LogPosition before = *previous;
+  raft::LogPosition before = previous;
   ClusterTime time_before = decoded.previous_time;
   for (int i = 0; i < body->entries_size(); ++i) {
     absl::StatusOr<raft::Entry> entry =
@@ -265,27 +249,20 @@ absl::StatusOr<raft::Body> Decode(v1::AppendEntries* body, Term term) {
     time_before = entry->time;
     decoded.entries.push_back(*std::move(entry));
   }
-  if (absl::Status status = CheckNumber(body->leader_commit(), "append_entries.leader_commit");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body->leader_commit(), "append_entries.leader_commit"));
   decoded.leader_commit = {body->leader_commit()};
   decoded.round = body->round();
   return decoded;
 }
 
 absl::StatusOr<raft::Body> Decode(const v1::AppendEntriesReply& body, Term term) {
-  if (absl::Status status = CheckNumber(body.match(), "append_entries_reply.match"); !status.ok()) {
-    return status;
-  }
-  const absl::StatusOr<raft::LogPosition> hint =
-      DecodePosition(body.has_hint(), body.hint(), term, "append_entries_reply.hint");
-  if (!hint.ok()) {
-    return hint.status();
-  }
-  if (!body.success() && hint->index.value > body.match()) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body.match(), "append_entries_reply.match"));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const raft::LogPosition hint,
+      DecodePosition(body.has_hint(), body.hint(), term, "append_entries_reply.hint"));
+  if (!body.success() && hint.index.value > body.match()) {
     return Wrong("append_entries_reply.hint", absl::StrFormat("%u is beyond the refused index, %u",
-                                                              hint->index.value, body.match()));
+                                                              hint.index.value, body.match()));
   }
   if (body.promise_ns() > static_cast<std::uint64_t>(Seconds(3600).ns)) {
     return Wrong("append_entries_reply.promise_ns",
@@ -293,7 +270,7 @@ absl::StatusOr<raft::Body> Decode(const v1::AppendEntriesReply& body, Term term)
   }
   return raft::AppendEntriesReply{body.success(),
                                   {body.match()},
-                                  *hint,
+                                  hint,
                                   body.round(),
                                   {static_cast<std::int64_t>(body.promise_ns())},
                                   body.short_of_space(),
@@ -301,12 +278,10 @@ absl::StatusOr<raft::Body> Decode(const v1::AppendEntriesReply& body, Term term)
 }
 
 absl::StatusOr<raft::Body> Decode(v1::InstallSnapshot* body, Term term) {
-  const absl::StatusOr<raft::LogPosition> last_included = DecodePosition(
-      body->has_last_included(), body->last_included(), term, "install_snapshot.last_included");
-  if (!last_included.ok()) {
-    return last_included.status();
-  }
-  if (*last_included == raft::LogPosition()) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const raft::LogPosition last_included,
+                            DecodePosition(body->has_last_included(), body->last_included(), term,
+                                           "install_snapshot.last_included"));
+  if (last_included == raft::LogPosition()) {
     return Wrong("install_snapshot.last_included", "includes no entry");
   }
   if (body->next() != 0 && body->next() <= body->offset()) {
@@ -314,15 +289,12 @@ absl::StatusOr<raft::Body> Decode(v1::InstallSnapshot* body, Term term) {
                  absl::StrFormat("%u is not after %u", body->next(), body->offset()));
   }
   return raft::InstallSnapshot{
-      {*last_included, body->offset(), body->next(), Bytes(std::move(*body->mutable_data()))},
+      {last_included, body->offset(), body->next(), Bytes(std::move(*body->mutable_data()))},
       body->round()};
 }
 
 absl::StatusOr<raft::Body> Decode(const v1::InstallSnapshotReply& body, Term term) {
-  if (absl::Status status = CheckNumber(body.match(), "install_snapshot_reply.match");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body.match(), "install_snapshot_reply.match"));
   const absl::StatusOr<raft::LogPosition> last_included = DecodePosition(
       body.has_last_included(), body.last_included(), term, "install_snapshot_reply.last_included");
   if (body.match() == 0) {
@@ -350,10 +322,7 @@ absl::StatusOr<raft::Body> Decode(const v1::Refused& body) {
 }
 
 absl::StatusOr<raft::Body> Decode(const v1::ReadIndexReply& body) {
-  if (absl::Status status = CheckNumber(body.read_index(), "read_index_reply.read_index");
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(body.read_index(), "read_index_reply.read_index"));
   return raft::ReadIndexReply{body.number(), {body.read_index()}};
 }
 
@@ -367,12 +336,10 @@ absl::StatusOr<raft::Body> Decode(v1::ForwardReply* body, Term term) {
   if (reply.refusal != 0) {
     return reply;
   }
-  absl::StatusOr<raft::LogPosition> position =
-      DecodePosition(body->has_position(), body->position(), term, "forward_reply.position");
-  if (!position.ok()) {
-    return position.status();
-  }
-  reply.position = *position;
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      raft::LogPosition position,
+      DecodePosition(body->has_position(), body->position(), term, "forward_reply.position"));
+  reply.position = position;
   return reply;
 }
 
@@ -425,18 +392,10 @@ absl::Status CheckEnvelope(const v1::PeerMessage& message) {
   if (message.from() == message.to()) {
     return Wrong("to", "is the sender");
   }
-  if (absl::Status status = CheckNumber(message.term(), "term"); !status.ok()) {
-    return status;
-  }
-  if (absl::Status status = CheckNumber(message.incarnation(), "incarnation"); !status.ok()) {
-    return status;
-  }
-  if (absl::Status status = CheckNumber(message.state_index(), "state_index"); !status.ok()) {
-    return status;
-  }
-  if (absl::Status status = CheckNumber(message.origin(), "origin"); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.term(), "term"));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.incarnation(), "incarnation"));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.state_index(), "state_index"));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNumber(message.origin(), "origin"));
   // Only who has never heard of an election may refuse without a term.
   const bool refuses =
       message.has_refused() || message.has_knock() ||
@@ -495,9 +454,7 @@ absl::StatusOr<raft::Message> DecodeMessage(std::string_view bytes) {
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return Wrong("bytes", "are not a protobuf message of this kind");
   }
-  if (absl::Status status = CheckEnvelope(message); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckEnvelope(message));
   absl::StatusOr<raft::Body> body = DecodeBody(&message, {message.term()});
   if (!body.ok()) {
     return body.status();

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
+#include "core/base/status_macros.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/sessions.h"
 
@@ -21,9 +22,7 @@ template <class Request>
 absl::StatusOr<kv::Transact> Command(const Request& request, kv::Transaction transaction) {
   kv::Transact command;
   if (request.has_session()) {
-    if (absl::Status status = CheckSession(request.session()); !status.ok()) {
-      return status;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(CheckSession(request.session()));
     command.session = {request.session().id()};
     command.sequence = request.session().sequence();
     command.acknowledged = request.session().acknowledged();
@@ -381,20 +380,11 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::CompareAndSetRequest request) {
 
 absl::StatusOr<kv::Transact> DecodeRequest(v1::TxnRequest request) {
   kv::Transaction transaction;
-  if (absl::Status status =
-          DecodeAll(request.mutable_conditions(), "conditions", &transaction.conditions);
-      !status.ok()) {
-    return status;
-  }
-  if (absl::Status status = DecodeAll(request.mutable_then(), "then", &transaction.then);
-      !status.ok()) {
-    return status;
-  }
-  if (absl::Status status =
-          DecodeAll(request.mutable_otherwise(), "otherwise", &transaction.otherwise);
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(
+      DecodeAll(request.mutable_conditions(), "conditions", &transaction.conditions));
+  LOCKSTEP_RETURN_IF_ERROR(DecodeAll(request.mutable_then(), "then", &transaction.then));
+  LOCKSTEP_RETURN_IF_ERROR(
+      DecodeAll(request.mutable_otherwise(), "otherwise", &transaction.otherwise));
   return Command(request, std::move(transaction));
 }
 
@@ -609,10 +599,7 @@ absl::StatusOr<kv::TransactionResult> DecodeResponse(v1::TxnResponse response) {
   kv::TransactionResult result;
   result.succeeded = response.succeeded();
   result.revision = {response.header().revision()};
-  if (absl::Status status = DecodeAll(response.mutable_results(), "results", &result.results);
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(DecodeAll(response.mutable_results(), "results", &result.results));
   return result;
 }
 

@@ -46,9 +46,7 @@ StateStore& StoreDisk::StateToWrite() {
 
 absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part) {
   absl::StatusOr<PartOutcome> outcome = StateToWrite().StorePart(part);
-  if (absl::Status status = MeasureStateFile(outcome.status()); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(MeasureStateFile(outcome.status()));
   return outcome;
 }
 

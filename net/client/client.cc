@@ -5,6 +5,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "core/base/status_macros.h"
 #include "net/client/caller.h"
 #include "net/client/session_writer.h"
 #include "net/kv_codec.h"
@@ -114,9 +115,7 @@ bool HasTinyAge(const ReadOptions& read) {
 absl::StatusOr<std::unique_ptr<Client>> Client::Create(
     ClientOptions options, Environment* environment,
     std::shared_ptr<StreamingTransport> transport) {
-  if (absl::Status status = CheckClientOptions(options); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckClientOptions(options));
   return std::unique_ptr<Client>(
       new Client(std::make_unique<Caller>(std::move(options), environment, std::move(transport))));
 }

@@ -17,6 +17,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "core/base/status_macros.h"
 
 namespace lockstep::net {
 namespace {
@@ -289,34 +290,25 @@ absl::Status CheckDnsServer(const std::string& server) {
 absl::StatusOr<std::vector<std::string>> LookUpService(const std::string& service,
                                                        const std::string& domain,
                                                        const DnsOptions& options) {
-  if (const absl::Status status = CheckDomain(domain); !status.ok()) {
-    return status;
-  }
-  if (const absl::Status status =
-          options.server.empty() ? absl::OkStatus() : CheckDnsServer(options.server);
-      !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckDomain(domain));
+  LOCKSTEP_RETURN_IF_ERROR(options.server.empty() ? absl::OkStatus()
+                                                  : CheckDnsServer(options.server));
   const std::string name = absl::StrCat(service, ".", std::string(WithoutLastDot(domain)));
   const std::string question = absl::StrCat("SRV ", name);
   Channel channel;
-  if (const absl::Status status = channel.Open(options); !status.ok()) {
-    return status;
-  }
+  LOCKSTEP_RETURN_IF_ERROR(channel.Open(options));
   Answer answer = channel.Ask(name, options.timeout);
   if (answer.status != ARES_SUCCESS) {
     return ErrorOf(answer.status, question);
   }
-  absl::StatusOr<std::vector<Target>> targets = TargetsOf(std::move(answer.records), question);
-  if (!targets.ok()) {
-    return targets.status();
-  }
-  std::sort(targets->begin(), targets->end(), [](const Target& a, const Target& b) {
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<Target> targets,
+                            TargetsOf(std::move(answer.records), question));
+  std::sort(targets.begin(), targets.end(), [](const Target& a, const Target& b) {
     return std::tie(a.priority, b.weight, a.host, a.port) <
            std::tie(b.priority, a.weight, b.host, b.port);
   });
   std::vector<std::string> addresses;
-  for (const Target& target : *targets) {
+  for (const Target& target : targets) {
     std::string address = absl::StrCat(target.host, ":", target.port);
     if (std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
       addresses.push_back(std::move(address));

@@ -16,6 +16,7 @@
 #include <functional>
 
 #include "absl/strings/str_cat.h"
+#include "core/base/status_macros.h"
 
 namespace lockstep::net {
 namespace {
@@ -110,10 +111,7 @@ absl::Status Check(const TlsFiles& files) {
     return absl::InvalidArgumentError("a client certificate and its key must be given together");
   }
   for (const std::string& path : {files.ca_file, files.cert_file, files.key_file}) {
-    if (const absl::Status readable = path.empty() ? absl::OkStatus() : CheckReadable(path);
-        !readable.ok()) {
-      return readable;
-    }
+    LOCKSTEP_RETURN_IF_ERROR(path.empty() ? absl::OkStatus() : CheckReadable(path));
   }
   if (files.cert_file.empty()) {
     return absl::OkStatus();

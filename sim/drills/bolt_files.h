@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "core/assert.h"
+#include "core/base/status_macros.h"
 #include "server/node/base/file_system.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/bolt_writer.h"
@@ -74,12 +75,9 @@ inline absl::StatusOr<Reader> ReaderOf(std::string_view bytes) {
 
 // Parses a bbolt database.
 inline absl::StatusOr<Buckets> Read(std::string_view bytes) {
-  const absl::StatusOr<Reader> reader = ReaderOf(bytes);
-  if (!reader.ok()) {
-    return reader.status();
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const Reader reader, ReaderOf(bytes));
   Buckets buckets;
-  const absl::Status read = reader->WalkAll(
+  const absl::Status read = reader.WalkAll(
       [&buckets](std::string_view bucket, std::string_view key, std::string_view value) {
         Records& records = buckets[std::string(bucket)];
         if (!key.empty()) {

@@ -17,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
+#include "core/base/status_macros.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/format/tables.h"
@@ -166,14 +167,12 @@ class RecoveryDrill : public DrillMachine {
     server::RecoverOptions options = Options();
     options.node = random().Chance(1, 2) ? node_ : NodeId();
     const auto command = [&]() -> absl::Status {
-      const absl::StatusOr<server::RecoverPlan> plan = server::PlanRecovery(files(), options);
-      if (!plan.ok()) {
-        return plan.status();
-      }
-      if (plan->node != node_ ||
-          (plan->unfinished.empty() && (plan->last != old_.last || plan->keys != old_.keys))) {
-        Fail("the recovery plan names node ", plan->node, " with last index ", plan->last.index,
-             " and ", plan->keys, " keys, but the files have last index ", old_.last.index, " and ",
+      LOCKSTEP_ASSIGN_OR_RETURN(const server::RecoverPlan plan,
+                                server::PlanRecovery(files(), options));
+      if (plan.node != node_ ||
+          (plan.unfinished.empty() && (plan.last != old_.last || plan.keys != old_.keys))) {
+        Fail("the recovery plan names node ", plan.node, " with last index ", plan.last.index,
+             " and ", plan.keys, " keys, but the files have last index ", old_.last.index, " and ",
              old_.keys, " keys");
       }
       return server::Recover(host(), options).status();
@@ -237,11 +236,8 @@ class RecoveryDrill : public DrillMachine {
   }
 
   absl::StatusOr<storage::LastState> ReadOld() {
-    absl::StatusOr<storage::NodeFiles> files = LockFiles(kDirectory, identity_);
-    if (!files.ok()) {
-      return files.status();
-    }
-    const StoredState& stored = files->stored;
+    LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockFiles(kDirectory, identity_));
+    const StoredState& stored = files.stored;
     has_gap_ = stored.log.base.index > stored.image.summary.applied_index;
     old_last_index_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
     // A log that an installed snapshot has superseded does not count.
@@ -253,7 +249,7 @@ class RecoveryDrill : public DrillMachine {
     if (!stored.log.entries.empty() && !is_superseded) {
       old_last_index_ = std::max(old_last_index_, stored.log.entries.back().index);
     }
-    return storage::ReadLastState(&*files, kDirectory, StateMachineOf(settings_));
+    return storage::ReadLastState(&files, kDirectory, StateMachineOf(settings_));
   }
 
   void SetOldState(storage::LastState old) {

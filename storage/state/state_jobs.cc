@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "core/base/status_macros.h"
 #include "core/kv/machine/machine.h"
 #include "storage/state/merged_delta.h"
 
@@ -20,11 +21,8 @@ absl::StatusOr<StateResult> Do(Checkpoint& checkpoint, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
-  absl::StatusOr<PartOutcome> outcome = disk.StorePart(received.part);
-  if (!outcome.ok()) {
-    return outcome.status();
-  }
-  return PartStored{received.id, *std::move(outcome)};
+  LOCKSTEP_ASSIGN_OR_RETURN(PartOutcome outcome, disk.StorePart(received.part));
+  return PartStored{received.id, std::move(outcome)};
 }
 
 absl::StatusOr<StateResult> Do(const DiscardParts&, Disk& disk) {
@@ -40,11 +38,8 @@ absl::StatusOr<StateResult> Do(const CloseView&, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
-  absl::StatusOr<raft::SnapshotPart> part = disk.ReadPart(wanted);
-  if (!part.ok()) {
-    return part.status();
-  }
-  return PartRead{wanted, *std::move(part)};
+  LOCKSTEP_ASSIGN_OR_RETURN(raft::SnapshotPart part, disk.ReadPart(wanted));
+  return PartRead{wanted, std::move(part)};
 }
 
 absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
@@ -75,11 +70,8 @@ absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk) {
 }
 
 absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader) {
-  absl::StatusOr<std::vector<Bytes>> values = disk.LoadValues(wanted.rows, loader);
-  if (!values.ok()) {
-    return values.status();
-  }
-  return ValuesLoaded{std::move(wanted), *std::move(values)};
+  LOCKSTEP_ASSIGN_OR_RETURN(std::vector<Bytes> values, disk.LoadValues(wanted.rows, loader));
+  return ValuesLoaded{std::move(wanted), std::move(values)};
 }
 
 absl::Status LostValueError() {
