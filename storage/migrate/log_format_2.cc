@@ -61,9 +61,7 @@ absl::Status InsertHardState(const Connection& connection, const raft::HardState
   LOCKSTEP_ASSIGN_OR_RETURN(Statement insert,
                             connection.Prepare("INSERT INTO hard_state(one, current_term, "
                                                "voted_for, checksum) VALUES(1, ?, ?, ?)"));
-  insert.Bind(1, state.current_term.value);
-  insert.Bind(2, state.voted_for.value);
-  insert.Bind(3, ChecksumOf(state));
+  insert.BindAll(state.current_term.value, state.voted_for.value, ChecksumOf(state));
   return insert.Run();
 }
 
@@ -146,9 +144,7 @@ absl::Status WriteLog2(const Connection& connection, const raft::DurableState& s
   LOCKSTEP_ASSIGN_OR_RETURN(
       Statement insert_base,
       connection.Prepare("INSERT INTO base(one, log_index, term, checksum) VALUES(1, ?, ?, ?)"));
-  insert_base.Bind(1, state.base.index.value);
-  insert_base.Bind(2, state.base.term.value);
-  insert_base.Bind(3, ChecksumOfBase(state.base));
+  insert_base.BindAll(state.base.index.value, state.base.term.value, ChecksumOfBase(state.base));
   LOCKSTEP_RETURN_IF_ERROR(insert_base.Run());
   LOCKSTEP_ASSIGN_OR_RETURN(
       Statement insert,
@@ -157,12 +153,8 @@ absl::Status WriteLog2(const Connection& connection, const raft::DurableState& s
   for (const raft::Entry& entry : state.entries) {
     const auto kind = static_cast<std::uint64_t>(entry.kind);
     const std::string_view payload = entry.payload.view();
-    insert.Bind(1, entry.index.value);
-    insert.Bind(2, entry.term.value);
-    insert.Bind(3, entry.time.value);
-    insert.Bind(4, kind);
-    insert.BindBlob(5, payload);
-    insert.Bind(6, ChecksumOf(entry.index, entry.term, entry.time, kind, payload));
+    insert.BindAll(entry.index.value, entry.term.value, entry.time.value, kind, payload,
+                   ChecksumOf(entry.index, entry.term, entry.time, kind, payload));
     LOCKSTEP_RETURN_IF_ERROR(insert.Run());
   }
   return absl::OkStatus();

@@ -124,22 +124,13 @@ absl::Status WriteSummary3(const Connection& connection, const Summary3& summary
           "VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"));
   const StoredSummary& stored = summary.stored;
   const std::string membership = raft::EncodeMembership(stored.membership.membership);
-  insert.Bind(1, static_cast<std::uint64_t>(stored.side));
-  insert.Bind(2, stored.summary.applied_index.value);
-  insert.Bind(3, stored.summary.applied_term.value);
-  insert.Bind(4, stored.summary.time.value);
-  insert.Bind(5, stored.summary.revision.value);
-  insert.Bind(6, stored.summary.digest);
-  insert.Bind(7, stored.membership.index.value);
-  insert.BindBlob(8, membership);
-  insert.Bind(9, summary.rows.keys);
-  insert.Bind(10, summary.rows.sessions);
-  insert.Bind(11, stored.received.last_included.index.value);
-  insert.Bind(12, stored.received.last_included.term.value);
-  insert.Bind(13, stored.received.next);
-  insert.Bind(14, summary.received_rows.keys);
-  insert.Bind(15, summary.received_rows.sessions);
-  insert.Bind(16, ChecksumOf(summary, membership));
+  insert.BindAll(
+      static_cast<std::uint64_t>(stored.side), stored.summary.applied_index.value,
+      stored.summary.applied_term.value, stored.summary.time.value, stored.summary.revision.value,
+      stored.summary.digest, stored.membership.index.value, membership, summary.rows.keys,
+      summary.rows.sessions, stored.received.last_included.index.value,
+      stored.received.last_included.term.value, stored.received.next, summary.received_rows.keys,
+      summary.received_rows.sessions, ChecksumOf(summary, membership));
   return insert.Run();
 }
 
@@ -271,13 +262,9 @@ absl::Status DowngradeTablesTo3(const Connection& connection) {
     const kv::KeyValue& key_value = row.key_value;
     const std::uint64_t id = kv::RowIdOf(row.id);
     const std::uint64_t create_revision = key_value.create_revision.value;
-    insert_key.Bind(1, id);
-    insert_key.BindBlob(2, key_value.key);
-    insert_key.BindBlob(3, key_value.value);
-    insert_key.Bind(4, create_revision);
-    insert_key.Bind(5, key_value.version);
-    insert_key.Bind(
-        6, ChecksumOfKey(id, key_value.key, key_value.value, create_revision, key_value.version));
+    insert_key.BindAll(
+        id, key_value.key, key_value.value, create_revision, key_value.version,
+        ChecksumOfKey(id, key_value.key, key_value.value, create_revision, key_value.version));
     LOCKSTEP_RETURN_IF_ERROR(insert_key.Run());
   }
   LOCKSTEP_ASSIGN_OR_RETURN(
@@ -285,9 +272,7 @@ absl::Status DowngradeTablesTo3(const Connection& connection) {
       connection.Prepare("INSERT INTO session_a(id, content, checksum) VALUES(?, ?, ?)"));
   for (const kv::SessionRow& row : contents->sessions) {
     const std::string content = kv::EncodeSessionRow(row);
-    insert_session.Bind(1, row.id.value);
-    insert_session.BindBlob(2, content);
-    insert_session.Bind(3, ChecksumOfSession(row.id.value, content));
+    insert_session.BindAll(row.id.value, content, ChecksumOfSession(row.id.value, content));
     LOCKSTEP_RETURN_IF_ERROR(insert_session.Run());
   }
 

@@ -115,10 +115,8 @@ class Writer6 {
     if (content_.empty()) {
       return absl::OkStatus();
     }
-    insert_.Bind(1, StoredBlockId(id_));
-    insert_.Bind(2, place_);
-    insert_.Bind(3, content_.size());
-    insert_.Bind(4, ChecksumOfBlock(id_, place_, content_));
+    insert_.BindAll(StoredBlockId(id_), place_, content_.size(),
+                    ChecksumOfBlock(id_, place_, content_));
     LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
     content_.resize((content_.size() + kPlaceBytes - 1) / kPlaceBytes * kPlaceBytes);
     // SQLite's Unix VFS truncates larger writes.

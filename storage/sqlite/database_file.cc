@@ -493,11 +493,8 @@ absl::Status CreateTables(const Connection& connection, const Format& format,
       Statement insert,
       connection.Prepare("INSERT INTO identity(one, cluster, node, incarnation, made, checksum) "
                          "VALUES(1, ?, ?, ?, ?, ?)"));
-  insert.Bind(1, identity.cluster.value);
-  insert.Bind(2, identity.node.value);
-  insert.Bind(3, incarnation.value);
-  insert.Bind(4, made);
-  insert.Bind(5, ChecksumOf(format, identity, incarnation, made));
+  insert.BindAll(identity.cluster.value, identity.node.value, incarnation.value, made,
+                 ChecksumOf(format, identity, incarnation, made));
   return insert.Run();
 }
 

@@ -45,6 +45,12 @@ class Statement {
   void Bind(int parameter, std::uint64_t value);
   // `bytes` must stay where they are until the next Reset() or Run().
   void BindBlob(int parameter, std::string_view bytes);
+  // Binds parameters 1, 2, ...: integers like Bind(), and other values like BindBlob().
+  template <class... Values>
+  void BindAll(const Values&... values) {
+    int parameter = 0;
+    (BindValue(++parameter, values), ...);
+  }
 
   // Goes to the next row; false after the last one.
   absl::StatusOr<bool> Step();
@@ -65,6 +71,9 @@ class Statement {
   // what was bound then is not bound.
   bool Ready();
   absl::Status Error(int code) const;
+
+  void BindValue(int parameter, std::uint64_t value) { Bind(parameter, value); }
+  void BindValue(int parameter, std::string_view bytes) { BindBlob(parameter, bytes); }
 
   const Connection* connection_ = nullptr;
   std::string sql_;                    // of a declared statement

@@ -101,10 +101,8 @@ absl::Status BlockWriter::Flush() {
   }
   const std::uint64_t id = pending_.rows.front().id;
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t values_checksum, WriteValues(id));
-  insert_.Bind(1, StoredBlockId(id));
-  insert_.BindBlob(2, pending_index_);
-  insert_.Bind(3, values_checksum);
-  insert_.Bind(4, ChecksumOfIndex(id, pending_index_, values_checksum));
+  insert_.BindAll(StoredBlockId(id), pending_index_, values_checksum,
+                  ChecksumOfIndex(id, pending_index_, values_checksum));
   LOCKSTEP_RETURN_IF_ERROR(insert_.Run());
   pending_index_.clear();
   pending_frames_.clear();
@@ -132,8 +130,7 @@ absl::StatusOr<std::uint64_t> BlockWriter::WriteValues(std::uint64_t block) {
     pending_.file = extent.file;
     position = EncodeExtent(extent);
   }
-  insert_values_.Bind(1, StoredBlockId(block));
-  insert_values_.BindBlob(2, pending_.file == 0 ? frames : position);
+  insert_values_.BindAll(StoredBlockId(block), pending_.file == 0 ? frames : position);
   LOCKSTEP_RETURN_IF_ERROR(insert_values_.Run());
   return ChecksumOfValues(block, frames, pending_.file);
 }
@@ -341,9 +338,7 @@ absl::Status BlockWriter::WriteDeletionBitmap(std::uint64_t block, const StateBl
       bits[i / 8] = static_cast<char>(static_cast<unsigned char>(bits[i / 8]) | 1U << i % 8);
     }
   }
-  set_bitmap_.Bind(1, StoredBlockId(block));
-  set_bitmap_.BindBlob(2, bits);
-  set_bitmap_.Bind(3, ChecksumOfBitmap(block, bits));
+  set_bitmap_.BindAll(StoredBlockId(block), bits, ChecksumOfBitmap(block, bits));
   return set_bitmap_.Run();
 }
 

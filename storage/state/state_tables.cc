@@ -139,20 +139,12 @@ absl::StatusOr<StoredSummary> ReadSummary(const Connection& connection) {
 absl::Status WriteSummary(const StoredSummary& stored, Statement* statement) {
   Statement& set = *statement;
   const std::string membership = raft::EncodeMembership(stored.membership.membership);
-  set.Bind(1, static_cast<std::uint64_t>(stored.side));
-  set.Bind(2, stored.summary.applied_index.value);
-  set.Bind(3, stored.summary.applied_term.value);
-  set.Bind(4, stored.summary.time.value);
-  set.Bind(5, stored.summary.revision.value);
-  set.Bind(6, stored.summary.digest);
-  set.Bind(7, stored.membership.index.value);
-  set.BindBlob(8, membership);
-  set.Bind(9, stored.rows);
-  set.Bind(10, stored.received.last_included.index.value);
-  set.Bind(11, stored.received.last_included.term.value);
-  set.Bind(12, stored.received.next);
-  set.Bind(13, stored.received_rows);
-  set.Bind(14, ChecksumOf(stored, membership));
+  set.BindAll(static_cast<std::uint64_t>(stored.side), stored.summary.applied_index.value,
+              stored.summary.applied_term.value, stored.summary.time.value,
+              stored.summary.revision.value, stored.summary.digest, stored.membership.index.value,
+              membership, stored.rows, stored.received.last_included.index.value,
+              stored.received.last_included.term.value, stored.received.next, stored.received_rows,
+              ChecksumOf(stored, membership));
   return set.Run();
 }
 

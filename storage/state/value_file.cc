@@ -101,8 +101,7 @@ absl::StatusOr<ValueExtent> ValueFileWriter::Append(std::string_view bytes) {
 
 absl::Status ValueFileWriter::Insert(std::string_view chunk) {
   inserted_bytes_ += chunk.size();
-  insert_.Bind(1, inserted_bytes_ - 1);
-  insert_.BindBlob(2, chunk);
+  insert_.BindAll(inserted_bytes_ - 1, chunk);
   return insert_.Run();
 }
 
