@@ -159,8 +159,7 @@ std::variant<Membership, std::string> ChangeStandings(const Membership& from,
   if (to == from) {
     return std::string("nothing would change");
   }
-  if (std::none_of(to.members.begin(), to.members.end(),
-                   [](const auto& each) { return each.second.voter; })) {
+  if (std::ranges::none_of(to.members, [](const auto& each) { return each.second.voter; })) {
     return std::string("no voter would be left");
   }
   if (voters_change) {

@@ -102,8 +102,7 @@ struct Membership {
     return member != nullptr && (member->voter || member->outgoing);
   }
   bool IsJoint() const {
-    return std::any_of(members.begin(), members.end(),
-                       [](const auto& each) { return each.second.outgoing; });
+    return std::ranges::any_of(members, [](const auto& each) { return each.second.outgoing; });
   }
 
   friend bool operator==(const Membership&, const Membership&) = default;

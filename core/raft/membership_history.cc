@@ -24,8 +24,7 @@ bool MembershipHistory::MayVote(NodeId node) const {
 bool MembershipHistory::IsOnlyVoter(NodeId node) const {
   return std::all_of(history_.begin(), history_.end(), [node](const MembershipAt& each) {
     const auto& members = each.membership.members;
-    return each.membership.IsVoter(node) &&
-           std::all_of(members.begin(), members.end(), [&](const auto& member) {
+    return each.membership.IsVoter(node) && std::ranges::all_of(members, [&](const auto& member) {
              return member.first == node || !each.membership.IsVoter(member.first);
            });
   });

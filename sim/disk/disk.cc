@@ -195,8 +195,7 @@ void Disk::Wipe() {
 }
 
 bool Disk::Explains(std::string_view text) const {
-  return has_failed() || forgot_ ||
-         std::any_of(rotten_.begin(), rotten_.end(), [text](const std::string& file) {
+  return has_failed() || forgot_ || std::ranges::any_of(rotten_, [text](const std::string& file) {
            return text.find(file) != std::string_view::npos;
          });
 }

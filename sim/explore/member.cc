@@ -252,8 +252,7 @@ void Member::Take(Facts& facts) {
   }
   for (const raft::ReadyReads& ready : effects.ready_reads) {
     for (WaitingRead& read : waiting_reads_) {
-      if (std::find(ready.requests.begin(), ready.requests.end(), read.id) !=
-          ready.requests.end()) {
+      if (std::ranges::find(ready.requests, read.id) != ready.requests.end()) {
         read.read_index = ready.read_index;
       }
     }
@@ -267,8 +266,7 @@ void Member::Apply(Facts& facts) {
     const raft::Entry& entry = node_->log().At(applied_.position.index.Next());
     applied_ = {.position = {entry.index, entry.term}, .time = entry.time};
     const raft::LogPosition position = applied_.position;
-    if (std::find(waiting_writes_.begin(), waiting_writes_.end(), position) !=
-        waiting_writes_.end()) {
+    if (std::ranges::find(waiting_writes_, position) != waiting_writes_.end()) {
       facts.served = std::max(facts.served, position.index);
     }
   }
@@ -345,8 +343,7 @@ void Member::CheckKept(const LogShadow& before, const raft::Message* message) co
       continue;
     }
     const bool appended_over =
-        append != nullptr &&
-        std::any_of(append->entries.begin(), append->entries.end(), [&](const raft::Entry& entry) {
+        append != nullptr && std::ranges::any_of(append->entries, [&](const raft::Entry& entry) {
           return entry.index <= index && before.TermAt(entry.index) != entry.term;
         });
     const bool replaced = before.TermAt(log.base().index) != log.base().term;

@@ -98,9 +98,7 @@ std::vector<Scope> MakeScopes() {
 
 // The first step that finishes something among these nodes; false if there is none.
 bool FinishOne(World& world, const std::vector<std::uint64_t>& among, State* state) {
-  const auto in = [&](std::uint64_t node) {
-    return std::find(among.begin(), among.end(), node) != among.end();
-  };
+  const auto in = [&](std::uint64_t node) { return std::ranges::find(among, node) != among.end(); };
   std::vector<Action> actions;
   world.ActionsOf(*state, &actions);
   for (const Action action : actions) {

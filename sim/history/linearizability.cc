@@ -175,11 +175,10 @@ Violation ExplainNone(const History& history, const KeyGroup& group, std::uint64
   }
   std::optional<std::int64_t> before;
   const std::int64_t wrong = FirstWrong(history, group, steps_max, &before);
-  violation.misplaced =
-      *std::find_if(group.operations.begin(), group.operations.end(), [&](std::size_t position) {
-        const Operation& operation = history.operations[position];
-        return operation.outcome == Outcome::kOk && operation.returned_at == wrong;
-      });
+  violation.misplaced = *std::ranges::find_if(group.operations, [&](std::size_t position) {
+    const Operation& operation = history.operations[position];
+    return operation.outcome == Outcome::kOk && operation.returned_at == wrong;
+  });
   const Operation& misplaced = history.operations[violation.misplaced];
   const std::vector<std::string> shown_keys = KeysOf(misplaced);
 

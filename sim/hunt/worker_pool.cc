@@ -123,8 +123,7 @@ bool WorkerPool::Busy() const {
 }
 
 void WorkerPool::Order(std::uint64_t id, std::string_view order) {
-  Worker& worker =
-      *std::find_if(workers_.begin(), workers_.end(), [](const Worker& w) { return !w.busy; });
+  Worker& worker = *std::ranges::find_if(workers_, [](const Worker& w) { return !w.busy; });
   worker.id = id;
   worker.busy = true;
   worker.waited = Duration();

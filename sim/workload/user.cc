@@ -265,8 +265,7 @@ bool User::HasTinyLimits() const {
     return each->config().limits.pending_requests_max < kCoreDefaults.limits.pending_requests_max ||
            each->config().raft.uncommitted_bytes_max < kCoreDefaults.raft.uncommitted_bytes_max;
   };
-  return settings().tiny_thresholds == 2 ||
-         std::any_of(world.nodes.begin(), world.nodes.end(), has_lowered_limits);
+  return settings().tiny_thresholds == 2 || std::ranges::any_of(world.nodes, has_lowered_limits);
 }
 
 }  // namespace lockstep::sim

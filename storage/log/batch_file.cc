@@ -227,8 +227,7 @@ class BatchFile::Scanner {
       used.insert(used.end(), batch.runs.begin(), batch.runs.end());
     }
     const std::uint64_t end = used.back().end;
-    std::sort(used.begin(), used.end(),
-              [](const Run& a, const Run& b) { return a.begin < b.begin; });
+    std::ranges::sort(used, [](const Run& a, const Run& b) { return a.begin < b.begin; });
     std::uint64_t begin = 0;
     used.push_back({to_.blocks_, to_.blocks_});
     for (const Run& run : used) {

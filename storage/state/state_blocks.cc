@@ -193,9 +193,8 @@ absl::Status BlockWriter::Remove(std::uint64_t id) {
   if (next != blocks_.begin()) {
     const BlockIterator it = std::prev(next);
     StateBlock& block = it->second;
-    const auto row =
-        std::partition_point(block.rows.begin(), block.rows.end(),
-                             [id](const StateBlock::Row& each) { return each.id < id; });
+    const auto row = std::ranges::partition_point(
+        block.rows, [id](const StateBlock::Row& each) { return each.id < id; });
     if (row != block.rows.end() && row->id == id && !row->is_deleted) {
       block.MarkDeleted(*row);
       Release(block, row->bytes);

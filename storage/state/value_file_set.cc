@@ -87,8 +87,7 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
 }
 
 bool ValueFileSet::HasUnused() const {
-  return std::any_of(files_.begin(), files_.end(),
-                     [](const auto& each) { return each.second.live_bytes == 0; });
+  return std::ranges::any_of(files_, [](const auto& each) { return each.second.live_bytes == 0; });
 }
 
 absl::Status ValueFileSet::DeleteUnused() {

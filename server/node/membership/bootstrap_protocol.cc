@@ -61,9 +61,8 @@ std::vector<std::string> AddressesOf(const Proposal& proposal) {
 }  // namespace
 
 const BootstrapMember* Proposal::Find(Incarnation incarnation) const {
-  const auto found = std::find_if(
-      members.begin(), members.end(),
-      [&](const BootstrapMember& member) { return member.incarnation == incarnation; });
+  const auto found = std::ranges::find_if(
+      members, [&](const BootstrapMember& member) { return member.incarnation == incarnation; });
   return found == members.end() ? nullptr : &*found;
 }
 
@@ -254,11 +253,9 @@ bool BootstrapProtocol::NeverAgain(const BootstrapMember& member, const Proposal
 
 bool BootstrapProtocol::AllOthers(bool (BootstrapProtocol::*holds)(const BootstrapMember&,
                                                                    const Proposal&) const) const {
-  return std::all_of(state_.proposal.members.begin(), state_.proposal.members.end(),
-                     [&](const BootstrapMember& member) {
-                       return member.incarnation == self_.incarnation ||
-                              (this->*holds)(member, state_.proposal);
-                     });
+  return std::ranges::all_of(state_.proposal.members, [&](const BootstrapMember& member) {
+    return member.incarnation == self_.incarnation || (this->*holds)(member, state_.proposal);
+  });
 }
 
 bool BootstrapProtocol::CanAccept(const Proposal& proposal) const {
@@ -393,9 +390,8 @@ std::optional<std::string> BootstrapProtocol::Refusal() const {
     if (view.state.phase == BootstrapPhase::kDecided &&
         view.state.proposal.Find(self_.incarnation) == nullptr) {
       const auto& members = view.state.proposal.members;
-      const auto before = std::find_if(members.begin(), members.end(), [&](const auto& member) {
-        return member.peer_address == own_;
-      });
+      const auto before = std::ranges::find_if(
+          members, [&](const auto& member) { return member.peer_address == own_; });
       if (before == members.end()) {
         return absl::StrCat("the cluster was bootstrapped without this node (", address,
                             " is one of its members): use --join");
@@ -431,9 +427,8 @@ std::string BootstrapProtocol::Waiting() const {
     std::string trouble = TroubleWith(address);
     if (trouble.empty() && bound) {
       const auto& members = state_.proposal.members;
-      const auto member = std::find_if(members.begin(), members.end(), [&](const auto& one) {
-        return one.peer_address == address;
-      });
+      const auto member = std::ranges::find_if(
+          members, [&](const auto& one) { return one.peer_address == address; });
       const bool fine = member == members.end() || (state_.phase == BootstrapPhase::kAccepted
                                                         ? IsBoundBy(*member, state_.proposal)
                                                         : NeverAgain(*member, state_.proposal));

@@ -292,8 +292,7 @@ ModelAuth::Error ModelAuth::ChangeRole(const kv::AuthChange& change) {
     *same = permission;
   } else {
     all.push_back(permission);
-    std::stable_sort(all.begin(), all.end(),
-                     [](const auto& a, const auto& b) { return a.key < b.key; });
+    std::ranges::stable_sort(all, [](const auto& a, const auto& b) { return a.key < b.key; });
   }
   return std::nullopt;
 }

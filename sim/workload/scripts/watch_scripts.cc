@@ -182,8 +182,7 @@ class WatchStream {
   void Drain() {
     const Revision committed = user_.store().revision();
     const auto is_complete = [&] {
-      return creating_.empty() &&
-             std::all_of(watches_.begin(), watches_.end(), [&](const auto& each) {
+      return creating_.empty() && std::ranges::all_of(watches_, [&](const auto& each) {
                return each.second.is_cancelled || each.second.is_compacted ||
                       EventsDue(each.second, committed).empty();
              });
