@@ -10,11 +10,6 @@
 #ifndef LOCKSTEP_NET_KV_CODEC_H_
 #define LOCKSTEP_NET_KV_CODEC_H_
 
-#include <cstdint>
-#include <optional>
-#include <string>
-#include <vector>
-
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/kv/types.h"

@@ -1,7 +1,6 @@
 #include "core/raft/membership.h"
 
 #include <set>
-#include <utility>
 
 #include "core/assert.h"
 #include "core/raft/membership.pb.h"

@@ -1,7 +1,5 @@
 // Node: who belongs to the cluster (Ongaro 2014, chapter 4).
 
-#include <algorithm>
-
 #include "core/assert.h"
 #include "core/raft/foreign_nodes.h"
 #include "core/raft/learner_tracker.h"

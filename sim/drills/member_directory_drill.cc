@@ -3,7 +3,6 @@
 // never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that setting, and
 // never roll back.
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>

@@ -1,7 +1,6 @@
 #include "sim/explore/scope.h"
 
 #include <algorithm>
-#include <cstddef>
 
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"

@@ -4,7 +4,6 @@
 #ifndef LOCKSTEP_SIM_EXPLORE_SCOPE_H_
 #define LOCKSTEP_SIM_EXPLORE_SCOPE_H_
 
-#include <string>
 #include <vector>
 
 #include "sim/explore/bounds.h"

@@ -10,7 +10,6 @@
 #include <optional>
 #include <vector>
 
-#include "core/types.h"
 #include "sim/explore/world.h"
 
 namespace lockstep::sim::explore {

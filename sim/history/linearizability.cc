@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <optional>
 #include <span>
-#include <string_view>
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"

@@ -4,7 +4,6 @@
 
 #include <google/protobuf/stubs/logging.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdio>
 #include <stdexcept>

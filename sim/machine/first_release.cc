@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "core/base/compression.h"
 #include "core/kv/codec.h"
-#include "core/kv/format/part.h"
 #include "core/kv/format/tables.h"
 #include "core/raft/membership.h"
 #include "sim/base/violation.h"

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "core/kv/command/requests.h"
-#include "core/kv/format/part.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"

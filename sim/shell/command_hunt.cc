@@ -14,7 +14,6 @@
 #include "sim/faults/faults.h"
 #include "sim/hunt/hunt_report.h"
 #include "sim/hunt/stopwatch.h"
-#include "sim/plan/format/text.h"
 #include "sim/program/program.h"
 #include "sim/shell/serve.h"
 #include "sim/trace/describe.h"

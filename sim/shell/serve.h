@@ -3,7 +3,6 @@
 #ifndef LOCKSTEP_SIM_SHELL_SERVE_H_
 #define LOCKSTEP_SIM_SHELL_SERVE_H_
 
-#include <cstdint>
 #include <string>
 
 #include "sim/cli/commands.h"

@@ -1,7 +1,6 @@
 #include "storage/migrate/state_format_3.h"
 
 #include <functional>
-#include <iterator>
 #include <optional>
 #include <string>
 #include <string_view>

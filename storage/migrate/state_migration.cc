@@ -2,7 +2,6 @@
 
 #include <iterator>
 #include <utility>
-#include <vector>
 
 #include "storage/migrate/state_format_3.h"
 #include "storage/migrate/state_format_6.h"

@@ -1,6 +1,5 @@
 #include "storage/sqlite/database_file.h"
 
-#include <optional>
 #include <utility>
 
 #include "absl/strings/str_format.h"

@@ -1,6 +1,5 @@
 #include "storage/state/state_tables.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 

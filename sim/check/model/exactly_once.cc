@@ -4,7 +4,6 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
 #include "sim/trace/describe.h"

@@ -9,7 +9,6 @@
 #include <deque>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "core/raft/message.h"
 #include "core/types.h"
