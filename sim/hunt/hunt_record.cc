@@ -67,8 +67,7 @@ std::vector<Cause> GroupByCause(const std::vector<HuntFailure>& failures) {
   }
   std::vector<Cause> causes;
   for (auto& [text, group] : by_cause) {
-    std::sort(group.begin(), group.end(),
-              [](const HuntFailure& a, const HuntFailure& b) { return Speed(a) < Speed(b); });
+    std::ranges::sort(group, {}, Speed);
     causes.push_back({.text = text, .failures = std::move(group)});
   }
   std::stable_sort(causes.begin(), causes.end(), [](const Cause& a, const Cause& b) {

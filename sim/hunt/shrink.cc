@@ -468,8 +468,7 @@ class Shrinker {
   void TightenLimits() {
     const Settings defaults;
     for (const SettingField& field : SettingFields()) {
-      const bool limits =
-          std::find(std::begin(kLimits), std::end(kLimits), field.field) != std::end(kLimits);
+      const bool limits = std::ranges::count(kLimits, field.field) > 0;
       if (limits && best_.settings.*field.field != defaults.*field.field) {
         Plan tighter = best_;
         tighter.settings.*field.field = field.min;

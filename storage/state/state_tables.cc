@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "storage/file/checksum.h"
 #include "storage/migrate/state_format_3.h"
 #include "storage/migrate/state_format_6.h"
@@ -86,11 +87,7 @@ const Format& StateFormat() {
 }
 
 std::string Of(Side side, std::string_view sql) {
-  std::string text(sql);
-  for (std::size_t at = 0; (at = text.find('@', at)) != std::string::npos;) {
-    text.replace(at, 1, side == Side::kA ? "_a" : "_b");
-  }
-  return text;
+  return absl::StrReplaceAll(std::string(sql), {{"@", side == Side::kA ? "_a" : "_b"}});
 }
 
 absl::Status Damage(const Connection& connection, std::string_view what) {
