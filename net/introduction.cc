@@ -1,7 +1,6 @@
 #include "net/introduction.h"
 
 #include <charconv>
-#include <string_view>
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/membership.h"

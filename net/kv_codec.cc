@@ -4,7 +4,6 @@
 #include <utility>
 #include <variant>
 
-#include "absl/status/status.h"
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
 #include "core/base/status_macros.h"

@@ -1,7 +1,6 @@
 #include "core/raft/cluster_version.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 
 #include "core/raft/node.h"

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/assert.h"
-
 namespace lockstep::raft {
 
 ClusterTime Log::last_time() const { return entries_.empty() ? base_time_ : entries_.back().time; }

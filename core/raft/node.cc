@@ -1,6 +1,5 @@
 #include "core/raft/node.h"
 
-#include <algorithm>
 #include <type_traits>
 
 #include "core/assert.h"

@@ -1,7 +1,5 @@
 #include "core/raft/progress.h"
 
-#include <algorithm>
-
 #include "core/assert.h"
 
 namespace lockstep::raft {

@@ -1,7 +1,6 @@
 #include "core/raft/transfer_policy.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <tuple>
 #include <utility>
 

@@ -1,7 +1,6 @@
 #include "sim/check/checker.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <map>
 #include <optional>
 #include <span>

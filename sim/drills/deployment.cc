@@ -1,6 +1,5 @@
 #include "sim/drills/deployment.h"
 
-#include <utility>
 #include <variant>
 
 #include "core/raft/node.h"

@@ -1,8 +1,5 @@
 #include "sim/drills/drill_machine.h"
 
-#include <utility>
-#include <variant>
-
 #include "core/kv/machine/machine.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"

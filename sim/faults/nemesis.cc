@@ -1,12 +1,10 @@
 #include "sim/faults/nemesis.h"
 
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <string>
 
 #include "core/raft/node.h"
-#include "sim/faults/faults.h"
 #include "sim/program/program.h"
 #include "sim/trace/describe.h"
 

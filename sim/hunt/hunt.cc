@@ -22,7 +22,6 @@
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/worker_pool.h"
-#include "sim/plan/generate/draw.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 

@@ -1,6 +1,5 @@
 #include "sim/machine/machine.h"
 
-#include <algorithm>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -13,7 +12,6 @@
 #include "net/transport.h"
 #include "server/node/base/event_log.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/membership/launcher.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"

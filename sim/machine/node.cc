@@ -1,6 +1,5 @@
 #include "sim/machine/node.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "core/kv/command/requests.h"

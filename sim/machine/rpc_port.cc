@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
-#include "server/node/rpc/call.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {

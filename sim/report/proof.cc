@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <charconv>
-#include <deque>
 #include <functional>
 #include <optional>
 #include <set>
-#include <string>
 #include <string_view>
 
 #include "absl/strings/str_split.h"

@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
-#include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 #include "sim/workload/actions.h"
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <ctime>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"

@@ -4,7 +4,6 @@
 #include <variant>
 
 #include "absl/cleanup/cleanup.h"
-#include "core/base/buggify.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"

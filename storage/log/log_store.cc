@@ -2,7 +2,6 @@
 
 #include <deque>
 #include <limits>
-#include <optional>
 #include <utility>
 
 #include "absl/strings/str_format.h"

@@ -1,8 +1,6 @@
 #include "storage/sqlite/wal_check.h"
 
 #include <cstddef>
-#include <cstdint>
-#include <string>
 #include <string_view>
 
 #include "absl/strings/str_format.h"

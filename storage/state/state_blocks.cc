@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <iterator>
-#include <limits>
 #include <span>
-#include <string>
 #include <utility>
 
 #include "absl/strings/str_format.h"

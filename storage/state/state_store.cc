@@ -2,14 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "core/kv/machine/machine.h"
 #include "storage/file/raw_file.h"
 #include "storage/migrate/state_format_3.h"
 #include "storage/migrate/state_format_6.h"

@@ -1,18 +1,11 @@
 #include "server/node/datadir/markers.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <optional>
-#include <string>
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
-#include "core/replica.h"
-#include "core/stored_state.h"
-#include "core/types.h"
-#include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
 #include "storage/status.h"
 

@@ -10,7 +10,6 @@
 #include "server/node/auth/simple_token.h"
 #include "server/node/base/contact.h"
 #include "server/node/rpc/invoke.h"
-#include "server/node/runtime/tasks.h"
 
 namespace lockstep::server {
 namespace {

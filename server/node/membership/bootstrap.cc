@@ -3,12 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <memory>
-#include <optional>
-#include <string>
 #include <utility>
-#include <vector>
 
-#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "core/raft/membership.h"
 #include "net/environment.h"
@@ -16,13 +12,11 @@
 #include "net/proto/forming.pb.h"
 #include "net/srv.h"
 #include "server/node/base/address.h"
-#include "server/node/base/exit_codes.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/identity.h"
-#include "server/node/rpc/call.h"
 #include "server/node/rpc/invoke.h"
 #include "storage/status.h"
 

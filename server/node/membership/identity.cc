@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <filesystem>
-#include <optional>
 #include <set>
 #include <utility>
 #include <variant>
@@ -11,7 +10,6 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "net/proto/cluster.pb.h"
 #include "server/node/base/health_rules.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"

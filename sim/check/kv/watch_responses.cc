@@ -2,14 +2,10 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <optional>
-#include <string>
 #include <utility>
 #include <variant>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "sim/base/violation.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

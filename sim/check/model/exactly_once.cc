@@ -1,7 +1,6 @@
 #include "sim/check/model/exactly_once.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"

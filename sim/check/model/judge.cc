@@ -7,10 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/machine/machine.h"
-#include "core/raft/node.h"
 #include "sim/check/fail.h"
 #include "sim/check/model/majorities.h"
-#include "sim/check/raft/safety.h"
 
 namespace lockstep::sim {
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 #include <limits>
-#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "core/kv/format/digest.h"

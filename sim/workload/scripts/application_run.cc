@@ -2,10 +2,8 @@
 
 #include <algorithm>
 #include <exception>
-#include <optional>
 #include <stdexcept>
 #include <string_view>
-#include <utility>
 #include <variant>
 
 #include "absl/cleanup/cleanup.h"

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <set>
-#include <string_view>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "net/client/caller.h"
