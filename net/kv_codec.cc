@@ -4,9 +4,10 @@
 #include <utility>
 #include <variant>
 
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
-#include "core/base/status_macros.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/sessions.h"
 
@@ -20,7 +21,9 @@ template <class Request>
 absl::StatusOr<kv::Transact> Command(const Request& request, kv::Transaction transaction) {
   kv::Transact command;
   if (request.has_session()) {
-    LOCKSTEP_RETURN_IF_ERROR(CheckSession(request.session()));
+    if (absl::Status status = CheckSession(request.session()); !status.ok()) {
+      return status;
+    }
     command.session = {request.session().id()};
     command.sequence = request.session().sequence();
     command.acknowledged = request.session().acknowledged();
@@ -378,11 +381,20 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::CompareAndSetRequest request) {
 
 absl::StatusOr<kv::Transact> DecodeRequest(v1::TxnRequest request) {
   kv::Transaction transaction;
-  LOCKSTEP_RETURN_IF_ERROR(
-      DecodeAll(request.mutable_conditions(), "conditions", &transaction.conditions));
-  LOCKSTEP_RETURN_IF_ERROR(DecodeAll(request.mutable_then(), "then", &transaction.then));
-  LOCKSTEP_RETURN_IF_ERROR(
-      DecodeAll(request.mutable_otherwise(), "otherwise", &transaction.otherwise));
+  if (absl::Status status =
+          DecodeAll(request.mutable_conditions(), "conditions", &transaction.conditions);
+      !status.ok()) {
+    return status;
+  }
+  if (absl::Status status = DecodeAll(request.mutable_then(), "then", &transaction.then);
+      !status.ok()) {
+    return status;
+  }
+  if (absl::Status status =
+          DecodeAll(request.mutable_otherwise(), "otherwise", &transaction.otherwise);
+      !status.ok()) {
+    return status;
+  }
   return Command(request, std::move(transaction));
 }
 
@@ -597,7 +609,10 @@ absl::StatusOr<kv::TransactionResult> DecodeResponse(v1::TxnResponse response) {
   kv::TransactionResult result;
   result.succeeded = response.succeeded();
   result.revision = {response.header().revision()};
-  LOCKSTEP_RETURN_IF_ERROR(DecodeAll(response.mutable_results(), "results", &result.results));
+  if (absl::Status status = DecodeAll(response.mutable_results(), "results", &result.results);
+      !status.ok()) {
+    return status;
+  }
   return result;
 }
 
