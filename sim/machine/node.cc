@@ -1,10 +1,8 @@
 #include "sim/machine/node.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "core/kv/command/requests.h"
-#include "core/kv/format/part.h"
 #include "core/kv/format/tables.h"
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"

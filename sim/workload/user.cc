@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
-#include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 #include "sim/workload/actions.h"
 
@@ -265,8 +264,7 @@ bool User::HasTinyLimits() const {
     return each->config().limits.pending_requests_max < kCoreDefaults.limits.pending_requests_max ||
            each->config().raft.uncommitted_bytes_max < kCoreDefaults.raft.uncommitted_bytes_max;
   };
-  return settings().tiny_thresholds == 2 ||
-         std::any_of(world.nodes.begin(), world.nodes.end(), has_lowered_limits);
+  return settings().tiny_thresholds == 2 || std::ranges::any_of(world.nodes, has_lowered_limits);
 }
 
 }  // namespace lockstep::sim

@@ -1,10 +1,8 @@
 #include "sim/check/model/exactly_once.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "absl/strings/str_cat.h"
-#include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "sim/check/fail.h"
 #include "sim/trace/describe.h"
