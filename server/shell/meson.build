@@ -98,9 +98,11 @@ server_src = files(
   'daemon/node.cc',
   'daemon/replica_runtime.cc',
   'observe/audit_log.cc',
+  'observe/diagnostics_rpc.cc',
   'observe/log.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
+  'observe/status_page.cc',
   'os/line_writer.cc',
   'os/memory.cc',
   'os/port_watch.cc',
@@ -109,7 +111,9 @@ server_src = files(
 )
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
   dependency('tomlplusplus'), dependency('yaml-0.1')]
-server_deps = [http_dep, node_files_dep, peers_dep, settings_dep] + server_system_deps
-server_lib = static_library('server', server_src, include_directories : root_inc,
+status_page_html = custom_target('status_page_html', input : 'observe/status_page.html', output : 'status_page_html.h',
+  command : [find_program('observe/embed_page.py'), '@INPUT@', '@OUTPUT@'])
+server_deps = [doctor_dep, http_dep, node_files_dep, peers_dep, settings_dep] + server_system_deps
+server_lib = static_library('server', server_src, status_page_html, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep], override_options : unity)
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

@@ -4,7 +4,7 @@ e2e_workload = executable('workload', 'workload.cc', include_directories : root_
 # The test 'a b' is the file DIRECTORY/a_b_test.py. Only scripts/try-upgrade runs cluster/upgrade_test.py.
 python_tests = {
   'api' : ['backpressure', 'etcd wire', 'grpc clients', 'http clients', 'json clients', 'kv limits', 'large data',
-    'large reads', 'reads', 'slow clients'],
+    'large reads', 'reads', 'slow clients', 'status page'],
   'backup' : ['backup drill', 'etcd restore', 'etcd snapshots', 'formats', 'recovered history', 'scheduled backups',
     'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'disk faults', 'failures', 'full disk', 'members',
@@ -13,8 +13,8 @@ python_tests = {
     'next steps', 'programs'],
   'docs' : ['api page', 'chaos page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir'],
-  'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'floods', 'jwt', 'tls',
-    'tls layouts', 'waiting calls'],
+  'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
+    'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve faults', 'serve hints', 'serve hunt'],
 }
 under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
+#include "server/shell/observe/diagnostics_rpc.h"
 #include "server/shell/observe/health_pages.h"
 #include "server/shell/rpc/reflection.h"
 
@@ -110,6 +111,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.keepalive_interval = settings.client_keepalive_interval;
   options.keepalive_timeout = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
+  options.methods.merge(services->NativeMethods(
+      {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; })}));
   // Compute how many HTTP clients one host can have.
   constexpr std::uint64_t kKeptMin = 96;
   const std::uint64_t files = std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptMin);
@@ -138,10 +141,9 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return client_listeners_.CannotListen(pages.status());
   }
   pages_ = *std::move(pages);
-  options.methods.merge(services->NativeMethods());
   rpc::AddReflection(
-      {kKvServiceName, "lockstep.v1.Cluster", "grpc.health.v1.Health", "etcdserverpb.KV",
-       "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
+      {kKvServiceName, "lockstep.v1.Cluster", "lockstep.v1.Inspect", "grpc.health.v1.Health",
+       "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
        "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
       &options.methods);
   metrics->AddMethods(options.methods);

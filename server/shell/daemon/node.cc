@@ -16,6 +16,7 @@
 #include "server/shell/observe/metrics.h"
 #include "server/shell/observe/monitor.h"
 #include "server/shell/observe/observer.h"
+#include "server/shell/observe/status_page.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/certificates.h"
 #include "storage/status.h"
@@ -103,6 +104,7 @@ class Node::Impl {
     if (runtime_ == nullptr) {
       return false;
     }
+    status_page_->Stop();
     port_watch_.reset();
     monitor_.reset();
     services_->StopTasks();
@@ -120,6 +122,7 @@ class Node::Impl {
     clients_->StopHttp();
     clients_.reset();
     peers_.reset();
+    status_page_.reset();
     services_.reset();
     runtime_.reset();
     observer_.AuditTo(nullptr);  // writes its last lines
@@ -154,6 +157,8 @@ class Node::Impl {
     services_ = std::make_unique<Services>(
         &runtime_->context(),
         [this](std::function<void()> task) { clients_->port().Run(std::move(task)); });
+    status_page_ =
+        std::make_unique<StatusPage>(&runtime_->context(), &services_->backups(), &metrics_);
     rpc::PortOptions peers = PeerPortOptions(settings_.replica().raft.election_timeout);
     peers.methods = services_->PeerMethods();
     rpc::PortOptions clients;
@@ -178,15 +183,19 @@ class Node::Impl {
   }
 
   std::optional<Page> FindPage(const std::string& target) {
+    const std::string path = target.substr(0, target.find('?'));
+    if (path == "/" || path == "/status.json") {
+      return path == "/" ? StatusPage::Html() : status_page_->Json();
+    }
     const NodeSample sample = Sample();
-    if (target.substr(0, target.find('?')) == "/metrics") {
+    if (path == "/metrics") {
       return Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
     }
     std::optional<Page> page = HealthPage(
         target, sample.status, !sample.described.other_cluster(),
         {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
          .must_vote = settings_.etcd || settings_.auto_join ? settings_.node_id : NodeId()});
-    if (page && target.substr(0, target.find('?')) == "/health") {
+    if (page && path == "/health") {
       metrics_.CountHealth(page->code == 200);
     }
     return page;
@@ -225,9 +234,10 @@ class Node::Impl {
   std::unique_ptr<Certificates> certificates_;
   std::unique_ptr<AuthCrypto> crypto_;
 
-  // Each depends on those before it. The first four are either all set or all null.
+  // Each depends on those before it. The first five are either all set or all null.
   std::unique_ptr<ReplicaRuntime> runtime_;
   std::unique_ptr<Services> services_;
+  std::unique_ptr<StatusPage> status_page_;
   std::unique_ptr<PeerEndpoint> peers_;
   std::unique_ptr<ClientEndpoint> clients_;
   std::unique_ptr<Monitor> monitor_;

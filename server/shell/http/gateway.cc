@@ -100,6 +100,8 @@ constexpr MethodPath kPaths[] = {
     {"/election/leader", "/v3electionpb.Election/Leader"},
     {"/election/observe", "/v3electionpb.Election/Observe"},
     {"/election/resign", "/v3electionpb.Election/Resign"},
+    {"/inspect/usage", "/lockstep.v1.Inspect/GetUsage"},
+    {"/inspect/activity", "/lockstep.v1.Inspect/GetActivity"},
 };
 
 // Returns "/kv/range" for "/v3/kv/range", or "" for a path outside the API.

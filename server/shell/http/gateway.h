@@ -26,7 +26,7 @@ namespace lockstep::server::etcd {
 
 class Gateway {
  public:
-  // Serves the etcd methods among `methods`, calling them through `run` on the port's thread. Their services must
+  // Serves those of `methods` that have a path, calling them through `run` on the port's thread. Their services must
   // outlive the gateway.
   // At most `watches_max` watches, election observers and bidirectional WebSockets may be open, to leave connections to
   // others.

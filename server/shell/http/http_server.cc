@@ -85,7 +85,7 @@ MHD_Result QueueResponse(const HttpApi& api, MHD_Connection* connection, int cod
   if (response == nullptr) {
     return MHD_NO;
   }
-  auto headers = api.Headers(code, HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN));
+  auto headers = api.Headers(code, type, HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN));
   headers.emplace_back(MHD_HTTP_HEADER_CONTENT_TYPE, type);
   if (name != nullptr) {
     headers.emplace_back(name, value);

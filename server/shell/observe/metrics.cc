@@ -512,6 +512,19 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
 
 }  // namespace
 
+Metrics::Buckets Metrics::RequestDurations() const {
+  Buckets buckets;
+  for (const Method method : Method::kLabels) {
+    if (method != "Status" && method != "Members") {
+      const prometheus::ClientMetric times = impl_->request_times[method.index()]->Collect();
+      for (const auto& bucket : times.histogram.bucket) {
+        buckets[bucket.upper_bound] += ToDouble(bucket.cumulative_count);
+      }
+    }
+  }
+  return buckets;
+}
+
 std::string Metrics::Describe(const NodeSample& sample) {
   std::vector<MetricFamily> families = impl_->registry->Collect();
   for (MetricFamily& family : Families(sample, impl_->etcd, impl_->ForEtcd())) {

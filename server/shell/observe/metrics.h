@@ -6,6 +6,7 @@
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -70,6 +71,11 @@ class Metrics final : public RequestMetrics {
   void Count(const Event& event);
   // Records a leader's current commit and replication latencies.
   void Sample(const Status& status);
+
+  // Maps seconds to the number of requests that took at most that long. The last key is infinity.
+  using Buckets = std::map<double, double>;
+  // Counts all requests since the start, except for those of monitoring.
+  Buckets RequestDurations() const;
 
   // Returns all metrics, including those of `sample`, in Prometheus' text format 0.0.4.
   std::string Describe(const NodeSample& sample);

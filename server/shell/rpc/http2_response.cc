@@ -158,7 +158,7 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
   stream.has_responded = true;
   const std::string code = std::to_string(status);
   const std::string bytes = std::to_string(length.value_or(0));
-  const auto others = dependencies_.api.Headers(status, stream.origin);
+  const auto others = dependencies_.api.Headers(status, type, stream.origin);
   std::vector<nghttp2_nv> headers = {CopiedHeader(":status", code)};
   if (!type.empty()) {
     headers.push_back(CopiedHeader("content-type", type));

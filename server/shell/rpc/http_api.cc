@@ -48,13 +48,16 @@ bool HttpApi::AllowsHost(std::string_view host) const {
          });
 }
 
-std::vector<std::pair<std::string, std::string>> HttpApi::Headers(int status,
+std::vector<std::pair<std::string, std::string>> HttpApi::Headers(int status, std::string_view type,
                                                                   std::string_view origin) const {
   std::vector<std::pair<std::string, std::string>> headers;
   if (Allows(origin)) {
     headers = {{"access-control-allow-origin", Allows("*") ? "*" : std::string(origin)},
                {"access-control-allow-methods", "POST, GET, OPTIONS, PUT, DELETE"},
                {"access-control-allow-headers", "accept, content-type, authorization"}};
+  }
+  if (type.starts_with("text/html")) {  // the document's own policy cannot forbid framing
+    headers.emplace_back("content-security-policy", "frame-ancestors 'none'");
   }
   if (status == 401) {
     headers.emplace_back("www-authenticate", "Bearer");  // some libraries reject a 401 without it

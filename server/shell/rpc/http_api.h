@@ -98,9 +98,9 @@ struct HttpApi {
   bool AllowsCookie(std::string_view origin, std::string_view host, bool is_encrypted) const;
   // `host` is the header Host, perhaps with a port.
   bool AllowsHost(std::string_view host) const;
-  // Returns the extra response headers, with lower-case names, for `status` and the request's Origin, which may be
-  // empty.
-  std::vector<std::pair<std::string, std::string>> Headers(int status,
+  // Returns the extra response headers, with lower-case names, for `status`, the content type, and the request's
+  // Origin, which may be empty.
+  std::vector<std::pair<std::string, std::string>> Headers(int status, std::string_view type,
                                                            std::string_view origin) const;
 };
 

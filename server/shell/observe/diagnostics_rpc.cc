@@ -1,0 +1,59 @@
+#include "server/shell/observe/diagnostics_rpc.h"
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "net/proto/inspect.pb.h"
+#include "server/node/base/text.h"
+#include "server/shell/config/etcd/flags.h"
+#include "server/shell/config/table.h"
+
+namespace lockstep::server {
+namespace {
+
+// Returns a line "NAME = VALUE" for each setting, and "--NAME = VALUE" for each of etcd's flags that has an effect.
+std::string SettingsWithoutSecrets(const Settings& settings) {
+  std::string text;
+  const auto add = [&](const std::string& name, std::string value) {
+    // In etcd mode, the cluster's name is its token. A URL may have credentials before its host or in its query.
+    if (name.ends_with("auth-token")) {
+      value = value.starts_with("jwt") ? "jwt" : "simple";
+    } else if (name.ends_with("-token") || name.ends_with("-password") ||
+               (settings.etcd && name == "cluster-name") ||
+               value.find_first_of("@?", value.find(':')) != std::string::npos) {
+      value = "(redacted)";
+    }
+    absl::StrAppend(&text, name, " = ", Quoted(value), "\n");
+  };
+  for (const Setting& setting : AllSettings()) {
+    const std::string shown = setting.show(settings);  // empty for lists
+    const auto given = settings.given.find(setting.name);
+    add(setting.name,
+        shown.empty() && given != settings.given.end() ? absl::StrJoin(given->second, " ") : shown);
+  }
+  if (settings.etcd) {
+    for (const auto& [name, value] : settings.etcd->flags) {
+      if (etcd::FindFlag(name)->use == etcd::Use::kSupported && name != "lockstep-settings") {
+        add("--" + name, value);
+      }
+    }
+  }
+  return text;
+}
+
+}  // namespace
+
+Rpc DiagnosticsRpc(std::function<std::string()> metrics) {
+  const auto serve = [metrics = std::move(metrics)](CallPtr& call) {
+    ReturnCall(call, [metrics](UnaryCall& done) {
+      v1::DiagnosticsResponse response;
+      response.set_settings(SettingsWithoutSecrets(*done.node.settings));
+      response.set_metrics(metrics());
+      done.Succeed(response);
+    });
+    return absl::OkStatus();
+  };
+  return {"/lockstep.v1.Inspect/GetDiagnostics", Access::kRoot, "Status", serve,
+          rpc::kSlow | rpc::kDiagnostic};
+}
+
+}  // namespace lockstep::server
