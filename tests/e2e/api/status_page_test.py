@@ -60,7 +60,9 @@ def browser(driver):
 
 
 def start(member, *flags):
-    return member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', *flags)
+    member.start(f'--listen-metrics=127.0.0.1:{member.spare_port}', *flags)
+    member.wait('the metrics port', lambda: member.request('GET', '/', port=member.spare_port).status == 200)
+    return member
 
 
 def status(member, condition=bool):

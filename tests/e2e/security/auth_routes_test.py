@@ -103,6 +103,9 @@ CLIENT_PORT = {
     'lockstep.v1.Cluster/Replace': (ROOT, {'node_id': UNKNOWN_ID, 'leaving_id': UNKNOWN_ID + 1}),
     'lockstep.v1.Cluster/UpdateMember': (ROOT, {'node_id': UNKNOWN_ID, 'priority': 1}),
     'lockstep.v1.Cluster/TransferLeadership': (ROOT, {'node_id': UNKNOWN_ID}),
+    'lockstep.v1.Inspect/GetUsage': (ROOT, {}),
+    'lockstep.v1.Inspect/GetActivity': (ROOT, {}),
+    'lockstep.v1.Inspect/GetDiagnostics': (ROOT, {}),
     'lockstep.v1.Forming/Look': (ABSENT, {}),
     'lockstep.v1.Peer/Exchange': (ABSENT, {}),
     'grpc.health.v1.Health/Check': (ANYONE, {}),
@@ -130,7 +133,7 @@ PEER_PORT = {
 }
 
 HTTP_ENDPOINTS = ('/metrics', '/health', '/version', '/livez', '/readyz')
-DENIAL = re.compile('user name is empty|permission denied|PERMISSION_DENIED|UNAUTHENTICATED')
+DENIAL = re.compile('user name is empty|permission denied|^PERMISSION_DENIED|^UNAUTHENTICATED')
 
 
 class Api:
@@ -210,7 +213,7 @@ class RouteChecker:
                 response = send(name, json.loads(filled), self.tokens.get(user))
                 got = ('denied' if DENIAL.search(response) else
                        'absent' if re.search('^UNIMPLEMENTED: (unknown|$)|Not Found', response) else
-                       'stuck' if re.search('DEADLINE_EXCEEDED|invalid auth token', response) else 'served')
+                       'stuck' if re.search('^DEADLINE_EXCEEDED|invalid auth token', response) else 'served')
                 if got != ('absent' if served == ABSENT else 'served' if served in allowed else 'denied'):
                     wrong.append(f'{name} as {user or "nobody"}, with a key of {owner}: {got}: {response[:200]!r}')
         assert not wrong, '\n'.join(wrong)

@@ -1,6 +1,6 @@
 """Inspect.GetDiagnostics returns settings and metrics, and no secret. auth_routes_test.py checks who may call it."""
 
-from harness.rpc import TIMEOUT_S, open_channel
+from harness.rpc import MODULES, TIMEOUT_S, Client, open_channel
 
 
 def diagnostics(member):
@@ -15,6 +15,11 @@ def test_effective_settings_and_metrics_without_a_quorum(new_cluster):
     text = diagnostics(cluster[1].start('--history-age-ms=2s'))
     for expected in ('\nhistory-age-ms = 2000\n', '\nbackup-keep = 24\n', cluster[3].peer, '\nlockstep_leader_id 0\n'):
         assert expected in text
+
+
+def test_reflection_lists_the_service(member):
+    reflect = Client(member.start()).method('ServerReflectionInfo', MODULES['reflection_v1'], 'stream_stream')
+    assert 'lockstep.v1.Inspect' in str(next(reflect(iter([{'list_services': ''}]), TIMEOUT_S)))
 
 
 def test_secrets_are_omitted(etcd_member):
