@@ -9,15 +9,16 @@ python_tests = {
     'small disk'],
   'cluster' : ['auto join', 'bootstrap', 'catch up', 'churn', 'disk faults', 'failures', 'full disk', 'members',
     'moved cluster', 'repair', 'restarts', 'snapshot', 'soak', 'stalled member', 'two clusters', 'value files'],
-  'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl import', 'ctl lock', 'doctor',
-    'next steps', 'programs'],
+  'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
+    'inspect', 'next steps', 'programs'],
   'docs' : ['api page', 'chaos page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
     'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve faults', 'serve hints', 'serve hunt'],
 }
-under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
+under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'inspect', 'json clients',
+  'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {
   'api page' : {'depends' : installed_libs, 'timeout' : 900, 'priority' : 0},

@@ -100,6 +100,7 @@ def steps(release):
     load.stop()
     release.sh(page()['Create certificates'][0].replace('.default.', f'.{release.namespace}.'))
     install += ' --set tls.peerSecret=orders-peer,tls.serverSecret=orders-server'
+    install += ' --set backup.keep=100'  # the backup that is chosen below must not expire before it is restored
     release.sh(f'{UNINSTALL} && {install}')
     release.use_tls()
     load.start()

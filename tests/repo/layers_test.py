@@ -37,7 +37,7 @@ LAYERS = {
                'node/auth', 'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
-               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl/doctor', 'tools/ctl',
+               'tools/ctl/doctor', 'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl',
                'tools/node', 'tools/bench'),
 }
 

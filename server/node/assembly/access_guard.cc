@@ -188,7 +188,7 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
     };
     std::unique_ptr<rpc::Exchange> inner = open(client);
     kv::Credentials credentials = client->credentials();
-    if (inner == nullptr || (flags & rpc::kDiagnostic) != 0) {
+    if (inner == nullptr || (access == Access::kAny && (flags & rpc::kDiagnostic) != 0)) {
       return inner;
     }
     auto stream = std::make_unique<GuardedStream>(this, client, std::move(inner));
