@@ -27,9 +27,10 @@ namespace {
 
 // Returns the longest prefix of `key` that has at most `levels` components. A leading separator does not end one.
 std::string_view LeadingComponents(std::string_view key, std::size_t levels) {
+  static_assert(kDefaultSeparators.size() == 2);
   std::size_t length = 0;
   for (std::size_t i = 1; i < key.size() && levels > 0; ++i) {
-    if (std::ranges::count(kDefaultSeparators, key[i]) != 0) {
+    if (key[i] == kDefaultSeparators[0] || key[i] == kDefaultSeparators[1]) {
       length = i + 1;
       --levels;
     }
@@ -115,6 +116,7 @@ void ActivityTable::AdvanceWindow(Instant now) {
   began_ = is_recent ? began_ + kWindow : now;
   previous_began_ = began_ + kWindow * -1;
   previous_.clear();
+  last_ = nullptr;
   for (auto row = rows_.begin(); row != rows_.end();) {
     if (is_recent) {
       previous_.emplace_back(*row).counts.clear_watches();
@@ -132,8 +134,11 @@ void ActivityTable::AdvanceWindow(Instant now) {
 }
 
 ActivityTable::Row* ActivityTable::FindOrAdd(std::size_t key_offset, std::size_t rows_max) {
+  if (last_ != nullptr && last_->id == id_) {
+    return last_;
+  }
   if (Row* const* const found = index_.Find(id_)) {
-    return *found;
+    return last_ = *found;
   }
   std::size_t& size = sizes_[static_cast<unsigned char>(id_.front())];
   if (size >= rows_max) {

@@ -69,6 +69,7 @@ class ActivityTable {
   std::list<Row> rows_ ABSL_GUARDED_BY(monitor_);
   std::vector<Row> previous_ ABSL_GUARDED_BY(monitor_);
   kv::KeyIndex<Row*, Hash> index_ ABSL_GUARDED_BY(monitor_);
+  Row* last_ ABSL_GUARDED_BY(monitor_) = nullptr;  // saves a lookup
   std::array<std::size_t, kRequestKindNames.size()> sizes_ ABSL_GUARDED_BY(monitor_) = {};
   std::string id_ ABSL_GUARDED_BY(monitor_);                  // reused, to avoid allocations
   std::deque<RequestRecord> slow_ ABSL_GUARDED_BY(monitor_);  // newest first

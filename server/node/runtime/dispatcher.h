@@ -112,6 +112,7 @@ class Dispatcher {
     Duration stuck_timeout = {};
     RequestRecord* trace =
         nullptr;             // gets the user and the phases; must live until `done` is called
+    Instant arrived = {};    // if set, a request that completes soon after gets no phases
     std::size_t bytes = 0;   // set on admission
     Instant queued_at = {};  // when it was queued
   };

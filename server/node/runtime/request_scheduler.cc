@@ -139,10 +139,7 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
       InFlight{std::move(request.done), &lane, cost, std::holds_alternative<Read>(request.body),
                now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
-               now, request.trace});
-  if (request.trace != nullptr) {
-    request.trace->Spend(RequestPhase::kQueue, now);
-  }
+               now, request.trace, request.arrived});
   return {last_id_,         request.deadline,         std::move(request.body),
           request.forwards, request.waits_for_leader, std::move(request.credentials),
           request.client};
@@ -229,19 +226,20 @@ std::vector<RequestId> RequestScheduler::FindCanceled(
   return canceled;
 }
 
-// Fast requests are never sampled. The interval grows with the cost of a sample.
+// Faster requests are never sampled. The interval grows with the cost of a sample.
+Duration RequestScheduler::SampleInterval() const {
+  return Milliseconds(2) + Microseconds(20) * std::ssize(in_flight_);
+}
+
 void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {
-  const Duration interval =
-      Milliseconds(2) + Microseconds(20) * static_cast<std::int64_t>(in_flight_.size());
   if (in_flight_.empty() ||
-      now < std::max(phases_sampled_at_, in_flight_.begin()->second.started) + interval) {
+      now < std::max(phases_sampled_at_, in_flight_.begin()->second.started) + SampleInterval()) {
     return;
   }
   phases_sampled_at_ = now;
   replica.VisitPending([this, now](RequestId id, RequestPhase phase) {
-    if (const auto found = in_flight_.find(id);
-        found != in_flight_.end() && found->second.trace != nullptr) {
-      found->second.trace->Spend(phase, now);
+    if (const auto found = in_flight_.find(id); found != in_flight_.end()) {
+      found->second.Spend(phase, now);
     }
   });
 }
@@ -251,8 +249,8 @@ RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t 
   auto node = in_flight_.extract(id);
   CORE_ASSERT(!node.empty());  // each started request gets exactly one reply
   InFlight& request = node.mapped();
-  if (request.trace != nullptr) {
-    request.trace->Spend(RequestPhase::kApply, now);
+  if (now >= request.arrived + SampleInterval()) {  // the trace is in another thread's cache
+    request.Spend(RequestPhase::kApply, now);
   }
   Lane& lane = *request.lane;
   --lane.in_flight;

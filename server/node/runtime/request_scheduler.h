@@ -93,8 +93,17 @@ class RequestScheduler {
     Instant stuck_at;  // when it times out if it is stuck from `sampled_at` on
     Instant sampled_at;
     RequestRecord* trace = nullptr;
+    Instant arrived = {};
+
+    void Spend(RequestPhase phase, Instant now) const {
+      if (trace != nullptr) {
+        trace->Spend(RequestPhase::kQueue, started);
+        trace->Spend(phase, now);
+      }
+    }
   };
 
+  Duration SampleInterval() const;
   Lane& LaneOf(const ClientRequest& request);
   Cost CostOf(const ClientRequest& request, const Lane& lane) const;
   bool FitsLane(const Cost& cost, const Lane& lane) const;

@@ -78,10 +78,15 @@ void RequestTrace::Classify(const decltype(Request::body)& body) {
 }
 
 RequestTrace::~RequestTrace() {
-  if (peer == nullptr) {
+  if (!is_finished_) {
+    Finish(node_.Now());
+  }
+}
+
+void RequestTrace::Finish(Instant now) {
+  if (std::exchange(is_finished_, true)) {
     return;
   }
-  const Instant now = node_.Now();
   Spend(RequestPhase::kSend, now);
   const Duration threshold = node_.settings->slow_request;
   const bool is_slow = threshold != Duration() && duration() >= threshold;

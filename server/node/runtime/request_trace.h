@@ -76,11 +76,14 @@ class RequestTrace : public RequestRecord {
 
   // Sets `kind` and `key`. A transaction has the key of its first operation.
   void Classify(const decltype(Request::body)& body);
+  // Counts the request now, instead of on destruction.
+  void Finish(Instant now);
   // The request is not counted, because another trace continues it.
-  void Discard() { peer = nullptr; }
+  void Discard() { is_finished_ = true; }
 
  private:
   const ServiceContext& node_;
+  bool is_finished_ = peer == nullptr;  // the node's own requests are not counted
 };
 
 }  // namespace lockstep::server

@@ -94,6 +94,14 @@ void UnaryCall::End(rpc::Status result) {
     status.code = absl::StatusCode::kDeadlineExceeded;
   }
   node.metrics->CountRequest(metric, status.code, now - began);
+  if (trace && continuation != nullptr) {
+    trace->Discard();
+  } else if (trace) {
+    trace->sent_bytes = message.size() + (tail == nullptr ? 0 : tail->bytes());
+    if (trace->sent_bytes <= 4096) {  // it does not have to wait for its client
+      trace->Finish(now);
+    }
+  }
 }
 
 void UnaryCall::Fail(const absl::Status& error) {
@@ -123,11 +131,6 @@ void UnaryCall::Complete() {
   if (responder != nullptr) {
     responder(*this);
   }
-  if (trace && continuation != nullptr) {
-    trace->Discard();
-  } else if (trace) {
-    trace->sent_bytes = message.size() + (tail == nullptr ? 0 : tail->bytes());
-  }
   reply.reset();  // frees the values, which may be large
 }
 
@@ -154,6 +157,7 @@ void SubmitCall(CallPtr& call, Dispatcher::ClientRequest&& request, Responder re
   RequestTrace& trace = call->StartTrace();
   trace.Classify(request.body);
   request.trace = &trace;
+  request.arrived = call->began;
   request.done = ReturnWithReply(call, std::move(responder));
   batcher.Submit(std::move(request));
 }

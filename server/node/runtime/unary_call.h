@@ -81,8 +81,10 @@ class UnaryCall final : public rpc::Call {
   // Returns the deadline for the replica. The native API has a default, and etcd's is capped by the request timeout.
   Instant ReplyDeadline() const;
 
-  // Makes the call count in the activity table.
-  RequestTrace& StartTrace() { return trace.emplace(&node, peer, began, received_bytes); }
+  // Makes the call count in the activity table, and moves `peer` to its trace.
+  RequestTrace& StartTrace() {
+    return trace.emplace(&node, std::move(peer), began, received_bytes);
+  }
 
   void Complete() override;
   bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }

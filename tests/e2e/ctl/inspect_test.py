@@ -76,7 +76,8 @@ def test_top_names_users_and_needs_root(member):
         member.put('alice/hot', 'v' * 5000, **alice)
         assert stream.readline()
         member.call('kv/range', {'key': b64('alice/'), 'range_end': b64('alice0')}, **alice)
-        assert {(row['operation'], row['prefix'], row['requests'], row['watches'], row['sent_bytes_per_second'] >= 250)
+        assert {(row['operation'], row['prefix'], row['requests'], row['watches'],
+                 row['sent_bytes_per_second'] >= 5000 * row['requests_per_second'])
                 for row in rows() if row['user'] == 'alice' and row['client'].startswith('127.0.0.1:')} == {
             ('put', 'alice/hot', 1, 0, False), ('watch', 'alice/hot', 1, 1, True), ('list', 'alice/', 1, 0, True)}
         [row] = rows('--by=user', '--sort=watches', '--limit=1')
