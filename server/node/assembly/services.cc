@@ -42,7 +42,7 @@ rpc::Methods Services::EtcdMethods() {
 
 rpc::Methods Services::NativeMethods(RpcTable extra) {
   rpc::Methods methods =
-      MethodsOf({ClusterRpcs(&backups_), NativeKvRpcs(), InspectRpcs(run_), std::move(extra)},
+      MethodsOf({ClusterRpcs(&backups_), NativeKvRpcs(), InspectRpcs(), std::move(extra)},
                 &context_, &batcher_);
   health_.AddTo(&methods);
   client_guard_.GuardClientPort(&methods, run_);

@@ -11,35 +11,34 @@
 namespace lockstep::server {
 namespace {
 
-using QueueTask = std::function<void(std::function<void()>)>;
-
 struct UsageCall {
-  CallPtr call;
-  QueueTask run;
-  UsageScan scan;
-};
-
-// Each step passes through the queues of both threads, so a request waits for at most one step.
-void ContinueUsage(const std::shared_ptr<UsageCall>& usage) {
-  const ServiceContext& node = usage->call->node;
-  node.dispatcher->Inspect([usage, &node](const Replica* replica) {
-    CallPtr& call = usage->call;
+  // Returns false once it has returned the call.
+  bool Step(const Replica* replica) {
+    const ServiceContext& node = call->node;
     if (replica == nullptr || call->cancellation.is_canceled() || node.Now() >= call->deadline) {
-      call->reply = Unserved::kStopping;
-      return ReturnCall(call, &UnaryCall::FailIfError);
+      call->reply = replica == nullptr ? ReplyResult(Unserved::kStopping)
+                                       : Refusal{.kind = RefusalKind::kOverloaded,
+                                                 .leader = {},
+                                                 .text = "the scan needs a longer timeout"};
+      ReturnCall(call, &UnaryCall::FailIfError);
+      return false;
     }
     const kv::Machine& machine = replica->machine();
-    std::optional<v1::UsageResponse> response = usage->scan.Step(
-        machine.store().history(), machine.revision(), node.thresholds.usage_step_units);
+    std::optional<v1::UsageResponse> response =
+        scan.Step(machine.store().history(), machine.revision(), node.thresholds.usage_step_units);
     if (!response) {
-      return usage->run([usage] { ContinueUsage(usage); });
+      return true;
     }
     response->set_node_id(node.settings->node_id.value);
     ReturnCall(call, [result = *std::move(response)](UnaryCall& done) { done.Succeed(result); });
-  });
-}
+    return false;
+  }
 
-absl::Status ServeUsage(const QueueTask& run, CallPtr& call) {
+  CallPtr call;
+  UsageScan scan;
+};
+
+absl::Status ServeUsage(CallPtr& call) {
   v1::UsageRequest request;
   if (!request.ParseFromString(call->request)) {
     return absl::InvalidArgumentError("the request is not a valid message for this method");
@@ -47,7 +46,13 @@ absl::Status ServeUsage(const QueueTask& run, CallPtr& call) {
   if (request.limit() > kUsageLimitMax) {
     return absl::InvalidArgumentError(absl::StrCat("the limit must be at most ", kUsageLimitMax));
   }
-  ContinueUsage(std::make_shared<UsageCall>(UsageCall{std::move(call), run, UsageScan(request)}));
+  // Several times the duration of a step, so that the scan does not occupy a CPU.
+  constexpr Duration kPausePerUnit{400};
+  const ServiceContext& node = call->node;
+  const auto usage = std::make_shared<UsageCall>(UsageCall{std::move(call), UsageScan(request)});
+  node.dispatcher->Inspect(
+      [usage](const Replica* replica) { return usage->Step(replica); },
+      kPausePerUnit * static_cast<std::int64_t>(node.thresholds.usage_step_units));
   return absl::OkStatus();
 }
 
@@ -63,10 +68,10 @@ absl::Status ServeActivity(CallPtr& call) {
 
 }  // namespace
 
-RpcTable InspectRpcs(QueueTask run) {
+RpcTable InspectRpcs() {
   return {
-      {"/lockstep.v1.Inspect/GetUsage", Access::kRoot, "Status",
-       std::bind_front(&ServeUsage, std::move(run)), rpc::kSlow | rpc::kDiagnostic},
+      {"/lockstep.v1.Inspect/GetUsage", Access::kRoot, "Status", &ServeUsage,
+       rpc::kSlow | rpc::kDiagnostic},
       {"/lockstep.v1.Inspect/GetActivity", Access::kRoot, "Status", &ServeActivity,
        rpc::kSlow | rpc::kDiagnostic},
   };

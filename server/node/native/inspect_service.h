@@ -3,14 +3,11 @@
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_INSPECT_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_INSPECT_SERVICE_H_
 
-#include <functional>
-
 #include "server/node/runtime/unary_call.h"
 
 namespace lockstep::server {
 
-// `run` queues a task for the client port's thread.
-RpcTable InspectRpcs(std::function<void(std::function<void()>)> run);
+RpcTable InspectRpcs();
 
 }  // namespace lockstep::server
 

@@ -164,7 +164,7 @@ void Dispatcher::Reject(Control& control) {
   if (const auto* query = std::get_if<StatusQuery>(&control)) {
     query->done(nullptr);
   } else if (const auto* inspection = std::get_if<Inspection>(&control)) {
-    inspection->done(nullptr);
+    inspection->step(nullptr);
   } else if (const auto* checkpoint = std::get_if<CheckpointQuery>(&control)) {
     checkpoint->done(false);
   }
@@ -297,6 +297,18 @@ void Dispatcher::CompleteCheckpointQueries(const Replica& replica, Instant now) 
   }
 }
 
+void Dispatcher::ContinueInspections(const Replica& replica) {
+  if (inspections_.empty() || environment_.Now() < next_inspection_) {
+    return;
+  }
+  Inspection inspection = std::move(inspections_.front());
+  inspections_.pop_front();
+  if (inspection.step(&replica)) {
+    next_inspection_ = environment_.Now() + inspection.pause;
+    inspections_.push_back(std::move(inspection));
+  }
+}
+
 void Dispatcher::SamplePhases(const Replica& replica, Instant now) {
   scheduler_->SamplePhases(replica, now);
 }
@@ -358,6 +370,9 @@ void Dispatcher::Notify(std::vector<WatchResponse> responses) {
 }
 
 void Dispatcher::AbandonInFlight() {
+  for (const Inspection& inspection : std::exchange(inspections_, {})) {
+    inspection.step(nullptr);
+  }
   for (const CheckpointQuery& query : std::exchange(checkpoint_queries_, {})) {
     query.done(false);
   }

@@ -149,8 +149,11 @@ class Dispatcher {
   // Calls `done` exactly once: with the replica's status on the core thread, in order with other inputs, or with null
   // if that thread has stopped. `done` must not block.
   void GetStatus(StatusCallback done) { Enqueue(StatusQuery{std::move(done)}); }
-  // Like GetStatus(), for the replica itself.
-  void Inspect(std::function<void(const Replica*)> done) { Enqueue(Inspection{std::move(done)}); }
+  // Calls `step` with the replica on the core thread until it returns false, or a last time with null if that thread
+  // stops. Inspections take turns, and each step is followed by `pause`.
+  void Inspect(std::function<bool(const Replica*)> step, Duration pause) {
+    Enqueue(Inspection{std::move(step), pause});
+  }
   // Blocks for the status. Returns nullopt on timeout or after a stop. REQUIRES: not on the core thread.
   std::optional<Status> GetStatusNow(Duration timeout);
 
@@ -190,7 +193,8 @@ class Dispatcher {
     StatusCallback done;
   };
   struct Inspection {
-    std::function<void(const Replica*)> done;
+    std::function<bool(const Replica*)> step;
+    Duration pause;
   };
   struct CheckpointQuery {
     std::function<void(bool stored)> done;
@@ -247,6 +251,13 @@ class Dispatcher {
   // Call this whenever the replica's checkpoint may have advanced.
   void CompleteCheckpointQueries(const Replica& replica, Instant now);
 
+  void Accept(Inspection inspection) { inspections_.push_back(std::move(inspection)); }
+  // Runs one step, if next_inspection() has come.
+  void ContinueInspections(const Replica& replica);
+  Instant next_inspection() const {
+    return inspections_.empty() ? Instant::Never() : next_inspection_;
+  }
+
   // Updates the traces of the requests in flight. Call it before new inputs, which end the current phases.
   void SamplePhases(const Replica& replica, Instant now);
   void Respond(Reply reply, Instant now);
@@ -286,6 +297,8 @@ class Dispatcher {
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
   Instant next_cancellation_;
+  std::deque<Inspection> inspections_;
+  Instant next_inspection_;
   std::vector<std::pair<RequestId, std::weak_ptr<void>>>
       unread_large_reads_;  // large reads; expire when read
   std::map<WatchStreamId, WatchSink*> watch_sinks_;

@@ -46,11 +46,12 @@ void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
   }
   TickAndFlush();
   StartWaitingRequests();
+  ContinueInspections(replica_);
   ContinueDrain();
 }
 
 Instant ReplicaLoop::deadline() const {
-  return std::min({replica_deadline_, next_poll_, next_cancellation(),
+  return std::min({replica_deadline_, next_poll_, next_cancellation(), next_inspection(),
                    drain_ ? drain_->deadline() : Instant::Never()});
 }
 
@@ -111,7 +112,7 @@ void ReplicaLoop::Handle(Control& control) {
                           const Status status = replica_.GetStatus(LocalTime());
                           query.done(&status);
                         },
-                        [this](const Inspection& inspection) { inspection.done(&replica_); },
+                        [this](Inspection& inspection) { Accept(std::move(inspection)); },
                         [this](CheckpointQuery& query) {
                           Accept(std::move(query), replica_);
                           Step(CheckpointRequest());
