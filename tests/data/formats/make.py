@@ -10,15 +10,20 @@ of which the third was killed while it ran, and expected.json: the cluster's res
 import io
 import json
 import os
+import random
 import sys
 import tarfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../e2e'))
 from harness import Cluster, wait  # noqa: E402
+from harness.ports import ARCHIVED_PORTS  # noqa: E402
 
 # Text of a transaction, as `lockstepctl txn` reads it.
 MANY = '\n'.join(f'then put many-{i} "{i} {"x" * i}"' for i in range(100))
+# Many copies of it fill a value file, and compress only in the archive.
+NOISE = random.Random(0).randbytes(20_000).hex()
 WRITES = (
+    *(('put', 'noise', NOISE),) * 250,
     ('put', 'text', 'first'),
     ('put', 'text', 'second'),
     ('cas', 'text', 'second', 'gr\u00fcn \u2713'),
@@ -33,7 +38,8 @@ WRITES = (
     ('put', 'made-anew', 'again'),
     ('txn', MANY),
 )
-KEYS = ['text', 'empty', 'large', 'bytes', 'made', 'deleted', 'made-anew', 'after-kill', 'many-0', 'many-50', 'many-99']
+KEYS = ['text', 'empty', 'large', 'bytes', 'made', 'deleted', 'made-anew', 'after-kill', 'many-0', 'many-50', 'many-99',
+        'noise']
 
 
 def write(cluster: Cluster, *arguments: str) -> None:
@@ -61,6 +67,8 @@ def main() -> int:
         print(__doc__, file=sys.stderr)
         return 2
     with Cluster(sys.argv[1], 3) as cluster:
+        for node in cluster:
+            node.client_port, node.peer_port = ARCHIVED_PORTS[3 * node.id - 3:3 * node.id - 1]
         cluster.start()
         for arguments in WRITES:
             write(cluster, *arguments)

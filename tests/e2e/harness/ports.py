@@ -5,13 +5,15 @@ import itertools
 import socket
 
 PORTS_IN_BLOCK = 500
+# No test listens in this block: nodes that start on tests/data/formats dial the members' stored addresses.
+ARCHIVED_PORTS = range(10000, 10500)
 
 
 @functools.cache
 def claimed_ports():
     """Cycles through a block of ports that no other test program uses, as ClaimPorts() of process.cc does."""
     with socket.socket(socket.AF_UNIX) as claim:
-        for first in range(10000, 32000, PORTS_IN_BLOCK):
+        for first in range(ARCHIVED_PORTS.stop, 32000, PORTS_IN_BLOCK):
             try:
                 claim.bind(f'\0lockstep-test-ports-{first}')
             except OSError:
