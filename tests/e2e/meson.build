@@ -17,8 +17,8 @@ python_tests = {
     'tls', 'tls layouts', 'waiting calls'],
   'serve' : ['serve command', 'serve faults', 'serve hints', 'serve hunt'],
 }
-under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'inspect', 'json clients',
-  'tls layouts']
+under_asan = ['access', 'auth routes', 'diagnostics', 'etcd snapshots', 'formats', 'http clients', 'inspect',
+  'json clients', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {
   'api page' : {'depends' : installed_libs, 'timeout' : 900, 'priority' : 0},

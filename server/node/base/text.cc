@@ -27,7 +27,13 @@ const char* ShortEscape(char c) {
   }
 }
 
-bool IsControl(char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; }
+// Whether a UTF-8 character is a C0 or C1 control, or overrides the direction of the text after it.
+bool IsControl(std::string_view c) {
+  const auto last = static_cast<unsigned char>(c.back());
+  return last < 0x20 || last == 0x7F || (c.starts_with("\xC2") && last < 0xA0) ||
+         (c.starts_with("\xE2\x80") && last >= 0xAA && last <= 0xAE) ||
+         (c.starts_with("\xE2\x81") && last >= 0xA6 && last <= 0xA9);
+}
 
 }  // namespace
 
@@ -40,11 +46,12 @@ std::string Quoted(std::string_view bytes) {
   std::string text;
   bool plain = !bytes.empty();
   while (!bytes.empty()) {
-    const std::size_t length = Utf8Length(bytes);
+    std::size_t length = Utf8Length(bytes);
     if (const char* escape = ShortEscape(bytes.front()); escape != nullptr) {
       text += escape;
       plain = false;
-    } else if (length == 0 || IsControl(bytes.front())) {
+    } else if (length == 0 || IsControl(bytes.substr(0, length))) {
+      length = 1;  // continuation bytes are invalid alone, and are escaped in turn
       absl::StrAppend(&text, "\\x",
                       absl::Hex(static_cast<unsigned char>(bytes.front()), absl::kZeroPad2));
       plain = false;
@@ -52,7 +59,7 @@ std::string Quoted(std::string_view bytes) {
       plain = plain && bytes.front() != ' ' && bytes.front() != '=';
       text += bytes.substr(0, length);
     }
-    bytes.remove_prefix(length == 0 ? 1 : length);
+    bytes.remove_prefix(length);
   }
   return plain ? text : "\"" + text + "\"";
 }

@@ -304,7 +304,7 @@ void Dispatcher::ContinueInspections(const Replica& replica) {
   Inspection inspection = std::move(inspections_.front());
   inspections_.pop_front();
   if (inspection.step(&replica)) {
-    next_inspection_ = environment_.Now() + inspection.pause;
+    next_inspection_ = environment_.Now() + inspection.pause / (std::ssize(inspections_) + 1);
     inspections_.push_back(std::move(inspection));
   }
 }

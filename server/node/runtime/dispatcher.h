@@ -150,7 +150,7 @@ class Dispatcher {
   // if that thread has stopped. `done` must not block.
   void GetStatus(StatusCallback done) { Enqueue(StatusQuery{std::move(done)}); }
   // Calls `step` with the replica on the core thread until it returns false, or a last time with null if that thread
-  // stops. Inspections take turns, and each step is followed by `pause`.
+  // stops. Inspections take turns, and each pauses for about `pause` between its steps.
   void Inspect(std::function<bool(const Replica*)> step, Duration pause) {
     Enqueue(Inspection{std::move(step), pause});
   }

@@ -120,7 +120,9 @@ Setting OneOf(const char* name, const char* group, const char* value_name,
     return static_cast<Enum>(index);
   };
   const auto show = [=](const Settings& settings) {
-    return words[static_cast<std::size_t>(settings.*field)];
+    // etcd's flags can select a value that has no word.
+    const auto index = static_cast<std::size_t>(settings.*field);
+    return index < words.size() ? words[index] : std::string();
   };
   return {name, group, value_name, help, SettingKind::kText, Setter(field, parse), show};
 }

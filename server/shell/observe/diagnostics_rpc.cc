@@ -32,7 +32,8 @@ std::string SettingsWithoutSecrets(const Settings& settings) {
   }
   if (settings.etcd) {
     for (const auto& [name, value] : settings.etcd->flags) {
-      if (etcd::FindFlag(name)->use == etcd::Use::kSupported && name != "lockstep-settings") {
+      const etcd::Flag* const flag = etcd::FindFlag(name);
+      if (flag != nullptr && flag->use == etcd::Use::kSupported && name != "lockstep-settings") {
         add("--" + name, value);
       }
     }

@@ -56,7 +56,8 @@ std::string SurveyJson(const ctl::Survey& survey, const ctl::Findings& findings,
       row["version"] = status->version();
       row["lag"] = view.commit_index() - std::min(view.commit_index(), status->applied_index());
       row["sync_ns"] = status->log_sync_median_ns();
-      row["bytes"] = status->database_size().in_use_bytes();
+      row["bytes"] = status->has_database_size() ? status->database_size().in_use_bytes()
+                                                 : status->state_db_bytes();
     }
     if (is_full) {
       row["address"] = member.client_address();

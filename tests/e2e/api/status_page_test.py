@@ -1,6 +1,7 @@
 """Uses the status page in headless Chromium, at the width of a phone."""
 
 import json
+import re
 
 import pytest
 from selenium import webdriver  # type: ignore[import]
@@ -177,7 +178,7 @@ def test_only_root_sees_keys_and_only_on_the_client_port(member, browser, scheme
     assert 'alice' not in browser.driver.page_source and not browser.find('#scan').is_displayed()
     browser.log_in('root', password('root'))
     with member.watch('alice/hidden', **alice):
-        browser.wait('#activity', '127.0.0.1 alice')
+        wait('the client', lambda: re.search(r'127\.0\.0\.1:\d+ alice', browser.find('#activity').text))
     browser.scan()
     browser.wait('#usage', 'alice/hidden')
     assert browser.js('return localStorage.length + sessionStorage.length + document.cookie.length') == 0

@@ -196,6 +196,8 @@ def test_tools_need_no_quorum(new_cluster):
     cluster[1].kill()
     wait('no leader', lambda: not cluster[2].status()['leader_id'])
     assert query(cluster, 'usage')['total']['keys'] == 1
+    assert 'may be stale' in cluster.ctl('usage').stderr and 'may be stale' in cluster.ctl('alarm', 'list').stderr
+    cluster.ctl('alarm', 'disarm', code=4)
     assert cluster[1].client in cluster.ctl('top').stderr
     assert 'quorum-lost' in read_bundle(cluster, 'a.tar.gz')['doctor.txt']
     cluster.kill()

@@ -22,6 +22,13 @@ def test_reflection_lists_the_service(member):
     assert 'lockstep.v1.Inspect' in str(next(reflect(iter([{'list_services': ''}]), TIMEOUT_S)))
 
 
+def test_log_format_of_etcd_mode_has_no_native_name(etcd_member):
+    text = diagnostics(etcd_member.start())
+    assert '\nlog-format = ""\n' in text and '\nslow-request-ms = 300\n' in text
+    etcd_member.stop()
+    assert '\nslow-request-ms = 2000\n' in diagnostics(etcd_member.start('--warning-unary-request-duration=2s'))
+
+
 def test_secrets_are_omitted(etcd_member):
     (etcd_member.directory / 'SECRET').write_text('SECRET' * 8)
     text = diagnostics(etcd_member.start(

@@ -195,6 +195,8 @@ TEST(TextTest, Utf8IsToldFromOtherBytes) {
 }
 
 TEST(TextTest, QuotedBytesCanBeReadBack) {
+  EXPECT_EQ(Quoted("\xc2\x9b"), R"("\xc2\x9b")");  // starts a terminal's control sequence
+  EXPECT_EQ(Quoted(std::string{'\xe2', '\x80', '\xae'}), R"("\xe2\x80\xae")");  // reverses the line
   EXPECT_EQ(Quoted("plain"), "plain");
   EXPECT_EQ(Quoted("two words"), "\"two words\"");
   EXPECT_EQ(Quoted(std::string("\0\xff", 2)), "\"\\x00\\xff\"");

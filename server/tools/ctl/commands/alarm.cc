@@ -30,6 +30,12 @@ class AlarmCommand final : public Command {
     if (survey.View() == nullptr) {
       return Print(net::NotDone{net::ErrorKind::kUnreachable, "no member's status"}, context.json);
     }
+    if (const std::string stale = DescribeStaleness(*survey.View()); !stale.empty()) {
+      if (disarms_) {
+        return Print(net::NotDone{net::ErrorKind::kNotReady, stale}, context.json);
+      }
+      Log("warning: " + stale);
+    }
     Printed printed;
     std::vector<std::string> objects;
     const auto add = [&](std::uint64_t node, const std::string& type, const char* state) {

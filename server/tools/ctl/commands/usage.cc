@@ -50,7 +50,7 @@ std::string KeyTable(const char* title, const google::protobuf::RepeatedPtrField
   for (const v1::Usage& key : keys) {
     table.push_back({key.keys() == 0 ? "deleted" : FormatBytes(key.live_bytes()),
                      FormatBytes(key.history_bytes()), absl::StrCat(key.history_versions()),
-                     absl::StrCat(key.writes()), Quoted(key.name())});
+                     key.keys() == 0 ? "-" : absl::StrCat(key.writes()), Quoted(key.name())});
   }
   return keys.empty() ? "" : "\n" + Table(table);
 }
@@ -88,8 +88,15 @@ class UsageCommand final : public Command {
     if (survey.View() == nullptr) {
       return PrintIncomplete(ErrorOf(survey.responses.front()), /*had_effect=*/false, context.json);
     }
+    if (const std::string stale = DescribeStaleness(*survey.View()); !stale.empty()) {
+      Log("warning: " + stale);
+    }
     const net::Outcome<v1::UsageResponse> usage =
         context.client->Usage(survey.ViewEndpoint(), request_);
+    if (const std::optional<net::Error> error = usage.error();
+        error && error->kind == net::ErrorKind::kDeadline) {
+      Log("the scan takes about a second for each million keys and versions: raise --timeout");
+    }
     return usage.done() ? Print(usage.value(), context.json) : PrintFailure(usage, context.json);
   }
 
@@ -126,6 +133,11 @@ Printed Print(const v1::UsageResponse& usage, bool json) {
   UsageTable tree = {{"SHARE", "KEYS", "LIVE", "HISTORY", "PREFIX"}};
   std::vector<const v1::Usage*> rest(usage.prefixes().pointer_begin(),
                                      usage.prefixes().pointer_end());
+  // Omits tiny prefixes of single keys, such as jobs/17/ for jobs/17/state.
+  std::erase_if(rest, [&usage](const v1::Usage* row) {
+    return row->keys() <= 1 &&
+           1000 * (row->live_bytes() + row->history_bytes()) < usage.total().live_bytes();
+  });
   AppendTree(usage.total(), usage.total(), "", rest, tree);
   return PrintLine(
       absl::StrCat(Table(tree), KeyTable("LARGEST KEYS", usage.largest_keys()),

@@ -45,6 +45,15 @@ void AddIfNew(const std::string& address, Survey* survey) {
 
 }  // namespace
 
+std::string DescribeStaleness(const v1::StatusResponse& status) {
+  if (status.leader_id() != 0 && !status.replaying()) {
+    return "";
+  }
+  return "node " + std::to_string(status.node_id()) +
+         (status.leader_id() == 0 ? " has no leader" : " is replaying its log") +
+         ", so its data may be stale";
+}
+
 bool IsSameCluster(const v1::StatusResponse& a, const v1::StatusResponse& b) {
   return a.cluster_id() == b.cluster_id() &&
          (a.origin() == b.origin() || a.origin() == 0 || b.origin() == 0);

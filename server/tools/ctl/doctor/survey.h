@@ -42,6 +42,8 @@ struct Survey {
   std::vector<const v1::StatusResponse*> MemberStatuses() const;
 };
 
+// Returns a warning if the node may lack committed entries because it has no leader or replays its log, or else "".
+std::string DescribeStaleness(const v1::StatusResponse& status);
 bool IsSameCluster(const v1::StatusResponse& a, const v1::StatusResponse& b);
 // Whether both have applied the same entries, and hold different data.
 bool DigestsDiffer(const v1::StatusResponse& a, const v1::StatusResponse& b);
