@@ -174,8 +174,8 @@ std::string Program(const std::string& name) {
 }
 
 std::vector<int> FreePorts(int count) {
-  constexpr int kFirst = 10'000;
-  constexpr int kLast = 32'000;  // Linux draws outgoing ports from 32768 on
+  constexpr int kFirst = 10'500;  // above ARCHIVED_PORTS of tests/e2e/harness/ports.py
+  constexpr int kLast = 32'000;   // Linux draws outgoing ports from 32768 on
   constexpr int kClaimed = 500;
   static const int first = ClaimPorts(kFirst, (kLast - kFirst) / kClaimed, kClaimed);
   static int next = 0;  // goes round, so that a port rests after its use

@@ -51,7 +51,7 @@ def test_usage_of_a_member_and_of_its_snapshot(member):
     assert '    app/jobs/\n' in text and '\x1b' not in text
 
     snapshot = member.save_snapshot()
-    for flags in ([], ['app/jobs/0', '--limit=3', '--separators=1', '--sort=keys']):
+    for flags in ([''], ['app/jobs/0', '--limit=3', '--separators=1', '--sort=keys']):
         assert query(member, 'usage', *flags, '--snapshot', snapshot) == query(member, 'usage', *flags) | {'node_id': 0}
     snapshot.write_bytes(snapshot.read_bytes().replace(b'app/hot', b'app/hut'))
     assert 'SHA-256' in member.ctl('usage', '--snapshot', snapshot, code=4).stderr
@@ -165,8 +165,8 @@ def read_bundle(member, name, *flags):
     member.ctl('bundle', name, *flags)
     assert (member.directory / name).stat().st_mode & 0o077 == 0
     with tarfile.open(member.directory / name, 'r:gz') as archive:
-        return {each.name.removeprefix('lockstep-bundle/'): archive.extractfile(each).read().decode()
-                for each in archive}
+        return {each.name.removeprefix('lockstep-bundle/'): file.read().decode()
+                for each in archive if (file := archive.extractfile(each))}
 
 
 def test_bundle_has_no_secret_and_tolerates_a_lost_member(new_cluster):

@@ -112,7 +112,7 @@ Bundle CollectBundle(const Context& context, bool with_names) {
     if (each.status) {
       AddMemberFiles(context, each.endpoint, *each.status, bundle);
     } else {
-      bundle.errors.push_back(ErrorOf(each).text);
+      bundle.errors.push_back(EndpointError(each).text);
     }
   }
   for (const std::string& error : bundle.errors) {

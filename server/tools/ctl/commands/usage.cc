@@ -86,7 +86,8 @@ class UsageCommand final : public Command {
     }
     const Survey survey = QueryEndpoints(*context.client, context.endpoints, context.timeout / 4);
     if (survey.View() == nullptr) {
-      return PrintIncomplete(ErrorOf(survey.responses.front()), /*had_effect=*/false, context.json);
+      return PrintIncomplete(EndpointError(survey.responses.front()), /*had_effect=*/false,
+                             context.json);
     }
     if (const std::string stale = DescribeStaleness(*survey.View()); !stale.empty()) {
       Log("warning: " + stale);

@@ -139,7 +139,7 @@ ClusterActivity QueryActivity(net::Client& client, const Survey& survey, Duratio
   std::vector<std::unique_ptr<net::Task>> tasks;
   for (const EndpointStatus& each : survey.responses) {
     if (!each.status) {
-      activity.errors.push_back(ErrorOf(each));
+      activity.errors.push_back(EndpointError(each));
     } else if (nodes.insert(each.status->node_id()).second) {
       tasks.push_back(client.environment().Spawn(
           "activity", [&client, &each, timeout, &outcome = outcomes[each.endpoint]] {

@@ -88,7 +88,7 @@ std::string Survey::ViewEndpoint() const {
   return found == responses.end() ? "" : found->endpoint;
 }
 
-net::Error ErrorOf(const EndpointStatus& response) {
+net::Error EndpointError(const EndpointStatus& response) {
   return {.kind = response.is_denied ? net::ErrorKind::kInvalid : net::ErrorKind::kUnreachable,
           .certain = true,
           .text = response.endpoint + ": " + response.reason};

@@ -25,7 +25,7 @@ struct EndpointStatus {
 };
 
 // Returns "ENDPOINT: REASON" as an error. REQUIRES: the response has no status.
-net::Error ErrorOf(const EndpointStatus& response);
+net::Error EndpointError(const EndpointStatus& response);
 
 struct Survey {
   Instant began;
