@@ -32,8 +32,9 @@ Settings for node.toml, which are also flags of lockstepd and etcd:
   peer-key-file = "/etc/lockstep/node.key"
   peer-trusted-ca-file = "/etc/lockstep/members.pem"
 )",
-    "Flags for lockstepctl and etcdctl:\n"
-    "  --cacert $0/members.pem --cert $0/clients/$1.pem --key $0/clients/$1.key\n"};
+    R"(Flags for lockstepctl and etcdctl:
+  --cacert $0/members.pem --cert $0/clients/$1.pem --key $0/clients/$1.key
+)"};
 
 bool IsPlainPath(const std::string& path) {
   return std::ranges::all_of(path, [](unsigned char c) {
