@@ -367,7 +367,12 @@ std::string Execute(const std::vector<std::string>& words, net::Client& client,
                     Workload& workload) {
   const std::string& command = words.at(0);
   if (command == "put") {
-    return OutcomeName(client.Put(words.at(1), absl::HexStringToBytes(words.at(2))));
+    std::string
+        value;  // Debian 12 and 13 have no absl::HexStringToBytes() in common that is not deprecated
+    for (std::size_t i = 0; i < words.at(2).size(); i += 2) {
+      value.push_back(static_cast<char>(std::stoi(words[2].substr(i, 2), nullptr, 16)));
+    }
+    return OutcomeName(client.Put(words.at(1), value));
   } else if (command == "delete") {
     return OutcomeName(client.Delete(words.at(1)));
   } else if (command == "get") {
