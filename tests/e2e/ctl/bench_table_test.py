@@ -24,7 +24,8 @@ def test_table_has_both_stores_and_their_ratio(compare):
 
 
 def test_plot_is_an_svg_of_both_stores(compare, tmp_path):
-    compare('plot', '--svg', tmp_path / 'plot.svg')
+    # On a busy machine, a store may not keep up with the lowest default rate, and the plot would be empty.
+    compare('plot', '--rates', 50, 100, 200, 500, 1000, '--svg', tmp_path / 'plot.svg')
     text = ''.join(ElementTree.parse(tmp_path / 'plot.svg').getroot().itertext())
     assert 'Lockstep p50' in text and 'etcd p50' in text
 
