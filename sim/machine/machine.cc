@@ -91,7 +91,7 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
   void SetContext(Term, Role) override {}
   void Write(server::LogLevel level, std::string_view event,
              const std::vector<server::Field>& fields) override {
-    // The destructors of a killed process still run, but nobody sees what they log.
+    // The destructors of a killed process still run, but their log events are discarded.
     if (level >= server::LogLevel::kWarning && machine_.process().alive()) {
       machine_.listeners.Notify(&NodeListener::Warns, event, fields);
     }
