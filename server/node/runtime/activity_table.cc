@@ -1,6 +1,7 @@
 #include "server/node/runtime/activity_table.h"
 
 #include <algorithm>
+#include <cstring>
 #include <map>
 #include <utility>
 
@@ -36,6 +37,15 @@ std::string_view LeadingComponents(std::string_view key, std::size_t levels) {
     }
   }
   return key.substr(0, length);
+}
+
+// A cheap 13-bit hash of the last bytes, where keys usually differ.
+std::size_t FilterBitOf(std::string_view id) {
+  std::uint64_t tail = 0;
+  if (id.size() >= sizeof(tail)) {
+    std::memcpy(&tail, id.data() + id.size() - sizeof(tail), sizeof(tail));
+  }
+  return (tail ^ tail >> 32) * 0x9e3779b97f4a7c15 >> (64 - 13);
 }
 
 void AddRequest(const RequestRecord& request, bool is_slow, v1::Activity& counts) {
@@ -116,6 +126,7 @@ void ActivityTable::AdvanceWindow(Instant now) {
   began_ = is_recent ? began_ + kWindow : now;
   previous_began_ = began_ + kWindow * -1;
   previous_.clear();
+  filter_.reset();
   last_ = nullptr;
   for (auto row = rows_.begin(); row != rows_.end();) {
     if (is_recent) {
@@ -124,6 +135,7 @@ void ActivityTable::AdvanceWindow(Instant now) {
     if (const std::uint64_t watches = row->counts.watches(); watches > 0) {
       row->counts.Clear();
       row->counts.set_watches(watches);
+      filter_.set(FilterBitOf(row->id));
       ++row;
     } else {
       --sizes_[row->kind()];
@@ -137,7 +149,8 @@ ActivityTable::Row* ActivityTable::FindOrAdd(std::size_t key_offset, std::size_t
   if (last_ != nullptr && last_->id == id_) {
     return last_;
   }
-  if (Row* const* const found = index_.Find(id_)) {
+  const std::size_t bit = FilterBitOf(id_);
+  if (Row* const* const found = filter_[bit] ? index_.Find(id_) : nullptr) {
     return last_ = *found;
   }
   std::size_t& size = sizes_[static_cast<unsigned char>(id_.front())];
@@ -145,6 +158,7 @@ ActivityTable::Row* ActivityTable::FindOrAdd(std::size_t key_offset, std::size_t
     return nullptr;
   }
   ++size;
+  filter_.set(bit);
   rows_.push_back({id_, key_offset});
   index_.Insert(&rows_.back());
   return &rows_.back();

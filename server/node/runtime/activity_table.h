@@ -7,6 +7,7 @@
 #define LOCKSTEP_SERVER_NODE_RUNTIME_ACTIVITY_TABLE_H_
 
 #include <array>
+#include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -69,7 +70,8 @@ class ActivityTable {
   std::list<Row> rows_ ABSL_GUARDED_BY(monitor_);
   std::vector<Row> previous_ ABSL_GUARDED_BY(monitor_);
   kv::KeyIndex<Row*, Hash> index_ ABSL_GUARDED_BY(monitor_);
-  Row* last_ ABSL_GUARDED_BY(monitor_) = nullptr;  // saves a lookup
+  std::bitset<1 << 13> filter_ ABSL_GUARDED_BY(monitor_);  // a Bloom filter of the rows' IDs
+  Row* last_ ABSL_GUARDED_BY(monitor_) = nullptr;          // saves a lookup
   std::array<std::size_t, kRequestKindNames.size()> sizes_ ABSL_GUARDED_BY(monitor_) = {};
   std::string id_ ABSL_GUARDED_BY(monitor_);                  // reused, to avoid allocations
   std::deque<RequestRecord> slow_ ABSL_GUARDED_BY(monitor_);  // newest first

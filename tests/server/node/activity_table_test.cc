@@ -67,7 +67,10 @@ TEST_F(ActivityTableTest, RequestsExpireAndOpenWatchesStay) {
   EXPECT_EQ(Rows(), "watch=1+1 put=1+0 ");
   now_ = now_ + ActivityTable::kWindow;
   EXPECT_EQ(Rows(), "watch=0+1 ");
+  EXPECT_EQ(table_.OpenWatch(Record("watch"), now_), watch);
   table_.CloseWatch(watch);
+  table_.CloseWatch(watch);
+  now_ = now_ + ActivityTable::kWindow * 2;
   EXPECT_EQ(Rows(), "");
 }
 
