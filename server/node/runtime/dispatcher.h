@@ -77,6 +77,8 @@ struct AdmissionLimits {
   std::uint64_t paced_request_bytes_max = 512 << 20;
   // Values of this size are compressed on the thread that submits them.
   std::uint64_t compressed_bytes_min = kv::kCompressedBytesMin;
+  // The phases of a request that takes this long are sampled several times. 0: no request is slow.
+  Duration slow_request = {};
 };
 
 struct AdmissionCounts {

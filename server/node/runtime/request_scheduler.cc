@@ -228,7 +228,10 @@ std::vector<RequestId> RequestScheduler::FindCanceled(
 
 // Faster requests are never sampled. The interval grows with the cost of a sample.
 Duration RequestScheduler::SampleInterval() const {
-  return Milliseconds(2) + Microseconds(20) * std::ssize(in_flight_);
+  const Duration usual = Milliseconds(2) + Microseconds(20) * std::ssize(in_flight_);
+  return limits_.slow_request == Duration()
+             ? usual
+             : std::clamp(limits_.slow_request / 4, usual / 10, usual);
 }
 
 void RequestScheduler::SamplePhases(const Replica& replica, Instant now) {

@@ -83,7 +83,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
                                .uncommitted_bytes_max = settings_.core.raft.uncommitted_bytes_max,
                                .paced_requests_max = AdmissionLimits().paced_requests_max +
                                                      4 * settings_.queued_requests_max,
-                               .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max};
+                               .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max,
+                               .slow_request = settings_.slow_request};
   PeerSender* const sender = this;
   driver_ =
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &dependencies.observer);

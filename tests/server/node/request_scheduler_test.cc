@@ -209,5 +209,15 @@ TEST_F(RequestSchedulerTest, ResponsesFarBeyondTheirReservationsAreDropped) {
   EXPECT_TRUE(FinishOldest(100 << 20)) << "another client's is not";
 }
 
+TEST_F(RequestSchedulerTest, ARequestThatIsSlowByALowThresholdGetsPhases) {
+  limits_.slow_request = Milliseconds(1);
+  RequestRecord trace;
+  Dispatcher::ClientRequest request{.body = Write(), .deadline = Instant::Never(), .trace = &trace};
+  const RequestId id = scheduler().Start(request, Instant() + Microseconds(900)).id;
+  scheduler().Finish(id, 0, Instant() + Milliseconds(1));
+  EXPECT_EQ(trace.phases[static_cast<std::size_t>(RequestPhase::kQueue)], Microseconds(900));
+  EXPECT_EQ(trace.duration(), Milliseconds(1));
+}
+
 }  // namespace
 }  // namespace lockstep::server

@@ -170,6 +170,22 @@ TEST(DriverTest, ACallerMayStandInForACoreThreadThatSleeps) {
   EXPECT_FALSE(is_answered_here(Driver::Execution::kEnqueueOnly));
 }
 
+TEST(DriverTest, AnInspectionPausesBetweenItsStepsAndEndsWithTheDriver) {
+  std::atomic<int> steps = 0;
+  std::atomic<int> ends = 0;
+  {
+    StandaloneNode node(std::make_unique<FakeDisk>());
+    node.WaitUntilItLeads();
+    node.driver->Inspect([&](const Replica* replica) { return ++(replica ? steps : ends) > 0; },
+                         Seconds(3600));
+    ASSERT_TRUE(Eventually([&] { return steps > 0; }));
+    EXPECT_TRUE(
+        std::holds_alternative<kv::CommandResult>(Ask(*node.driver, PutRequest("a", "")).get()));
+  }
+  EXPECT_EQ(steps, 1);
+  EXPECT_EQ(ends, 1);
+}
+
 // Group commit: what arrives while the disk is busy shares the next transaction.
 TEST(DriverTest, WritesThatWaitShareOneTransaction) {
   auto disk = std::make_unique<FakeDisk>();
