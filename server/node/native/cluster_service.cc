@@ -77,11 +77,7 @@ void EncodeClusterResponse(const ServiceContext& node, const BackupStatus& statu
 
 absl::Status ServeStatus(const BackupScheduler* backups, CallPtr& call) {
   RespondFromStatus(call, [backups](UnaryCall& done, const Status& status) {
-    v1::StatusResponse response = DescribeNode(done.node, status);
-    if (const std::optional<BackupStatus> backup = backups->status()) {
-      EncodeClusterResponse(done.node, *backup, response.mutable_backup());
-    }
-    done.Succeed(response);
+    done.Succeed(DescribeNode(done.node, status, backups->status()));
   });
   return absl::OkStatus();
 }
@@ -283,7 +279,8 @@ std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, con
   return risk;
 }
 
-v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status) {
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status,
+                                const std::optional<BackupStatus>& backup) {
   const Settings& settings = *node.settings;
   v1::StatusResponse response;
   net::EncodeStatus(status, &response);
@@ -333,6 +330,9 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
       added.set_setting(setting);
       added.set_expires_in_seconds(expires_in);
     }
+  }
+  if (backup) {
+    EncodeClusterResponse(node, *backup, response.mutable_backup());
   }
   return response;
 }

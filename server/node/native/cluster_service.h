@@ -17,9 +17,9 @@ namespace lockstep::server {
 RpcTable ClusterRpcs(const BackupScheduler* backups);
 
 // A node's response to Cluster.Status. The metrics for alerts are derived from it too.
-
-// Fills all fields but `backup`. It reads file sizes, so do not call it on the thread that runs the replica.
-v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
+// It reads file sizes, so do not call it on the thread that runs the replica.
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status,
+                                const std::optional<BackupStatus>& backup = std::nullopt);
 
 // With a quota, the size is what the quota counts. Without one it is that of state.db, and the limit is
 // where writes would be refused. Reads file sizes.

@@ -139,13 +139,7 @@ void StatusPage::AddPoint(const Status& status) {
 }
 
 ctl::Survey StatusPage::QueryMembers(const Status& status) const {
-  v1::StatusResponse own = DescribeNode(node_, status);
-  if (const std::optional<BackupStatus> backup = backups_.status()) {
-    own.mutable_backup()->set_directory(node_.settings->backup_dir);
-    own.mutable_backup()->set_interval_ns(backup->interval.ns);
-    own.mutable_backup()->set_error(backup->error);
-    own.mutable_backup()->set_age_ns(backup->newest ? backup->age.ns : own.uptime_ns());
-  }
+  const v1::StatusResponse own = DescribeNode(node_, status, backups_.status());
   const Instant began = node_.Now();
   const net::CallParameters call{.deadline = began + kSurveyTimeout,
                                  .cancelled = [this] { return is_stopping_.load(); }};
