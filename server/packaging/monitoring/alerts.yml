@@ -111,7 +111,7 @@ groups:
         labels: {severity: warning, finding: quota-filling}
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B left in its quota.'
-          next_step: Raise data-bytes-max on all members, or delete keys.
+          next_step: Raise data-bytes-max (--quota-backend-bytes in etcd mode) on all members, or delete keys.
       - alert: LockstepMemoryFilling
         expr: lockstep_space_available_bytes{resource="memory"} < lockstep_space_low_bytes
         for: 5m

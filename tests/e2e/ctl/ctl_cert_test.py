@@ -41,6 +41,7 @@ def test_printed_settings_secure_a_cluster(new_cluster, mode):
         for path in shlex.split(advice.splitlines()[2]):
             shutil.copy(path, cluster.directory / member.name)
         settings = re.findall(r'(\S+) = "/etc/lockstep/(.*)"', advice)
+        assert 'In etcd mode, add --client-cert-auth' in advice
         member.start(*(f'--{name}={member.name}/{file}' for name, file in settings))
     etcdctl = ['etcdctl', '--dial-timeout=20s', '--command-timeout=20s', '--endpoints', cluster[1].client_url]
     wait('a write', lambda: run(*etcdctl, *flags, 'put', 'k', 'v', code=None).returncode == 0)

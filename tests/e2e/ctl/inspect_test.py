@@ -85,6 +85,8 @@ def test_top_names_users_and_needs_root(member):
     for command in ('top', 'usage'):
         assert 'permission denied' in member.ctl(user_flag('alice'), command, code=4).stderr
         assert not member.ctl(command, code=4).stdout
+    for user in ('alice', 'root'):
+        assert ('load were skipped' in member.ctl(user_flag(user), 'doctor', code=None).stderr) == (user == 'alice')
 
 
 def test_slow_sync_is_logged_at_a_limited_rate(member):
@@ -186,6 +188,7 @@ def test_bundle_has_no_secret_and_tolerates_a_lost_member(new_cluster):
     assert 'private-key' in named and 'private-value' not in named
     denied = str(read_bundle(leader, 'c.tar.gz', user_flag('alice'), '--with-names'))
     assert 'permission denied' in denied and 'private-' not in denied and 'settings.txt' not in denied
+    assert 'top: ' in denied
     assert 'exists' in leader.ctl('bundle', 'a.tar.gz', code=4).stderr
 
 

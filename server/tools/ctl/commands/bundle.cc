@@ -95,7 +95,10 @@ void AddUsageAndTop(const Context& context, const Survey& survey, Bundle& bundle
   }
   const Printed top = Print(survey, QueryActivity(*context.client, survey, context.timeout / 4),
                             {.limit = 100}, /*json=*/false);
-  bundle.files["top.txt"] = top.out + top.err;
+  bundle.files["top.txt"] = top.out;
+  if (!top.err.empty()) {
+    bundle.errors.push_back("top: " + top.err);
+  }
 }
 
 Bundle CollectBundle(const Context& context, bool with_names) {

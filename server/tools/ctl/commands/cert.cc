@@ -31,6 +31,7 @@ Settings for node.toml, which are also flags of lockstepd and etcd:
   peer-cert-file = "/etc/lockstep/node.pem"
   peer-key-file = "/etc/lockstep/node.key"
   peer-trusted-ca-file = "/etc/lockstep/members.pem"
+In etcd mode, add --client-cert-auth, or a client's certificate names no user.
 )",
     R"(Flags for lockstepctl and etcdctl:
   --cacert $0/members.pem --cert $0/clients/$1.pem --key $0/clients/$1.key

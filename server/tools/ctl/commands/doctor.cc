@@ -64,7 +64,12 @@ class DoctorCommand final : public Command {
 
   Printed Run(const Context& context) override {
     Diagnosis diagnosis = Examine(*context.client, context.endpoints, context.timeout);
-    AddCauses(*context.client, context.timeout / 2, &diagnosis);
+    for (const net::Error& error : AddCauses(*context.client, context.timeout / 2, &diagnosis)) {
+      if (error.cause == net::ErrorCause::kPermissionDenied) {
+        Log("note: the checks of load were skipped, because they need the role root");
+        break;
+      }
+    }
     return Print(diagnosis, context.json);
   }
 };

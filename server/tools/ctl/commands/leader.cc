@@ -13,14 +13,16 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// Whether the cluster is known to have one voter, and no learner that awaits its promotion.
+// Whether the leader is the only voter, and no learner awaits its promotion. Other members' lists may be stale.
 bool HasOneVoter(const Context& context) {
-  const auto list = context.client->Members({.timeout = context.timeout / 5});
+  const auto status =
+      context.client->Status(context.endpoints.front(), {.timeout = context.timeout / 10});
   const auto votes = [](const v1::Member& member) {
     return member.standing() != v1::Member::LEARNER || member.promote();
   };
-  return list.done() &&
-         std::count_if(list.value().members().begin(), list.value().members().end(), votes) == 1;
+  return status.done() && status.value().role() == v1::LEADER &&
+         std::count_if(status.value().members().begin(), status.value().members().end(), votes) ==
+             1;
 }
 
 class LeaderTransferCommand final : public Command {

@@ -42,7 +42,7 @@ Finding NoEndpointResponded(const Survey& survey) {
         &findings::kQuorumLost, 0,
         absl::StrCat("the login needs a leader, and no endpoint has one (", reasons, ")"),
         absl::StrCat("Pass all members in --endpoints, or use a client certificate, which needs "
-                     "no login. ",
+                     "no leader unless the member has crashed. ",
                      kRestoreQuorum)};
   }
   return {
@@ -177,7 +177,8 @@ class Availability {
           {&findings::kClientPortUnreachable, id,
            absl::StrCat("its peers reach ", name, ", but it returns no status to this client (",
                         WhyNoResponse(member), "), so its disk and certificates are not checked"),
-           absl::StrCat("Check the firewall and its cert-file. If it has another address, "
+           absl::StrCat("Check the firewall, its cert-file and its client-cert-auth. If it has "
+                        "another address, "
                         "pass that in --endpoints or run 'lockstepctl member update ",
                         id, " --client-address HOST:PORT'.")});
     }

@@ -183,7 +183,7 @@ void AddCauses(const std::vector<v1::ActivityResponse>& members, const QueryUsag
   }
 }
 
-void AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis) {
+std::vector<net::Error> AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis) {
   const Instant deadline = client.environment().Now() + timeout;
   const auto usage = [&](const v1::UsageRequest& request) -> std::optional<v1::UsageResponse> {
     const Duration left = deadline - client.environment().Now();
@@ -193,8 +193,9 @@ void AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis) {
     const auto outcome = client.Usage(diagnosis->survey.ViewEndpoint(), request, {.timeout = left});
     return outcome.done() ? std::optional(outcome.value()) : std::nullopt;
   };
-  AddCauses(QueryActivity(client, diagnosis->survey, timeout / 2).members, usage,
-            &diagnosis->findings);
+  const ClusterActivity activity = QueryActivity(client, diagnosis->survey, timeout / 2);
+  AddCauses(activity.members, usage, &diagnosis->findings);
+  return activity.errors;
 }
 
 }  // namespace lockstep::server::ctl

@@ -29,8 +29,8 @@ using QueryUsage = std::function<std::optional<v1::UsageResponse>(const v1::Usag
 // Adds the largest prefix and its writer to findings about space, and adds the findings about load.
 void AddCauses(const std::vector<v1::ActivityResponse>& members, const QueryUsage& usage,
                Findings* found);
-// Does so with the surveyed members' data, within `timeout`.
-void AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis);
+// Does so with the surveyed members' data, within `timeout`. Returns the errors of those that gave none.
+std::vector<net::Error> AddCauses(net::Client& client, Duration timeout, Diagnosis* diagnosis);
 
 }  // namespace lockstep::server::ctl
 

@@ -64,7 +64,7 @@ SpaceAdvice AdviceFor(const std::string& resource) {
   const std::string shrink = ", or delete keys and run 'lockstepctl compact REVISION'.";
   if (resource == "quota") {
     return {&findings::kQuotaFilling, "in its quota",
-            "Raise data-bytes-max on all members" + shrink};
+            "Raise data-bytes-max (--quota-backend-bytes in etcd mode) on all members" + shrink};
   }
   if (resource == "memory") {
     return {&findings::kMemoryFilling, "in memory for the key index",
