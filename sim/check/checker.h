@@ -23,7 +23,7 @@ namespace lockstep::sim {
 
 struct CheckContext {
   const Settings& settings;
-  std::size_t planned_operations;
+  const Plan& plan;
   const std::uint64_t& program_inputs;  // of an external program, so far
   const Judge& judge;
   const FaultFreePeriod& fault_free;

@@ -172,8 +172,8 @@ World::World(const Plan& plan, Trace& trace)
         std::make_unique<SimNode>(NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
                                   context_, std::vector<NodeListener*>{&recorder_, &identities_}));
   }
-  checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), program_inputs_, judge_,
-                                 fault_free_, liveness_, probes_, nodes_},
+  checkers_.emplace(CheckContext{plan.settings, plan, program_inputs_, judge_, fault_free_,
+                                 liveness_, probes_, nodes_},
                     judge_);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     node->AddListener(&operators_);

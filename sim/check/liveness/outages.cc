@@ -26,9 +26,10 @@ class WarningChecker : public Checker {
              const std::vector<server::Field>& fields) override {
     const LivenessPhase& liveness = context_.liveness;
     const Duration timeout = Microseconds(context_.settings.election_timeout_us);
-    // A slow request may have begun during the faults, or its client may not read.
-    if (event == "slow-request" || !liveness.Covers(node.now() - timeout) ||
-        !liveness.IsTarget(node.id())) {
+    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
+      return;
+    }
+    if (event == "slow-request" && HasAction(context_.plan, ClientAction::kStalledClient)) {
       return;
     }
     std::string text(event);
@@ -38,8 +39,17 @@ class WarningChecker : public Checker {
       }
       absl::StrAppend(&text, " ", field.name(), "=", field.value());
     }
-    Fail("health-report", node, "is healthy, but logged the warning: ", text);
+    warning_ = std::move(text);
   }
+
+  void StepDone(const SimNode& node) override {
+    if (!warning_.empty()) {
+      Fail("health-report", node, "is healthy, but logged the warning: ", warning_);
+    }
+  }
+
+ private:
+  std::string warning_;  // reported later, because a destructor may have logged it
 };
 
 // A member that cannot serve logs why, and ends its streams so that their clients move: those that require a leader

@@ -427,7 +427,7 @@ class SpinChecker : public Checker {
     // An external program may have any number of equal requests queued, up to all that it has sent.
     const std::uint64_t queued_max = context_.settings.serves_program ? context_.program_inputs
                                      : is_range                       ? 0
-                                                                      : context_.planned_operations;
+                                                : context_.plan.operations.size();
     if (causes.first > 0 && repeats > kRepeatsMax + queued_max) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
