@@ -194,3 +194,15 @@ def test_resume(score, tmp_path, monkeypatch, reused, killed, budget, changed_op
         commit(changed_file)
     current = score.conditions(types.SimpleNamespace(**options | changed_options))
     assert (score.recall(tmp_path, mutant, current, budget) is not None) == reused
+
+
+def test_a_seed_that_fails_without_the_mutant_is_no_kill(score, tmp_path):
+    simulator = tmp_path / 'lockstep-sim'
+    simulator.write_text('#!/bin/sh\necho "seed 3 FAILED: progress"; echo "  stalled"; [ "$LOCKSTEP_MUTANT" = 0 ]\n')
+    simulator.chmod(0o755)
+    options = types.SimpleNamespace(start_seed=1, budget=30, stall=30, shrink_seconds=0, tests=False)
+    arguments = (tmp_path, 1, score.load_mutants(['E02'])[0], options, tmp_path, tmp_path)
+    assert score.measure(*arguments)['seed'] == 3
+    simulator.write_text(simulator.read_text() + 'exit 1\n')
+    with pytest.raises(score.Error, match='without any patch, at seed 3'):
+        score.measure(*arguments)
