@@ -76,7 +76,9 @@ std::optional<rpc::Status> ErrorOf(const ReplyResult& reply, Api api, const Serv
 
 void Batcher::Flush() {
   if (!batch_.empty()) {
+    const std::size_t size = batch_.size();
     dispatcher_.Submit(std::exchange(batch_, {}), Dispatcher::Execution::kMayRunInline);
+    batch_.reserve(size);  // growing would move each request again
   }
 }
 
@@ -194,7 +196,7 @@ rpc::Methods MethodsOf(const std::vector<RpcTable>& tables, const ServiceContext
                       flags = method.flags](std::unique_ptr<rpc::Call> made) {
         CallPtr call(static_cast<UnaryCall*>(made.release()));
         call->is_slow_method = (flags & rpc::kSlow) != 0;
-        call->received_bytes = call->request.size();
+        call->received_bytes = static_cast<std::uint32_t>(call->request.size());
         const absl::Status status = handler(call);
         CORE_ASSERT(status.ok() == (call == nullptr));
         if (!status.ok()) {

@@ -95,10 +95,10 @@ class UnaryCall final : public rpc::Call {
   const Api api;
   Method metric;  // the `method` label of the request metrics
   bool is_slow_method = false;
+  std::uint32_t received_bytes = 0;
   Responder responder;
   std::optional<ReplyResult> reply;
   ResponseBudget::Hold hold;  // until the client has read the response
-  std::size_t received_bytes = 0;
   std::optional<RequestTrace> trace;
 };
 
