@@ -55,6 +55,7 @@ class CorruptionDrill : public DrillMachine {
         identity_{node.config().raft.cluster, node.id()} {}
 
   bool Run() {
+    OpenCorruptWal();
     if (!OpenStore("", identity_).ok()) {
       return false;
     }
@@ -142,6 +143,33 @@ class CorruptionDrill : public DrillMachine {
     }
     disk.Replace(name, std::move(bytes));
     return "a bit flip in " + name;
+  }
+
+  // SQLite takes a corrupt frame for the end of its write-ahead log, even if later transactions follow.
+  void OpenCorruptWal() {
+    constexpr char kWal[] = "state.db-wal";
+    constexpr std::size_t kHeader = 32;  // see https://www.sqlite.org/fileformat2.html#walformat
+    constexpr std::size_t kFrameHeader = 24;
+    std::string wal = disk().Exists(kWal) ? disk().Content(kWal) : "";
+    if (wal.size() <= kHeader) {
+      return;
+    }
+    const std::size_t frame = kFrameHeader + 256U * static_cast<unsigned char>(wal[10]);
+    int commits = 0;
+    for (std::size_t at = kHeader;
+         at + frame <= wal.size() && wal.substr(at + 8, 8) == wal.substr(16, 8); at += frame) {
+      commits += wal.substr(at + 4, 4) == std::string(4, '\0') ? 0 : 1;
+    }
+    if (commits < 4) {
+      return;  // the last ones may be torn
+    }
+    const std::unique_ptr<DrillMachine> fork = Fork();
+    FlipRandomBit(wal[kHeader + frame - 1]);
+    fork->disk().Replace(kWal, std::move(wal));
+    if (fork->LockFiles("", identity_).ok()) {
+      Fail("the node opened a write-ahead log in which the first of ", commits,
+           " transactions is corrupt");
+    }
   }
 
   void OpenCorruptFiles() {

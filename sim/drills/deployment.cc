@@ -29,7 +29,8 @@ DeployedNode::DeployedNode(Deployment* deployment, const MachineAddresses& addre
                            const Random& random)
     : deployment_(*deployment),
       random_(random.Child(0)),
-      machine_(this, {}, addresses, {}, {}, random.Child(1), deployment->world_) {}
+      machine_(this, {}, addresses, {.work_unit_ns = deployment->work_unit_.ns}, {},
+               random.Child(1), deployment->world_) {}
 
 // ---- The process
 
@@ -216,11 +217,12 @@ void DeployedNode::Send(raft::Message message) {
 
 // ---- The deployment
 
-Deployment::Deployment(const Random& random, bool verifies_peers)
+Deployment::Deployment(const Random& random, bool verifies_peers, Duration work_unit)
     : parent_random_(random),
       network_({}, 0, 0, random.Child(0), scheduler_, ignored_probes_, fault_free_),
       calls_(scheduler_, network_, trace_, random.Child(1), Seconds(1)),
       limits_{.verifies_peers = verifies_peers},
+      work_unit_(work_unit),
       client_(scheduler_, nullptr, random.Child(2)),
       transport_(calls_, client_, {}) {
   limits_.thresholds.health_interval = Milliseconds(500);

@@ -98,8 +98,8 @@ class Deployment {
   static constexpr char kDataDirectory[] = "/data";
   static constexpr char kRootPassword[] = "usual";
 
-  // With `verifies_peers`, members have peer certificates.
-  Deployment(const Random& random, bool verifies_peers);
+  // With `verifies_peers`, members have peer certificates. `work_unit` is the CPU time of a unit of work.
+  Deployment(const Random& random, bool verifies_peers, Duration work_unit = {});
   ~Deployment();
   Deployment(const Deployment&) = delete;
   Deployment& operator=(const Deployment&) = delete;
@@ -180,6 +180,7 @@ class Deployment {
   RpcNetwork calls_;
   const MachineContext world_{scheduler_, network_, trace_, ignored_probes_, fault_free_, calls_};
   ServiceLimits limits_;
+  const Duration work_unit_;
   Process client_;
   SimTransport transport_;
   std::string steps_;

@@ -55,7 +55,7 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
 }  // namespace
 
 void RunReplayDrill(Random random) {
-  Deployment deployment(random.Child(0), /*verifies_peers=*/false);
+  Deployment deployment(random.Child(0), /*verifies_peers=*/false, /*work_unit=*/Microseconds(200));
   const std::size_t members = random.Chance(1, 3) ? 1 : 3;
   deployment.Note("enable authentication on ", members, " members; kill all");
   for (std::size_t i = 0; i < members; ++i) {

@@ -5,6 +5,7 @@ sim_src += files(
   'format/text.cc',
   'generate/application.cc',
   'generate/draw.cc',
+  'generate/focus.cc',
   'generate/membership.cc',
   'generate/operations.cc',
   'generate/program.cc',

@@ -87,13 +87,15 @@ StoreRequest Compact(User& user) {
   return CallOf("/etcdserverpb.KV/Compact", std::move(compact));
 }
 
-// Only the native API accepts several puts of one key.
+// Only the native API accepts several changes of one key.
 StoreRequest ManyPuts(User& user) {
   const std::string prefix = absl::StrCat(user.UniqueLease(), ".");
   kv::Transaction transaction;
   for (int position = 0; position < 100; ++position) {
     transaction.then.emplace_back(kv::Put{user.DrawKey(), absl::StrCat(prefix, position)});
   }
+  // The key is deleted and created again in one revision.
+  transaction.then.front() = kv::Delete{std::get<kv::Put>(transaction.then.back()).key};
   return transaction;
 }
 
@@ -137,6 +139,14 @@ StoreRequest InspectStore(User& user) {
       // A transaction is serializable if all its operations are.
       const bool is_serializable = user.operation.consistency == Consistency::kSerializable;
       pb::TxnRequest txn = DrawTxn(user, /*writes=*/false, is_serializable ? 0 : 2);
+      if (txn.compare().empty()) {  // a condition that a concurrent write makes false
+        pb::Compare& unchanged = *txn.add_compare();
+        unchanged.set_key("k");
+        unchanged.set_range_end("v");
+        unchanged.set_target(pb::Compare::MOD);
+        unchanged.set_result(pb::Compare::LESS);
+        unchanged.set_mod_revision(static_cast<std::int64_t>(user.store().revision().value) + 1);
+      }
       for (auto* const branch : {txn.mutable_success(), txn.mutable_failure()}) {
         for (pb::RequestOp& operation : *branch) {
           if (operation.has_request_range()) {

@@ -71,7 +71,9 @@ class RefusedConnections final : public NodeListener {
     }
     SimNode* const receiver = nodes_[node.id().value - 1].get();
     scheduler_.Call(WithinAHeartbeat(), [receiver, peer = message.from] {
-      receiver->Deliver(SimDriver::RefusedConnection{peer});
+      if (peer != receiver->id()) {  // a stray message may be the node's own
+        receiver->Deliver(SimDriver::RefusedConnection{peer});
+      }
     });
   }
 

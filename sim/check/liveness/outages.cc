@@ -120,6 +120,62 @@ class OutageChecker : public Checker {
   State state_;
 };
 
+// No request waits for a leader that the node knows to be gone.
+class LostLeaderChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    reads_.clear();
+    refused_ = unreachable_ = {};
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const auto* const read = std::get_if<Read>(&request.body);
+    if (read != nullptr && read->consistency == Consistency::kLinearizable &&
+        !request.waits_for_leader && RaftOf(node).role() == Role::kLeader &&
+        RaftOf(node).log().TermAt(RaftOf(node).commit_index()) == RaftOf(node).current_term()) {
+      reads_.insert(request.id);
+    }
+  }
+  void Responds(const SimNode&, const Reply& reply) override { reads_.erase(reply.id); }
+
+  void ConnectionRefused(const SimNode& node, NodeId peer) override {
+    if (node.config().raft.fast_failover && RaftOf(node).leader() == peer) {
+      refused_ = peer;
+    }
+  }
+  void MessageArrives(const SimNode&, const raft::Message&) override {
+    refused_ = unreachable_ = {};
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (message.to == unreachable_ && std::holds_alternative<raft::Forward>(message.body)) {
+      Fail("progress", node, "forwarded a command to node ", message.to,
+           ", but that node refuses connections");
+    }
+  }
+
+  void StepDone(const SimNode& node) override {
+    unreachable_ = refused_;  // this step's commands may have preceded the refusal
+    if (reads_.empty() || RaftOf(node).role() == Role::kLeader) {
+      return;
+    }
+    node.replica().VisitPending([&](RequestId id, RequestPhase phase) {
+      if (phase == RequestPhase::kReplication && reads_.contains(id)) {
+        Fail("progress", node, "has stepped down, but read ", id, " still waits for its quorum");
+      }
+    });
+    reads_.clear();
+  }
+
+ private:
+  std::set<RequestId>
+      reads_;  // that the node accepted as the leader, and must refuse when it steps down
+  NodeId refused_;
+  NodeId unreachable_;
+};
+
 }  // namespace
 
 void Checkers::AddOutageCheckers() {
@@ -127,6 +183,7 @@ void Checkers::AddOutageCheckers() {
     AddToEach<OutageChecker>();
   }
   AddToEach<WarningChecker>();
+  AddToEach<LostLeaderChecker>();
 }
 
 }  // namespace lockstep::sim

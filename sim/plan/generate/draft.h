@@ -56,6 +56,7 @@ enum Stream : std::uint64_t {
   kInterference,
   kStalls,
   kFaults = 100,  // plus the kind
+  kFocus = 1000,
 };
 
 struct Draft : Plan {
@@ -89,6 +90,9 @@ struct Draft : Plan {
 
 // Adds the client operations. Here and below, `seed` is the parent of all streams.
 void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan);
+
+// Makes a plan that has only its settings a focused one. This may change the number of nodes.
+void DrawFocus(Random random, Draft& plan);
 
 // Adds combinations of faults, and specializes some plans for one feature.
 void AddScenarios(const Random& seed, Draft& plan);

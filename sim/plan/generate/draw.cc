@@ -412,9 +412,10 @@ void CorrelateFaults(Random random, Draft& plan) {
   plan.faults.insert(plan.faults.end(), copies.begin(), copies.end());
 }
 
-template <typename Planned>  // faults or operations
-void SortByTime(std::vector<Planned>& planned) {
-  std::ranges::stable_sort(planned, {}, &Planned::at);
+Plan SortedByTime(Plan plan) {
+  std::ranges::stable_sort(plan.faults, {}, &Fault::at);
+  std::ranges::stable_sort(plan.operations, {}, &PlannedOperation::at);
+  return plan;
 }
 
 Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>& benchmark,
@@ -428,7 +429,15 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
       !plan.is_benchmark && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
   const std::int64_t density = plan.is_dense ? kFaultRateFactor : 1;
   plan.settings = DrawSettings(parent, benchmark, plan.is_dense);
+  Random focus = parent.Child(kFocus);
+  const bool is_focused = plan.is_dense && budget == Budget::kWithin && focus.Chance(1, 4);
+  if (is_focused) {
+    DrawFocus(focus, plan);
+  }
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
+  if (is_focused) {
+    return SortedByTime(std::move(static_cast<Plan&>(plan)));
+  }
   Random rate = parent.Child(kOperations).Child(2);
   AddOperations(parent,
                 plan.is_benchmark
@@ -472,9 +481,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<BenchmarkShape>
     AddCounters(parent.Child(kApplication), plan);
     KeepMinorityFaulty(parent.Child(kFaultyMinority), plan);
   }
-  SortByTime(plan.faults);
-  SortByTime(plan.operations);
-  return std::move(static_cast<Plan&>(plan));
+  return SortedByTime(std::move(static_cast<Plan&>(plan)));
 }
 
 }  // namespace

@@ -67,8 +67,10 @@ pb::Compare DrawCompare(User& user) {
       compare.set_value(error == 0 ? key.value() : user.UniqueValue());
       break;
     default:
-      // Earlier cluster versions compare leases as unsigned numbers.
-      compare.set_lease(key.lease() + (user.Begin({1}).has_latest_version ? error : error * error));
+      // Earlier cluster versions compare leases as unsigned numbers, which the scripts' model does not.
+      compare.set_lease(key.lease() + (user.key_prefix == 's' || user.Begin({1}).has_latest_version
+                                           ? error
+                                           : error * error));
       break;
   }
   return compare;

@@ -59,8 +59,9 @@ std::vector<mvccpb::Event> ExpectedEvents(const ModelStore& store,
         kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
     const std::optional<kv::KeyValue> previous =
         store.Find(change.key, change.id.revision.Previous());
-    // etcd omits prev_kv from the event that creates a key.
-    if (request.prev_kv() && previous.has_value() && event.kv().version() != 1) {
+    // etcd omits prev_kv from the events of the revision that creates a key.
+    if (request.prev_kv() && previous.has_value() &&
+        event.kv().create_revision() != event.kv().mod_revision()) {
       *event.mutable_prev_kv() = ToProto(*previous);
     }
   }

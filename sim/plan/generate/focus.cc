@@ -1,0 +1,257 @@
+// Focused plans. Each repeats one rare situation in an otherwise healthy cluster: in a general plan, other faults mostly
+// keep the cluster from reaching it, or excuse its result.
+
+#include <algorithm>
+#include <initializer_list>
+
+#include "sim/base/pick.h"
+#include "sim/plan/generate/draft.h"
+
+namespace lockstep::sim::generate {
+namespace {
+
+class Focus {
+ public:
+  Focus(Random random, Draft& plan) : random_(random), plan_(plan), settings_(plan.settings) {}
+
+  void Draw() {
+    settings_.nodes = 3;
+    settings_.spares = settings_.repair = settings_.upgrade = settings_.data_bytes_max = 0;
+    settings_.own_limits = settings_.tiny_thresholds = 0;
+    settings_.pending_requests_max = Settings().pending_requests_max;
+    settings_.uncommitted_bytes_max = Settings().uncommitted_bytes_max;
+    settings_.fault_phase_us = 24 * timeout_;
+    static constexpr void (Focus::*kFocuses[])() = {
+        &Focus::SnapshotsUnderReaders, &Focus::SnapshotWhileIdle,
+        &Focus::InterleavedSlices,     &Focus::Divergence,
+        &Focus::InterruptedUpgrade,    &Focus::FailedSyncs,
+        &Focus::LargeRevision,         &Focus::IdleInspection,
+        &Focus::ClocksGoBack,          &Focus::UncommittedConfigurations,
+        &Focus::VolumeLostTwice,       &Focus::FullSessionTable,
+        &Focus::ForeignMember,         &Focus::FullSendQueues};
+    (this->*kFocuses[random_.Below(std::size(kFocuses))])();
+  }
+
+ private:
+  using Action = ClientAction;
+  using enum FaultKind;
+
+  // Returns a time between two numbers of election timeouts.
+  std::int64_t Time(std::int64_t first, std::int64_t last) {
+    return random_.Between(first * timeout_ + 1, last * timeout_ - 1);
+  }
+  std::uint64_t AnyNode() { return 1 + random_.Below(InitialMemberCount(settings_)); }
+
+  // Adds `count` operations of each kind, in the same interval as Time().
+  void Load(std::initializer_list<Action> actions, int count, std::int64_t first = 2,
+            std::int64_t last = 24, Consistency consistency = Consistency::kLinearizable) {
+    for (const Action action : actions) {
+      for (int i = 0; i < count; ++i) {
+        PlannedOperation& added = plan_.Add(action, Time(first, last), random_);
+        added.consistency = consistency;
+        added.max_age = Microseconds(consistency == Consistency::kBoundedStaleness ? timeout_ : 0);
+      }
+    }
+  }
+
+  // Repeats a fault that lasts up to `timeouts` election timeouts.
+  void Repeat(FaultKind kind, int count, std::int64_t timeouts) {
+    for (int i = 0; i < count; ++i) {
+      const std::int64_t at_us = Time(3, 24);
+      const std::uint64_t node = AnyNode();
+      plan_.Add(kind, at_us, node, Time(0, timeouts));
+    }
+  }
+
+  void KeepNoLog() {
+    settings_.checkpoint_entries = 1;
+    settings_.entries_retained = settings_.snapshot_log_bytes_max = 0;
+  }
+
+  void SnapshotsUnderReaders() {
+    KeepNoLog();
+    settings_.cache_bytes = 0;
+    settings_.value_bytes = 80;
+    settings_.load_spread_us = timeout_ / 5;
+    settings_.snapshot_part_bytes = 1 << 20;
+    settings_.in_order = 0;
+    settings_.tail_permille = 100;
+    settings_.delay_tail_us = timeout_;
+    Repeat(kIsolate, 8, 2);
+    Load({Action::kWatch}, 6, 2, 5);
+    Load({Action::kPut, Action::kMixedTransaction, Action::kCompact}, 50);
+    Load({Action::kGet}, 200, 2, 24, Consistency::kSerializable);
+  }
+
+  // A follower may have the last entry, unacknowledged. No later entry prompts the leader to send.
+  void SnapshotWhileIdle() {
+    KeepNoLog();
+    settings_.session_permille = settings_.history_age_us = 0;
+    settings_.cut_loses_in_flight = 1;
+    settings_.delay_min_us = timeout_ / 20;
+    for (std::int64_t turn = 6; turn < 20; turn += 6) {
+      const std::uint64_t node = AnyNode();
+      plan_.Add(kOneWay, turn * timeout_, 1, 2 * timeout_).group = std::uint64_t{1} << (node - 1);
+      plan_.Add(kIsolate, turn * timeout_, node, 3 * timeout_).trigger = Probe::kCheckpointStored;
+      Load({Action::kPut}, turn == 18 ? 4 : 1, turn, turn + 1);
+    }
+  }
+
+  void InterleavedSlices() {
+    settings_.keys = 10;
+    settings_.clients = 8;
+    settings_.slice_units = 1;
+    settings_.work_unit_ns = timeout_;  // a thousandth of the timeout
+    settings_.forward_permille = 1000;
+    settings_.in_order = 0;
+    settings_.tail_permille = 300;
+    settings_.delay_tail_us = timeout_ / 10;
+    Load({Action::kWatch, Action::kEtcdWatch, Action::kManyPuts}, 6, 3, 8);
+    Load({Action::kEtcdKv, Action::kInspect, Action::kMixedTransaction, Action::kPut}, 60, 3, 12);
+  }
+
+  // Of two voters, neither has a majority for its digest. Of three, the altered one may lead.
+  void Divergence() {
+    settings_.nodes = random_.Between(2, 3);
+    settings_.checkpoint_entries = 2;
+    const std::int64_t at_us = Time(6, 12);
+    plan_.Add(kAlterMemory, at_us, 1, timeout_ / 10);
+    for (std::uint64_t node = 2; node <= plan_.nodes(); ++node) {
+      plan_.Add(kCrash, at_us, node, timeout_);
+    }
+    Load({Action::kPut}, 60);
+  }
+
+  void InterruptedUpgrade() {
+    settings_.upgrade = Pick(random_, {1, 1, 3, 3, 4});
+    settings_.nodes = settings_.upgrade == 1 ? 7 : 4;
+    for (std::uint64_t node = 1; node <= plan_.nodes(); ++node) {
+      Fault& crash = plan_.Add(kCrashInStart, Time(14, 22), node, timeout_ / 2);
+      crash.amount = random_.Between(1, 100);
+    }
+    Load({Action::kPut}, 10);
+    Load({Action::kMixedTransaction, Action::kInspect}, settings_.upgrade == 1 ? 5 : 80, 2, 16);
+  }
+
+  // A start reads data that never reached the disk, and then loses power.
+  void FailedSyncs() {
+    settings_.checkpoint_entries = 1;
+    for (std::int64_t turn = 3; turn < 22; ++turn) {
+      const auto node = static_cast<std::uint64_t>(1 + turn % 3);
+      plan_.Add(kSyncError, turn * timeout_, node, timeout_).amount = random_.Between(1, 3);
+      plan_.Add(kCrashInStart, turn * timeout_ + timeout_ * 3 / 4, node, timeout_ / 10).amount =
+          random_.Between(1, 30);
+    }
+    Load({Action::kPut}, 150);
+  }
+
+  void LargeRevision() {
+    settings_.nodes = settings_.checkpoint_entries = 1;
+    settings_.slice_units = Settings().slice_units;
+    settings_.work_unit_ns = 0;
+    Load({Action::kLargeRevision}, 1, 4, 5);
+    Load({Action::kPut}, 10);
+    plan_.Add(kCrash, Time(10, 20), 1, timeout_);
+  }
+
+  // Terms change and the revision does not. doctor then sees a cluster with all its members.
+  void IdleInspection() {
+    if (random_.Chance(1, 2)) {
+      settings_.auth = 2;
+      Load({Action::kAuthAdmin}, 10);
+    }
+    Repeat(kTransfer, 6, 1);
+    Load({Action::kEtcdInspect}, 60);
+    Load({Action::kDoctor}, 4, 30, 32);
+  }
+
+  void ClocksGoBack() {
+    for (std::int64_t turn = 5; turn < 20; turn += 6) {
+      const std::uint64_t node = AnyNode();
+      plan_.Add(kIsolate, turn * timeout_, node, 4 * timeout_);
+      plan_.Add(kClockStepBack, turn * timeout_, node).amount = Time(2, 5);
+    }
+    Load({Action::kPut}, 60);
+    Load({Action::kGet}, 200, 2, 24, Consistency::kBoundedStaleness);
+  }
+
+  // Operators repeat a request to a leader that cannot commit it.
+  void UncommittedConfigurations() {
+    settings_.nodes = random_.Between(2, 3);
+    settings_.member_api_etcd_permille = 1000;
+    const std::int64_t at_us = Time(6, 10);
+    const std::uint64_t node = AnyNode();
+    for (std::uint64_t each = 1; each <= plan_.nodes(); ++each) {
+      plan_.Add(kDiskStall, at_us, each, 3 * timeout_);
+    }
+    for (int i = 0; i < 3; ++i) {
+      plan_.Add(kLeave, at_us + Time(0, 1), node);
+    }
+    plan_.Add(kCrashAll, at_us + Time(1, 4), 1, timeout_);
+    Load({Action::kPut}, 20);
+  }
+
+  // The successor loses its volume before it is a voter.
+  void VolumeLostTwice() {
+    settings_.nodes = 5;
+    settings_.spares = 2;
+    settings_.repair = 1;
+    plan_.Add(kLoseVolume, 6 * timeout_, AnyNode(), timeout_);
+    const std::int64_t again_us = Time(8, 12) + 4'000'000;
+    settings_.fault_phase_us += 4'000'000;
+    plan_.Add(kSlowDisk, 0, 4, again_us).amount = 4'000'000;
+    plan_.Add(kLoseVolume, again_us, 4, timeout_);
+    Load({Action::kPut}, 40);
+  }
+
+  // Clients leave sessions behind, some before their first write.
+  void FullSessionTable() {
+    settings_.clients = 3;
+    settings_.sessions_max = 2;
+    settings_.session_permille = 1000;
+    settings_.session_ttl_us = 4'000'000;
+    settings_.fault_phase_us = 20'000'000;
+    const std::int64_t end = settings_.fault_phase_us / timeout_;
+    for (int i = 0; i < 16; ++i) {
+      Fault& restart = plan_.Add(kClientRestart, Time(2, end), 1);
+      restart.client = plan_.DrawClient(random_);
+      if (i % 2 == 0) {
+        restart.trigger = Probe::kSessionOpened;
+      }
+    }
+    Load({Action::kPut}, 120, 2, end);
+  }
+
+  // The others store data before they meet it, and then need a new leader.
+  void ForeignMember() {
+    settings_.nodes = Pick(random_, {3, 5});
+    settings_.upgrade = 2;
+    plan_.Add(kRunStandalone, 0, 1, 23 * timeout_).amount = 5;
+    plan_.Add(kIsolate, 0, 1, Time(6, 8));
+    Repeat(kPause, 3, 3);
+    Load({Action::kPut}, 40);
+  }
+
+  void FullSendQueues() {
+    settings_.link_queue_bytes = 500;
+    settings_.value_bytes = 300;
+    settings_.reports_losses = 1;
+    for (std::uint64_t node = 1; node <= 3; ++node) {
+      Fault& narrow = plan_.Add(kNarrowLink, Time(3, 6), node, 16 * timeout_);
+      narrow.peer = 1 + node % 3;
+      narrow.amount = random_.Between(1000, 5000);
+    }
+    Load({Action::kPut}, 80);
+  }
+
+  Random random_;
+  Draft& plan_;
+  Settings& settings_;
+  const std::int64_t timeout_ = settings_.election_timeout_us;
+};
+
+}  // namespace
+
+void DrawFocus(Random random, Draft& plan) { Focus(random, plan).Draw(); }
+
+}  // namespace lockstep::sim::generate
