@@ -110,15 +110,13 @@ class Focus {
     Load({Action::kEtcdKv, Action::kInspect, Action::kMixedTransaction, Action::kPut}, 60, 3, 12);
   }
 
-  // Of two voters, neither has a majority for its digest. Of three, the altered one may lead.
+  // The altered node may lead. While the third is down, no digest has a majority.
   void Divergence() {
-    settings_.nodes = random_.Between(2, 3);
     settings_.checkpoint_entries = 2;
     const std::int64_t at_us = Time(6, 12);
     plan_.Add(kAlterMemory, at_us, 1, timeout_ / 10);
-    for (std::uint64_t node = 2; node <= plan_.nodes(); ++node) {
-      plan_.Add(kCrash, at_us, node, timeout_);
-    }
+    plan_.Add(kCrash, at_us, 2, timeout_);
+    plan_.Add(kCrash, at_us, 3, timeout_ * Pick(random_, {1, 10}));
     Load({Action::kPut}, 60);
   }
 

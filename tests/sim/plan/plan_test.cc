@@ -114,7 +114,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     const Plan plan = DrawBenchmarkPlan(seed, 200);
     EXPECT_EQ(Validate(plan), "");
-    Settings expected = DrawPlan(seed).settings;
+    Settings expected = DrawPlan(seed, Budget::kBeyond).settings;  // never a focused plan
     expected.nodes = 5;
     expected.spares = 0;
     expected.repair = 0;
