@@ -461,11 +461,8 @@ void Clients::CheckProgress(const Client& client, const Task& task,
   const bool replicates_singly =
       settings().appends_in_flight_max == 1 &&
       (settings().append_entries_max == 1 || settings().append_bytes_max == 1);
-  // If one value exceeds a member's part of the log, the leader must refuse concurrent writes of several members.
-  const bool competes_for_log = task.attempts > 1 && settings().uncommitted_bytes_max <
-                                                         settings().nodes * settings().value_bytes;
   // In most plans the bound is below a heartbeat interval, so that a wait for any timer is detected.
-  const Duration bound = has_tiny_limits || replicates_singly || competes_for_log
+  const Duration bound = has_tiny_limits || replicates_singly
                              ? timeout * 2
                              : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
   if (!world_.liveness.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {
