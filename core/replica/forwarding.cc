@@ -195,13 +195,17 @@ void Forwarding::Respond(NodeId from, const raft::ForwardReply& reply, const raf
 void Forwarding::Hold(Received received, const raft::Node& node) {
   held_bytes_ += HeldBytesOf(received);
   held_.push_back(std::move(received));
-  while (held_.size() > 1 && held_bytes_ > node.config().uncommitted_bytes_max) {
+  // Each follower admits one command of any size.
+  const std::size_t members = node.membership().membership.members.size();
+  while (held_.size() > 1 && held_.size() >= members &&
+         held_bytes_ > node.config().uncommitted_bytes_max) {
     const Received& oldest = held_.front();
     Respond(oldest.from,
             {.number = oldest.forward.number,
              .position = {},
              .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
-             .text = "too many writes wait for a checkpoint of the leader"},
+             .text = "too many writes wait at the leader; uncommitted-bytes-max is " +
+                     std::to_string(node.config().uncommitted_bytes_max)},
             node);
     held_bytes_ -= HeldBytesOf(oldest);
     held_.pop_front();

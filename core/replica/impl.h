@@ -344,6 +344,10 @@ class Replica::Impl {
   bool BlocksWrites() const {
     return HoldsWrites() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
   }
+  // Whether this node leads, and a command waits for earlier ones to commit. No other command may overtake it.
+  bool IsLogFull() const {
+    return log_full_at_ && node_.role() == raft::Role::kLeader && !node_.is_transferring();
+  }
   // A conflict means that the leader's log has another history, which Raft rules out unless members have lost data.
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
 
@@ -376,10 +380,10 @@ class Replica::Impl {
   // A command is authorized when its entry is applied. This also checks it beforehand, so that unauthorized clients
   // cannot fill the log.
   void AdmitCommand(Request request, Instant now, bool is_confirmed);
-  void ProposeOrForward(const Request& request, const kv::Command& command, Instant now);
-  // Returns the command's log position, or a refusal if it was not appended.
-  std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
-                                                   const kv::Credentials& credentials, Instant now);
+  void ProposeOrForward(Request&& request, kv::Command&& command, Instant now);
+  // Returns the command's log position, a refusal, or nullopt if it must wait because IsLogFull().
+  using Proposal = std::optional<std::variant<raft::LogPosition, Refusal>>;
+  Proposal Propose(const kv::Command& command, const kv::Credentials& credentials, Instant now);
   // Returns why the request conflicts with this node's user-defined state machine, or with its absence; otherwise "".
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
@@ -393,7 +397,7 @@ class Replica::Impl {
   void ProcessAfterInput();
   // Routes again the requests that waited for the applied state to be confirmed as current.
   void ResumeConfirmed();
-  // Releases the watches and commands that waited for the replay, a cluster version, a transfer or a checkpoint.
+  // Releases the watches and commands that waited for the replay, a cluster version, a transfer, a checkpoint or a commit.
   void ReleaseHeld();
   // Proposes the held forwarded commands, or refuses them if this node no longer leads.
   void ReleaseForwards();
@@ -454,6 +458,9 @@ class Replica::Impl {
   Watches watches_;
   Replay replay_;  // after a restart, tracks catching up with the state that was served before
   HeldCommands held_;
+  std::optional<Index>
+      log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max
+  bool is_forwards_turn_ = false;  // the last proposed command was of this node's own client
   // Durable, but reported to node_ only at AcknowledgesAt().
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();

@@ -68,8 +68,17 @@ void Replica::Impl::ReleaseHeld() {
     watches_.Release(machine_, node_.now());
   }
   is_paced_ = node_.now() < pacer_.AdmitsAt(checkpoints_.backlog_bytes());
-  // Commands wait for a new cluster version to be applied, for a leadership transfer, and for a checkpoint.
-  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HoldsWrites()) {
+  // Own and forwarded commands take turns at a full log. Only transactions go on to wait for a checkpoint.
+  const bool has_new_space = log_full_at_ && (!IsLogFull() || node_.commit_index() > *log_full_at_);
+  if (has_new_space) {
+    log_full_at_.reset();
+  }
+  const bool releases_forwards = has_new_space || !BlocksWrites();
+  if (releases_forwards && is_forwards_turn_) {
+    ReleaseForwards();
+  }
+  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !IsLogFull() &&
+      (has_new_space || !HoldsWrites())) {
     for (Request& request : held_.Release(requests_)) {
       RouteRequest(std::move(request), node_.now());
     }
@@ -79,13 +88,13 @@ void Replica::Impl::ReleaseHeld() {
   blocks_writes_since_ = BlocksWrites() && HasBacklog()
                              ? std::min(blocks_writes_since_, node_.now())
                              : Instant::Never();
-  if (!BlocksWrites()) {
+  if (releases_forwards) {
     ReleaseForwards();
   }
 }
 
 void Replica::Impl::ReleaseForwards() {
-  if (forwarding_.held() > 0) {
+  if (forwarding_.held() > 0 && !IsLogFull()) {
     for (Forwarding::Received& received : forwarding_.TakeHeld()) {
       ProposeForwarded(std::move(received), node_.now());
     }

@@ -65,6 +65,11 @@ kv::Command TakeCommand(Request& request) {
       request.body);
 }
 
+Request WithCommand(Request request, kv::Command command) {
+  std::visit([&request](auto& body) { request.body = std::move(body); }, command);
+  return request;
+}
+
 }  // namespace
 
 void Replica::Impl::Submit(Request request, Instant now) {
@@ -159,8 +164,7 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
     return;
   }
   if (denial) {
-    std::visit([&request](auto& body) { request.body = std::move(body); }, command);
-    reads_.AwaitReadBarrier(std::move(request), node_, requests_);
+    reads_.AwaitReadBarrier(WithCommand(std::move(request), std::move(command)), node_, requests_);
     return;
   }
   // Drop the fields that the cluster version does not support.
@@ -179,34 +183,37 @@ void Replica::Impl::AdmitCommand(Request request, Instant now, bool is_confirmed
       kv::FitFirstRelease(transact->transaction);  // clears Put::without_previous
     }
   }
-  ProposeOrForward(request, command, now);
+  ProposeOrForward(std::move(request), std::move(command), now);
 }
 
-void Replica::Impl::ProposeOrForward(const Request& request, const kv::Command& command,
-                                     Instant now) {
+void Replica::Impl::ProposeOrForward(Request&& request, kv::Command&& command, Instant now) {
   if (request.forwards && node_.role() != raft::Role::kLeader &&
       machine_.rules() >= raft::kRulesWithHistory) {  // this cluster version also added forwarding
     forwarding_.Enqueue(request, kv::EncodeCommand(command, request.credentials), requests_);
     return;
   }
-  const std::variant<raft::LogPosition, Refusal> proposed =
-      Propose(command, request.credentials, now);
-  if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
+  const Proposal proposed = Propose(command, request.credentials, now);
+  if (!proposed) {
+    held_.Hold(WithCommand(std::move(request), std::move(command)), requests_);
+  } else if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
     requests_.Respond(request.id, *refusal);
   } else {
     requests_.Accept(request.id, request.deadline,
-                     AwaitsEntry{std::get<raft::LogPosition>(proposed)});
+                     AwaitsEntry{std::get<raft::LogPosition>(*proposed)});
+    is_forwards_turn_ = true;
   }
 }
 
-std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Command& command,
-                                                                const kv::Credentials& credentials,
-                                                                Instant now) {
+Replica::Impl::Proposal Replica::Impl::Propose(const kv::Command& command,
+                                               const kv::Credentials& credentials, Instant now) {
   const auto refuse = [](RefusalKind kind, std::string text) {
     return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
   };
   if (node_.role() != raft::Role::kLeader) {
     return NotLeaderRefusal(node_.leader());
+  }
+  if (IsLogFull()) {
+    return std::nullopt;
   }
   const auto* transact = std::get_if<kv::Transact>(&command);
   // A retry (same session and sequence number) waits for its existing entry, unless that has started to apply.
@@ -254,9 +261,8 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
       case raft::ProposalRefusal::kTransferring:
         return refuse(RefusalKind::kOverloaded, "a leadership transfer is in progress");
       case raft::ProposalRefusal::kTooMuchUncommitted:
-        return refuse(RefusalKind::kOverloaded,
-                      "too many uncommitted writes; uncommitted-bytes-max is " +
-                          std::to_string(config_.raft.uncommitted_bytes_max));
+        log_full_at_ = node_.commit_index();
+        return std::nullopt;
     }
   }
   const auto position = std::get<raft::LogPosition>(proposed);
@@ -287,6 +293,9 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) cons
 }
 
 void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now) {
+  if (IsLogFull()) {  // saves decoding the whole queue after each commit
+    return forwarding_.Hold(std::move(received), node_);
+  }
   raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
@@ -294,17 +303,20 @@ void Replica::Impl::ProposeForwarded(Forwarding::Received received, Instant now)
   if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
     return forwarding_.Hold(std::move(received), node_);
   }
-  const std::variant<raft::LogPosition, Refusal> proposed =
-      command ? Propose(*command, credentials, now)
-              : Refusal{.kind = RefusalKind::kInvalid,
-                        .leader = {},
-                        .text = "the forwarded command cannot be decoded"};
-  if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
+  const Proposal proposed = command ? Propose(*command, credentials, now)
+                                    : Refusal{.kind = RefusalKind::kInvalid,
+                                              .leader = {},
+                                              .text = "the forwarded command cannot be decoded"};
+  if (!proposed) {
+    return forwarding_.Hold(std::move(received), node_);
+  }
+  if (const auto* refusal = std::get_if<Refusal>(&*proposed)) {
     reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
                                                                       : refusal->kind);
     reply.text = refusal->text;
   } else {
-    reply.position = std::get<raft::LogPosition>(proposed);
+    reply.position = std::get<raft::LogPosition>(*proposed);
+    is_forwards_turn_ = false;
   }
   forwarding_.Respond(received.from, reply, node_);
 }
@@ -342,7 +354,7 @@ void Replica::Impl::ProposeQueued() {
       request.body = std::move(*transact);
       held_.Hold(std::move(request), requests_);
     } else {
-      ProposeOrForward(request, command, node_.now());
+      ProposeOrForward(std::move(request), std::move(command), node_.now());
     }
   }
 }

@@ -201,9 +201,9 @@ class ProposedCommands {
   std::deque<std::pair<Index, Key>> keys_;
 };
 
-// Queues commands until the cluster version is applied here, a leadership transfer ends, or checkpoints (writes to
-// state.db) catch up with the applied state, whose unwritten changes take memory. Without the cluster version, a new or
-// restarted member would refuse or degrade commands that its cluster supports.
+// Queues commands until the cluster version is applied here, a leadership transfer ends, earlier commands commit, or
+// checkpoints (writes to state.db) catch up with the applied state, whose unwritten changes take memory. Without the
+// cluster version, a new or restarted member would refuse or degrade commands that its cluster supports.
 class HeldCommands {
  public:
   // Accepts the request, so that its deadline and the limit of pending requests apply.

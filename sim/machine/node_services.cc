@@ -14,7 +14,10 @@
 namespace lockstep::sim {
 namespace {
 
-server::AdmissionLimits WithinReplica(server::AdmissionLimits limits, const ReplicaConfig& config) {
+server::AdmissionLimits WithSettings(server::AdmissionLimits limits,
+                                     const server::Settings& settings) {
+  const ReplicaConfig& config = settings.core;
+  limits.slow_request = settings.slow_request;
   limits.pending_requests_max =
       std::min(limits.pending_requests_max, config.limits.pending_requests_max);
   limits.uncommitted_bytes_max =
@@ -93,7 +96,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
       window_bytes_(limits.window_bytes),
       settings_(std::move(settings)),
       driver_(machine, std::move(replica), std::move(store),
-              WithinReplica(limits.admission, settings_.core), limits.thread_switch,
+              WithSettings(limits.admission, settings_), limits.thread_switch,
               limits.value_file_bytes_min),
       log_(machine.launcher().log()),
       transport_(machine.world.calls, process_, {.machine = machine.number}),

@@ -53,7 +53,7 @@ const std::vector<SettingField>& SettingFields() {
        &Set<&R::append_bytes_max>},
       {"appends_in_flight_max", "Appends in flight to one follower.",
        &Settings::appends_in_flight_max, 1, kMany, &Set<&R::appends_in_flight_max>},
-      {"uncommitted_bytes_max", "A leader refuses commands while more is uncommitted.",
+      {"uncommitted_bytes_max", "Commands wait while more is uncommitted.",
        &Settings::uncommitted_bytes_max, 1, kMany, &Set<&R::uncommitted_bytes_max>},
       {"entries_retained", "Entries that the log keeps before a checkpoint.",
        &Settings::entries_retained, 0, kMany, &Set<&R::entries_retained>},

@@ -10,21 +10,12 @@
 #include <variant>
 
 #include "core/kv/codec.h"
-#include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
 #include "core/state_machine.h"
 #include "sim/check/checker.h"
 
 namespace lockstep::sim {
 namespace {
-
-// A cluster of an older version does not compress.
-std::size_t PlainEntryBytes(kv::Command command, const kv::Credentials& credentials) {
-  if (auto* const transact = std::get_if<kv::Transact>(&command)) {
-    kv::DropCompressedValues(transact->transaction);
-  }
-  return kv::EncodeCommand(command, credentials).size();
-}
 
 // Measures a request in each dimension that Limits bounds.
 struct RequestSize {
@@ -192,7 +183,7 @@ class RefusalChecker : public Checker {
     }
   }
 
-  // A leader refuses a forwarded command only for a reason that it could give its own clients.
+  // A leader refuses a forwarded command only for a reason that it could give its own clients, or if too many wait.
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
     if (reply == nullptr) {
@@ -209,10 +200,10 @@ class RefusalChecker : public Checker {
     const bool is_justified =
         kind == RefusalKind::kNotLeader
             ? std::max(state_.followed, state_.transferred) >= arrival.step
-        : kind == RefusalKind::kInvalid
-            ? true  // checked at the forwarding member
-            : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
-                  LeaderHasReason(node, command.value(), credentials, kind, arrival);
+        : kind == RefusalKind::kInvalid ? true  // checked at the forwarding member
+        : kind == RefusalKind::kOverloaded
+            ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) && HoldsTooMuch(node, bytes)
+            : LeaderHasReason(command.value(), kind, arrival);
     if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
            reply->text, "\", but that reason never held while the command waited");
@@ -337,16 +328,18 @@ class RefusalChecker : public Checker {
     state_.term = raft.current_term();
   }
 
-  bool LeaderHasReason(const SimNode& node, const kv::Command& command,
-                       const kv::Credentials& credentials, RefusalKind kind,
-                       const Arrival& arrival) const {
+  // Whether other forwarded commands wait too, and with `refused` take more memory than the leader allows.
+  bool HoldsTooMuch(const SimNode& node, const Bytes& refused) const {
+    constexpr std::uint64_t kOverhead = sizeof(NodeId) + sizeof(raft::Forward);
+    std::uint64_t bytes = kOverhead + refused.size();
+    for (const auto& [id, waiting] : state_.forwards) {
+      bytes += kOverhead + waiting.first.size();
+    }
+    return !state_.forwards.empty() && bytes > node.config().raft.uncommitted_bytes_max;
+  }
+
+  bool LeaderHasReason(const kv::Command& command, RefusalKind kind, const Arrival& arrival) const {
     switch (kind) {
-      case RefusalKind::kOverloaded: {
-        // A later input of the same batch may have truncated the log.
-        const std::uint64_t bytes = std::max(arrival.uncommitted_bytes, UncommittedBytes(node));
-        return bytes > 0 && bytes + PlainEntryBytes(command, credentials) >
-                                node.config().raft.uncommitted_bytes_max;
-      }
       case RefusalKind::kNotReady:
         return VersionNeededBy(command) > arrival.version;
       case RefusalKind::kNoSpace:
@@ -367,8 +360,7 @@ class RefusalChecker : public Checker {
       const auto found = state_.relayed.find(static_cast<std::uint8_t>(refusal));
       return may_forward && found != state_.relayed.end() && held(found->second);
     };
-    if (command.has_value() &&
-        LeaderHasReason(node, *command, pending.request.credentials, kind, pending.arrival)) {
+    if (command.has_value() && LeaderHasReason(*command, kind, pending.arrival)) {
       return true;
     }
     // Followers forward from cluster version 4 on.

@@ -170,8 +170,8 @@ class LostLeaderChecker : public Checker {
   }
 
  private:
-  std::set<RequestId>
-      reads_;  // that the node accepted as the leader, and must refuse when it steps down
+  // The reads that the node accepted as the leader, and must refuse when it steps down.
+  std::set<RequestId> reads_;
   NodeId refused_;
   NodeId unreachable_;
 };

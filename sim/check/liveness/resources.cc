@@ -213,10 +213,15 @@ class SizeChecker : public Checker {
     CheckBound(
         node, "IDs of forwarded commands", forwards_seen,
         is_idle && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
-    CheckBound(node, "held forwarded commands", held_forwards,
-               raft.role() != Role::kLeader || node.driver().storing_state() == nullptr
-                   ? 0
-                   : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
+    const bool may_fill_log = uncommitted > 0 && raft.config().uncommitted_bytes_max <
+                                                     kCoreDefaults.raft.uncommitted_bytes_max;
+    CheckBound(
+        node, "held forwarded commands", held_forwards,
+        raft.role() != Role::kLeader || (node.driver().storing_state() == nullptr && !may_fill_log)
+            ? 0
+            : std::max<std::uint64_t>(
+                  static_cast<std::uint64_t>(context_.settings.nodes) - 1,
+                  1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward)));
     CheckBound(node, "digests", digests, 3 * 16);
     CheckBound(node, "history retention marks", retention_marks, 102);
     CheckBound(node, "watch streams", watch_streams, state_.watch_streams.size());

@@ -21,15 +21,29 @@ class Focus {
     settings_.pending_requests_max = Settings().pending_requests_max;
     settings_.uncommitted_bytes_max = Settings().uncommitted_bytes_max;
     settings_.fault_phase_us = 24 * timeout_;
-    static constexpr void (Focus::*kFocuses[])() = {
-        &Focus::SnapshotsUnderReaders, &Focus::SnapshotWhileIdle,
-        &Focus::InterleavedSlices,     &Focus::Divergence,
-        &Focus::InterruptedUpgrade,    &Focus::FailedSyncs,
-        &Focus::LargeRevision,         &Focus::IdleInspection,
-        &Focus::ClocksGoBack,          &Focus::UncommittedConfigurations,
-        &Focus::VolumeLostTwice,       &Focus::FullSessionTable,
-        &Focus::ForeignMember,         &Focus::FullSendQueues};
+    static constexpr void (Focus::*kFocuses[])() = {&Focus::SnapshotsUnderReaders,
+                                                    &Focus::SnapshotWhileIdle,
+                                                    &Focus::InterleavedSlices,
+                                                    &Focus::Divergence,
+                                                    &Focus::InterruptedUpgrade,
+                                                    &Focus::FailedSyncs,
+                                                    &Focus::LargeRevision,
+                                                    &Focus::IdleInspection,
+                                                    &Focus::ClocksGoBack,
+                                                    &Focus::UncommittedConfigurations,
+                                                    &Focus::VolumeLostTwice,
+                                                    &Focus::FullSessionTable,
+                                                    &Focus::ForeignMember,
+                                                    &Focus::FullSendQueues,
+                                                    &Focus::FullLog,
+                                                    &Focus::CompactedScans,
+                                                    &Focus::ContendedLocks,
+                                                    &Focus::ReplacedPromotion};
     (this->*kFocuses[random_.Below(std::size(kFocuses))])();
+    if (!stays_idle_) {
+      const std::int64_t phase = LivenessLoadBegins(settings_).ns / 1000 / timeout_ + 1;
+      Load({Action::kPut, Action::kGet}, 3, phase, phase + 1);
+    }
   }
 
  private:
@@ -85,6 +99,7 @@ class Focus {
 
   // A follower may have the last entry, unacknowledged. No later entry prompts the leader to send.
   void SnapshotWhileIdle() {
+    stays_idle_ = true;
     KeepNoLog();
     settings_.session_permille = settings_.history_age_us = 0;
     settings_.cut_loses_in_flight = 1;
@@ -133,7 +148,9 @@ class Focus {
 
   // A start reads data that never reached the disk, and then loses power.
   void FailedSyncs() {
-    settings_.checkpoint_entries = 1;
+    settings_.checkpoint_entries = Pick(random_, {1, 5});
+    settings_.page_bytes = settings_.sector_bytes = 512;
+    settings_.value_bytes = 300;
     for (std::int64_t turn = 3; turn < 22; ++turn) {
       const auto node = static_cast<std::uint64_t>(1 + turn % 3);
       plan_.Add(kSyncError, turn * timeout_, node, timeout_).amount = random_.Between(1, 3);
@@ -154,6 +171,7 @@ class Focus {
 
   // Terms change and the revision does not. doctor then sees a cluster with all its members.
   void IdleInspection() {
+    stays_idle_ = true;
     if (random_.Chance(1, 2)) {
       settings_.auth = 2;
       Load({Action::kAuthAdmin}, 10);
@@ -177,6 +195,7 @@ class Focus {
   void UncommittedConfigurations() {
     settings_.nodes = random_.Between(2, 3);
     settings_.member_api_etcd_permille = 1000;
+    settings_.attempt_timeout_us = timeout_ / 5;
     const std::int64_t at_us = Time(6, 10);
     const std::uint64_t node = AnyNode();
     for (std::uint64_t each = 1; each <= plan_.nodes(); ++each) {
@@ -242,10 +261,63 @@ class Focus {
     Load({Action::kPut}, 80);
   }
 
+  // The log takes one write at a time, and several members have one, also in the liveness phase.
+  void FullLog() {
+    settings_.clients = 4;
+    settings_.uncommitted_bytes_max = 100;
+    settings_.value_bytes = 300;
+    settings_.forward_permille = 1000;
+    Repeat(kTransfer, 3, 1);
+    Repeat(kIsolate, 2, 2);
+    for (int burst = 0; burst < 10; ++burst) {
+      const std::int64_t at_us =
+          burst == 0 ? LivenessLoadBegins(settings_).ns / 1000 + Time(0, 1) : Time(2, 24);
+      for (int i = 0; i < 8; ++i) {
+        plan_.Add(Action::kPut, at_us, random_);
+      }
+    }
+  }
+
+  // Ranges take many pages, each of which loads values.
+  void CompactedScans() {
+    settings_.nodes = 1;
+    settings_.clients = 8;
+    settings_.cache_bytes = 0;
+    settings_.checkpoint_entries = 1;
+    settings_.value_bytes = 80;
+    settings_.load_spread_us = timeout_ / 5;
+    settings_.reply_bytes_max = static_cast<std::int64_t>(ScriptKeyBytes(settings_));
+    Load({Action::kEtcdKv}, 250);
+    Load({Action::kCompact}, 100);
+  }
+
+  // Followers apply a release in the batch in which they serve the next waiter's read.
+  void ContendedLocks() {
+    settings_.clients = 8;
+    settings_.keys = settings_.tiny_thresholds = 1;
+    Repeat(kPause, 20, 1);
+    Load({Action::kEtcdLock, Action::kEtcdCampaign}, 20, 3, 16);
+  }
+
+  // Only leader 1 stores the promotion of learner 4. Only the learner gets the next leader's entry, and that leader
+  // may then be lost.
+  void ReplacedPromotion() {
+    settings_.nodes = 4;
+    settings_.fault_phase_us = 16 * timeout_;
+    plan_.Add(kDemote, 4 * timeout_, 4);
+    plan_.Add(kTransfer, 7 * timeout_, 1);
+    plan_.Add(kIsolate, 10 * timeout_, 1, 6 * timeout_);
+    plan_.Add(kPromote, 10 * timeout_, 4);
+    plan_.Add(kCrash, 10 * timeout_, 3, 6 * timeout_).trigger = Probe::kLeaderElected;
+    plan_.Add(kIsolate, 15 * timeout_, 2).lasts = kForever;
+    Load({Action::kPut}, 5, 2, 9);
+  }
+
   Random random_;
   Draft& plan_;
   Settings& settings_;
   const std::int64_t timeout_ = settings_.election_timeout_us;
+  bool stays_idle_ = false;  // no requests in the liveness phase
 };
 
 }  // namespace

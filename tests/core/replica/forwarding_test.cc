@@ -128,6 +128,29 @@ TEST_F(ForwardingTest, ALeaderChangeMakesTheOutcomeUnknown) {
   EXPECT_EQ(replicas_.RefusalOf(id), RefusalKind::kUnknown);
 }
 
+TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    WithIncarnations(config);
+    config.raft.uncommitted_bytes_max = 1;
+  });
+  const std::uint64_t leader = replicas.Leader();
+  const Revision before = replicas.replica(leader).machine().revision();
+  for (const char* key : {"1", "3", "5", "6"}) {
+    replicas.Forward(leader, PutCommand(key, "v"), Seconds(1));
+  }
+  replicas.Forward(leader % 3 + 1, PutCommand("2", "v"), Seconds(1));
+  replicas.Forward((leader + 1) % 3 + 1, PutCommand("4", "v"), Seconds(1));
+  while (replicas.DeliverNext()) {
+    const raft::Node& node = replicas.replica(leader).node();
+    ASSERT_LE(node.log().last_index(), node.commit_index().Next());
+  }
+  for (std::uint64_t turn = 1; turn <= 6; ++turn) {
+    const auto found = replicas.replica(leader).machine().Find(std::to_string(turn));
+    ASSERT_TRUE(found.has_value()) << turn;
+    EXPECT_EQ(found->mod_revision.value, before.value + turn);
+  }
+}
+
 TEST_F(ForwardingTest, CommandErrorsAreReturned) {
   const RequestId id = replicas_.Submit(follower_, kv::Compact{{99}}, Seconds(1), true);
   replicas_.Run(Milliseconds(300));

@@ -82,6 +82,18 @@ TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
   EXPECT_TRUE(std::holds_alternative<ReadResult>(cluster_.Call(follower_, Read{.keys = {"b"}})));
 }
 
+TEST_F(SlowCheckpointTest, LeasesThatWaitedForACommitDoNotWaitForTheCheckpoint) {
+  for (const std::uint64_t receiver : {leader_, follower_}) {
+    for (int i = 0; i < 600; ++i) {
+      cluster_.Submit(leader_, kv::RenewLease{{7}});
+    }
+    ASSERT_GT(cluster_.replica(leader_).GetSizes().held_commands, 0U);
+    const RequestId last = cluster_.Forward(receiver, kv::RenewLease{{7}}, Seconds(60));
+    cluster_.Run(Milliseconds(200));
+    EXPECT_TRUE(HasSucceeded(last));
+  }
+}
+
 TEST_F(SlowCheckpointTest, TheOldestWriteIsRefusedBeyondTheLimit) {
   const std::vector<RequestId> puts = {ForwardPut(), ForwardPut(), ForwardPut()};
   EXPECT_EQ(cluster_.RefusalOf(puts[0]), RefusalKind::kOverloaded);
