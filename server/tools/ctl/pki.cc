@@ -54,9 +54,13 @@ absl::Status WritePem(const std::string& path, std::uint32_t mode, auto encode) 
     LOCKSTEP_RETURN_IF_ERROR(files.Remove(fresh));  // it would keep its mode
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file, files.Create(fresh, mode));
-  LOCKSTEP_RETURN_IF_ERROR(file->Write(0, {data, static_cast<std::size_t>(size)}));
-  LOCKSTEP_RETURN_IF_ERROR(file->Sync());
-  LOCKSTEP_RETURN_IF_ERROR(file->Close());
+  absl::Status written = file->Write(0, {data, static_cast<std::size_t>(size)});
+  written.Update(file->Sync());
+  written.Update(file->Close());
+  if (!written.ok()) {
+    written.Update(files.Remove(fresh));
+    return written;
+  }
   return MoveFile(files, fresh, path);
 }
 

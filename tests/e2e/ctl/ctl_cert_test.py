@@ -93,6 +93,7 @@ def test_interrupted_run_can_be_repeated(member, call, action):
         if member.ctl('cert', 'init', '--dir', pki, wrapper=fault.wrapper, code=None, umask=0).returncode == 0:
             break
         assert not [path for path in (pki, *pki.glob('*.key*')) if path.stat().st_mode & 0o077]
+        assert action == 'signal=KILL' or not contents(pki, '*.new')
         keys = contents(pki, '*.key')
         member.ctl('cert', 'init', '--dir', pki)
         assert keys.items() <= contents(pki).items() and len(contents(pki)) == 4 and step < 30
