@@ -29,7 +29,14 @@ class WarningChecker : public Checker {
     if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
       return;
     }
-    if (event == "slow-request" && HasAction(context_.plan, ClientAction::kStalledClient)) {
+    // A forwarded command that was silently lost before the phase is logged at its timeout. That is seven election
+    // timeouts, plus clock drift and the interval of the check.
+    const Settings& settings = context_.settings;
+    const bool may_time_out =
+        settings.loss_permille + settings.mangle_permille > 0 &&
+        node.now() < SimTime{} + Microseconds(settings.fault_phase_us) + timeout * 9;
+    if (event == "slow-request" &&
+        (may_time_out || HasAction(context_.plan, ClientAction::kStalledClient))) {
       return;
     }
     std::string text(event);
