@@ -1,5 +1,6 @@
 #include "core/replica/forwarding.h"
 
+#include <algorithm>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -194,26 +195,34 @@ void Forwarding::Respond(NodeId from, const raft::ForwardReply& reply, const raf
 
 void Forwarding::Hold(Received received, const raft::Node& node) {
   held_bytes_ += HeldBytesOf(received);
+  Share& share = shares_[received.from];
+  share = {share.commands + 1, share.bytes + HeldBytesOf(received)};
   held_.push_back(std::move(received));
-  // Each follower admits one command of any size.
-  const std::size_t members = node.membership().membership.members.size();
-  while (held_.size() > 1 && held_.size() >= members &&
-         held_bytes_ > node.config().uncommitted_bytes_max) {
-    const Received& oldest = held_.front();
-    Respond(oldest.from,
-            {.number = oldest.forward.number,
+  const std::uint64_t bytes_max = node.config().uncommitted_bytes_max;
+  while (held_bytes_ > bytes_max) {
+    const auto excess = std::ranges::find_if(shares_, [&](const auto& each) {
+      return each.second.commands > 1 && each.second.bytes > bytes_max / shares_.size();
+    });
+    if (excess == shares_.end()) {
+      return;
+    }
+    const auto oldest = std::ranges::find(held_, excess->first, &Received::from);
+    Respond(oldest->from,
+            {.number = oldest->forward.number,
              .position = {},
              .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
              .text = "too many writes wait at the leader; uncommitted-bytes-max is " +
-                     std::to_string(node.config().uncommitted_bytes_max)},
+                     std::to_string(bytes_max)},
             node);
-    held_bytes_ -= HeldBytesOf(oldest);
-    held_.pop_front();
+    held_bytes_ -= HeldBytesOf(*oldest);
+    excess->second = {excess->second.commands - 1, excess->second.bytes - HeldBytesOf(*oldest)};
+    held_.erase(oldest);
   }
 }
 
 std::deque<Forwarding::Received> Forwarding::TakeHeld() {
   held_bytes_ = 0;
+  shares_.clear();
   return std::exchange(held_, {});
 }
 

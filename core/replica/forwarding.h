@@ -76,8 +76,8 @@ class Forwarding {
     NodeId from;
     raft::Forward forward;
   };
-  // Keeps a command that cannot be proposed yet. Beyond uncommitted_bytes_max the oldest ones are refused: their
-  // deadlines are not known here, and they are the most likely to have expired.
+  // Keeps a command that cannot be proposed yet. A follower admits only its share of uncommitted_bytes_max, or one
+  // command of any size. If it has more here, its oldest have expired, and they are refused once the limit is reached.
   void Hold(Received received, const raft::Node& node);
   // Removes and returns the held commands, in order of arrival.
   std::deque<Received> TakeHeld();
@@ -117,6 +117,11 @@ class Forwarding {
   std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
   std::deque<Received> held_;
   std::uint64_t held_bytes_ = 0;
+  struct Share {
+    std::size_t commands = 0;
+    std::uint64_t bytes = 0;
+  };
+  std::map<NodeId, Share> shares_;  // of held_, by sender
   Term seen_term_;
   Instant last_led_at_;
 

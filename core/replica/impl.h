@@ -395,6 +395,7 @@ class Replica::Impl {
   // ---- Processing after each input (impl_apply.cc)
 
   void ProcessAfterInput();
+  void CompactIfDue();
   // Routes again the requests that waited for the applied state to be confirmed as current.
   void ResumeConfirmed();
   // Releases the watches and commands that waited for the replay, a cluster version, a transfer, a checkpoint or a commit.

@@ -14,7 +14,7 @@
 #include "core/replica/impl.h"
 
 namespace lockstep {
-// reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
+
 void Replica::Impl::ProcessAfterInput() {
   administration_.ProposeOwnRemoval(node_.now(), node_, requests_);  // only if that was requested
   forwarding_.SendAndExpire(node_, requests_);
@@ -22,35 +22,41 @@ void Replica::Impl::ProcessAfterInput() {
   ApplyCommitted();
   requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
+  CompactIfDue();  // before held commands fill the log again
   ReleaseHeld();
   reads_.RetryLeaderless(node_, requests_);
   reads_.ServeReady(machine_, clock_.Now(node_), requests_);
   ResumeConfirmed();
   commit_notice_.SendIfDue(node_);
-  const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
-  const std::optional<Revision> compact_to =
-      retention_.DueCompaction(machine_, free_bytes, node_.now());
-  if (compact_to && node_.role() == raft::Role::kLeader) {
-    // If the proposal is refused, Retention returns the revision again.
-    const auto proposed =
-        node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, machine_.auth().is_enabled()
-                                                                      ? kv::Credentials::Member()
-                                                                      : kv::Credentials()),
-                      node_.now());
-    if (const auto* position = std::get_if<raft::LogPosition>(&proposed);
-        position != nullptr && retention_.IsEarly(*compact_to)) {
-      Emit(Event::Kind::kHistoryDropped, position->index,
-           "history before revision " + std::to_string(compact_to->value) +
-               " is compacted early: it takes " +
-               std::to_string(machine_.store().history().past_bytes()) +
-               " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
-               "allows");
-    }
-  }
   if (std::optional<Checkpoint> checkpoint =
           checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
     pacer_.CheckpointBegan(checkpoints_.bytes_in_flight(), node_.now());
     effects_.state_writes.emplace_back(*std::move(checkpoint));
+  }
+}
+
+// reserve_.left() is the number of bytes by which the data may grow before it reaches the disk reserve or the quota.
+void Replica::Impl::CompactIfDue() {
+  const std::uint64_t free_bytes = node_.LacksSpace() ? 0 : reserve_.left();
+  const std::optional<Revision> compact_to =
+      retention_.DueCompaction(machine_, free_bytes, node_.now());
+  if (!compact_to || node_.role() != raft::Role::kLeader) {
+    return;
+  }
+  const kv::Credentials credentials =
+      machine_.auth().is_enabled() ? kv::Credentials::Member() : kv::Credentials();
+  const auto proposed =
+      node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, credentials), node_.now());
+  const auto* const position = std::get_if<raft::LogPosition>(&proposed);
+  if (position == nullptr) {
+    retention_.Refused();
+  } else if (retention_.IsEarly(*compact_to)) {
+    Emit(Event::Kind::kHistoryDropped, position->index,
+         "history before revision " + std::to_string(compact_to->value) +
+             " is compacted early: it takes " +
+             std::to_string(machine_.store().history().past_bytes()) +
+             " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
+             "allows");
   }
 }
 

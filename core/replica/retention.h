@@ -30,6 +30,8 @@ class Retention {
   // next leader knows the age of revisions.
   std::optional<Revision> DueCompaction(const kv::Machine& machine, std::uint64_t free_bytes,
                                         Instant now);
+  // The compaction was not appended to the log, so it is due again immediately.
+  void Refused() { proposed_ = {}; }
 
   // Returns true if lack of space, rather than age or count, made DueCompaction() return this revision.
   bool IsEarly(Revision due) const { return due > expired_; }

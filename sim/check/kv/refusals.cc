@@ -200,10 +200,10 @@ class RefusalChecker : public Checker {
     const bool is_justified =
         kind == RefusalKind::kNotLeader
             ? std::max(state_.followed, state_.transferred) >= arrival.step
-        : kind == RefusalKind::kInvalid ? true  // checked at the forwarding member
-        : kind == RefusalKind::kOverloaded
-            ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) && HoldsTooMuch(node, bytes)
-            : LeaderHasReason(command.value(), kind, arrival);
+        : kind == RefusalKind::kInvalid    ? true  // checked at the forwarding member
+        : kind == RefusalKind::kOverloaded ? (MayReachBacklog() || arrival.uncommitted_bytes > 0) &&
+                                                 HoldsTooMuch(node, message.to, bytes)
+                                           : LeaderHasReason(command.value(), kind, arrival);
     if (!is_justified) {
       Fail("refusal-reason", node, "refused a command of node ", message.to, " with \"",
            reply->text, "\", but that reason never held while the command waited");
@@ -328,14 +328,16 @@ class RefusalChecker : public Checker {
     state_.term = raft.current_term();
   }
 
-  // Whether other forwarded commands wait too, and with `refused` take more memory than the leader allows.
-  bool HoldsTooMuch(const SimNode& node, const Bytes& refused) const {
+  // Whether the sender has another command waiting, and all with `refused` take more memory than the leader allows.
+  bool HoldsTooMuch(const SimNode& node, NodeId sender, const Bytes& refused) const {
     constexpr std::uint64_t kOverhead = sizeof(NodeId) + sizeof(raft::Forward);
     std::uint64_t bytes = kOverhead + refused.size();
+    bool has_another = false;
     for (const auto& [id, waiting] : state_.forwards) {
       bytes += kOverhead + waiting.first.size();
+      has_another |= id.first == sender;
     }
-    return !state_.forwards.empty() && bytes > node.config().raft.uncommitted_bytes_max;
+    return has_another && bytes > node.config().raft.uncommitted_bytes_max;
   }
 
   bool LeaderHasReason(const kv::Command& command, RefusalKind kind, const Arrival& arrival) const {

@@ -232,6 +232,7 @@ class SizeChecker : public Checker {
     CheckBound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
                node.config().cache_bytes);
     CheckHistory(node);
+    CheckCompactionIsTimely(node);
     if (is_idle) {
       CheckBound(node, "pending reads and proposals while idle",
                  unconfirmed_reads + confirmed_reads + proposed_commands, 0);
@@ -266,11 +267,39 @@ class SizeChecker : public Checker {
     CheckBound(node, "key versions that compaction should have removed", unneeded, 0);
   }
 
+  // A leader proposes a due compaction within a second. Only a few smaller commands may overtake it in a full log.
+  void CheckCompactionIsTimely(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
+    const kv::Machine& machine = node.replica().machine();
+    const kv::History& history = machine.store().history();
+    const std::uint64_t limit = node.config().history_bytes;
+    DueCompaction& due = state_.compaction;
+    if (limit == 0 || history.past_bytes() <= limit || history.is_sweeping() ||
+        history.compacted() >= machine.revision() || raft.role() != Role::kLeader ||
+        due.term != raft.current_term() || due.after != history.compacted()) {
+      due = {raft.current_term(), history.compacted()};
+    } else if (due.checked < due.deadline) {
+      due.checked = raft.now();
+      due.deadline = std::min(due.deadline, raft.now() + Seconds(1));
+      due.last_index = raft.log().last_index();
+    } else if (machine.applied_index() > due.last_index) {
+      CheckBound(node, "entries that overtook a compaction",
+                 machine.applied_index().value - due.last_index.value, 8);
+    }
+  }
+
   std::uint64_t Backlog(const SimNode& node) const {
     return judge_.canonical().BytesBetween(state_.checkpoint,
                                            node.replica().machine().applied_index());
   }
 
+  struct DueCompaction {
+    Term term = {};
+    Revision after = {};
+    Instant deadline = Instant::Never();
+    Instant checked = {};
+    Index last_index = {};  // when `checked`
+  };
   struct State {
     SimTime started;
     SimTime busy;  // the last time that a request was pending
@@ -281,6 +310,7 @@ class SizeChecker : public Checker {
     std::set<WatchStreamId> watch_streams = {};
     Revision compacted = {};  // the last compaction that was checked
     Index match_before_input = {};
+    DueCompaction compaction = {};
   };
 
   State state_;

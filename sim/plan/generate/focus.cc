@@ -269,6 +269,11 @@ class Focus {
     settings_.forward_permille = 1000;
     Repeat(kTransfer, 3, 1);
     Repeat(kIsolate, 2, 2);
+    if (random_.Chance(1, 2)) {  // compactions compete too
+      settings_.history_bytes = 2000;
+      settings_.delay_min_us = timeout_ / 20;
+      Load({Action::kPut}, 150, 3, 15);
+    }
     for (int burst = 0; burst < 10; ++burst) {
       const std::int64_t at_us =
           burst == 0 ? LivenessLoadBegins(settings_).ns / 1000 + Time(0, 1) : Time(2, 24);

@@ -151,6 +151,60 @@ TEST(FullLogTest, OwnAndForwardedWritesTakeTurns) {
   }
 }
 
+TEST(FullLogTest, WritesDoNotStarveCompaction) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    WithIncarnations(config);
+    config.raft.uncommitted_bytes_max = 1;
+    config.history_bytes = 5000;
+  });
+  const std::uint64_t leader = replicas.Leader();
+  RequestId last;
+  for (int i = 0; i < 100; ++i) {
+    last = replicas.Submit(leader, PutCommand("k", std::string(500, 'v')));
+  }
+  while (replicas.DeliverNext()) {
+    ASSERT_LE(replicas.replica(leader).machine().store().history().past_bytes(), 10'000U);
+  }
+  EXPECT_NE(replicas.FindReply<kv::CommandResult>(last), nullptr);
+}
+
+TEST(FullLogTest, ACompactionThatDidNotFitFollowsTheNextCommit) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    WithIncarnations(config);
+    config.raft.uncommitted_bytes_max = 1;
+    config.history_age = Milliseconds(100);
+  });
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Put(leader, "k", "1");
+  const kv::Machine& machine = replicas.replica(leader).machine();
+  const Revision revision = machine.revision();
+  replicas.Isolate(leader);
+  replicas.Submit(leader, PutCommand("k", "2"));
+  replicas.Run(Milliseconds(200));
+  ASSERT_LT(machine.store().history().compacted(), revision);
+  replicas.Heal();
+  replicas.Run(Milliseconds(600));
+  EXPECT_GE(machine.store().history().compacted(), revision);
+}
+
+TEST(FullLogTest, ALargeWriteAndAnotherFollowersSmallOnesAllWait) {
+  Replicas replicas(3, [](ReplicaConfig& config) {
+    WithIncarnations(config);
+    config.raft.uncommitted_bytes_max = 1000;
+  });
+  const std::uint64_t leader = replicas.Leader();
+  const auto put = [&](std::uint64_t node, std::size_t bytes) {
+    return replicas.Forward(node, PutCommand("k", std::string(bytes, 'v')), Seconds(1));
+  };
+  const std::uint64_t other = (leader + 1) % 3 + 1;
+  const RequestId puts[] = {put(leader, 2000), put(leader % 3 + 1, 2000), put(other, 1),
+                            put(other, 1)};
+  replicas.Run(Milliseconds(300));
+  for (const RequestId id : puts) {
+    EXPECT_NE(replicas.FindReply<kv::CommandResult>(id), nullptr);
+  }
+}
+
 TEST_F(ForwardingTest, CommandErrorsAreReturned) {
   const RequestId id = replicas_.Submit(follower_, kv::Compact{{99}}, Seconds(1), true);
   replicas_.Run(Milliseconds(300));
