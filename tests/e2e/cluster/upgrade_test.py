@@ -58,6 +58,15 @@ def test_complete_upgrade_keeps_all_writes_and_refuses_a_rollback(cluster, old_v
     member.start().wait_value('w-0', '0')
 
 
+def test_usage_needs_only_one_upgraded_member(cluster):
+    leader = cluster.leader()
+    follower = next(member for member in cluster if member is not leader)
+    follower.stop()
+    follower.start().wait_value('before', 'x')
+    wait('usage', lambda: 'before' in cluster.ctl('usage', code=None).stdout)
+    assert cluster.leader() is leader
+
+
 def test_partial_upgrade_can_be_rolled_back(cluster, old_programs):
     with verified_writes(cluster) as writer:
         for member in cluster.members[:2]:
