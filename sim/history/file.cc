@@ -121,16 +121,17 @@ class Writer {
   // Calls emit(line) for the header and for each operation.
   template <class Emit>
   void Write(const History& history, const Emit& emit) {
-    line_ = {{"format", kFormat},
-             {"name", history.name},
-             {"model", Name(history.model)},
-             {"initial", Of(history.initial)},
-             {"ops", history.operations.size()},
-             {"source", history.source}};
+    // Without the type name, clang 14 leaks the previous line: in a template, it omits the destructor of the argument.
+    line_ = OrderedJson{{"format", kFormat},
+                        {"name", history.name},
+                        {"model", Name(history.model)},
+                        {"initial", Of(history.initial)},
+                        {"ops", history.operations.size()},
+                        {"source", history.source}};
     if (escape_) line_["escape"] = kPercent;
     emit(line_);
     for (const Operation& operation : history.operations) {
-      line_ = {{"client", operation.client}, {"op", Name(operation.action)}};
+      line_ = OrderedJson{{"client", operation.client}, {"op", Name(operation.action)}};
       VisitArguments(*this, history.model, operation);
       if (!operation.linearizable) line_["linearizable"] = false;
       line_["status"] = Name(operation.outcome);
