@@ -90,8 +90,8 @@ struct ServiceThresholds {
   std::uint64_t scan_bytes = 1 << 20;
   // A range that needs more memory is streamed. If 0, only a range that exceeds the response limit is.
   std::uint64_t streamed_range_bytes = 0;
-  // Keys and versions that Inspect.GetUsage visits in one step.
-  std::uint64_t usage_step_units = 512;
+  // Keys and versions that Inspect.GetUsage visits in one step. Smaller, more frequent steps delay writes more.
+  std::uint64_t usage_step_units = 2048;
   // The maximum of renewals in flight per keep-alive stream. Later ones wait.
   std::size_t renewals_in_flight = 500;
   // Snapshot bytes per message, as in etcd.
