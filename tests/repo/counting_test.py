@@ -1,5 +1,6 @@
 """Plants skips, known failures and empty tests, and checks that none is counted as a pass."""
 
+import shutil
 import sys
 
 import pytest
@@ -46,6 +47,17 @@ def test_tap_output(project, output, counts):
     (project / 'output').write_text(output)
     run('meson', 'test', '--no-rebuild', cwd=project / 'build', code=None)
     expect_counts([sys.executable, 'scripts/count_tests.py', project / 'build'], counts)
+
+
+def test_valgrind_reports_skips(project, tmp_path):
+    scripts = shutil.copytree(f'{ROOT}/scripts', tmp_path / 'scripts')
+    (tmp_path / 'tests').symlink_to(f'{ROOT}/tests')
+    (tmp_path / 'bin').mkdir()
+    for path, body in ((scripts / 'setup', ''), (scripts / 'build', f'echo "{project}/build"'),
+                       (tmp_path / 'bin/valgrind', 'echo "ok 1 - go # SKIP no Go"; echo 1..1')):
+        path.write_text(f'#!/bin/sh\n{body}\n')
+        path.chmod(0o755)
+    expect_counts(['sh', '-c', 'PATH="$0/bin:$PATH" "$0/scripts/valgrind" clients', tmp_path], (0, 0, 1))
 
 
 @pytest.mark.parametrize('script, counts', STAGES.values(), ids=list(STAGES))
