@@ -49,14 +49,26 @@ def test_tap_output(project, output, counts):
     expect_counts([sys.executable, 'scripts/count_tests.py', project / 'build'], counts)
 
 
-def test_valgrind_reports_skips(project, tmp_path):
-    scripts = shutil.copytree(f'{ROOT}/scripts', tmp_path / 'scripts')
-    (tmp_path / 'tests').symlink_to(f'{ROOT}/tests')
-    (tmp_path / 'bin').mkdir()
-    for path, body in ((scripts / 'setup', ''), (scripts / 'build', f'echo "{project}/build"'),
-                       (tmp_path / 'bin/valgrind', 'echo "ok 1 - go # SKIP no Go"; echo 1..1')):
+def copy_scripts(directory, fakes):
+    """Copies the scripts, and writes each of `fakes` (path: commands) as a shell script."""
+    shutil.copytree(f'{ROOT}/scripts', directory / 'scripts')
+    (directory / 'tests').symlink_to(f'{ROOT}/tests')
+    for name, body in {'scripts/setup': '', **fakes}.items():
+        path = directory / name
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f'#!/bin/sh\n{body}\n')
         path.chmod(0o755)
+
+
+def test_release_check_counts_both_hunts(tmp_path):
+    simulator = 'case $* in *--beyond*) echo 2 passed, 0 failed ;; *) echo 5 passed, 0 failed ;; esac'
+    copy_scripts(tmp_path, {'scripts/build': '', 'build/sim/lockstep-sim': simulator})
+    expect_counts([tmp_path / 'scripts/check-release', 'hunt'], (7, 0, 0))
+
+
+def test_valgrind_reports_skips(project, tmp_path):
+    copy_scripts(tmp_path, {'scripts/build': f'echo "{project}/build"',
+                            'bin/valgrind': 'echo "ok 1 - go # SKIP no Go"; echo 1..1'})
     expect_counts(['sh', '-c', 'PATH="$0/bin:$PATH" "$0/scripts/valgrind" clients', tmp_path], (0, 0, 1))
 
 
