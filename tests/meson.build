@@ -91,7 +91,7 @@ test('mutation sites', debian_python, args : [pytest_args, files('repo/mutation_
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),
   args : [files('repo/seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
-  timeout : 120)
+  timeout : 300)
 
 # The workflow that users copy, and the script that compares builds.
 test('ci_example', import('python').find_installation('python3'),

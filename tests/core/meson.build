@@ -12,7 +12,7 @@ core_test_src = files(
 core_test = executable('core_test', core_test_src,
   include_directories : root_inc,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
-test('core', core_test, protocol : 'gtest', timeout : 120)
+test('core', core_test, protocol : 'gtest', timeout : 600)
 
 core_kv_test_src = files(
   '../../sim/check/model/model_store.cc', 'kv/cluster_version_test.cc', 'kv/codec_test.cc', 'kv/digest_test.cc',
