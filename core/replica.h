@@ -279,6 +279,8 @@ class Replica {
   bool awaits_taken_responses() const;
   // Whether a read waits for memory although its client holds none.
   bool has_starved_read() const;
+  // Whether a watch waits for the memory of other streams' large responses (WatchResponse::is_large).
+  bool has_starved_watch() const;
 
   // What room there is on the node's disk. To be told at least a few times a second, and with each
   // Persisted().

@@ -41,7 +41,9 @@ using WatchRequest = std::variant<CreateWatch, CancelWatch, RequestWatchProgress
 // Every CreateWatch gets a WatchCreated or a WatchRefused, in request order.
 struct WatchCreated {
   WatchId id = 0;
-  Revision revision;      // the store's revision; by default the watch reports all later changes
+  // The store's revision; by default the watch reports all later changes. Clients resume from here, so it is the
+  // revision before the watch's start instead, unless all past events are small and follow in the same effects.
+  Revision revision;
   std::string user = {};  // who has created it, if known
 };
 struct WatchRefused {
@@ -91,6 +93,7 @@ struct WatchResponse {
   // The body of the response.
   std::variant<WatchCreated, WatchRefused, WatchEvents, WatchCanceled, WatchProgress> said;
   std::uint64_t bytes = 0;  // approximate size; pass it to Replica::WatchTaken() after delivery
+  bool is_large = false;    // it counts against WatchLimits::large_bytes_max until then
 };
 
 // Limits on the work and memory of watches. All must be positive.

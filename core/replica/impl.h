@@ -203,6 +203,7 @@ class Replica::Impl {
   void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }  // the client has it, or has left
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
   bool has_starved_read() const { return reads_.budget().has_starved_lane(); }
+  bool has_starved_watch() const { return watches_.has_starved_watch(); }
   // appliable_index() is the commit index, capped at the last entry that is durable in this node's log.
   bool is_applying() const { return applied() < node_.appliable_index(); }
   bool MayRequireAuth() const {

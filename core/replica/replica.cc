@@ -238,6 +238,7 @@ void Replica::VisitPending(const std::function<void(RequestId, RequestPhase)>& v
 void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
 bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
 bool Replica::has_starved_read() const { return impl_->has_starved_read(); }
+bool Replica::has_starved_watch() const { return impl_->has_starved_watch(); }
 bool Replica::is_applying() const { return impl_->is_applying(); }
 bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }

@@ -17,6 +17,8 @@ using kv::Versions;
 
 constexpr std::uint64_t kResponseOverheadBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
+// Responses of this total size fit one HTTP/2 frame, and so reach a client together.
+constexpr std::uint64_t kFrameBytes = 16 << 10;
 
 bool PassesEventFilter(const Version& change, const CreateWatch& request) {
   return !(change.is_delete() ? request.without_deletes : request.without_puts);
@@ -147,6 +149,27 @@ void Watches::Send(Stream& stream, decltype(WatchResponse::said) body, std::uint
   responses_.push_back({.stream = stream.id, .said = std::move(body), .bytes = bytes});
 }
 
+// jetcd and npm's etcd3 resume after the revision of a WatchCreated, so it must not arrive ahead of the events.
+std::vector<WatchResponse> Watches::TakeResponses() {
+  for (const Creation& creation : std::exchange(creations_, {})) {
+    const auto found = watches_.find(creation.watch);
+    if (found != watches_.end() &&
+        (found->second->state == Watch::State::kUnsynced ||
+         found->second->stream->unread_bytes > std::min(kFrameBytes, limits_.large_bytes))) {
+      // Revision 1 has no events.
+      std::get<WatchCreated>(responses_[creation.response].said).revision =
+          std::max(creation.start.Previous(), Revision{1});
+    }
+  }
+  return std::exchange(responses_, {});
+}
+
+bool Watches::has_starved_watch() const {
+  return std::ranges::any_of(awaiting_memory_, [this](std::uint64_t number) {
+    return watches_.at(number)->stream->unread_bytes < limits_.unread_bytes_max;
+  });
+}
+
 // ---- Requests
 
 void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::Machine& machine,
@@ -240,6 +263,10 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   } else {
     MarkUnsynced(created, next);
   }
+  if (next <= machine.revision()) {
+    creations_.push_back({responses_.size() - 1, created.number, next});
+    Proceed(machine, now);
+  }
 }
 
 void Watches::Cancel(Stream& stream, WatchId id) {
@@ -270,6 +297,9 @@ void Watches::Erase(Watch& watch) {
     catch_up_.reset();
   }
   awaiting_values_.erase(watch.number);
+  if (watch.state == Watch::State::kUnsynced) {
+    std::erase(awaiting_memory_, watch.number);
+  }
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
 }
@@ -654,6 +684,7 @@ kv::Task<> Watches::CatchUp(Watch& watch, const kv::Machine& machine, Job& job) 
       large_bytes_ += counted;
     }
     Send(*watch.stream, WatchEvents{watch.id, sent_up_to, std::move(batch.events)}, batch.payload);
+    responses_.back().is_large = batch.payload > limits_.large_bytes;
   }
   if (watch.next > machine.revision()) {
     AddToIndex(watch);

@@ -64,7 +64,9 @@ class Watches {
   // Returns when Proceed() next has work without an input: immediately if a watch can catch up.
   Instant next_deadline() const;
 
-  std::vector<WatchResponse> TakeResponses() { return std::exchange(responses_, {}); }
+  std::vector<WatchResponse> TakeResponses();
+  // Whether a watch waits only because other streams have not delivered their large responses.
+  bool has_starved_watch() const;
   std::size_t size() const { return watches_.size(); }
   std::size_t stream_count() const { return streams_.size() + held_.size(); }
 
@@ -156,6 +158,13 @@ class Watches {
   Revision compacted_;
   kv::AuthRow auth_;  // the auth state at the last permission check
   std::vector<WatchResponse> responses_;
+  // The WatchCreated in responses_ whose watches start in the past.
+  struct Creation {
+    std::size_t response = 0;
+    std::uint64_t watch = 0;
+    Revision start;
+  };
+  std::vector<Creation> creations_;
 };
 
 }  // namespace lockstep

@@ -102,8 +102,31 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   EXPECT_EQ(watches.next_deadline(), Instant::Never());
   watches.Taken({1}, 10'000);
   EXPECT_EQ(served(), std::vector<std::uint64_t>{3});
+  EXPECT_TRUE(watches.has_starved_watch());
   watches.End({2});
   EXPECT_EQ(served(), std::vector<std::uint64_t>{4});
+  EXPECT_FALSE(watches.has_starved_watch());
+
+  watches.Request({6}, CreateWatch{.keys = {"large"}, .start = {1}}, w.machine, w.now);
+  EXPECT_TRUE(watches.has_starved_watch());
+  watches.End({6});
+  EXPECT_FALSE(watches.has_starved_watch());
+}
+
+TEST(WatchesTest, RevisionOfACreationDoesNotArriveAheadOfTheEvents) {
+  WatchedMachine w;
+  w.Put("small");
+  w.Put("large", std::string(100'000, 'v'));
+  w.Put("other");
+  w.Send(CreateWatch{.keys = {"small"}, .start = {2}});
+  const std::vector<WatchResponse> together = w.watches.TakeResponses();
+  ASSERT_EQ(together.size(), 2U);
+  EXPECT_EQ(std::get<WatchCreated>(together[0].said).revision, Revision{4});
+
+  w.Send(CreateWatch{.keys = {"large"}, .start = {3}});
+  EXPECT_EQ(w.Poll(), (std::vector<std::string>{"1 created at 2", "1: +large.3"}));
+  w.Send(CreateWatch{.keys = {"large"}});
+  EXPECT_EQ(w.Poll(), (std::vector<std::string>{"2 created at 4"}));
 }
 
 TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
