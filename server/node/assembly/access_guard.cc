@@ -4,10 +4,12 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "server/node/etcd/errors.h"
+#include "server/node/rpc/call_policy.h"
 
 namespace lockstep::server {
 namespace {
@@ -44,7 +46,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
     } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
       messages_.push_back(std::move(message));
     } else {
-      Refuse(etcd::Error(Reason::kOverloaded));
+      Refuse(rpc::Resumable("too many requests wait for the check of its token"));
     }
   }
   void OnHalfClosed() override {
@@ -59,6 +61,7 @@ class AccessGuard::GuardedStream final : public rpc::Exchange {
     }
   }
   bool accepts_messages() const override { return inner_ == nullptr || inner_->accepts_messages(); }
+  bool blocks_others() const override { return inner_ != nullptr && inner_->blocks_others(); }
 
   void Admit() {
     is_admitted_ = true;
@@ -208,7 +211,9 @@ void AccessGuard::GuardStream(Api api, bool checks_leader, rpc::Method& method) 
                 const bool is_denied = std::holds_alternative<kv::CommandResult>(reply);
                 if (const std::optional<absl::Status> error = ErrorOf(reply);
                     error && !(access == Access::kKnownToken && is_denied)) {
-                  open_stream->Refuse(*error);
+                  open_stream->Refuse(access == Access::kKnownToken
+                                          ? rpc::Resumable(std::string(error->message()))
+                                          : *error);
                 } else {
                   open_stream->Admit();
                 }

@@ -28,11 +28,6 @@ constexpr char kNoPassword[] =
 
 // ---- Methods that hash passwords
 
-// A call may stay queued until the client's deadline, if there is one.
-Instant QueueDeadline(const UnaryCall& call) {
-  return call.deadline == Instant::Never() ? call.ReplyDeadline() : call.deadline;
-}
-
 // Each request to the replica gets a full timeout, however long the call was queued.
 Instant StepDeadline(const UnaryCall& call) {
   return std::min(call.deadline, call.node.Now() + call.node.thresholds.request_timeout);
@@ -44,9 +39,14 @@ absl::Status CheckAdmission(const UnaryCall& call, PasswordQueue::Admission admi
     return admission == PasswordQueue::Admission::kQueueFull ? Error(Reason::kOverloaded)
                                                              : Error(Reason::kStopping);
   }
-  const bool has_expired =
-      call.cancellation.is_canceled() || call.node.Now() >= QueueDeadline(call);
-  return has_expired ? Error(Reason::kOverloaded) : absl::OkStatus();
+  if (call.cancellation.is_canceled() || call.node.Now() >= call.deadline) {
+    return Error(Reason::kOverloaded);
+  }
+  // A call waits for its turn as long as its client does, because jetcd closes a watch whose login fails. But without a
+  // leader, the queued calls must not time out one after another.
+  const bool is_stuck = !call.node.dispatcher->has_leader() && call.deadline == Instant::Never() &&
+                        call.node.Now() >= call.ReplyDeadline();
+  return is_stuck ? Error(Reason::kTimedOut) : absl::OkStatus();
 }
 
 // Returns a handler that runs `serve` in the queue's task, where it may block.

@@ -16,15 +16,13 @@
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
+#include "server/node/rpc/call_policy.h"
 
 namespace lockstep::server::etcd {
 namespace {
 
 // The maximum of create requests in flight per stream.
 constexpr std::size_t kPendingCreatesMax = 100'000;
-
-// A large response holds memory that other streams may be waiting for.
-constexpr Duration kLargeResponseReadTimeout = Seconds(10);
 
 // Formats the error as Go prints a gRPC status, because clients compare the text.
 std::string ReasonOf(kv::CommandError denial) {
@@ -49,6 +47,18 @@ std::string ReasonOf(const WatchRefused& refused) {
       return "etcdserver: too many watches on one stream or member";
   }
   return "";
+}
+
+// Returns null unless the response ends a watch that etcd would serve. Python's etcd3 ignores such a response, but
+// reports the end of the stream. The other libraries then resume their remaining watches.
+const char* CauseToEndStream(const WatchResponse& response) {
+  if (const auto* const canceled = std::get_if<WatchCanceled>(&response.said)) {
+    return canceled->denial ? "one of its watches has lost its permission" : nullptr;
+  }
+  const auto* const refused = std::get_if<WatchRefused>(&response.said);
+  return refused != nullptr && refused->reason == WatchRefused::Reason::kTooMany
+             ? "too many watches on one stream or member"
+             : nullptr;
 }
 
 CreateWatch DecodeCreate(pb::WatchCreateRequest* request) {
@@ -165,7 +175,7 @@ class WatchService::Stream final : public rpc::Exchange {
     Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
       if (pending_creates_.size() >= kPendingCreatesMax) {
-        client_.Finish(ToStatus(Error(Reason::kOverloaded)));
+        End("too many watches are being created");
         return;
       }
       CreateWatch create = DecodeCreate(request.mutable_create_request());
@@ -181,21 +191,25 @@ class WatchService::Stream final : public rpc::Exchange {
   }
   void OnHalfClosed() override {}  // the watches continue
   void OnWritable() override {
-    client_.SetReadTimeout({});
+    holds_large_response_ = false;
     if (const std::uint64_t consumed = std::exchange(unacknowledged_bytes_, 0); consumed > 0) {
       service_.context_.dispatcher->WatchTaken(id_, consumed);
     }
+  }
+  bool blocks_others() const override {
+    return holds_large_response_ && service_.context_.dispatcher->has_starved_watch();
   }
 
   void OnResponse(const WatchResponse& response, EventCache* cache) {
     std::visit([&](const auto& body) { Send(body, cache); }, response.said);
     unacknowledged_bytes_ += response.bytes;
+    holds_large_response_ = holds_large_response_ || response.is_large;
     if (client_.waiting_bytes() <= rpc::Client::kWritableBelowBytes) {
       OnWritable();
-    } else if (response.bytes > service_.context_.settings->core.watch_limits.large_bytes) {
-      client_.SetReadTimeout(kLargeResponseReadTimeout);
     }
   }
+
+  void End(const char* cause) { client_.Finish(ToStatus(rpc::Resumable(cause))); }
 
  private:
   struct PendingCreate {
@@ -327,6 +341,7 @@ class WatchService::Stream final : public rpc::Exchange {
   std::deque<PendingCreate> pending_creates_;
   std::map<WatchId, OpenWatch> watches_;
   std::uint64_t unacknowledged_bytes_ = 0;
+  bool holds_large_response_ = false;
 };
 
 RpcTable WatchService::Rpcs() {
@@ -346,6 +361,13 @@ void WatchService::Dispatch(const std::vector<WatchResponse>& responses) {
   for (const WatchResponse& response : responses) {
     if (Stream* const stream = streams_.Find(response.stream.value)) {
       stream->OnResponse(response, &cache);
+    }
+  }
+  for (const WatchResponse& response : responses) {
+    if (const char* const cause = CauseToEndStream(response)) {
+      if (Stream* const stream = streams_.Find(response.stream.value)) {
+        stream->End(cause);
+      }
     }
   }
 }

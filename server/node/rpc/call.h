@@ -238,8 +238,6 @@ class Client {
   // Exchange::OnWritable().
   virtual std::size_t waiting_bytes() const = 0;
   static constexpr std::size_t kWritableBelowBytes = 256 << 10;
-  // Resets the call if the client reads nothing for `timeout`; 0 disables that. The gRPC transport implements it.
-  virtual void SetReadTimeout(Duration /*timeout*/) {}
 
   // Returns the current credentials. Services call it for each request, which keeps the token alive.
   std::function<kv::Credentials()> credentials = [] { return kv::Credentials(); };
@@ -260,6 +258,8 @@ class Exchange {
   virtual void OnWritable() {}
   // If false, a transport with flow control pauses OnMessage(). It checks again when the exchange sends a message.
   virtual bool accepts_messages() const { return true; }
+  // Whether other clients are waiting for the memory that the unread responses hold.
+  virtual bool blocks_others() const { return false; }
 };
 
 // What the access guard requires of a caller while authentication is enabled.

@@ -1,4 +1,5 @@
 node_rpc_src = files(
   'call.cc',
+  'call_policy.cc',
   'health.cc',
 )

@@ -279,6 +279,7 @@ void Dispatcher::Publish(const Replica& replica) {
   revision_ = replica.machine().revision().value;
   auth_is_enabled_ = replica.may_require_auth();
   large_reads_.SetContended(replica.has_starved_read());
+  has_starved_watch_ = replica.has_starved_watch();
 }
 
 void Dispatcher::Accept(CheckpointQuery query, const Replica& replica) {

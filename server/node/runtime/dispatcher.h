@@ -147,6 +147,8 @@ class Dispatcher {
     Enqueue(WatchBytesConsumed{stream, bytes});
   }
   void EndWatch(WatchStreamId stream) { Enqueue(EndedWatch{stream}); }
+  // See Replica::has_starved_watch().
+  bool has_starved_watch() const { return has_starved_watch_; }
 
   // Calls `done` exactly once: with the replica's status on the core thread, in order with other inputs, or with null
   // if that thread has stopped. `done` must not block.
@@ -312,6 +314,7 @@ class Dispatcher {
   std::atomic<std::uint64_t> value_file_bytes_ = 0;
   std::atomic<bool> has_leader_ = false;
   std::atomic<bool> auth_is_enabled_ = true;  // assumed until the first Publish()
+  std::atomic<bool> has_starved_watch_ = false;
   std::atomic<bool> admitting_ = true;
   QueueSize paced_;
   QueueSize unpaced_;

@@ -60,20 +60,6 @@ std::size_t AnonymousBytesMax(std::uint64_t ceiling) {
   return std::min(ceiling / 8, kLargestBudget);
 }
 
-bool DeniedRequestAllowance::Take(std::size_t bytes, Instant now) {
-  constexpr std::size_t kBytesPerSecond = 64 << 10;
-  constexpr std::size_t kRequestOverhead = 256;
-  if (now >= renewal_) {
-    renewal_ = now + Seconds(1);
-    bytes_left_ = kBytesPerSecond;
-  }
-  if (bytes + kRequestOverhead > bytes_left_) {
-    return false;
-  }
-  bytes_left_ -= bytes + kRequestOverhead;
-  return true;
-}
-
 void AnonymousMemory::Set(std::uint64_t connection, const std::string& host, std::size_t bytes) {
   Use& use = connections_[connection];
   bytes_ += bytes - use.bytes;

@@ -21,7 +21,6 @@
 #include <string_view>
 #include <vector>
 
-#include "core/types.h"
 #include "server/node/rpc/call.h"
 
 namespace lockstep::server::rpc {
@@ -40,18 +39,6 @@ struct AnonymousPolicy {
 
 // Returns AnonymousPolicy::bytes_max for a node's memory limit in bytes.
 std::size_t AnonymousBytesMax(std::uint64_t ceiling);
-
-// Rate-limits the requests that a port still dispatches after their credentials have failed the check. A few are
-// dispatched, so that an ordinary client gets its method's own error.
-class DeniedRequestAllowance {
- public:
-  // False if a request of this size exceeds what is left of this second's allowance.
-  bool Take(std::size_t bytes, Instant now);
-
- private:
-  Instant renewal_;
-  std::size_t bytes_left_ = 0;
-};
 
 // Tracks the memory of a port's anonymous connections. Newer connections have higher IDs.
 class AnonymousMemory {

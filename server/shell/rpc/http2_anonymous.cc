@@ -2,7 +2,7 @@
 //
 // Input stops after the headers of a call until its credentials are checked. If they are valid, the connection is no
 // longer anonymous. If not, the call is refused with the check's error before its messages are read. A few small ones
-// are still passed on, so that an ordinary client gets its method's own response, which the audit log records.
+// are still passed on, so that an ordinary client gets its method's own response.
 
 #include <algorithm>
 #include <cstddef>
@@ -144,10 +144,18 @@ Status Http2Connection::AdmitAnonymous(const Stream& stream, std::size_t bytes) 
                                               : Status{.code = absl::StatusCode::kInvalidArgument,
                                                        .text = "etcdserver: request is too large"};
   }
-  return bytes <= kAnonymousMessageBytesMax &&
-                 dependencies_.denied_requests.Take(bytes + stream.metadata_bytes(), now_)
-             ? Status()
-             : stream.denial;
+  if (bytes > kAnonymousMessageBytesMax) {
+    return stream.denial;
+  }
+  const bool is_watch = stream.is_exchange() && stream.method->access == Access::kKnownToken;
+  // A denied watch stream stays open. Such streams must leave capacity for the login that follows.
+  if (is_watch && stream.exchange == nullptr && streams_.size() > kAnonymousStreamsMax / 2) {
+    return stream.TemporaryError(stream.denial.code, stream.denial.text);
+  }
+  return dependencies_.denied_requests.Admit({.bytes = bytes + stream.metadata_bytes(),
+                                              .is_watch = is_watch,
+                                              .is_first = stream.messages == 0},
+                                             stream.denial, now_);
 }
 
 }  // namespace lockstep::server::rpc

@@ -39,10 +39,7 @@ constexpr std::size_t kGrantedBytes = 4 << 20;
 
 constexpr std::size_t kMessageReserveBytes = 16 << 10;
 
-// Applies to an incomplete request or an unread response.
-constexpr Duration kStreamStallTimeout = Seconds(60);
-// Applies instead while other clients wait for the response's memory.
-constexpr Duration kBlockingStallTimeout = Seconds(3);
+constexpr Duration kIncompleteRequestTimeout = Seconds(60);
 
 bool IsGrpc(std::string_view content_type) {
   constexpr std::string_view kType = "application/grpc";
@@ -69,8 +66,10 @@ Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Dependencie
       dependencies_(*dependencies) {
   static const Callbacks* const callbacks = new Callbacks();
   session_ = callbacks->NewSession(this);
+  limits_streams_ = is_anonymous();
   const std::array<nghttp2_settings_entry, 4> settings = {
-      {{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, kStreamsMax},
+      {{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
+        limits_streams_ ? kAnonymousStreamsMax : kStreamsMax},
        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, dependencies_.stream_window},
        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderBytesMax},
        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1}}};
@@ -91,6 +90,7 @@ Http2Connection::~Http2Connection() {
 
 bool Http2Connection::Receive(std::string_view bytes, Instant now) {
   now_ = now;
+  LiftStreamLimit();
   std::string stored;
   if (!input_.empty()) {
     stored.swap(input_);
@@ -114,6 +114,7 @@ bool Http2Connection::Receive(std::string_view bytes, Instant now) {
 }
 
 void Http2Connection::TakeOutput(std::string* out, std::size_t max) {
+  LiftStreamLimit();
   while (out->size() < max) {
     const std::uint8_t* frame = nullptr;
     const ssize_t length = nghttp2_session_mem_send(session_, &frame);
@@ -125,6 +126,14 @@ void Http2Connection::TakeOutput(std::string* out, std::size_t max) {
     if (length < 0 || !ServeWaiting()) {
       return;
     }
+  }
+}
+
+void Http2Connection::LiftStreamLimit() {
+  if (limits_streams_ && !is_anonymous()) {
+    limits_streams_ = false;
+    const nghttp2_settings_entry limit = {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, kStreamsMax};
+    nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &limit, 1);
   }
 }
 
@@ -146,18 +155,10 @@ void Http2Connection::Tick(Instant now) {
     if (now >= stream->deadline && !stream->ignores_input) {
       RespondError(*stream, {absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"});
     }
-    if (stream->read_timeout != Duration() && now - stream->last_progress > stream->read_timeout) {
-      // The client sees INTERNAL, and must resume its watches on a new stream.
-      nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
-      stream->read_timeout = {};
-      continue;
+    if (stream->waiting_bytes() != 0) {
+      ResetIfUnread(*stream);
     }
-    const bool blocks_others =
-        stream->finished &&
-        ((stream->call != nullptr && stream->call->blocks_others()) ||
-         (stream->api_response != nullptr && stream->api_response->blocks_others()));
-    if (now - stream->last_progress <=
-        (blocks_others ? kBlockingStallTimeout : kStreamStallTimeout)) {
+    if (now - stream->last_progress <= kIncompleteRequestTimeout) {
       continue;
     }
     const bool is_unfinished = !stream->half_closed && stream->buffered_input.empty() &&
@@ -167,12 +168,39 @@ void Http2Connection::Tick(Instant now) {
     } else if (stream->api_request && !stream->ignores_input) {
       RespondHttpError(*stream, 408);
     } else if (!stream->ignores_input && is_unfinished) {
-      RespondError(*stream, {absl::StatusCode::kDeadlineExceeded,
-                             "timed out waiting for the rest of the request"});
-    } else if ((stream->finished || stream->is_continued()) && stream->waiting_bytes() != 0) {
-      nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
+      RespondError(*stream,
+                   stream->TemporaryError(absl::StatusCode::kDeadlineExceeded,
+                                          "timed out waiting for the rest of the request"));
     }
   }
+}
+
+void Http2Connection::ResetIfUnread(Stream& stream) {
+  // With an open window, the stream only waits for its turn on the connection.
+  if (nghttp2_session_get_stream_remote_window_size(session_, stream.id) > 0) {
+    stream.last_progress = std::max(stream.last_progress, last_data_sent_);
+  }
+  const std::optional<absl::StatusCode> code = ReadTimeouts().Check(
+      {.idle = now_ - stream.last_progress,
+       .is_stream = stream.is_exchange() || (stream.api_response != nullptr && !stream.finished),
+       .is_finished = stream.finished,
+       .blocks_others = stream.blocks_others()});
+  if (!code) {
+    return;
+  }
+  nghttp2_submit_rst_stream(
+      session_, NGHTTP2_FLAG_NONE, stream.id,
+      code == absl::StatusCode::kCancelled ? NGHTTP2_CANCEL : NGHTTP2_INTERNAL_ERROR);
+  // Release the memory now. The stream lives until the reset is sent, which a full socket prevents.
+  stream.Finish({.code = *code});
+  stream.status.code = *code;
+  stream.parts.clear();
+  std::string().swap(stream.out);
+  stream.sent = stream.unencoded_bytes = 0;
+  stream.exchange.reset();
+  stream.call.reset();
+  stream.api_response.reset();
+  stream.CountUnsent();
 }
 
 void Http2Connection::Drain() {
@@ -429,8 +457,9 @@ void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
 bool Http2Connection::ChargeReceived(Stream& stream, std::size_t bytes) {
   std::size_t& all = dependencies_.receiving_bytes;
   if (all != stream.receiving && all + bytes > dependencies_.receiving_bytes_max) {
-    RespondError(stream, {absl::StatusCode::kResourceExhausted,
-                          absl::StrCat("too many requests in flight: ", all, " bytes")});
+    RespondError(stream, stream.TemporaryError(
+                             absl::StatusCode::kResourceExhausted,
+                             absl::StrCat("too many requests in flight: ", all, " bytes")));
     return false;
   }
   all += bytes;

@@ -24,6 +24,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "core/types.h"
 #include "server/node/rpc/call.h"
+#include "server/node/rpc/call_policy.h"
 #include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/frame_filter.h"
 #include "server/shell/rpc/http_api.h"
@@ -67,7 +68,6 @@ struct Dependencies : ConnectionOptions {
   std::size_t streams_max = 100'000;
   std::size_t streams = 0;
 
-  // Limits the bytes per second of requests with bad credentials that reach their method, to be denied and audited.
   DeniedRequestAllowance denied_requests;
   // Each credential check and page of an anonymous connection holds a copy, so use_count() limits them.
   std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
@@ -168,12 +168,16 @@ class Http2Connection {
   // Dispatches the requests and stream messages that are no longer blocked. Returns false if there were none.
   bool ServeWaiting();
   void EndStream(std::int32_t id);
+  // Applies ReadTimeouts to a stream that has unsent bytes.
+  void ResetIfUnread(Stream& stream);
   // Counts received bytes against the port's limit. Beyond it, fails the call and returns false.
   bool ChargeReceived(Stream& stream, std::size_t bytes);
   void ReleaseReceived(Stream& stream, std::size_t bytes);
 
   // Receive() parses its input in pieces, so that it can stop early. Returns the size of the next one; 0: stop.
   std::size_t NextPieceBytes(int pieces_taken) const;
+  // Advertises the usual limit of streams, once the connection is no longer anonymous.
+  void LiftStreamLimit();
   // Null if too many are in use.
   std::shared_ptr<void> TakeAnonymousTicket() const;
   // Calls BeginCall(), now or from EndCheck().
@@ -208,6 +212,7 @@ class Http2Connection {
   FrameFilter filter_;  // drops resets of unopened streams, which nghttp2 treats as fatal
   std::string input_;   // not yet passed to filter_
   bool has_credentials_ = false;
+  bool limits_streams_ = false;       // to kAnonymousStreamsMax
   std::int32_t checking_stream_ = 0;  // 0 unless a credential check is in flight
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
   Stream* current_ = nullptr;         // the stream whose headers are being received
@@ -225,6 +230,7 @@ class Http2Connection {
   std::size_t unsent_stream_bytes_ = 0;
   int abuse_score_ = 0;  // grows with useless frames and provoked resets
   Instant last_decay_;   // when abuse_score_ last decayed
+  Instant last_data_sent_;
   bool drain_acked_ = false;
   Instant now_;
 };

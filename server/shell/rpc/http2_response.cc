@@ -104,11 +104,11 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
       RespondError(*stream, std::move(call->status));
     } else {
       stream->out = std::move(call->message);
-      stream->finished = true;
       call->request = {};
       if (call->tail != nullptr) {
         stream->SendPart(std::move(call->tail));
       }
+      stream->finished = true;
       stream->call = std::move(call);  // holds its resources until the response is sent
       stream->CountUnsent();
       StartResponse(*stream);
@@ -232,7 +232,7 @@ std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t leng
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
   stream.Refill();
-  stream.last_progress = now_;
+  stream.last_progress = last_data_sent_ = now_;
   stream.CountUnsent();
   stream.QueueIfUnblocked();
   if (stream.sent == stream.out.size()) {

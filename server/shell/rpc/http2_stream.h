@@ -29,6 +29,7 @@ inline constexpr std::size_t kUnsentUnaryBytesMax = 16 << 20;
 
 // The limits of an anonymous connection: one that has yet to present required credentials.
 inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
+inline constexpr std::uint32_t kAnonymousStreamsMax = 128;  // its client queues further calls
 inline constexpr std::size_t kAnonymousUnsentMax = 64 << 10;
 inline constexpr std::size_t kAnonymousPagesMax = 8;  // queued page requests
 // The pseudo stream ID under which the result of a credential check returns.
@@ -61,6 +62,9 @@ struct Http2Connection::Stream final : public Client {
   void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
   void SendBytes(std::string_view next) override { SendOne(next); }
   void BeginMessage(std::size_t bytes) override {
+    if (finished) {
+      return;
+    }
     std::string& to = OutputBuffer();
     to.append(Prefix::kBytes, '\0');
     Prefix{.compressed = false, .length = static_cast<std::uint32_t>(bytes)}.Write(
@@ -68,6 +72,9 @@ struct Http2Connection::Stream final : public Client {
     unencoded_bytes += parts.empty() ? 0 : Prefix::kBytes;
   }
   void SendPart(std::unique_ptr<MessageTail> part) override {
+    if (finished) {
+      return;
+    }
     unencoded_bytes += part->bytes();
     parts.push_back({std::move(part), {}});
     Refill();
@@ -88,11 +95,6 @@ struct Http2Connection::Stream final : public Client {
     Resume();
   }
   std::size_t waiting_bytes() const override { return out.size() - sent + unencoded_bytes; }
-  void SetReadTimeout(Duration limit) override {
-    if (std::exchange(read_timeout, limit) == Duration()) {
-      last_progress = connection.now_;
-    }
-  }
   const std::string& peer() const override { return *connection.peer_; }
   std::shared_ptr<const std::string> common_name() const override {
     return connection.common_name_;
@@ -108,6 +110,9 @@ struct Http2Connection::Stream final : public Client {
 
   template <class Message>
   void SendOne(const Message& next) {
+    if (finished) {
+      return;
+    }
     std::string& to = OutputBuffer();
     const std::size_t before = to.size();
     AppendMessage(next, &to);
@@ -147,6 +152,11 @@ struct Http2Connection::Stream final : public Client {
   std::size_t metadata_bytes() const {
     return header_bytes - std::min<std::size_t>(header_bytes, 1024);
   }
+  // Returns an error with `code`, or for a streaming call one after which its client resumes.
+  Status TemporaryError(absl::StatusCode code, const std::string& cause) const {
+    const absl::Status error = is_exchange() ? Resumable(cause) : absl::Status(code, cause);
+    return {.code = error.code(), .text = std::string(error.message())};
+  }
   // A unary call whose response an exchange sends.
   bool is_continued() const { return exchange != nullptr && !is_exchange(); }
   std::size_t& unsent_total() {
@@ -163,6 +173,11 @@ struct Http2Connection::Stream final : public Client {
     return !buffered_input.empty() || waiting_bytes() > kUnsentPerStreamMax ||
            !connection.streams_are_writable() || is_busy();
   }
+  bool blocks_others() const {
+    return (exchange != nullptr && exchange->blocks_others()) ||
+           (finished && call != nullptr && call->blocks_others()) ||
+           (finished && api_response != nullptr && api_response->blocks_others());
+  }
   bool is_busy() const { return exchange != nullptr && !exchange->accepts_messages(); }
   // Queues an exchange that has buffered input or awaits OnWritable(), once its client has read enough.
   void QueueIfUnblocked() {
@@ -176,6 +191,7 @@ struct Http2Connection::Stream final : public Client {
   void Resume() {
     if (deferred) {
       deferred = false;
+      last_progress = connection.now_;  // the client had nothing to read until now
       nghttp2_session_resume_data(connection.session_, id);
       connection.dependencies_.pending_output.push_back(connection.id_);
     }
@@ -236,7 +252,6 @@ struct Http2Connection::Stream final : public Client {
   std::size_t unencoded_bytes = 0;  // the size of `parts`
   std::size_t counted = 0;          // in unsent_total()
   bool finished = false;            // nothing follows `out` and `parts` but `status`
-  Duration read_timeout;            // how long the client may make no progress; 0: unlimited
   bool deferred = false;            // nghttp2 requests no data until Resume()
   bool is_page = false;             // a plain HTTP response, also of the API: no trailers
   bool has_responded = false;       // plain HTTP headers were submitted

@@ -1,11 +1,13 @@
 #include "server/shell/rpc/port.h"
 
 #include <arpa/inet.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -59,6 +61,11 @@ Instant Now() {
               .count()};
 }
 
+int UnacknowledgedBytes(int connection) {
+  int bytes = 0;
+  return ioctl(connection, SIOCOUTQ, &bytes) == 0 ? bytes : 0;
+}
+
 // Returns the client's address in gRPC's format. Clients of a Unix socket have none, and differ by `id`.
 std::string PeerOf(int connection, std::uint64_t id) {
   sockaddr_storage address{};
@@ -105,6 +112,7 @@ struct Port::Connection {
   Instant ping_sent;  // a ping is outstanding if this is after `last_received`
   std::uint32_t watched = 0;
   std::uint32_t inner_watched = 0;
+  int queued_bytes = 0;  // in the kernel, at the last tick with a ping outstanding
 
   std::string first;  // input before the protocol is known
   std::unique_ptr<Http2Connection> http2;
@@ -733,7 +741,8 @@ void Port::Tick() {
       }
       continue;
     }
-    if (!connection->unsent.empty() && now_ - connection->last_sent > stall_timeout) {
+    if (!connection->unsent.empty() &&
+        now_ - connection->last_sent > std::max(stall_timeout, options_.keepalive_timeout)) {
       expired.push_back(id);  // even if it still sends requests
       continue;
     }
@@ -742,6 +751,11 @@ void Port::Tick() {
       connection->last_received = now_;  // the response to a ping would not be read
     }
     if (connection->ping_sent > connection->last_received) {
+      // On a slow link the ping waits behind responses. Its time starts once the send queue no longer shrinks.
+      const int queued = UnacknowledgedBytes(connection->socket.descriptor());
+      if (queued < std::exchange(connection->queued_bytes, queued)) {
+        connection->ping_sent = now_;
+      }
       // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
       const Duration grace =
           connection->http2->is_between_calls() ? kTimeoutWithoutPings : Duration();
@@ -752,6 +766,7 @@ void Port::Tick() {
     } else if (options_.keepalive_interval != Duration() &&
                now_ - connection->last_received > options_.keepalive_interval) {
       connection->ping_sent = now_;
+      connection->queued_bytes = UnacknowledgedBytes(connection->socket.descriptor());
       connection->http2->Ping();
     }
     ScheduleWrite(*connection);

@@ -111,6 +111,7 @@ def test_watch_is_canceled_when_permission_is_revoked(member):
     member.call('auth/role/revoke', {'role': 'alice', **permission('alice')}, **root)
     member.put('alice/k', **root)
     result = json.loads(stream.readline())['result']
+    assert 'lost its permission' in json.loads(stream.readline())['error']['message']
     connection.close()
     assert result['canceled'] and PERMISSION_DENIED in result['cancel_reason'] and 'events' not in result, result
 
@@ -151,16 +152,17 @@ def test_login_takes_as_long_for_an_unknown_user(member):
         assert login_seconds(user, secret) > known / 2, (user, secret)
 
 
-def test_login_waits_until_its_own_deadline(member):
+def test_login_waits_as_long_as_its_client(member):
     enable_auth(member.start('--bcrypt-cost=11'))
     # The member hashes fewer passwords at a time, so the last ones are queued during the pause.
-    logins = [member.send('auth/authenticate', credentials('root'), {'Grpc-Timeout': '120S'}, timeout=120)
-              for _ in range(12)]
+    logins = [member.send('auth/authenticate', credentials('root'), headers, timeout=120)
+              for headers in [{'Grpc-Timeout': '120S'}, {}] * 6]
     assert 'token' in json.load(logins.pop(0).getresponse())
     member.pause()
     time.sleep(7.5)
     member.resume()
-    assert 'token' in json.load(logins[-1].getresponse())
+    for login in logins[-2:]:
+        assert 'token' in json.load(login.getresponse())
 
 
 def test_snapshots_carry_users_from_and_to_etcd(new_cluster):

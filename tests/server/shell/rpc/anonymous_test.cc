@@ -75,6 +75,32 @@ TEST_F(AnonymousConnectionTest, OnlyFewSmallDeniedCallsReachTheirMethod) {
   EXPECT_EQ(served_.size(), 65U);
 }
 
+TEST_F(AnonymousConnectionTest, EachDeniedWatchStreamGetsAResponseAndMayResume) {
+  dependencies_.methods[kEcho].access = Access::kKnownToken;
+  dependencies_.denied_requests = DeniedRequestAllowance(0);
+  const std::string create = Framed(Message("create"));
+  const std::int32_t stream = client_.CallRaw(kEcho, create + create, {{"token", "expired"}});
+  CompleteChecks();
+  EXPECT_EQ(client_.response(stream).body, create);
+  EXPECT_EQ(StatusOf(stream), "14");
+}
+
+TEST_F(AnonymousConnectionTest, ManyDeniedWatchesNeitherExhaustMemoryNorBlockAValidToken) {
+  dependencies_.methods[kEcho].access = Access::kKnownToken;
+  connection_ = std::make_unique<Http2Connection>(7, "", &dependencies_);
+  for (int i = 0; i < 300; ++i) {
+    client_.Open(kEcho, {{"token", "expired"}});
+  }
+  CompleteChecks();
+  EXPECT_LT(connection_->CountBytes(), 1U << 20);
+  const int denied = open_echoes_;
+  for (int i = 0; i < 300; ++i) {
+    client_.Open(kEcho, {{"token", "valid"}});
+  }
+  CompleteChecks();
+  EXPECT_EQ(open_echoes_, denied + 300);
+}
+
 TEST_F(AnonymousConnectionTest, AStreamThatEndsWithItsHeadersIsOpenedAfterTheCheck) {
   const std::int32_t stream = client_.CallRaw(kEcho, "", {{"token", "valid"}});
   Pump();

@@ -166,6 +166,66 @@ TEST_F(Http2FloodTest, UnreadResponseTimesOut) {
   EXPECT_EQ(connection_->unsent_bytes(), 0u);
 }
 
+TEST_F(Http2FloodTest, UnreadStreamIsResetOnlyWhileItBlocksOthers) {
+  struct Holder final : Exchange {
+    void OnMessage(std::string) override {}
+    void OnHalfClosed() override {}
+    bool blocks_others() const override { return *is_awaited; }
+    std::shared_ptr<bool> is_awaited;
+  };
+  const auto is_awaited = std::make_shared<bool>(false);
+  dependencies_.methods[kEcho].open = [&is_awaited](Client* client) {
+    client->SendBytes(std::string(500'000, 'x'));
+    auto holder = std::make_unique<Holder>();
+    holder->is_awaited = is_awaited;
+    return holder;
+  };
+  const std::int32_t stream = client_.Call(kEcho, "");
+  Pump();
+  connection_->Tick(now_ + Seconds(3600));
+  Pump();
+  EXPECT_FALSE(client_.response(stream).closed);
+
+  *is_awaited = true;
+  connection_->Tick(now_ + Seconds(3601));
+  EXPECT_EQ(is_awaited.use_count(), 1) << "the memory is free before the reset can be sent";
+  EXPECT_EQ(connection_->unsent_bytes(), 0U);
+  Pump();
+  EXPECT_EQ(client_.response(stream).error, NGHTTP2_INTERNAL_ERROR);
+}
+
+TEST_F(Http2FloodTest, TemporaryCausesEndAStreamWithAResumableStatus) {
+  const std::int32_t unread = client_.Call(kEcho, Message(std::string(100'000, 'x')));
+  const std::int32_t incomplete = client_.Open(kEcho);
+  client_.Write(incomplete, Framed("message").substr(0, 8), false);
+  Pump();
+  dependencies_.receiving_bytes_max = 1;
+  const std::int32_t refused = client_.Call(kEcho, Message("x"));
+  Pump();
+  connection_->Tick(now_ + Seconds(61));
+  Pump();
+  EXPECT_EQ(client_.response(unread).error, NGHTTP2_INTERNAL_ERROR);
+  EXPECT_EQ(StatusOf(incomplete), "14");
+  EXPECT_EQ(StatusOf(refused), "14");
+}
+
+TEST_F(Http2FloodTest, ResponseBehindAnotherOnASlowLinkIsNotReset) {
+  const std::int32_t first = client_.Call(kUnary, "");
+  const std::int32_t second = client_.Call(kUnary, "");
+  Pump();
+  RespondToNext(std::string(60'000, 'x'));
+  RespondToNext();
+  for (int frames = 0; frames < 12; ++frames) {
+    std::string frame;
+    connection_->TakeOutput(&frame, 1);
+    client_.Input(frame);
+    now_ = now_ + Seconds(15);
+    connection_->Tick(now_);
+  }
+  EXPECT_EQ(StatusOf(first), "0");
+  EXPECT_EQ(StatusOf(second), "0");
+}
+
 TEST_F(Http2FloodTest, AbandonedStreamsAreBounded) {
   dependencies_.streams_max = 1000;
   for (int i = 0; i < 1500; ++i) {

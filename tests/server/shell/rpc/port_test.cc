@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cerrno>
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <future>
 #include <memory>
@@ -28,7 +29,7 @@ constexpr std::chrono::seconds kTimeout(20);
 // A client at the other end of a real socket.
 class SocketClient {
  public:
-  explicit SocketClient(Port* port) {
+  explicit SocketClient(Port* port, std::uint32_t window = 65535) : client_(window) {
     std::array<int, 2> pair{};
     EXPECT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()), 0);
     connection_ = pair[0];
@@ -46,14 +47,14 @@ class SocketClient {
   }
 
   // Reads until `holds` is true. Returns false on timeout, or if the server closes the connection first.
-  bool WaitFor(const std::function<bool()>& holds) {
+  bool WaitFor(const std::function<bool()>& holds, std::size_t bytes_per_read = 65536) {
     Flush();
     const auto end = std::chrono::steady_clock::now() + kTimeout;
     while (!holds()) {
       pollfd ready{.fd = connection_, .events = POLLIN, .revents = 0};
       poll(&ready, 1, 100);
       std::array<char, 65536> bytes;
-      const ssize_t length = read(connection_, bytes.data(), bytes.size());
+      const ssize_t length = read(connection_, bytes.data(), bytes_per_read);
       if (length == 0 || std::chrono::steady_clock::now() > end) {
         return holds();
       }
@@ -239,6 +240,26 @@ TEST(PortTest, PingTimeoutClosesOnlyConnectionsWithOpenCalls) {
     EXPECT_TRUE(client->WaitForResponse(client->http2().Call("/quick", "")));
   }
   EXPECT_TRUE(silent.IsClosed());
+}
+
+TEST(PortTest, PingBehindAResponseThatIsBeingReadDoesNotTimeOut) {
+  PortOptions options;
+  options.keepalive_interval = Milliseconds(50);
+  options.keepalive_timeout = Seconds(3);
+  options.methods["/large"] = Unary<Call>([](std::unique_ptr<Call> call) {
+    AppendMessage(std::string(180'000, 'x'), &call->message);  // fits the socket's buffer
+    Call::Return(std::move(call));
+  });
+  Port port(std::move(options));
+  SocketClient client(&port, 1 << 20);
+  client.http2().Open("/large");
+  const std::int32_t stream = client.http2().Call("/large", "");
+  const auto has_ended = [&] {
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    return client.http2().response(stream).closed;
+  };
+  EXPECT_TRUE(client.WaitFor(has_ended, 4000));
+  EXPECT_FALSE(client.IsClosed());
 }
 
 }  // namespace

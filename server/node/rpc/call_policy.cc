@@ -1,0 +1,44 @@
+#include "server/node/rpc/call_policy.h"
+
+#include <string>
+
+namespace lockstep::server::rpc {
+
+// The prefix matters: clients take the bare text "etcdserver: no leader" as final.
+absl::Status Resumable(std::string_view cause) {
+  return absl::UnavailableError("open the stream again: " + std::string(cause));
+}
+
+std::optional<absl::StatusCode> ReadTimeouts::Check(const UnreadCall& call) const {
+  if (!call.is_stream) {
+    const bool has_expired = call.idle > (call.blocks_others ? blocking_response : abandoned);
+    return has_expired ? std::optional(absl::StatusCode::kCancelled) : std::nullopt;
+  }
+  const bool has_expired = (call.blocks_others && call.idle > blocking_stream) ||
+                           (call.is_finished && call.idle > abandoned);
+  return has_expired ? std::optional(absl::StatusCode::kInternal) : std::nullopt;
+}
+
+Status DeniedRequestAllowance::Admit(const Request& request, const Status& denial, Instant now) {
+  // Only a denial in a watch response makes jetcd log in again. It costs no more than the check that has just run,
+  // unless that was refused for overload.
+  if (request.is_watch && request.is_first && denial.code != absl::StatusCode::kResourceExhausted) {
+    return {};
+  }
+  if (now >= renewal_) {
+    renewal_ = now + Seconds(1);
+    bytes_left_ = bytes_per_second_;
+  }
+  constexpr std::size_t kRequestOverhead = 256;
+  if (request.bytes + kRequestOverhead <= bytes_left_) {
+    bytes_left_ -= request.bytes + kRequestOverhead;
+    return {};
+  }
+  if (!request.is_watch) {
+    return denial;
+  }
+  const absl::Status refusal = Resumable(denial.text);
+  return {.code = refusal.code(), .text = std::string(refusal.message())};
+}
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,62 @@
+// The rules by which a port itself ends or refuses a call. lockstepd's ports and the simulated ones share them.
+//
+// etcd's clients resume a stream only after UNAVAILABLE or INTERNAL (docs/reference/client-recovery.md), so a temporary
+// cause must never end a stream with another status.
+
+#ifndef LOCKSTEP_SERVER_NODE_RPC_CALL_POLICY_H_
+#define LOCKSTEP_SERVER_NODE_RPC_CALL_POLICY_H_
+
+#include <cstddef>
+#include <optional>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "core/types.h"
+#include "server/node/rpc/call.h"
+
+namespace lockstep::server::rpc {
+
+// Returns the status that ends a stream for a temporary `cause`.
+absl::Status Resumable(std::string_view cause);
+
+// A call whose client has not read all responses.
+struct UnreadCall {
+  Duration idle;               // since the client last read
+  bool is_stream = false;      // the method is a streaming one
+  bool is_finished = false;    // the service has ended the call
+  bool blocks_others = false;  // other clients wait for the memory that it holds
+};
+
+struct ReadTimeouts {
+  // Returns the status with which the call must be reset now, if any.
+  std::optional<absl::StatusCode> Check(const UnreadCall& call) const;
+
+  Duration blocking_response = Seconds(3);
+  Duration blocking_stream = Seconds(10);
+  Duration abandoned = Seconds(60);  // never applies to an open stream
+};
+
+// Limits the requests that a port passes to their methods after their credentials have failed its check.
+class DeniedRequestAllowance {
+ public:
+  DeniedRequestAllowance() = default;
+  explicit DeniedRequestAllowance(std::size_t bytes_per_second)
+      : bytes_per_second_(bytes_per_second) {}
+
+  struct Request {
+    std::size_t bytes = 0;
+    bool is_watch = false;
+    bool is_first = false;  // no message of the call precedes it
+  };
+  // Returns OK, or the status that ends the call. `denial` is the error of the check.
+  Status Admit(const Request& request, const Status& denial, Instant now);
+
+ private:
+  std::size_t bytes_per_second_ = 64 << 10;
+  Instant renewal_;
+  std::size_t bytes_left_ = 0;
+};
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_NODE_RPC_CALL_POLICY_H_
