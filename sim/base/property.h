@@ -46,6 +46,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"response-format", "Each request gets one well-formed response of the right kind."},
   {"lease-expiry", "While clocks keep their bound, a lease or session expires no earlier than its TTL, and with the first entry after it. A leader writes an entry every second while something can expire."},
   {"watch-events", "A watch gets each event once, in order, in whole revisions, with previous values, and without gaps up to any reported revision, also when it resumes."},
+  {"watch-resumption", "When a member ends a watch stream, etcd's client libraries resume it without a gap. A member resets an unread stream only if others may be waiting for it."},
   {"watch-compaction", "Compaction cancels only a watch that needs compacted history, and never one that kept up. A quiet watch can resume.", "watch_progress_us"},
   {"etcd-api", "Responses of etcd's KV, Lease, Election and Maintenance services equal those of an independent model."},
   {"client-library", "The library's results equal the model's, and its pages are of one revision."},

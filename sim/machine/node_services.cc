@@ -39,6 +39,10 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   thresholds.request_timeout = election * 7;
   if (!settings.serves_program) {
     thresholds.default_lock_ttl = election * 8;
+    limits.read_timeouts = {.blocking_response = election * 3,
+                            .blocking_stream = election * 3,
+                            .abandoned = election * 60};
+    limits.denied_requests = server::rpc::DeniedRequestAllowance(1000);
   }
   thresholds.health_interval = election / 2;
   limits.hash_time = election / (settings.serves_program ? 1000 : 20);
@@ -93,7 +97,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
                            storage::NodeStore store, const ServiceLimits& limits)
     : machine_(machine),
       process_(machine.process()),
-      window_bytes_(limits.window_bytes),
+      limits_(limits),
       settings_(std::move(settings)),
       driver_(machine, std::move(replica), std::move(store),
               WithSettings(limits.admission, settings_), limits.thread_switch,
@@ -135,12 +139,21 @@ void NodeServices::Listen() {
                                       .methods = services_.PeerMethods()});
   server::rpc::Methods methods = services_.EtcdMethods();
   methods.merge(services_.NativeMethods());
-  client_port_.emplace(machine_.world.calls, process_,
-                       RpcPort::Options{.machine = machine_.number,
-                                        .address = addresses.client.ToString(),
-                                        .methods = std::move(methods),
-                                        .after_turn = [this] { services_.FlushRequests(); },
-                                        .window_bytes = window_bytes_});
+  // Frames shrink with the plan's large responses, but always hold a response without events.
+  const auto frame_bytes = std::clamp<std::size_t>(settings_.core.watch_limits.large_bytes, 64,
+                                                   RpcPort::Options().frame_bytes);
+  client_port_.emplace(
+      machine_.world.calls, process_,
+      RpcPort::Options{
+          .machine = machine_.number,
+          .address = addresses.client.ToString(),
+          .methods = std::move(methods),
+          .after_turn = [this] { services_.FlushRequests(); },
+          .window_bytes = limits_.window_bytes,
+          .frame_bytes = frame_bytes,
+          .timeouts = limits_.read_timeouts,
+          .check_credentials = settings_.client_cert_auth ? services_.CredentialCheck() : nullptr,
+          .denied_requests = limits_.denied_requests});
 }
 
 // Raft's messages go by node ID, so the stream need not stay open.

@@ -33,6 +33,8 @@ struct ServiceLimits {
   std::uint64_t value_file_bytes_min = storage::kValueFileBytesMin;
   // The flow-control window of a call.
   std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
+  server::rpc::ReadTimeouts read_timeouts;
+  server::rpc::DeniedRequestAllowance denied_requests;
   Duration thread_switch = Latency::kPerfectThreadSwitch;  // until the faults end
   Duration hash_time = {};                                 // to hash one password
   bool uses_jwt = false;
@@ -95,7 +97,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
 
   Machine& machine_;
   Process& process_;
-  const std::size_t window_bytes_;
+  const ServiceLimits limits_;
   const server::Settings settings_;
   SimDriver driver_;
   server::EventLog& log_;

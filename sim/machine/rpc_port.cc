@@ -11,6 +11,9 @@ namespace lockstep::sim {
 
 namespace rpc = server::rpc;
 
+// The CallOrigin::stream of a credential check.
+constexpr std::int32_t kCredentialCheck = -1;
+
 class RpcPort::ServerCall final : public rpc::Client {
  public:
   ServerCall(RpcPort& port, RpcNetwork::Connection connection, Headers headers)
@@ -56,7 +59,13 @@ class RpcPort::ServerCall final : public rpc::Client {
     if (finished_) {
       return;
     }
+    if (!is_full()) {
+      last_read = port_.process_.Now();
+    }
     unread_ += message.size();
+    if (is_full()) {
+      port_.ScheduleTick();
+    }
     port_.network_.trace_.Add(message.size());
     port_.network_.ToClient(connection_,
                             [to = connection_, bytes = std::string(message)]() mutable {
@@ -74,7 +83,7 @@ class RpcPort::ServerCall final : public rpc::Client {
         {.code = status.code, .text = std::move(status.text), .detail = std::move(status.detail)});
     port_.process_.Post({}, [port = &port_, is_open = port_.is_open_, id = connection_->id] {
       if (*is_open) {
-        port->calls_.erase(id);
+        port->Erase(id);
       }
     });
   }
@@ -83,14 +92,29 @@ class RpcPort::ServerCall final : public rpc::Client {
     return unread_ * kWritableBelowBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
+  bool is_full() const { return waiting_bytes() > kWritableBelowBytes || unsent != nullptr; }
+
   void Acknowledge(std::size_t bytes) {
-    const bool was_full = waiting_bytes() > kWritableBelowBytes;
+    const bool was_full = is_full();
     unread_ -= bytes;
-    if (was_full && waiting_bytes() <= kWritableBelowBytes && exchange != nullptr) {
+    last_read = port_.process_.Now();
+    if (was_full && !is_full() && exchange != nullptr) {
       exchange->OnWritable();
     }
   }
 
+  // Like Finish(), but what flow control has held back never arrives.
+  void Reset(rpc::Status status) {
+    if (!finished_ && is_full()) {
+      port_.network_.ToClient(connection_, [to = connection_, max = port_.options_.frame_bytes] {
+        const auto is_large = [max](const std::string& message) { return message.size() > max; };
+        to->responses.erase(std::ranges::find_if(to->responses, is_large), to->responses.end());
+      });
+    }
+    Finish(std::move(status));
+  }
+
+  std::uint64_t id() const { return connection_->id; }
   bool finished() const { return finished_; }
   const Caller& caller() const { return connection_->caller; }
 
@@ -99,6 +123,10 @@ class RpcPort::ServerCall final : public rpc::Client {
   std::shared_ptr<void> attachment;         // of a unary call's token
   std::shared_ptr<rpc::Call> unsent;        // a response to a stalled client keeps its memory
   std::unique_ptr<rpc::Exchange> exchange;  // null for a unary method
+  Instant last_read;
+  std::optional<std::vector<std::string>> held;  // messages that wait for the credential check
+  rpc::Status denial;                            // the error of that check
+  bool has_message = false;
 
  private:
   RpcPort& port_;
@@ -123,7 +151,7 @@ void RpcPort::Close() {
   }
   network_.ports_.erase(options_.address);
   for (const auto& [id, call] : calls_) {
-    call->Finish({.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
+    call->Reset({.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
   }
   calls_.clear();
   for (const auto& [id, connection] : std::exchange(accepted_, {})) {
@@ -149,9 +177,100 @@ void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& 
   }
   call.method = &*found;
   call.deadline = timeout.has_value() ? process_.Now() + *timeout : Instant::Never();
-  if (found->second.open != nullptr) {
+  if (options_.check_credentials != nullptr && found->second.access == rpc::Access::kKnownToken &&
+      call.common_name() == nullptr) {
+    CheckCredentials(call);
+  } else if (found->second.open != nullptr) {
     call.exchange = found->second.open(&call);
   }
+}
+
+void RpcPort::CheckCredentials(ServerCall& call) {
+  call.held.emplace();
+  auto check = std::make_unique<rpc::Call>();
+  check->metadata = call.Metadata();
+  check->origin = {.to = this, .connection = call.id(), .stream = kCredentialCheck};
+  options_.check_credentials(call.method->first, std::move(check));
+}
+
+void RpcPort::EndCheck(const rpc::Call& check) {
+  ServerCall* const call = Find(check.origin.connection);
+  if (call == nullptr) {
+    return;
+  }
+  call->denial = check.status;
+  if (Admit(*call, 0)) {
+    call->exchange = call->method->second.open(call);
+  }
+  std::vector<std::string> held = std::exchange(call->held, std::nullopt).value();
+  for (std::string& message : held) {
+    Receive(call->id(), std::move(message));
+  }
+}
+
+bool RpcPort::Admit(ServerCall& call, std::size_t bytes) {
+  if (call.denial.ok()) {
+    return true;
+  }
+  const rpc::Status status = options_.denied_requests.Admit(
+      {.bytes = bytes, .is_watch = true, .is_first = !call.has_message}, call.denial,
+      process_.Now());
+  if (!status.ok()) {
+    call.Finish(status);
+  }
+  return status.ok();
+}
+
+void RpcPort::ScheduleTick() {
+  if (!std::exchange(is_tick_scheduled_, true)) {
+    process_.Post(options_.timeouts.blocking_response / 3, [this, is_open = is_open_] {
+      if (*is_open) {
+        is_tick_scheduled_ = false;
+        Tick();
+      }
+    });
+  }
+}
+
+void RpcPort::Tick() {
+  NoteCrowding();
+  for (const auto& [id, call] : calls_) {
+    if (call->finished() || !call->is_full()) {
+      continue;
+    }
+    const bool is_stream = call->method->second.open != nullptr;
+    const std::optional<absl::StatusCode> code = options_.timeouts.Check(
+        {.idle = process_.Now() - call->last_read,
+         .is_stream = is_stream,
+         .blocks_others = (call->exchange != nullptr && call->exchange->blocks_others()) ||
+                          (call->unsent != nullptr && call->unsent->blocks_others())});
+    if (!code) {
+      ScheduleTick();
+      continue;
+    }
+    if (is_stream && last_crowded_ < call->last_read) {
+      throw Violation(
+          "watch-resumption",
+          absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,
+                       ", but had too few streams for any to be waiting for memory"));
+    }
+    call->Reset({.code = *code, .text = kStreamReset});
+  }
+}
+
+// A single unread stream must delay no other, so it takes three streams for one to wait.
+void RpcPort::NoteCrowding() {
+  const auto is_stream = [](const auto& each) { return each.second->exchange != nullptr; };
+  if (std::ranges::count_if(calls_, is_stream) >= 3) {
+    last_crowded_ = process_.Now();
+  }
+}
+
+void RpcPort::Erase(std::uint64_t id) {
+  if (is_tick_scheduled_) {
+    NoteCrowding();
+  }
+  calls_.erase(id);
 }
 
 void RpcPort::Receive(std::uint64_t id, std::string message) {
@@ -159,6 +278,14 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
   if (call == nullptr) {
     return;
   }
+  if (call->held.has_value()) {
+    call->held->push_back(std::move(message));
+    return;
+  }
+  if (!Admit(*call, message.size())) {
+    return;
+  }
+  call->has_message = true;
   if (network_.observer_ != nullptr) {
     network_.observer_(call->method->first, message);
   }
@@ -195,13 +322,14 @@ void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
   }
 }
 
-void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
+void RpcPort::Cancel(std::uint64_t id) { Erase(id); }
 
 std::string RpcPort::FindWaitingCall(bool requires_leader) const {
   static constexpr std::array kMethods = {"/Watch", "/LeaseKeepAlive", "/Lock", "/Campaign",
                                           "/Observe"};
   for (const auto& [id, call] : calls_) {
-    if (call->finished() || (requires_leader && call->Header("hasleader") != "true")) {
+    if (call->finished() || call->held.has_value() ||
+        (requires_leader && call->Header("hasleader") != "true")) {
       continue;
     }
     const std::string& path = call->method->first;
@@ -232,6 +360,10 @@ void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
 
 void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
   rpc::Call& call = *returned;
+  if (call.origin.stream == kCredentialCheck) {
+    EndCheck(call);
+    return;
+  }
   call.Complete();
   const bool is_read = reads_.erase(call.origin.connection) != 0;
   ServerCall* const open = Find(call.origin.connection);
@@ -247,6 +379,8 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
       last_timeout_ = network_.scheduler_.now();
     }
     open->unsent = returned;
+    open->last_read = process_.Now();
+    ScheduleTick();
     return;
   }
   if (call.status.ok()) {

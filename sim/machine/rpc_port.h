@@ -12,14 +12,19 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "server/node/rpc/call.h"
+#include "server/node/rpc/call_policy.h"
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
 
 namespace lockstep::sim {
+
+// The error text of a call whose client did not read in time.
+inline constexpr char kStreamReset[] = "stream reset";
 
 // Listens from construction until Close() or destruction.
 class RpcPort final : public server::rpc::CallReturn {
@@ -31,6 +36,13 @@ class RpcPort final : public server::rpc::CallReturn {
     std::function<void()> after_turn = [] {};  // called after a request was passed to its method
     // The flow-control window: a service waits once a client has this many unread bytes.
     std::size_t window_bytes = server::rpc::Client::kWritableBelowBytes;
+    // When a call is reset at a full window, its client loses the unread messages from the first larger one on.
+    std::size_t frame_bytes = 16 << 10;
+    server::rpc::ReadTimeouts timeouts = {};
+    // If set, watch streams without a certificate pass this check and the allowance, as on an anonymous connection.
+    std::function<void(std::string_view, std::unique_ptr<server::rpc::Call>)> check_credentials =
+        nullptr;
+    server::rpc::DeniedRequestAllowance denied_requests = {};
   };
 
   // REQUIRES: the address is free; `network` and `process` outlive the port; every unary call is returned before the
@@ -71,18 +83,29 @@ class RpcPort final : public server::rpc::CallReturn {
   void Acknowledge(std::uint64_t id, std::size_t bytes);
   void Cancel(std::uint64_t id);
 
+  void Erase(std::uint64_t id);
+  void NoteCrowding();
   // Null if the call has ended.
   ServerCall* Find(std::uint64_t id) const;
+  void CheckCredentials(ServerCall& call);
+  void EndCheck(const server::rpc::Call& check);
+  // Ends the call and returns false if its credentials have failed the check, and the allowance is used up.
+  bool Admit(ServerCall& call, std::size_t bytes);
+  // Applies the read timeouts from now on, for as long as any call has a full window.
+  void ScheduleTick();
+  void Tick();
   void Respond(const std::shared_ptr<server::rpc::Call>& returned);
 
   RpcNetwork& network_;
   Process& process_;
-  const Options options_;
+  Options options_;
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
   std::list<std::shared_ptr<server::rpc::Call>> returned_;      // until Respond()
   std::set<std::uint64_t> reads_;  // Range calls that have not been returned
   SimTime last_timeout_;
+  bool is_tick_scheduled_ = false;
+  Instant last_crowded_;  // when enough streams were open for one to wait for the memory of others
   // Shared with posted functions, which may outlive the port.
   const std::shared_ptr<bool> is_open_ = std::make_shared<bool>(true);
 };

@@ -22,6 +22,7 @@ sim_src += files(
   'scripts/library_lock_scripts.cc',
   'scripts/lock_scripts.cc',
   'scripts/maintenance_scripts.cc',
+  'scripts/reconnect_script.cc',
   'scripts/watch_scripts.cc',
   'store.cc',
   'user.cc',

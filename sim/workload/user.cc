@@ -140,7 +140,8 @@ std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view meth
   CountCall();
   world.snapshots += world.liveness.is_active() && method.ends_with("/Snapshot") ? 1U : 0U;
   net::CallParameters parameters;
-  if (OneIn(2)) {
+  required_leader_ = OneIn(2);
+  if (required_leader_) {
     parameters.headers.emplace_back("hasleader", "true");
   }
   has_short_deadline_ = false;

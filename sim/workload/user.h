@@ -140,7 +140,7 @@ class User {
   }
   // Opens a stream, sometimes with the header that requires a leader.
   std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
-  // Whether the last Call() had that header.
+  // Whether the last Call() or Open() had that header.
   bool required_leader() const { return required_leader_; }
   // Returns false if the stream has ended or `until` has passed.
   static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);

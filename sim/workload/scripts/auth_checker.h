@@ -82,6 +82,8 @@ class AuthChecker {
 
 // Sends `change` and checks the result. Its `password_hash` holds the plaintext password.
 void ChangeUsers(User& user, AuthChecker& checker, const kv::AuthChange& change);
+// Opens watches with an invalid token and no certificate, as jetcd does after a restart of its member.
+void ReconnectWithExpiredToken(User& user, AuthChecker& checker);
 
 }  // namespace lockstep::sim
 

@@ -481,6 +481,10 @@ void ActAsUser(User& user) {
     (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, checker);
     return;
   }
+  if (user.random.Child(1).Chance(1, 12)) {
+    ReconnectWithExpiredToken(user, checker);
+    return;
+  }
   checker.DrawIdentity();
   for (std::int64_t left = user.random.Between(1, 4); left > 0; --left) {
     kScripts[user.random.Below(std::size(kScripts))](user, checker);

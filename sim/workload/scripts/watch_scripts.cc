@@ -11,12 +11,14 @@
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
+#include "sim/workload/scripts/resume_rules.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr Property kWatchProperty = "watch-events";
+constexpr Property kResumptionProperty = "watch-resumption";
 
 pb::WatchCreateRequest DrawWatch(User& user) {
   pb::WatchCreateRequest create;
@@ -94,9 +96,7 @@ class WatchStream {
     if (!stream_->status().has_value() && user_.MustProgress(start_)) {
       Drain();
     }
-    if (const std::optional<net::CallStatus>& status = stream_->status()) {
-      user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
-    }
+    CheckEnding();
   }
 
   // Creates `watches`, and reads until the client must, or randomly decides to, switch members. A slow client seldom
@@ -126,9 +126,7 @@ class WatchStream {
         break;  // a node that does not know of its removal never catches up
       }
     }
-    if (const std::optional<net::CallStatus>& status = stream_->status()) {
-      user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
-    }
+    CheckEnding();
     return std::move(stream_);
   }
 
@@ -147,7 +145,8 @@ class WatchStream {
  private:
   struct Watch {
     pb::WatchCreateRequest request;
-    Revision next;                         // the first revision whose events are missing
+    Revision next;  // the first revision whose events are missing
+    ResumePoints resume;
     std::vector<mvccpb::Event> fragments;  // received so far for the next response
     bool is_cancelled = false;             // by the client
     bool is_compacted = false;
@@ -287,8 +286,12 @@ class WatchStream {
     const Revision next = request.start_revision() == 0
                               ? revision.Next()
                               : Revision{static_cast<std::uint64_t>(request.start_revision())};
+    ResumePoints resume(request.start_revision());
+    resume.Update(response);
     const bool is_new =
-        watches_.emplace(response.watch_id(), Watch{.request = request, .next = next}).second;
+        watches_
+            .emplace(response.watch_id(), Watch{.request = request, .next = next, .resume = resume})
+            .second;
     user_.Require(is_new && (request.watch_id() == 0 || request.watch_id() == response.watch_id()),
                   kWatchProperty, start_, "the watch has the wrong ID", response);
   }
@@ -306,6 +309,7 @@ class WatchStream {
       user_.Require(watch.fragments.empty(), kWatchProperty, start_,
                     "a progress notification comes between fragments", response);
       watch.next = std::max(watch.next, revision.Next());
+      watch.resume.Update(response);
     }
   }
 
@@ -338,6 +342,39 @@ class WatchStream {
                            watch.next));
     }
     watch.next = revision.Next();
+    watch.resume.Update(response);
+  }
+
+  // Once the member has ended the stream, each client library must be able to resume without a gap.
+  void CheckEnding() const {
+    const std::optional<net::CallStatus>& status = stream_->status();
+    if (!status.has_value()) {
+      return;
+    }
+    const EtcdError error = Classify(*status);
+    if (status->text != kStreamReset) {  // the port checks its resets
+      user_.CheckUnavailable(start_, *status, error, pb::WatchRequest());
+    }
+    user_.Require(
+        LibrariesResumeAfter(*status) || (error == EtcdError::kNoLeader && user_.required_leader()),
+        kResumptionProperty, start_,
+        "client libraries do not resume after \"" + status->text + "\"", pb::WatchRequest());
+    if (status->text == "connection timed out") {
+      return;  // the simulated network also breaks between messages that share a frame
+    }
+    for (const auto& [id, watch] : watches_) {
+      for (const auto& [library, next] : watch.resume.ByLibrary()) {
+        const auto skipped = EventsDue(
+            watch,
+            std::min(user_.store().revision(), Revision{static_cast<std::uint64_t>(next - 1)}));
+        if (!skipped.empty() && !watch.is_compacted && !watch.is_cancelled) {
+          user_.Fail(kResumptionProperty,
+                     absl::StrCat("lost its watch stream on node ", start_.member.value, " (",
+                                  status->text, "), and ", library, " would resume at revision ",
+                                  next, " without ", Describe(KeyChangeOf(skipped.front()))));
+        }
+      }
+    }
   }
 
   [[noreturn]] void Fail(const Watch& watch, const WatchMismatch& mismatch) const {
@@ -434,7 +471,7 @@ void WatchUntilKilled(User& user) {
   const absl::Cleanup unregister = [&user] { user.world.watchers.erase(user.number); };
 
   // Streams that stay open and are never read must delay no other client. With the tiny budgets of own_limits they
-  // may, until a read timeout of the real transport ends them (docs/reference/memory.md).
+  // may, until the port resets them.
   std::vector<std::unique_ptr<net::CallStream>> abandoned;
   for (;; user.world.probes.Count(Probe::kWatchResumed)) {
     std::unique_ptr<net::CallStream> left = stream.emplace(user).RunLasting(watches, is_slow);
