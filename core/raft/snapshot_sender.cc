@@ -37,7 +37,11 @@ void SnapshotSender::RequestChunks(const Node& node, Index covered,
     if (!is_open()) {
       view_ = View{.number = ++last_number_, .keeps_log_after = covered};
     }
-    view_->used = node.now();
+    // Repeating the first chunk is no use of the view. A follower that keeps rejecting the snapshot would otherwise pin
+    // the leader's files forever, and never get a newer, smaller one.
+    if (offset != 0 || !position()) {
+      view_->used = node.now();
+    }
     wanted.push_back({.peer = peer,
                       .view = view_->number,
                       .offset = offset,
@@ -66,7 +70,10 @@ bool SnapshotSender::ChunkRead(const SnapshotPart& chunk) {
 void SnapshotSender::ChunkSent(const Node& node, const SnapshotPart& chunk) {
   next_chunk_ = std::max(next_chunk_, node.now()) +
                 TimeFor(chunk.data.size(), node.config().snapshot_bytes_per_second);
-  view_->used = next_chunk_;
+  const bool repeats_first = chunk.offset == 0 && view_->sent_to != 0;
+  view_->used = repeats_first ? view_->used + TimeFor(chunk.data.size(),
+                                                      node.config().snapshot_bytes_per_second)
+                              : next_chunk_;
   if (chunk.offset >= view_->sent_to) {
     view_->bytes_sent += chunk.data.size();
     view_->sent_to = chunk.next == 0 ? std::numeric_limits<std::uint64_t>::max() : chunk.next;
