@@ -20,6 +20,7 @@ struct DiskSpace {
   // By which the log may still grow, if it has a directory of its own.
   std::optional<std::uint64_t> log_free_bytes = std::nullopt;
   std::uint64_t value_file_bytes = 0;  // of the value files beside state.db
+  std::uint64_t dead_bytes = 0;  // in state.db and the value files: free pages and deleted rows
 
   friend bool operator==(const DiskSpace&, const DiskSpace&) = default;
 };

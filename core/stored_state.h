@@ -44,6 +44,7 @@ struct Checkpoint {
 struct ReceivedPart {
   CheckpointId id;
   raft::SnapshotPart part;
+  std::uint64_t reserve_bytes = 0;  // the chunk is rejected if it would leave less disk space
 };
 
 // Deletes the staged snapshot chunks from state.db.

@@ -18,6 +18,9 @@
 
 namespace lockstep::storage {
 
+// The result of one step of defragmentation. After kDone or kNoSpace, the next step begins another one.
+enum class DefragmentResult : std::uint8_t { kInProgress, kDone, kNoSpace };
+
 // Save() is called by one thread, LoadValues() by one for each loader, and the others, but for Space(), by a further one,
 // at the same time.
 class Disk {
@@ -31,8 +34,9 @@ class Disk {
   virtual absl::Status Store(const kv::Delta& delta) = 0;
 
   // Keeps a part of a snapshot in state.db, and makes the snapshot its data with the last one; in
-  // one transaction, durably.
-  virtual absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part) = 0;
+  // one transaction, durably. Rejects a snapshot that does not fit beside the disk's reserve.
+  virtual absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
+                                                std::uint64_t reserve_bytes) = 0;
   // Removes what is kept.
   virtual absl::Status ForgetParts() = 0;
 
@@ -45,6 +49,8 @@ class Disk {
                                                         std::size_t loader) = 0;
 
   virtual absl::Status Maintain(const Maintenance& maintenance) = 0;
+  // See StateStore::Defragment().
+  virtual absl::StatusOr<DefragmentResult> Defragment() = 0;
 
   // What room there is. Any thread; takes microseconds.
   virtual DiskSpace Space() const = 0;

@@ -178,6 +178,7 @@ absl::StatusOr<NodeStore> NodeStore::Open(NodeFiles files, const FirstStart& fir
   }
   LOCKSTEP_RETURN_IF_ERROR(files.log.StartWriting());
   LOCKSTEP_RETURN_IF_ERROR(files.state.StartWriting());
+  files.stored.received = files.state.received();
   return NodeStore(std::move(files));
 }
 

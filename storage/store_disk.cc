@@ -28,6 +28,7 @@ absl::Status StoreDisk::MeasureStateFile(absl::Status status) {
   reusable_bytes_ = space.reusable_bytes;
   pending_bytes_ = space.pending_bytes;
   value_file_bytes_ = space.value_file_bytes;
+  dead_bytes_ = space.dead_bytes;
   return absl::OkStatus();
 }
 
@@ -36,6 +37,7 @@ DiskSpace StoreDisk::WithState(DiskSpace space) const {
   space.state_free_bytes =
       std::min(reusable_bytes_.load(), kReusableBytesPerDiskByte * space.free_bytes);
   space.value_file_bytes = value_file_bytes_;
+  space.dead_bytes = dead_bytes_;
   return space;
 }
 
@@ -44,13 +46,14 @@ StateStore& StoreDisk::StateToWrite() {
   return store_.state();
 }
 
-absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part) {
-  absl::StatusOr<PartOutcome> outcome = StateToWrite().StorePart(part);
+absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part,
+                                                 std::uint64_t reserve_bytes) {
+  absl::StatusOr<PartOutcome> outcome = StateToWrite().StorePart(part, reserve_bytes);
   LOCKSTEP_RETURN_IF_ERROR(MeasureStateFile(outcome.status()));
   return outcome;
 }
 
-absl::Status StoreDisk::ForgetParts() { return MeasureStateFile(store_.state().ForgetParts()); }
+absl::Status StoreDisk::ForgetParts() { return MeasureStateFile(StateToWrite().ForgetParts()); }
 
 absl::StatusOr<raft::SnapshotPart> StoreDisk::ReadPart(const raft::PartWanted& wanted) {
   return store_.state().ReadPart(wanted);
@@ -63,6 +66,12 @@ absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::ui
 
 absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {
   return MeasureStateFile(StateToWrite().Maintain(maintenance));
+}
+
+absl::StatusOr<DefragmentResult> StoreDisk::Defragment() {
+  absl::StatusOr<DefragmentResult> result = StateToWrite().Defragment();
+  LOCKSTEP_RETURN_IF_ERROR(MeasureStateFile(result.status()));
+  return result;
 }
 
 absl::Status StoreDisk::CloseView() { return store_.state().CloseView(); }

@@ -24,7 +24,8 @@ class StoreDisk : public Disk {
 
   absl::Status Save(const std::vector<raft::Write>& writes) final;
   absl::Status Store(const kv::Delta& delta) final;
-  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part) final;
+  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
+                                        std::uint64_t reserve_bytes) final;
   absl::Status ForgetParts() final;  // deletes the chunks received so far
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
   absl::Status CloseView() final;  // ends the read transaction of ReadPart()
@@ -32,6 +33,7 @@ class StoreDisk : public Disk {
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader) final;
   absl::Status Maintain(const Maintenance& maintenance) final;
+  absl::StatusOr<DefragmentResult> Defragment() final;
 
  protected:
   // Adjusts the file system's free space for the reusable pages and the pending growth of state.db. Thread-safe.
@@ -47,9 +49,10 @@ class StoreDisk : public Disk {
   StateStore& StateToWrite();
 
   NodeStore& store_;
-  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these three are for WithState()
+  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // these four are for WithState()
   std::atomic<std::uint64_t> pending_bytes_ = 0;
   std::atomic<std::uint64_t> value_file_bytes_ = 0;
+  std::atomic<std::uint64_t> dead_bytes_ = 0;
 };
 
 }  // namespace lockstep::storage

@@ -17,7 +17,8 @@
 //   (2) The tables, the identity and the first rows are made in one transaction: a file without
 //       tables holds nothing, and nothing is lost by making them again.
 //   (3) The write-ahead log is emptied before the first write of a process, so that all of its
-//       frames were written in order by one process.
+//       frames were written in order by one process. If the disk is too full for that, it is cut after
+//       its last transaction instead.
 //   (4) Before that, and before any other change, a process writes again what it has read there.
 //       After a sync that failed the system goes on showing what the disk never got: moved into
 //       the file from such a log, pages would stay there after a power cut, and the log's frames

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "storage/file/raw_file.h"
+#include "storage/sqlite/wal_check.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -50,10 +52,36 @@ std::uint64_t PagesToShrink(const PageCounts& pages, std::uint64_t disk_free_byt
   if (pages.free <= kFreePagesKept || (pages.free <= pages.all / 4 && is_reusable)) {
     return 0;
   }
+  return PagesToShrinkFully(pages, disk_free_bytes);
+}
+
+std::uint64_t PagesToShrinkFully(const PageCounts& pages, std::uint64_t disk_free_bytes) {
   // SQLite may search its whole list of free pages for each page that it frees.
   constexpr std::uint64_t kSearchedPages = std::uint64_t{1} << 30;
   return std::min(std::clamp<std::uint64_t>(kSearchedPages / pages.free, 256, 4096),
                   OptionalWriteBytes(disk_free_bytes) / pages.page_bytes);
+}
+
+absl::Status TruncateRedundantTails(const Connection& connection, std::uint64_t frames) {
+  const auto open = [&](const char* suffix, RawFile::Kind kind) {
+    return RawFile::Open(connection.path() + suffix, connection.vfs(), kind,
+                         RawFile::Access::kReadAndWrite);
+  };
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto wal, open("-wal", RawFile::Kind::kWal));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto database, open("", RawFile::Kind::kDatabase));
+  if (!wal.has_value() || !database.has_value()) {
+    return absl::DataLossError(connection.path() + ": deleted while in use");
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t page_bytes,
+                            connection.QueryInteger("PRAGMA page_size"));
+  LOCKSTEP_RETURN_IF_ERROR(wal->Truncate(WalSizeOf(frames, page_bytes)));
+  LOCKSTEP_RETURN_IF_ERROR(wal->Sync());
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto replaced, PagesInWal(*wal, frames, page_bytes));
+  std::uint64_t pages = database->size_bytes() / page_bytes;
+  while (pages > 1 && replaced.contains(pages)) {
+    --pages;
+  }
+  return database->Truncate(pages * page_bytes);
 }
 
 absl::Status Shrink(const Connection& connection, std::uint64_t pages) {

@@ -48,7 +48,15 @@ absl::Status EnableShrinking(const Connection& connection);
 // be reused. Each of them may be copied to the write-ahead log first.
 std::uint64_t PagesToShrink(const PageCounts& pages, std::uint64_t disk_free_bytes);
 
-// Frees pages at the end of the file, in a transaction of its own. The file shrinks when its write-ahead log is moved
+// The same for a file that is to lose all its free pages. REQUIRES: pages.free > 0.
+std::uint64_t PagesToShrinkFully(const PageCounts& pages, std::uint64_t disk_free_bytes);
+
+// Frees disk space without needing any: truncates the write-ahead log after its `frames` committed frames, and the
+// database before those of its last pages that these frames replace.
+// REQUIRES: the frames are durable; `connection` has the exclusive lock, and has completed no checkpoint.
+absl::Status TruncateRedundantTails(const Connection& connection, std::uint64_t frames);
+
+// Frees pages at the end of the file, in the open transaction or its own. The file shrinks when its write-ahead log is moved
 // into it. REQUIRES: pages > 0.
 absl::Status Shrink(const Connection& connection, std::uint64_t pages);
 

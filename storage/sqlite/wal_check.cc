@@ -157,4 +157,20 @@ absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64
   return wal.Sync();
 }
 
+absl::StatusOr<std::set<std::uint64_t>> PagesInWal(const RawFile& wal, std::uint64_t frames,
+                                                   std::uint64_t page_bytes) {
+  std::set<std::uint64_t> pages;
+  std::string number;
+  for (std::uint64_t frame = 0;
+       frame < frames && WalSizeOf(frame + 1, page_bytes) <= wal.size_bytes(); ++frame) {
+    LOCKSTEP_RETURN_IF_ERROR(wal.ReadAll(WalSizeOf(frame, page_bytes), 4, &number));
+    pages.insert(BigEndian(number, 0));
+  }
+  return pages;
+}
+
+std::uint64_t WalSizeOf(std::uint64_t frames, std::uint64_t page_bytes) {
+  return kWalHeaderBytes + frames * (kFrameHeaderBytes + page_bytes);
+}
+
 }  // namespace lockstep::storage

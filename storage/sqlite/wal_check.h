@@ -19,6 +19,7 @@
 #define LOCKSTEP_STORAGE_SQLITE_WAL_CHECK_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -36,6 +37,13 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
 // stored before stay. DataLoss, and nothing wrong is written, if a frame is not read as CheckWal()
 // has found it. REQUIRES: `wal` is opened for writing; frames > 0.
 absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64_t frames);
+
+// Returns the numbers of the pages in the first `frames` frames.
+absl::StatusOr<std::set<std::uint64_t>> PagesInWal(const RawFile& wal, std::uint64_t frames,
+                                                   std::uint64_t page_bytes);
+
+// Returns the size of a write-ahead log with this number of frames.
+std::uint64_t WalSizeOf(std::uint64_t frames, std::uint64_t page_bytes);
 
 }  // namespace lockstep::storage
 

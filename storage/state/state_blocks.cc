@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
 #include "core/base/compression.h"
+#include "storage/sqlite/free_space.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -19,6 +20,8 @@ namespace {
 constexpr std::size_t kBytesLeftMin = kBlockBytes / 4;
 // Blocks whose sizes differ by more than this factor are not merged, to avoid rewriting the larger one.
 constexpr std::size_t kMergeRatioMax = 4;
+// Neighbours are rewritten together, so that their rows fill whole blocks.
+constexpr std::size_t kRunBytes = 16 * kBlockBytes;
 
 bool IsSparse(const StateBlock& block) {
   return block.file == 0 && block.bytes_in_use < block.bytes / 4;
@@ -68,8 +71,10 @@ BlockWriter::BlockWriter(const Connection& connection, Side side, ValueFileSet* 
       delete_bitmap_(connection.Declare(Of(side, "DELETE FROM gone@ WHERE id = ?"))) {}
 
 void BlockWriter::Resume(StateBlockMap blocks) {
+  inline_bytes_ = inline_live_bytes_ = 0;
   blocks_ = std::move(blocks);
   for (const auto& [id, block] : blocks_) {
+    CountInline(block);
     if (block.file != 0) {
       files_->AddBlock(block.file, id, block.bytes_in_use);
     } else if (IsSparse(block)) {
@@ -107,6 +112,7 @@ absl::Status BlockWriter::Flush() {
   pending_values_.clear();
   // Copy instead of moving, so that the stored block has no spare capacity.
   blocks_.emplace(id, pending_);
+  CountInline(pending_);
   pending_ = {};
   changed_.insert(id);
   return absl::OkStatus();
@@ -136,6 +142,15 @@ absl::StatusOr<std::uint64_t> BlockWriter::WriteValues(std::uint64_t block) {
 void BlockWriter::Release(const StateBlock& block, std::uint64_t bytes) {
   if (block.file != 0) {
     files_->Release(block.file, bytes);
+  } else {
+    inline_live_bytes_ -= bytes;
+  }
+}
+
+void BlockWriter::CountInline(const StateBlock& block) {
+  if (block.file == 0) {
+    inline_bytes_ += block.bytes;
+    inline_live_bytes_ += block.bytes_in_use;
   }
 }
 
@@ -159,8 +174,6 @@ absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t compact_by
 }
 
 absl::Status BlockWriter::Clean(std::uint32_t file) {
-  // Neighbours are rewritten together, so that their rows fill whole blocks.
-  constexpr std::size_t kRunBytes = 16 * kBlockBytes;
   for (const std::uint64_t block : files_->BlocksOf(file)) {
     const BlockIterator first = blocks_.find(block);
     BlockIterator last = first;
@@ -173,12 +186,85 @@ absl::Status BlockWriter::Clean(std::uint32_t file) {
   return absl::OkStatus();
 }
 
+void BlockWriter::QueueFragmented() {
+  fragmented_.clear();
+  for (const auto& [id, block] : blocks_) {
+    if (block.file == 0 && block.bytes_in_use != block.bytes) {
+      fragmented_.push_back({id, 0});
+    }
+  }
+  for (const std::uint32_t file : files_->FilesToDefragment()) {
+    const std::vector<std::uint64_t>& ids = files_->BlocksOf(file);
+    for (const std::uint64_t id : std::set<std::uint64_t>(ids.begin(), ids.end())) {
+      fragmented_.push_back({id, file});
+    }
+  }
+}
+
+BlockWriter::RewritePlan BlockWriter::TakeFragmented(std::uint64_t bytes,
+                                                     std::uint64_t disk_free_bytes,
+                                                     std::uint64_t page_bytes) {
+  constexpr std::uint64_t kTablesPerBlock = 3;
+  RewritePlan plan;
+  for (std::uint64_t written = 0; !fragmented_.empty() && written < bytes;
+       fragmented_.pop_front()) {
+    const QueuedBlock next = fragmented_.front();
+    const auto it = blocks_.find(next.id);
+    if (it == blocks_.end() || it->second.file != next.file) {
+      continue;
+    }
+    written += it->second.bytes_in_use + kTablesPerBlock * page_bytes;
+    // A value file frees nothing until all its blocks have moved.
+    if (written > OptionalWriteBytes(disk_free_bytes) ||
+        (next.file != 0 && files_->LiveDiskBytes(next.file) > disk_free_bytes / 2)) {
+      break;
+    }
+    plan.blocks.push_back(next.id);
+    plan.bytes += it->second.bytes_in_use;
+  }
+  return plan;
+}
+
+absl::Status BlockWriter::Defragment(const RewritePlan& plan) {
+  for (auto id = plan.blocks.begin(); id != plan.blocks.end();) {
+    const auto first = blocks_.find(*id);
+    CORE_ASSERT(first != blocks_.end());
+    auto last = first;
+    for (std::size_t bytes = 0; id != plan.blocks.end() && last != blocks_.end() &&
+                                last->first == *id && bytes < kRunBytes;
+         ++last, ++id) {
+      bytes += last->second.bytes_in_use;
+    }
+    LOCKSTEP_RETURN_IF_ERROR(Rewrite(first, last, {}));
+  }
+  return absl::OkStatus();
+}
+
+std::uint64_t BlockWriter::DeadBytes(std::uint64_t used_bytes) const {
+  return DeadShare(std::min(used_bytes, inline_bytes_), inline_live_bytes_, inline_bytes_);
+}
+
+absl::Status BlockWriter::VerifyFileIdentities() {
+  // The last block, because two checkpoints that begin at the same entry have equal first blocks.
+  std::map<std::uint32_t, BlockIterator> last_blocks;
+  for (auto it = blocks_.begin(); it != blocks_.end(); ++it) {
+    last_blocks[it->second.file] = it;
+  }
+  last_blocks.erase(0);
+  for (const auto& [file, block] : last_blocks) {
+    LOCKSTEP_RETURN_IF_ERROR(ReadBlock(block));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BlockWriter::Clear() {
   for (const auto& [id, block] : blocks_) {
     Release(block, block.bytes_in_use);
   }
   blocks_.clear();
   deferred_.clear();
+  fragmented_.clear();
+  inline_bytes_ = 0;
   // SQLite does not write the pages that this frees.
   for (const char* table : {"gone@", "values@", "index@"}) {
     LOCKSTEP_RETURN_IF_ERROR(connection_->Execute("DELETE FROM " + Of(side_, table)));
@@ -227,20 +313,24 @@ absl::Status BlockWriter::Insert(const kv::Delta& delta) {
   return absl::OkStatus();
 }
 
+absl::Status BlockWriter::ReadBlock(BlockIterator it) {
+  cursor_.Seek(it->first);
+  const absl::StatusOr<bool> found = cursor_.Next();
+  cursor_.Stop();
+  LOCKSTEP_RETURN_IF_ERROR(found.status());
+  if (!*found || cursor_.id() != it->first || cursor_.rows().size() != it->second.rows.size()) {
+    return CorruptBlock(*connection_, side_, "index@", it->first, "missing");
+  }
+  return cursor_.ReadValues();
+}
+
 absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
                                   const std::vector<kv::SplitRow>& added) {
   std::deque<std::string> contents;  // `rows` point into them
   std::vector<kv::SplitRow> rows;
   for (BlockIterator it = first; it != last; ++it) {
     const StateBlock& block = it->second;
-    cursor_.Seek(it->first);
-    const absl::StatusOr<bool> found = cursor_.Next();
-    cursor_.Stop();
-    LOCKSTEP_RETURN_IF_ERROR(found.status());
-    if (!*found || cursor_.id() != it->first || cursor_.rows().size() != block.rows.size()) {
-      return CorruptBlock(*connection_, side_, "index@", it->first, "missing");
-    }
-    LOCKSTEP_RETURN_IF_ERROR(cursor_.ReadValues());
+    LOCKSTEP_RETURN_IF_ERROR(ReadBlock(it));
     // The reservation keeps the views into `content` valid.
     std::string& content = contents.emplace_back();
     content.reserve(block.bytes_in_use);
@@ -278,6 +368,7 @@ absl::Status BlockWriter::Rewrite(BlockIterator first, BlockIterator last,
 absl::Status BlockWriter::Delete(BlockIterator first, BlockIterator last) {
   for (BlockIterator it = first; it != last; ++it) {
     Release(it->second, it->second.bytes_in_use);
+    inline_bytes_ -= it->second.file == 0 ? it->second.bytes : 0;
     for (Statement* statement : {&delete_, &delete_values_}) {
       statement->Bind(1, StoredBlockId(it->first));
       LOCKSTEP_RETURN_IF_ERROR(statement->Run());

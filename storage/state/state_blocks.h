@@ -14,6 +14,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <limits>
 #include <map>
 #include <set>
@@ -80,6 +81,24 @@ class BlockWriter {
   // Rewrites the live rows of a value file, which is unused afterwards.
   absl::Status Clean(std::uint32_t file);
 
+  // Queues the blocks that have deleted rows, and all blocks of value files that may have some. Needs no transaction.
+  void QueueFragmented();
+  struct RewritePlan {
+    std::vector<std::uint64_t> blocks;
+    std::uint64_t bytes = 0;  // of their live rows
+  };
+  // Dequeues blocks whose rewriting writes about `bytes`, but only as many as a disk with `disk_free_bytes` can take.
+  RewritePlan TakeFragmented(std::uint64_t bytes, std::uint64_t disk_free_bytes,
+                             std::uint64_t page_bytes);
+  bool has_fragmented() const { return !fragmented_.empty(); }
+  absl::Status Defragment(const RewritePlan& plan);
+
+  // Estimates the deleted rows' share of `used_bytes`, the pages of state.db that are not free.
+  std::uint64_t DeadBytes(std::uint64_t used_bytes) const;
+
+  // Verifies one block of each value file, which tells the file from another of the same name. Needs no transaction.
+  absl::Status VerifyFileIdentities();
+
   // Removes all rows.
   absl::Status Clear();
 
@@ -92,6 +111,9 @@ class BlockWriter {
   // Writes the pending values, and returns the column values_checksum.
   absl::StatusOr<std::uint64_t> WriteValues(std::uint64_t block);
   void Release(const StateBlock& block, std::uint64_t bytes);
+  // Loads a block with its values into cursor_.
+  absl::Status ReadBlock(BlockIterator it);
+  void CountInline(const StateBlock& block);
   // Rebuilds the blocks [first, last) from their live rows and `added`, whose IDs lie within their range.
   absl::Status Rewrite(BlockIterator first, BlockIterator last,
                        const std::vector<kv::SplitRow>& added);
@@ -115,6 +137,14 @@ class BlockWriter {
   StateBlockMap blocks_;
   std::set<std::uint64_t> changed_;   // blocks that Apply() has changed
   std::set<std::uint64_t> deferred_;  // blocks that may violate INVARIANT 3
+  struct QueuedBlock {
+    std::uint64_t id = 0;
+    std::uint32_t file = 0;  // if the block has another one by now, it has been rewritten
+  };
+  std::deque<QueuedBlock> fragmented_;
+  // The totals of the blocks without a value file.
+  std::uint64_t inline_bytes_ = 0;
+  std::uint64_t inline_live_bytes_ = 0;
   // The block that Append() fills.
   StateBlock pending_;
   std::string pending_index_;

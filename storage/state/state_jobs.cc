@@ -21,7 +21,8 @@ absl::StatusOr<StateResult> Do(Checkpoint& checkpoint, Disk& disk) {
 }
 
 absl::StatusOr<StateResult> Do(const ReceivedPart& received, Disk& disk) {
-  LOCKSTEP_ASSIGN_OR_RETURN(PartOutcome outcome, disk.StorePart(received.part));
+  LOCKSTEP_ASSIGN_OR_RETURN(PartOutcome outcome,
+                            disk.StorePart(received.part, received.reserve_bytes));
   return PartStored{received.id, std::move(outcome)};
 }
 
@@ -44,6 +45,11 @@ absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
 
 absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
   return ErrorOr(disk.Maintain(maintenance), Maintained{});
+}
+
+absl::StatusOr<StateResult> Do(const DefragmentStep&, Disk& disk) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const DefragmentResult result, disk.Defragment());
+  return StateResult(result);
 }
 
 }  // namespace

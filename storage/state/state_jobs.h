@@ -18,8 +18,9 @@ namespace lockstep::storage {
 
 // Closes the read transaction from which snapshot chunks were read.
 struct CloseView {};
+struct DefragmentStep {};
 
-using StateJob = std::variant<StateWrite, CloseView, raft::PartWanted, Maintenance>;
+using StateJob = std::variant<StateWrite, CloseView, raft::PartWanted, Maintenance, DefragmentStep>;
 
 // Moves the work on state.db out of `effects`, in execution order.
 std::vector<StateJob> TakeStateJobs(Effects& effects);
@@ -34,7 +35,8 @@ struct PartRead {
 };
 struct Maintained {};  // a step of scrubbing and freeing space is complete
 // The result of a job for the replica. A CheckpointId means that the checkpoint is stored.
-using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained>;
+using StateResult =
+    std::variant<std::monostate, CheckpointId, PartStored, PartRead, Maintained, DefragmentResult>;
 
 // Runs one job, and consumes the deltas of a checkpoint. An error is fatal for the node.
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);

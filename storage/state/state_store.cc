@@ -12,9 +12,11 @@
 #include "storage/migrate/state_format_6.h"
 #include "storage/migrate/state_migration.h"
 #include "storage/snapshot/chunk_compression.h"
+#include "storage/snapshot/snapshot_space.h"
 #include "storage/snapshot/state_view.h"
 #include "storage/sqlite/database_file.h"
 #include "storage/sqlite/free_space.h"
+#include "storage/sqlite/page_eraser.h"
 #include "storage/sqlite/sqlite.h"
 #include "storage/state/state_blocks.h"
 #include "storage/state/state_rows.h"
@@ -31,6 +33,8 @@ constexpr std::uint64_t kWalPagesWorthMoving = 1000;
 constexpr std::uint64_t kLoadWaitMs = 50;
 // A step of maintenance cleans about this much. A checkpoint cleans half as much as it adds, which keeps up with it.
 constexpr std::uint64_t kCleanedBytesPerStep = 16 << 20;
+// A step of defragmentation rewrites about this many pages, 8 MiB, or erases in as many.
+constexpr std::uint64_t kDefragmentedPagesPerStep = 2048;
 
 struct Statements {
   explicit Statements(const Connection& connection)
@@ -100,7 +104,8 @@ class StateStore::Impl {
   absl::Status StartWriting();
   absl::Status Lower(Release release);
   absl::Status Apply(const kv::Delta& delta);
-  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part);
+  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
+                                        std::uint64_t reserve_bytes);
   raft::ReceivedParts received() const { return stored_.received; }
   absl::Status ForgetParts();
   absl::Status EmptyWal();
@@ -109,6 +114,7 @@ class StateStore::Impl {
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader);
   absl::Status Maintain(const Maintenance& maintenance);
+  absl::StatusOr<DefragmentResult> Defragment();
   absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
 
  private:
@@ -118,19 +124,26 @@ class StateStore::Impl {
   absl::StatusOr<kv::Image> TryLoad();
   absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(std::uint64_t verified_bytes_max);
   absl::Status TryStartWriting();
+  // Makes space for the write-ahead log of the previous process, if the disk cannot take it.
+  absl::Status MakeSpaceForWal();
   // Gives the file today's format.
   absl::Status Lift();
   absl::Status TryLower(const Format& format);
   absl::Status Scrub(std::uint64_t bytes);
   absl::Status TryMaintain(const Maintenance& maintenance);
+  absl::StatusOr<DefragmentResult> TryDefragment();
+  absl::Status RewriteBlocks(const BlockWriter::RewritePlan& plan);
   // `cleaned_bytes` is in addition to the delta's own share.
   absl::Status TryApply(const kv::Delta& delta, std::uint64_t cleaned_bytes = 0);
   ValueFileSet::Cleaning PlanCleaning(std::uint64_t bytes) const {
     return statements_->files.PlanCleaning(
         {bytes, 4 * TidyBytesMax(), is_disk_short_, /*is_busy=*/idle_steps_ == 0});
   }
-  absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part);
+  absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part,
+                                           std::uint64_t reserve_bytes);
   absl::Status TryForgetParts();
+  // Abandons the received chunks, and drops enough of them for `wal_frames` and for TryForgetParts() to fit the disk.
+  absl::Status DropLastParts(std::uint64_t wal_frames);
   absl::StatusOr<Transaction> Begin();
   // Makes what `stored` says durable together with all that the transaction has written.
   absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
@@ -170,8 +183,11 @@ class StateStore::Impl {
   std::uint64_t disk_free_bytes_ = std::numeric_limits<std::uint64_t>::max();
   std::uint64_t value_file_bytes_min_ = std::numeric_limits<std::uint64_t>::max();
   bool is_disk_short_ = false;
-  bool is_pinned_ = false;  // a reader has prevented the last RestartWal()
-  PageCounts moved_;        // when the write-ahead log was last moved into the file
+  bool is_pinned_ = false;            // a reader has prevented the last RestartWal()
+  PageCounts moved_;                  // when the write-ahead log was last moved into the file
+  std::optional<PageEraser> eraser_;  // set during a defragmentation
+  int stuck_steps_ = 0;               // of it, in a row, for lack of space
+  SnapshotSpace snapshot_space_;
 
   absl::Status failure_;
 
@@ -316,6 +332,7 @@ absl::Status StateStore::Impl::StartWriting() {
 // shares the file.
 absl::Status StateStore::Impl::TryStartWriting() {
   const std::string path = writer_->path();
+  LOCKSTEP_RETURN_IF_ERROR(MakeSpaceForWal());
   // INVARIANT 3 of storage/sqlite/database_file.h.
   LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetKeepWalOnClose(false));
@@ -331,6 +348,7 @@ absl::Status StateStore::Impl::TryStartWriting() {
   statements_ = std::make_unique<Statements>(*writer_);
   statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
   LOCKSTEP_RETURN_IF_ERROR(statements_->files.Measure());
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).VerifyFileIdentities());
   if (format_ != &StateFormat()) {
     const absl::Status lifted = Lift();
     if (absl::IsResourceExhausted(lifted) && found_format_ < StateFormat7().version) {
@@ -342,9 +360,25 @@ absl::Status StateStore::Impl::TryStartWriting() {
     LOCKSTEP_RETURN_IF_ERROR(lifted);
   }
   LOCKSTEP_RETURN_IF_ERROR(NoteWalMoved());
+  if (stored_.received_rows > 0 && stored_.received == raft::ReceivedParts()) {
+    LOCKSTEP_RETURN_IF_ERROR(TryForgetParts());
+  }
   // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_blocks, HasContent(path + kBlocksSuffix, vfs_));
   return has_blocks ? RawFile::Delete(path + kBlocksSuffix, vfs_) : absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::MakeSpaceForWal() {
+  if (stored_.received_rows == 0 || wal_frames_.value_or(0) == 0) {
+    return absl::OkStatus();
+  }
+  if (absl::Status moved = writer_->CheckpointWal(); !absl::IsResourceExhausted(moved)) {
+    return moved;
+  }
+  // Nothing follows the durable frames then, so that this process may append to them.
+  const std::uint64_t frames = *std::exchange(wal_frames_, std::nullopt);
+  LOCKSTEP_RETURN_IF_ERROR(TruncateRedundantTails(*writer_, frames));
+  return DropLastParts(frames);
 }
 
 absl::Status StateStore::Impl::Lift() {
@@ -444,13 +478,79 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
   return has_shrunk || tidies ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
 }
 
+absl::StatusOr<DefragmentResult> StateStore::Impl::Defragment() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  if (!eraser_.has_value()) {
+    eraser_.emplace();
+    stuck_steps_ = 0;
+    statements_->At(stored_.side).QueueFragmented();
+  }
+  absl::StatusOr<DefragmentResult> result = TryDefragment();
+  LOCKSTEP_RETURN_IF_ERROR(Remember(result.status()));
+  if (*result != DefragmentResult::kInProgress) {
+    eraser_.reset();
+  }
+  return result;
+}
+
+// Deleted rows remain in their blocks, then in free pages and the unused bytes of others, and in the write-ahead log.
+absl::StatusOr<DefragmentResult> StateStore::Impl::TryDefragment() {
+  LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
+  if (is_pinned_) {
+    return DefragmentResult::kInProgress;
+  }
+  BlockWriter& blocks = statements_->At(stored_.side);
+  const BlockWriter::RewritePlan plan = blocks.TakeFragmented(
+      kDefragmentedPagesPerStep * moved_.page_bytes, disk_free_bytes_, moved_.page_bytes);
+  LOCKSTEP_RETURN_IF_ERROR(plan.blocks.empty() ? absl::OkStatus() : RewriteBlocks(plan));
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  const std::uint64_t to_shrink =
+      pages.free == 0 || TidyBytesMax() == 0 ? 0 : PagesToShrinkFully(pages, disk_free_bytes_);
+  LOCKSTEP_RETURN_IF_ERROR(to_shrink == 0 ? absl::OkStatus() : Shrink(*writer_, to_shrink));
+  LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kTruncated));
+  if (is_pinned_) {
+    return DefragmentResult::kInProgress;
+  }
+  if (blocks.has_fragmented() || moved_.free > 0) {
+    // Emptying the write-ahead log may have freed space, which only the next step knows.
+    stuck_steps_ = plan.blocks.empty() && to_shrink == 0 ? stuck_steps_ + 1 : 0;
+    return stuck_steps_ < 2 ? DefragmentResult::kInProgress : DefragmentResult::kNoSpace;
+  }
+  // On a copy-on-write file system, overwriting takes space too.
+  const std::uint64_t to_erase = std::clamp<std::uint64_t>(
+      OptionalWriteBytes(disk_free_bytes_) / moved_.page_bytes, 1, kDefragmentedPagesPerStep);
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_erased, eraser_->Step(*writer_, moved_, to_erase));
+  if (!is_erased) {
+    return DefragmentResult::kInProgress;
+  }
+  // Syncs the directory too, so that a power cut brings back neither the frames nor a value file.
+  LOCKSTEP_ASSIGN_OR_RETURN(const RawFile wal, RawFile::Create(writer_->path() + "-wal", vfs_));
+  LOCKSTEP_RETURN_IF_ERROR(wal.Sync());
+  return DefragmentResult::kDone;
+}
+
+absl::Status StateStore::Impl::RewriteBlocks(const BlockWriter::RewritePlan& plan) {
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
+  if (plan.bytes >= value_file_bytes_min_ &&
+      stored_.membership.membership.rules >= raft::kRulesWithValueFiles) {
+    statements_->files.BeginFile();
+  }
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Defragment(plan));
+  LOCKSTEP_RETURN_IF_ERROR(statements_->files.FinishFile());
+  return transaction.Commit();
+}
+
 absl::StatusOr<StateSpace> StateStore::Impl::Space() const {
   CORE_ASSERT(statements_ != nullptr);
   LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
   return StateSpace{
       .reusable_bytes = is_pinned_ ? 0 : pages.free * pages.page_bytes,
       .pending_bytes = (pages.all - std::min(pages.all, moved_.all)) * pages.page_bytes,
-      .value_file_bytes = statements_->files.file_bytes()};
+      .value_file_bytes = statements_->files.file_bytes(),
+      .dead_bytes =
+          pages.free * pages.page_bytes + statements_->files.DeadBytes() +
+          statements_->At(stored_.side).DeadBytes((pages.all - pages.free) * pages.page_bytes)};
 }
 
 absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
@@ -505,10 +605,11 @@ absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
   return Remember(MoveWal());
 }
 
-absl::StatusOr<PartOutcome> StateStore::Impl::StorePart(const raft::SnapshotPart& part) {
+absl::StatusOr<PartOutcome> StateStore::Impl::StorePart(const raft::SnapshotPart& part,
+                                                        std::uint64_t reserve_bytes) {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   CORE_ASSERT(statements_ != nullptr);
-  absl::StatusOr<PartOutcome> outcome = TryStorePart(part);
+  absl::StatusOr<PartOutcome> outcome = TryStorePart(part, reserve_bytes);
   if (absl::IsDataLoss(outcome.status())) {
     TryForgetParts().IgnoreError();
   }
@@ -541,6 +642,9 @@ absl::Status StateStore::Impl::MoveWal() {
 }
 
 absl::Status StateStore::Impl::RestartWal(Connection::WalFile file) {
+  if (eraser_.has_value()) {
+    LOCKSTEP_RETURN_IF_ERROR(eraser_->NoteWal(*writer_, moved_.page_bytes));
+  }
   // What a reader has made it grow to is given back.
   LOCKSTEP_ASSIGN_OR_RETURN(const bool is_restarted,
                             writer_->RestartWal(is_pinned_ ? Connection::WalFile::kTruncated : file,
@@ -588,10 +692,22 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta, std::uint64_t cl
   return Commit(stored, &transaction);
 }
 
-absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part) {
+absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part,
+                                                           std::uint64_t reserve_bytes) {
   PartOutcome outcome;
   const std::optional<kv::Image> sent = UnpackChunk(part, &outcome.rejected);
   if (!sent.has_value()) {
+    return outcome;
+  }
+  std::uint64_t row_bytes = 0;
+  for (const kv::Row& row : sent->rows) {
+    row_bytes += BytesInBlock({row.id, row.content});
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  LOCKSTEP_ASSIGN_OR_RETURN(const StateSpace space, Space());
+  outcome.rejected = snapshot_space_.Admit(
+      part, row_bytes, {pages, disk_free_bytes_, space.reusable_bytes, reserve_bytes});
+  if (!outcome.rejected.empty()) {
     return outcome;
   }
   const raft::ReceivedParts& received = stored_.received;
@@ -639,7 +755,27 @@ absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotP
   return outcome;
 }
 
+absl::Status StateStore::Impl::DropLastParts(std::uint64_t wal_frames) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, PageCounter(*writer_).Count());
+  // Spilling would write the pages that are about to be dropped.
+  LOCKSTEP_RETURN_IF_ERROR(writer_->Execute("PRAGMA cache_spill=OFF"));
+  TransactionStatements statements(*writer_);
+  LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
+  LOCKSTEP_RETURN_IF_ERROR(
+      DropLastBlocks(*writer_, Other(stored_.side), wal_frames + 2 * PagesToClearSide(pages)));
+  stored_.received = {};
+  Statement set_summary = writer_->Declare(kUpdateSummary);
+  LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored_, &set_summary));
+  LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
+  return writer_->Execute("PRAGMA cache_spill=ON");
+}
+
 absl::Status StateStore::Impl::TryForgetParts() {
+  if (stored_.received_rows > 0 &&
+      PagesToClearSide(moved_) * moved_.page_bytes > disk_free_bytes_) {
+    LOCKSTEP_RETURN_IF_ERROR(DropLastParts(static_cast<std::uint64_t>(writer_->wal_pages())));
+    LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
   LOCKSTEP_RETURN_IF_ERROR(statements_->At(Other(stored_.side)).Clear());
   StoredSummary stored = stored_;
@@ -714,9 +850,11 @@ std::set<std::uint32_t> StateStore::LoadedValueFiles() const { return impl_->Loa
 absl::Status StateStore::Maintain(const Maintenance& maintenance) {
   return impl_->Maintain(maintenance);
 }
+absl::StatusOr<DefragmentResult> StateStore::Defragment() { return impl_->Defragment(); }
 absl::Status StateStore::Apply(const kv::Delta& delta) { return impl_->Apply(delta); }
-absl::StatusOr<PartOutcome> StateStore::StorePart(const raft::SnapshotPart& part) {
-  return impl_->StorePart(part);
+absl::StatusOr<PartOutcome> StateStore::StorePart(const raft::SnapshotPart& part,
+                                                  std::uint64_t reserve_bytes) {
+  return impl_->StorePart(part, reserve_bytes);
 }
 raft::ReceivedParts StateStore::received() const { return impl_->received(); }
 absl::Status StateStore::ForgetParts() { return impl_->ForgetParts(); }

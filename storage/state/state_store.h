@@ -16,7 +16,7 @@
 //     row_count       INTEGER  rows of the data: a missing row is found
 //     received_index, received_term, received_next
 //                     INTEGER  raft::ReceivedParts: whose rows the other table holds
-//     received_rows   INTEGER  how many they are
+//     received_rows   INTEGER  how many they are. If not 0 without an index, they are being discarded
 //     checksum        INTEGER  of all of the above
 // INVARIANTS
 //   (1) The rows of one side together are the state at summary.applied_index: Apply() and
@@ -43,6 +43,7 @@
 #include "core/kv/rows.h"
 #include "core/raft/message.h"
 #include "core/stored_state.h"
+#include "storage/disk.h"
 #include "storage/identity.h"
 #include "storage/sqlite/page_size.h"
 
@@ -73,6 +74,8 @@ struct StateSpace {
   // By which it will grow when the write-ahead log is moved into it.
   std::uint64_t pending_bytes = 0;
   std::uint64_t value_file_bytes = 0;
+  // Its free pages, and an estimate of the deleted rows in it and in the value files.
+  std::uint64_t dead_bytes = 0;
 };
 
 enum class Release : std::uint8_t { k01, k02, k03 };
@@ -128,6 +131,8 @@ class StateStore {
   // As LogStore::MakeDurable(); SetMade() does so first, too.
   absl::Status MakeDurable();
 
+  // Returns DataLoss if a value file is missing, truncated or stale. Discards an incomplete snapshot that has filled
+  // the disk, which changes received().
   // REQUIRES: Create(), Load() or LoadMachine() has succeeded.
   absl::Status StartWriting();
 
@@ -145,8 +150,10 @@ class StateStore {
   // where the last one ended, or does not fit, is rejected: nothing is changed then. All or
   // nothing; durable when it returns; on an error as Apply(). If what is kept is damaged, it is
   // forgotten as well, as far as possible: else every later start would end here again.
+  // storage/snapshot/snapshot_space.h says what fits beside `reserve_bytes`.
   // REQUIRES: StartWriting() has succeeded.
-  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part);
+  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part,
+                                        std::uint64_t reserve_bytes = 0);
 
   // Up to where StorePart() has got; lifting a file forgets that. REQUIRES: as StartWriting().
   raft::ReceivedParts received() const;
@@ -187,6 +194,12 @@ class StateStore {
 
   // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
   absl::Status Maintain(const Maintenance& maintenance);
+
+  // Does one bounded step of defragmentation; other calls may come between two steps. With kDone, no byte of a row that
+  // was removed before the first step remains in state.db, its write-ahead log or a value file, even after a power cut.
+  // Makes no progress while a reader pins the write-ahead log. On an error as Apply().
+  // REQUIRES: StartWriting() has succeeded.
+  absl::StatusOr<DefragmentResult> Defragment();
 
   // REQUIRES: StartWriting() has succeeded.
   absl::StatusOr<StateSpace> Space() const;

@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "storage/file/big_endian.h"
 #include "storage/sqlite/database_file.h"
 #include "storage/sqlite/unexpected_format.h"
 #include "storage/status.h"
@@ -40,6 +41,8 @@ std::optional<std::uint32_t> ValueFileNumber(std::string_view name) {
 }
 
 absl::StatusOr<ValueFileSize> MeasureValueFile(const Connection& state, std::uint32_t number) {
+  constexpr std::uint64_t kPageSizeOffset = 16;
+  constexpr std::uint64_t kPageCountOffset = 28;
   constexpr std::uint64_t kUserVersionOffset = 60;
   const std::string path = ValueFilePath(state.path(), number);
   LOCKSTEP_ASSIGN_OR_RETURN(const auto file,
@@ -47,13 +50,16 @@ absl::StatusOr<ValueFileSize> MeasureValueFile(const Connection& state, std::uin
   if (!file.has_value()) {
     return MissingValueFile(path);
   }
-  std::string big_endian;
-  LOCKSTEP_RETURN_IF_ERROR(file->ReadAll(kUserVersionOffset, 4, &big_endian));
-  std::uint64_t units = 0;
-  for (const char byte : big_endian) {
-    units = units << 8 | static_cast<unsigned char>(byte);
+  std::string header;
+  LOCKSTEP_RETURN_IF_ERROR(file->ReadAll(0, kUserVersionOffset + 4, &header));
+  const std::uint64_t written_bytes =
+      BigEndianAt(header, kPageSizeOffset, 2) * BigEndianAt(header, kPageCountOffset, 4);
+  if (file->size_bytes() < written_bytes) {
+    return absl::DataLossError(absl::StrFormat("%s: truncated: %d bytes instead of %d", path,
+                                               file->size_bytes(), written_bytes));
   }
-  return ValueFileSize{file->size_bytes(), units * kBlockBytesUnit};
+  return ValueFileSize{file->size_bytes(),
+                       BigEndianAt(header, kUserVersionOffset, 4) * kBlockBytesUnit};
 }
 
 ValueFileWriter::ValueFileWriter(std::uint32_t number, RawFile file,

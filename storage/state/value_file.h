@@ -36,7 +36,7 @@ struct ValueFileSize {
   std::uint64_t file_bytes = 0;
   std::uint64_t block_bytes = 0;  // before compression; rounded down, and not verified
 };
-// Reads the header of a value file of the database `state`. Returns DataLoss if the file is missing.
+// Reads the header of a value file of the database `state`. Returns DataLoss if the file is missing or truncated.
 absl::StatusOr<ValueFileSize> MeasureValueFile(const Connection& state, std::uint32_t number);
 
 // The position of a block's values.

@@ -15,6 +15,12 @@ constexpr std::size_t kOpenValueFilesMax = 32;
 
 }  // namespace
 
+std::uint64_t DeadShare(std::uint64_t disk_bytes, std::uint64_t live_bytes,
+                        std::uint64_t all_bytes) {
+  return live_bytes >= all_bytes ? 0
+                                 : disk_bytes * (256 * (all_bytes - live_bytes) / all_bytes) / 256;
+}
+
 ValueFileSet::ValueFileSet(const Connection& state)
     : state_(state), readers_(std::make_shared<ValueFileReaders>(kOpenValueFilesMax)) {}
 
@@ -25,8 +31,15 @@ void ValueFileSet::AddBlock(std::uint32_t file, std::uint64_t block, std::uint64
   last_number_ = std::max(last_number_, file);
 }
 
+void ValueFileSet::Release(std::uint32_t file, std::uint64_t bytes) {
+  File& entry = files_.at(file);
+  entry.live_bytes -= bytes;
+  entry.may_have_dead_rows = true;
+}
+
 absl::Status ValueFileSet::Measure() {
   for (auto& [number, file] : files_) {
+    file.may_have_dead_rows = true;
     LOCKSTEP_ASSIGN_OR_RETURN(file.size, MeasureValueFile(state_, number));
     file_bytes_ += file.size.file_bytes;
   }
@@ -59,8 +72,7 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
       const std::uint64_t all_bytes = std::max(file.size.block_bytes, file.live_bytes);
       live_bytes += file.live_bytes;
       block_bytes += all_bytes;
-      dead_file_bytes +=
-          file.size.file_bytes * (256 * (all_bytes - file.live_bytes) / all_bytes) / 256;
+      dead_file_bytes += DeadShare(file.size.file_bytes, file.live_bytes, all_bytes);
     }
   }
   // If this waited until the disk is short, writes would be refused again and again while space is left.
@@ -69,7 +81,7 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
   std::vector<std::pair<std::uint64_t, std::uint32_t>> sparse;
   for (const auto& [number, file] : files_) {
     if (file.live_bytes > 0 && file.live_bytes * 16 < file.size.block_bytes * live_sixteenths_min) {
-      sparse.emplace_back(std::min(file.live_bytes, file.size.file_bytes), number);
+      sparse.emplace_back(LiveDiskBytes(number), number);
     }
   }
   std::sort(sparse.begin(), sparse.end());
@@ -84,6 +96,30 @@ ValueFileSet::Cleaning ValueFileSet::PlanCleaning(const CleaningLimits& limits) 
     cleaning.bytes += bytes;
   }
   return cleaning;
+}
+
+std::vector<std::uint32_t> ValueFileSet::FilesToDefragment() const {
+  std::vector<std::uint32_t> numbers;
+  for (const auto& [number, file] : files_) {
+    if (file.may_have_dead_rows) {
+      numbers.push_back(number);
+    }
+  }
+  std::ranges::stable_sort(numbers, {}, [this](std::uint32_t file) { return LiveDiskBytes(file); });
+  return numbers;
+}
+
+std::uint64_t ValueFileSet::LiveDiskBytes(std::uint32_t file) const {
+  const File& entry = files_.at(file);
+  return std::min(entry.live_bytes, entry.size.file_bytes);
+}
+
+std::uint64_t ValueFileSet::DeadBytes() const {
+  std::uint64_t bytes = 0;
+  for (const auto& [number, file] : files_) {
+    bytes += DeadShare(file.size.file_bytes, file.live_bytes, file.size.block_bytes);
+  }
+  return bytes;
 }
 
 bool ValueFileSet::HasUnused() const {

@@ -24,6 +24,10 @@
 
 namespace lockstep::storage {
 
+// Estimates how much of `disk_bytes` is dead, if they store `all_bytes` of rows, of which `live_bytes` are not deleted.
+std::uint64_t DeadShare(std::uint64_t disk_bytes, std::uint64_t live_bytes,
+                        std::uint64_t all_bytes);
+
 // Not thread-safe, except for readers(). Sizes of blocks and rows are those before compression.
 class ValueFileSet {
  public:
@@ -33,8 +37,8 @@ class ValueFileSet {
   // Records a block of `file` that has `live_bytes` in rows that are not deleted.
   void AddBlock(std::uint32_t file, std::uint64_t block, std::uint64_t live_bytes);
   // Records that rows of the file were deleted or moved.
-  void Release(std::uint32_t file, std::uint64_t bytes) { files_.at(file).live_bytes -= bytes; }
-  // Reads the sizes of the files, after AddBlock() for all stored blocks. Returns DataLoss if one is missing.
+  void Release(std::uint32_t file, std::uint64_t bytes);
+  // Reads the sizes of the files, after AddBlock() for all stored blocks. Returns DataLoss if one is missing or truncated.
   absl::Status Measure();
 
   // Until FinishFile(), values are to be appended to a new file, which the first Append() creates.
@@ -65,6 +69,14 @@ class ValueFileSet {
     return files_.at(file).blocks;
   }
 
+  // Returns the files that may hold deleted rows, those with the fewest live bytes first. That includes all files of
+  // earlier processes, because a header's size is too coarse to rule it out.
+  std::vector<std::uint32_t> FilesToDefragment() const;
+  // Returns an upper bound of what the file's live values take on the disk.
+  std::uint64_t LiveDiskBytes(std::uint32_t file) const;
+  // Estimates the disk space of the deleted rows in all files.
+  std::uint64_t DeadBytes() const;
+
   bool HasUnused() const;
   // Deletes the files without live bytes. REQUIRES: INVARIANT 2.
   absl::Status DeleteUnused();
@@ -77,6 +89,7 @@ class ValueFileSet {
     ValueFileSize size;
     std::uint64_t live_bytes = 0;
     std::vector<std::uint64_t> blocks;
+    bool may_have_dead_rows = false;
   };
 
   const Connection& state_;

@@ -84,7 +84,10 @@ class FakeDisk final : public storage::Disk {
  public:
   absl::Status Save(const std::vector<raft::Write>& writes) override;
   absl::Status Store(const kv::Delta&) override { return on_store(); }
-  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart&) override { return Nothing(); }
+  absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart&, std::uint64_t) override {
+    return Nothing();
+  }
+  absl::StatusOr<storage::DefragmentResult> Defragment() override { return Nothing(); }
   absl::Status ForgetParts() override { return absl::OkStatus(); }
   absl::StatusOr<raft::SnapshotPart> ReadPart(const PartWanted&) override { return Nothing(); }
   absl::Status CloseView() override { return absl::OkStatus(); }

@@ -12,6 +12,7 @@
 #include "core/base/compression.h"
 #include "core/kv/command/compressed_value.h"
 #include "sim/disk/disk.h"
+#include "sim/disk/remains.h"
 #include "sim/disk/vfs.h"
 #include "storage/node_store.h"
 #include "storage/snapshot/chunk_compression.h"
@@ -124,6 +125,26 @@ class ValueFilesTest : public testing::Test {
                   images.back());
       }
     }
+  }
+
+  static absl::StatusOr<storage::DefragmentResult> Defragment(storage::StateStore& store) {
+    absl::StatusOr<storage::DefragmentResult> result = storage::DefragmentResult::kInProgress;
+    for (int step = 0;
+         step < 200 && result.ok() && *result == storage::DefragmentResult::kInProgress; ++step) {
+      result = store.Defragment();
+    }
+    return result;
+  }
+  // Stores values in state.db and in value files, among others that stay, and compacts them.
+  std::vector<std::string> StoreCompactedSecrets(int count) {
+    std::vector<std::string> secrets;
+    for (int key = 0; key < count; ++key) {
+      Put(key, secrets.emplace_back(storage::DrawBytes(random_, 1000)));
+      Store(Overwrite(count + key, count + key + 1, key % 4 == 0 ? 4000 : 1000));
+    }
+    Store(Overwrite(0, count, 0));
+    EXPECT_NE(FileWithRemainsOf(disk_, secrets), "");
+    return secrets;
   }
 
   Disk disk_;
@@ -265,10 +286,87 @@ TEST_F(ValueFilesTest, ACorruptTruncatedOrMissingFileIsDataLoss) {
        std::vector<std::size_t>{intact.size() - 100, intact.size() / 2, 50, 0}) {
     disk_.Replace(kFirstFile, intact.substr(0, size));
     expect_data_loss(storage::Data::kMachine);
+    expect_data_loss(storage::Data::kIndex);
   }
   ASSERT_EQ(disk_.Delete(kFirstFile), IoResult::kOk);
   expect_data_loss(storage::Data::kMachine);
   expect_data_loss(storage::Data::kIndex);
+}
+
+TEST_F(ValueFilesTest, DefragmentationWaitsForReadersAndNeedsSpace) {
+  const std::vector<std::string> secrets = StoreCompactedSecrets(40);
+  ExpectIntactAfterRestart();
+  EXPECT_GT(state().Space().value().dead_bytes, 30'000U);
+  state().SetDiskFreeBytes(10'000);
+  EXPECT_EQ(Defragment(state()).value(), storage::DefragmentResult::kNoSpace);
+  state().SetDiskFreeBytes(400'000);
+  ASSERT_TRUE(state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 1}).ok());
+  EXPECT_EQ(Defragment(state()).value(), storage::DefragmentResult::kInProgress);
+  ASSERT_EQ(state().CloseView(), absl::OkStatus());
+  EXPECT_EQ(Defragment(state()).value(), storage::DefragmentResult::kDone);
+  EXPECT_EQ(FileWithRemainsOf(disk_, secrets), "");
+  EXPECT_EQ(state().Space().value().dead_bytes, 0U);
+  ExpectIntactAfterRestart();
+}
+
+TEST_F(ValueFilesTest, APowerCutDuringDefragmentationLosesNothing) {
+  const std::vector<std::string> secrets = StoreCompactedSecrets(8);
+  store_.reset();
+  bool is_done = false;
+  for (std::uint64_t nth = 1; !is_done; ++nth) {
+    SCOPED_TRACE(nth);
+    const std::unique_ptr<Disk> disk = disk_.Clone();
+    const Vfs vfs(*disk, "failing", Random(2));
+    {
+      storage::NodeStore store = storage::NodeStore::Open("", vfs.name(), kIdentity).value();
+      store.state().UseValueFiles(kFileBytesMin);
+      disk->CutPowerAt(nth);
+      is_done = Defragment(store.state()).ok() && !disk->crashed();
+      disk->Crash(random_, is_done ? CrashMode::kDropAll : CrashMode::kRandom);
+    }
+    disk->StartProcess();
+    EXPECT_TRUE(!is_done || FileWithRemainsOf(*disk, secrets).empty());
+    auto next = storage::NodeStore::Open("", vfs.name(), kIdentity);
+    ASSERT_EQ(next.status(), absl::OkStatus());
+    ASSERT_EQ(next->TakeStored().image, logged_.machine.ToImage());
+  }
+}
+
+// Release 0.4 stored chunks until the disk was full, as a store does that is not told the free space.
+TEST_F(ValueFilesTest, AStartDiscardsASnapshotThatHasFilledTheDisk) {
+  Store(Overwrite(0, 120, 10'000));
+  std::vector<raft::SnapshotPart> chunks;
+  for (std::uint64_t offset = 0; chunks.size() < 3; offset = chunks.back().next) {
+    chunks.push_back(
+        state().ReadPart({.peer = {1}, .view = 1, .offset = offset, .bytes_max = 300'000}).value());
+  }
+  Disk full;
+  {
+    const Vfs vfs(full, "filling", Random(2));
+    storage::NodeStore store = storage::NodeStore::Open("", vfs.name(), kIdentity).value();
+    for (const raft::SnapshotPart& chunk : chunks) {
+      ASSERT_EQ(store.state().EmptyWal(), absl::OkStatus());
+      ASSERT_EQ(store.state().StorePart(chunk).value().rejected, "");
+    }
+    full.SetRoom(64 << 10);
+    ASSERT_TRUE(absl::IsResourceExhausted(store.state().EmptyWal()));
+  }
+  bool was_cut = true;
+  for (std::uint64_t nth = 1; was_cut; ++nth) {
+    SCOPED_TRACE(nth);
+    const std::unique_ptr<Disk> disk = full.Clone();
+    const Vfs vfs(*disk, "full", Random(2));
+    disk->SetRoom(1);
+    disk->CutPowerAt(nth);
+    storage::NodeStore::Open("", vfs.name(), kIdentity).IgnoreError();
+    was_cut = disk->crashed();
+    disk->Crash(random_, CrashMode::kRandom);
+    disk->StartProcess();
+    auto next = storage::NodeStore::Open("", vfs.name(), kIdentity);
+    ASSERT_EQ(next.status(), absl::OkStatus());
+    ASSERT_EQ(next->TakeStored().received, raft::ReceivedParts());
+    ASSERT_GT(disk->room() + next->state().Space().value().reusable_bytes, 800'000U);
+  }
 }
 
 TEST_F(ValueFilesTest, PreventADowngradeToRelease03) {
