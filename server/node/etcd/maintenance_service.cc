@@ -16,6 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "core/replica.h"
 #include "server/node/base/version.h"
+#include "server/node/etcd/defragment.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/services.h"
 #include "server/node/native/cluster_service.h"
@@ -96,13 +97,6 @@ absl::Status ChangeAlarm(CallPtr& call, const pb::AlarmRequest& request) {
     }
   };
   return Submit(call, set, RespondWith<pb::AlarmResponse>(encode));
-}
-
-// Defragment does nothing, because free pages are reused.
-absl::Status FillResponse(const ServiceContext&, const lockstep::Status&,
-                          const pb::DefragmentRequest&, pb::DefragmentResponse* response) {
-  response->clear_header();  // as in etcd
-  return absl::OkStatus();
 }
 
 struct Version {
@@ -211,8 +205,8 @@ RpcTable MaintenanceRpcs() {
   return {
       {"/etcdserverpb.Maintenance/Status", Access::kUser, "Status",
        &ServeFromStatus<pb::StatusRequest, pb::StatusResponse>, rpc::kSlow},
-      {"/etcdserverpb.Maintenance/Defragment", Access::kRoot, "Status",
-       &ServeFromStatus<pb::DefragmentRequest, pb::DefragmentResponse>, rpc::kSlow},
+      {"/etcdserverpb.Maintenance/Defragment", Access::kRoot, "Status", &ServeDefragment,
+       rpc::kSlow},
       {"/etcdserverpb.Maintenance/Downgrade", Access::kRoot, "Status",
        &ServeFromStatus<pb::DowngradeRequest, pb::DowngradeResponse>, rpc::kSlow},
       {"/etcdserverpb.Maintenance/Alarm", Access::kUser, "Alarm", &ServeAlarm},

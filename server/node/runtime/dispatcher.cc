@@ -167,6 +167,8 @@ void Dispatcher::Reject(Control& control) {
     inspection->step(nullptr);
   } else if (const auto* checkpoint = std::get_if<CheckpointQuery>(&control)) {
     checkpoint->done(false);
+  } else if (const auto* defragment = std::get_if<DefragmentQuery>(&control)) {
+    defragment->done(storage::DefragmentResult::kInProgress);
   }
 }
 
@@ -371,6 +373,7 @@ void Dispatcher::Notify(std::vector<WatchResponse> responses) {
 }
 
 void Dispatcher::AbandonInFlight() {
+  defragmenter_.Abandon();
   for (const Inspection& inspection : std::exchange(inspections_, {})) {
     inspection.step(nullptr);
   }

@@ -26,6 +26,7 @@
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
 #include "server/node/runtime/activity_table.h"
+#include "server/node/runtime/defragmenter.h"
 #include "server/node/runtime/response_budget.h"
 #include "server/node/runtime/sync_times.h"
 #include "server/node/runtime/tasks.h"
@@ -170,6 +171,9 @@ class Dispatcher {
     Enqueue(CheckpointQuery{std::move(done)});
   }
 
+  // Erases from the disk what checkpoints have deleted so far.
+  void Defragment(DefragmentQuery query) { Enqueue(std::move(query)); }
+
   // Stops the node, as when the core thread itself finds corruption in state.db.
   void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
 
@@ -221,7 +225,7 @@ class Dispatcher {
     absl::Status error;
   };
   using Control = std::variant<StatusQuery, Inspection, CheckpointQuery, WatchInput,
-                               WatchBytesConsumed, EndedWatch, Corruption>;
+                               WatchBytesConsumed, EndedWatch, Corruption, DefragmentQuery>;
 
  protected:
   // `environment` must outlive this.
@@ -261,6 +265,9 @@ class Dispatcher {
   Instant next_inspection() const {
     return inspections_.empty() ? Instant::Never() : next_inspection_;
   }
+
+  Defragmenter& defragmenter() { return defragmenter_; }
+  const Defragmenter& defragmenter() const { return defragmenter_; }
 
   // Updates the traces of the requests in flight. Call it before new inputs, which end the current phases.
   void SamplePhases(const Replica& replica, Instant now);
@@ -307,6 +314,7 @@ class Dispatcher {
       unread_large_reads_;  // large reads; expire when read
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<CheckpointQuery> checkpoint_queries_;  // by ascending index
+  Defragmenter defragmenter_;
 
   std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;

@@ -47,12 +47,15 @@ void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
   TickAndFlush();
   StartWaitingRequests();
   ContinueInspections(replica_);
+  if (defragmenter().BeginStep(LocalTime())) {
+    QueueStateJob(storage::DefragmentStep());
+  }
   ContinueDrain();
 }
 
 Instant ReplicaLoop::deadline() const {
   return std::min({replica_deadline_, next_poll_, next_cancellation(), next_inspection(),
-                   drain_ ? drain_->deadline() : Instant::Never()});
+                   defragmenter().next_step(), drain_ ? drain_->deadline() : Instant::Never()});
 }
 
 void ReplicaLoop::TickAndFlush() {
@@ -117,6 +120,7 @@ void ReplicaLoop::Handle(Control& control) {
                           Accept(std::move(query), replica_);
                           Step(CheckpointRequest());
                         },
+                        [this](DefragmentQuery& query) { defragmenter().Add(std::move(query)); },
                         [this](WatchInput& watch) {
                           Accept(watch);
                           Step(std::move(watch));
@@ -141,6 +145,10 @@ void ReplicaLoop::Feed(ReplicaInput& input) {
           [&](const RefusedConnection& refused) { replica_.ConnectionRefused(refused.peer, now); },
           [&](const Persisted& persisted) { replica_.Persisted(persisted.id, now); },
           [&](storage::StateResult& result) {
+            if (const auto* step = std::get_if<storage::DefragmentResult>(&result)) {
+              defragmenter().EndStep(*step, now);
+              return;
+            }
             // Reading a snapshot chunk and scrubbing state.db do not count as writes.
             const bool is_write_result = !std::holds_alternative<storage::PartRead>(result) &&
                                          !std::holds_alternative<storage::Maintained>(result);

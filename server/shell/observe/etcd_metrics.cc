@@ -136,7 +136,7 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
                  "value files.",
                  size.total_bytes());
     scrape.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
-                 "The same, without the free pages of state.db.", size.in_use_bytes());
+                 "The same, without free pages and compacted values.", size.in_use_bytes());
     scrape.Gauge("etcd_debugging_mvcc_current_revision", "Same as lockstep_revision.",
                  status.summary.revision.value);
     scrape.Gauge("etcd_debugging_mvcc_keys_total", "Same as lockstep_keys.", status.keys);

@@ -14,6 +14,7 @@ import pytest
 from harness import MIB, can_mount, with_tmpfs
 from harness.membership import wait_all_converged
 from harness.process import Repeater
+from harness.rpc import ALL_KEYS, Client
 from harness.workload import Workload, env_int
 
 LARGE_DISK_MIB = env_int('LOCKSTEP_DISK_MIB', 0)
@@ -85,3 +86,26 @@ def test_full_cluster_is_read_emptied_and_refilled(new_cluster, build_dir):
     assert not any('disk-failed' in member.log() for member in cluster)
     # Writes stop once no quorum has space, so the last member may never reach its reserve.
     assert sum('no-space' in member.log() for member in cluster) >= 2
+
+
+@pytest.mark.skipif(not can_mount(), reason='needs a mount namespace')
+def test_snapshot_stops_at_the_reserve_until_the_data_is_deleted(new_cluster):
+    cluster = new_cluster(3, flags=['--disk-reserve-mib=8', '--checkpoint-bytes=2000000', '--entries-retained=1',
+                                    '--snapshot-part-bytes=100000', '--snapshot-timeout-ms=500',
+                                    '--snapshot-kept-ms=6000'])
+    small = cluster[3]
+    for member in cluster.others(small):
+        member.start()
+    call = Client(cluster.leader())
+    for number in range(30):
+        call('Put', key=b'%d' % number, value=random.Random(number).randbytes(MIB))
+    small.data_dir.mkdir()
+    small.start(wrapper=with_tmpfs(small.data_dir, '24m'))
+    with FreeSpace([small]) as free:
+        small.wait_log('no space for the snapshot')
+    assert free.minimum_mib >= 8
+
+    call('Compact', revision=call('DeleteRange', **ALL_KEYS).header.revision)
+    call('Defragment')  # ends only once the leader has dropped the rejected snapshot
+    small.wait_log('snapshot-installed')
+    cluster.wait_converged()

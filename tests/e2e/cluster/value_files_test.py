@@ -27,6 +27,10 @@ def has_values(member, values):
 def corrupt(path, fault):
     if fault == 'missing':
         path.unlink()
+    elif fault == 'truncated':
+        path.write_bytes(path.read_bytes()[:-MIB // 2])
+    elif fault == 'stale':
+        path.write_bytes(max(path.parent.glob('state.db-values_*')).read_bytes())
     else:
         content = bytearray(path.read_bytes())
         content[len(content) // 2 + 1000] ^= 1
@@ -56,6 +60,47 @@ def test_value_files_survive_a_crash_and_are_reclaimed(member, directory):
     member.wait('a smaller size', lambda: reported_bytes(member) < MIB, 20)
 
 
+@pytest.mark.parametrize('checkpoint', ['100KiB', '2MiB'], ids=['state.db', 'value files'])
+def test_defragment_erases_compacted_values(new_cluster, checkpoint):
+    cluster = new_cluster(3).start(f'--checkpoint-bytes={checkpoint}')
+    call = Client(cluster.leader())
+    values = {b'%d/%d' % (number % 2, number): random.Random(number).randbytes(10_000) for number in range(400)}
+    for key, value in values.items():
+        call('Put', key=key, value=value)
+    secrets = [values.pop(key) for key in sorted(values) if key < b'1']
+
+    def remains(member):
+        content = b''.join(path.read_bytes() for path in member.data_dir.glob('state.db*'))
+        return sum(secret[:16] in content or secret[-16:] in content for secret in secrets)
+
+    def dead_bytes(member):
+        status = Client(member)('Status')
+        return status.dbSize - status.dbSizeInUse
+
+    cluster.wait_converged()
+    for member in cluster:
+        member.save_snapshot()  # forces a checkpoint
+    assert remains(cluster[1]) == len(secrets)
+    call('Compact', revision=call('DeleteRange', key=b'0', range_end=b'1').header.revision)
+    Client(cluster[1])('Defragment')
+    assert remains(cluster[1]) == 0
+
+    cluster.wait_converged()
+    for member in cluster.others(cluster[1]):
+        member.save_snapshot()
+        assert dead_bytes(member) > 1_500_000
+        Client(member)('Defragment')
+        assert (remains(member), dead_bytes(member)) == (0, 0)
+        assert reported_bytes(member) < 2_500_000
+    assert has_values(cluster[1].restart(), [values[key] for key in sorted(values)])
+
+    call = Client(cluster[1])
+    for member in cluster.others(cluster[1]):
+        member.kill()
+    cluster[1].wait('the loss of the leader', lambda: not call('Status').leader)
+    call('Defragment')
+
+
 def test_compressible_value_is_small_in_every_log_and_whole_for_clients(new_cluster):
     cluster = new_cluster(3).start()
     cluster.put('first')
@@ -76,10 +121,11 @@ def test_compressible_value_is_small_in_every_log_and_whole_for_clients(new_clus
     cluster.wait_converged()
 
 
-# A start verifies the values only up to 16 MiB, but always notices a missing file.
-@pytest.mark.parametrize('fault, mib', [('missing', 4), ('missing', 28), ('bit flip', 4)])
+# A start verifies the values only up to 16 MiB, but always notices a missing, truncated or stale file.
+@pytest.mark.parametrize('fault, mib', [('missing', 4), ('missing', 28), ('bit flip', 4), ('truncated', 28),
+                                        ('stale', 28)])
 def test_bad_value_file_is_repaired(new_cluster, fault, mib):
-    cluster = new_cluster(3).start('--checkpoint-bytes=2MiB')
+    cluster = new_cluster(3).start('--checkpoint-bytes=2MiB', '--scrub-bytes-per-second=0')
     member = cluster.others(cluster.leader())[0]
     values = fill(member, mib)
     member.stop()
