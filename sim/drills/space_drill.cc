@@ -1,15 +1,18 @@
 // Tests deletes, puts and maintenance of state.db on a nearly full disk, mostly while a backup's reader pins the
 // write-ahead log. A node that respects its reserve must never fill the disk, and must reclaim deleted space.
+// Also tests defragmentation, a snapshot that does not fit, and a start with a stale or truncated value file.
 
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
+#include "sim/disk/remains.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
 #include "storage/node_store.h"
@@ -37,12 +40,11 @@ class MeasuredStore final : public storage::StoreDisk {
 
 class SpaceDrill : public DrillMachine {
  public:
-  explicit SpaceDrill(Random random)
-      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("disk-space")) {}
+  SpaceDrill(Random random, Property property)
+      : DrillMachine(std::make_unique<Disk>(), random, FailureOf(property)) {}
 
   void Run() {
-    storage::NodeStore databases = Check(storage::NodeStore::Open(
-        "", files().vfs(), {{1}, {1}}, {}, storage::Expect::kFilesOrNone, kSpacePageBytes));
+    storage::NodeStore databases = Check(Open());
     MeasuredStore store(&databases, disk());
     if (uses_value_files_) {
       return RunWithValueFiles(store, databases.state());
@@ -63,7 +65,120 @@ class SpaceDrill : public DrillMachine {
     AwaitSpace(store, is_scattered_ ? kSpaceReserveBytes / 2 : kSpaceKeys * kSpaceValueBytes / 3);
   }
 
+  // Checkpoints come between the steps, and a power cut follows the last one.
+  void Defragment() {
+    std::vector<std::string> deleted;
+    {
+      storage::NodeStore databases = Check(Open());
+      MeasuredStore store(&databases, disk());
+      databases.state().UseValueFiles(kSpaceValueBytes);
+      std::vector<std::string> values;
+      while (keys_ < kSpaceKeys) {
+        values.push_back(Put(100 + random().Below(kSpaceValueBytes / 2)));
+        if (keys_ % 16 == 0 || random().Chance(1, 8)) {
+          Check(store.Store(TakeDelta()));
+        }
+      }
+      for (std::uint64_t key = 0; key < kSpaceKeys; ++key) {
+        if (random().Chance(is_scattered_ ? 1 : 6, 8)) {
+          Apply(kv::DeleteTransaction(absl::StrCat(key)));
+          deleted.push_back(values[key]);
+        }
+      }
+      Check(store.Store(TakeDelta()));
+      Check(databases.state().EmptyWal());
+      disk().SetRoom(kSpaceReserveBytes * (1 + random().Below(12)));
+      if (DefragmentBesideWrites(store) == storage::DefragmentResult::kNoSpace) {
+        disk().SetRoom(kSpaceReserveBytes * 16);
+        DefragmentBesideWrites(store);
+      }
+      disk().KillProcess();
+    }
+    CutPower(CrashMode::kRandom);
+    if (const std::string file = FileWithRemainsOf(disk(), deleted); !file.empty()) {
+      Fail("after defragmentation, ", file, " still has a piece of a deleted value");
+    }
+    if (Check(Open()).TakeStored().image.rows != data_.ToImage().rows) {
+      Fail("defragmentation has changed the data");
+    }
+  }
+
+  void ReceiveLargeSnapshot() {
+    storage::NodeStore databases = Check(Open());
+    MeasuredStore store(&databases, disk());
+    while (keys_ < kSpaceKeys) {
+      Put();
+    }
+    Check(store.Store(TakeDelta()));
+    std::vector<raft::SnapshotPart> chunks;
+    do {
+      chunks.push_back(Check(store.ReadPart({.peer = {2},
+                                             .view = 1,
+                                             .offset = chunks.empty() ? 0 : chunks.back().next,
+                                             .bytes_max = 2 * kSpaceValueBytes})));
+    } while (chunks.back().next != 0);
+    Check(store.CloseView());
+    Check(databases.state().EmptyWal());
+    constexpr std::uint64_t kReserve = 4 * kSpaceReserveBytes;
+    disk().SetRoom(2 * kReserve + random().Below(kReserve));
+    for (const raft::SnapshotPart& chunk : chunks) {
+      Check(store.StorePart(chunk, kReserve));
+      if (disk().room() < kReserve) {
+        Fail("a snapshot has left only ", disk().room(), " bytes free, but the reserve is ",
+             kReserve);
+      }
+    }
+    Check(store.ForgetParts());
+    disk().SetRoom(8 * kReserve);
+    for (const raft::SnapshotPart& chunk : chunks) {
+      if (const std::string why = Check(store.StorePart(chunk, kReserve)).rejected; !why.empty()) {
+        Fail("a snapshot that fits was rejected: ", why);
+      }
+    }
+  }
+
+  void StartWithWrongValueFile() {
+    uses_value_files_ = true;
+    {
+      storage::NodeStore databases = Check(Open());
+      databases.state().UseValueFiles(kSpaceValueBytes);
+      while (keys_ < 2) {
+        Put();
+        Check(databases.state().Apply(TakeDelta()));
+      }
+    }
+    const std::string name = "state.db-values_000002";
+    const std::string& intact = disk().Content(name);
+    const bool is_stale = random().Chance(1, 2);
+    disk().Replace(name, is_stale ? disk().Content("state.db-values_000001")
+                                  : intact.substr(0, random().Below(intact.size())));
+    if (!absl::IsDataLoss(Open(storage::Data::kIndex).status())) {
+      Fail("a start did not notice that ", name, " is ", is_stale ? "stale" : "truncated");
+    }
+  }
+
  private:
+  absl::StatusOr<storage::NodeStore> Open(storage::Data data = storage::Data::kRows) {
+    return storage::NodeStore::Open("", files().vfs(), {{1}, {1}}, {},
+                                    storage::Expect::kFilesOrNone, kSpacePageBytes, data);
+  }
+
+  storage::DefragmentResult DefragmentBesideWrites(MeasuredStore& store) {
+    constexpr int kStepsMax = 500;
+    for (int step = 0; step < kStepsMax; ++step) {
+      const storage::DefragmentResult result = Check(store.Defragment());
+      if (result != storage::DefragmentResult::kInProgress) {
+        return result;
+      }
+      if (disk().room() > 4 * kSpaceReserveBytes) {
+        Put(random().Below(kSpaceValueBytes));
+        Check(store.Store(TakeDelta()));
+        Check(store.Maintain({}));
+      }
+    }
+    Fail("defragmentation has not ended after ", kStepsMax, " steps");
+  }
+
   // Value files must outlast their readers, and then be deleted or cleaned in steps that fit the disk.
   void RunWithValueFiles(MeasuredStore& store, storage::StateStore& state) {
     constexpr std::uint64_t kKeysPerFile = 24;
@@ -103,12 +218,13 @@ class SpaceDrill : public DrillMachine {
                  Bytes(kv::EncodeCommand(kv::Transact{.transaction = std::move(transaction)}))});
   }
 
-  void Put() {
-    std::string value(kSpaceValueBytes, '\0');
+  std::string Put(std::uint64_t bytes = kSpaceValueBytes) {
+    std::string value(bytes, '\0');
     for (char& byte : value) {
       byte = static_cast<char>(random().Next());
     }
-    Apply(kv::PutTransaction(absl::StrCat(keys_++), std::move(value)));
+    Apply(kv::PutTransaction(absl::StrCat(keys_++), value));
+    return value;
   }
 
   // Deletes either whole blocks, so that the file can shrink, or most of each block, so that all are sparse.
@@ -154,13 +270,18 @@ class SpaceDrill : public DrillMachine {
   }
 
   const bool is_scattered_ = random().Chance(1, 2);
-  const bool uses_value_files_ = random().Chance(1, 3);
+  bool uses_value_files_ = random().Chance(1, 3);
   kv::Machine data_;  // without a history, so that a delete frees its row
   std::uint64_t keys_ = 0;
 };
 
 }  // namespace
 
-void RunSpaceDrill(Random random) { SpaceDrill(random).Run(); }
+void RunSpaceDrill(Random random) {
+  SpaceDrill(random, "disk-space").Run();
+  SpaceDrill(random, "disk-space").ReceiveLargeSnapshot();
+  SpaceDrill(random, "erasure").Defragment();
+  SpaceDrill(random, "corruption-detection").StartWithWrongValueFile();
+}
 
 }  // namespace lockstep::sim

@@ -383,7 +383,8 @@ const StateWrite* SimDriver::storing_state() const {
 
 bool SimDriver::reads_chunks() const {
   return std::ranges::any_of(state_queue_, [](const storage::StateJob& job) {
-    return !std::holds_alternative<StateWrite>(job) && !std::holds_alternative<Maintenance>(job);
+    return std::holds_alternative<PartWanted>(job) ||
+           std::holds_alternative<storage::CloseView>(job);
   });
 }
 

@@ -107,7 +107,9 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
-  if (MustProgress(start) && method != "/v3lockpb.Lock/Lock" && took > election_timeout() * 2) {
+  // These wait for other users: the lock's holder, and the readers of snapshots.
+  const bool may_wait = method == "/v3lockpb.Lock/Lock" || method.ends_with("/Defragment");
+  if (MustProgress(start) && !may_wait && took > election_timeout() * 2) {
     Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
                       member.value, ", but the bound is two election timeouts"));

@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 #include <variant>
 
 #include "sim/check/checker.h"
@@ -99,8 +100,11 @@ class SnapshotReceiverChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Loaded(const SimNode& node, const StoredState&) override {
-    end_ = node.disk().may_have_lost_transactions() ? 0 : end_;
+  void Loaded(const SimNode& node, const StoredState& stored) override {
+    // A start on a full disk discards the chunks, even if it fails afterwards.
+    const bool may_have_discarded =
+        stored.received.next == 0 && node.disk().counters().injected_errors > errors_;
+    end_ = node.disk().may_have_lost_transactions() || may_have_discarded ? 0 : end_;
   }
   void DiskEmptied(const SimNode&) override { end_ = 0; }
   void StateNotStored(const SimNode&) override { end_ = 0; }
@@ -119,7 +123,11 @@ class SnapshotReceiverChecker : public Checker {
                      " of the snapshot at index ", snapshot_.index,
                      ", but already had that snapshot up to offset ", end_);
     }
-    if (!outcome.rejected.empty() && !judge_.HasSeenAlteredData()) {
+    // The chunks in flight behind one that did not fit are rejected too.
+    lacks_space_ = !outcome.rejected.empty() &&
+                   (node.disk().room() != Disk::kPlenty || (lacks_space_ && chunk.offset != 0));
+    errors_ = node.disk().counters().injected_errors;
+    if (!outcome.rejected.empty() && !lacks_space_ && !judge_.HasSeenAlteredData()) {
       Fail<kAtWrite>(
           "snapshot-transfer", node,
           "rejected a snapshot chunk, but no node's data was altered: ", outcome.rejected);
@@ -141,6 +149,8 @@ class SnapshotReceiverChecker : public Checker {
   // The snapshot of which the disk has chunks, and where they end; 0: there are none, or it is not known.
   raft::LogPosition snapshot_;
   std::uint64_t end_ = 0;
+  std::uint64_t errors_ = 0;  // of the disk, at the last chunk
+  bool lacks_space_ = false;
 };
 
 // A leader's compaction keeps entries_retained entries, those that a live follower lacks, and those after the snapshot
@@ -188,7 +198,12 @@ class CompactionChecker : public Checker {
       if (const auto* const snapshot = std::get_if<raft::InstallSnapshot>(&message.body);
           snapshot != nullptr && message.term == term) {
         followers_[message.to].snapshot = snapshot->part.last_included.index;
-        followers_[message.to].sent = before_.now;
+        // A repeated first chunk does not keep the view open.
+        const std::pair key(term, snapshot->part.last_included.index);
+        if (std::exchange(last_snapshot_, key) != key || snapshot->part.offset != 0) {
+          last_use_ = before_.now;
+        }
+        followers_[message.to].sent = last_use_;
       }
     }
     before_.term = term;
@@ -285,6 +300,8 @@ class CompactionChecker : public Checker {
     Followers followers;
   } before_;
   Followers followers_;
+  std::pair<Term, Index> last_snapshot_;
+  Instant last_use_;  // of its view
   bool measured_plenty_ = true;
   bool has_space_ = true;  // all through the step
 };

@@ -440,6 +440,8 @@ void CallKv(User& user) {
                &pb::ResponseOp::mutable_response_delete_range);
   } else if (kind == 24) {
     CallCompact(user);
+  } else if (kind == 25) {
+    EraseSecret(user);
   } else {
     txn = DrawTxn(user, /*writes=*/kind >= 30, /*depth=*/2);
     // Get close to the operation limit, which nested transactions share.

@@ -1,9 +1,11 @@
 #include <algorithm>
 
+#include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "net/proto/health.pb.h"
 #include "server/node/assembly/services.h"
 #include "server/node/etcd_files/checksums.h"
+#include "sim/disk/remains.h"
 #include "sim/drills/drills.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -91,16 +93,27 @@ void QueryHash(User& user, NodeId member) {
                "Hash differs from an earlier hash of that revision", response);
 }
 
-// These methods have no effect in Lockstep. They must respond as etcd does.
+Called<pb::DefragmentResponse> CallDefragment(User& user, NodeId member) {
+  const pb::DefragmentRequest request;
+  auto called =
+      user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
+  if (called.status.text.starts_with("etcdserver: no space to defragment")) {
+    called.error = EtcdError::kNoSpace;
+  }
+  if (!called.ok() && called.error != EtcdError::kTransport) {
+    user.CheckUnavailable(called, request);
+  }
+  user.Require(!called.response.has_header(), "response-format", called.start,
+               "etcd's response has no header", called.response);
+  return called;
+}
+
+// These methods have no effect on the data. They must respond as etcd does.
 void CallWithoutEffect(User& user) {
   const NodeId member = user.DrawMember();
   const std::uint64_t kind = user.random.Below(3);
   if (kind == 0) {
-    const pb::DefragmentRequest request;
-    const auto called =
-        user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
-    user.Require(!CheckLocalCall(user, called, request) || !called.response.has_header(),
-                 "response-format", called.start, "etcd's response has no header", called.response);
+    CallDefragment(user, member);
   } else if (kind == 1) {
     QueryHash(user, member);
   } else {
@@ -185,6 +198,51 @@ void Inspect(User& user) {
   constexpr void (*kScripts[])(User&) = {QueryStatus, QueryAlarms,    CallWithoutEffect,
                                          ListMembers, CheckReadiness, CheckReadiness};
   kScripts[user.random.Below(std::size(kScripts))](user);
+}
+
+void EraseSecret(User& user) {
+  std::string secret(256, '\0');
+  for (char& byte : secret) {
+    byte = static_cast<char>(user.random.Next());
+  }
+  const auto put = [&user](const std::string& value) {
+    pb::PutRequest request;
+    request.set_key("!secret");  // no other script reads it, so no session keeps it in a reply
+    request.set_value(value);
+    return user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", request);
+  };
+  const NodeId member = user.DrawMember();
+  // The first call stores a checkpoint with the secret.
+  if (!put(secret).ok() || !CallDefragment(user, member).ok()) {
+    return;
+  }
+  const SimNode& node = user.node(member);
+  const bool was_stored = !FileWithRemainsOf(node.disk(), {secret}).empty();
+  const auto overwritten = put("");
+  pb::CompactionRequest compact;
+  compact.set_revision(overwritten.response.header().revision());
+  if (!overwritten.ok() ||
+      !user.Call<pb::CompactionResponse>(user.DrawMember(), "/etcdserverpb.KV/Compact", compact)
+           .ok()) {
+    return;
+  }
+  const auto has_compacted = [&] {
+    return node.running() && node.replica().machine().store().history().compacted().value >=
+                                 static_cast<std::uint64_t>(compact.revision());
+  };
+  // A member without a leader cannot learn of the compaction.
+  const bool had_compacted = has_compacted();
+  const auto called = CallDefragment(user, member);
+  if (!called.ok() || !(had_compacted || user.MustProgress(called.start)) || !node.running() ||
+      node.restart_count() != called.start.restart_count || user.world.judge.WasAnother()) {
+    return;
+  }
+  const std::string file = FileWithRemainsOf(node.disk(), {secret});
+  user.Require(file.empty(), "erasure", called.start,
+               "after Defragment, " + file + " still has a value that was dropped by", compact);
+  if (was_stored) {
+    user.world.probes.Count(Probe::kValueErased);
+  }
 }
 
 void SaveSnapshot(User& user) {

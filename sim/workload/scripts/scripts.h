@@ -34,6 +34,8 @@ void Campaign(User& user);
 void ObserveElection(User& user);
 // Makes one call of the Maintenance, Auth or health service, or calls MemberList.
 void Inspect(User& user);
+// Writes, overwrites and compacts a value, defragments a member, and searches its disk for the value.
+void EraseSecret(User& user);
 // Streams a snapshot.
 void SaveSnapshot(User& user);
 // These use net::Client for concurrent writes, a paginated read, a resuming watch, and a lock or election.
