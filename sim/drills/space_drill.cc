@@ -119,6 +119,7 @@ class SpaceDrill : public DrillMachine {
     } while (chunks.back().next != 0);
     Check(store.CloseView());
     Check(databases.state().EmptyWal());
+    Check(store.Maintain({}));  // measures state.db again
     constexpr std::uint64_t kReserve = 4 * kSpaceReserveBytes;
     disk().SetRoom(2 * kReserve + random().Below(kReserve));
     for (const raft::SnapshotPart& chunk : chunks) {
