@@ -79,7 +79,9 @@ Effects Replica::Impl::TakeEffects() {
     administration_.TransferEnded(*from_node.transfer_ended, requests_);
   }
   for (raft::SnapshotPart& part : from_node.received_parts) {
-    effects_.state_writes.emplace_back(checkpoints_.Receive(std::move(part)));
+    ReceivedPart received = checkpoints_.Receive(std::move(part));
+    received.reserve_bytes = config_.disk_reserve_bytes;
+    effects_.state_writes.emplace_back(std::move(received));
     loads_.SetInstalling(checkpoints_.is_installing());
   }
   if (from_node.received_unused) {

@@ -147,6 +147,7 @@ namespace lockstep::sim {
   PROBE(kValuesLoaded, "values loaded from disk") \
   PROBE(kValueFileWritten, "value file written") \
   PROBE(kValueFileDeleted, "value file deleted") \
+  PROBE(kValueErased, "compacted value erased by Defragment") \
   PROBE(kCompressedEntryStored, "compressed entry stored") \
   PROBE(kLoadMissed, "load overtaken by a compaction or a snapshot") \
   PROBE(kStillApplyingAfterValueLoad, "entry waited for values again") \

@@ -64,6 +64,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"storage-errors", "Each storage error has an injected cause, and none is ignored. A node with intact files starts."},
   {"corruption-detection", "With corrupt files or wrong flags a node starts with its own data, or refuses and changes no database. It scrubs whatever its role.", "maintenance_interval_us"},
   {"disk-space", "Commands that add data are refused exactly while the leader's disk or a majority's is below the reserve, or the quota is reached. Freeing space needs none.", "disk_reserve_bytes data_bytes_max"},
+  {"erasure", "After Defragment, no piece of a compacted value is in state.db, its write-ahead log or a value file.", ""},
   {"log-retention", "Log compaction keeps entries for followers that are live or lag a little, and those after a snapshot in flight.", "entries_retained snapshot_log_bytes_max"},
   {"snapshot-transfer", "Snapshots are intact, keep their rate, and resume after a restart. Their views and chunks are removed when no longer needed.", "snapshot_bytes_per_second snapshot_kept_us"},
   {"clean-shutdown", "After a clean shutdown a node has stored and serves all that it had applied."},

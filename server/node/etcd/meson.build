@@ -2,6 +2,7 @@ node_etcd_src = files(
   'auth_service.cc',
   'call.cc',
   'concurrency_service.cc',
+  'defragment.cc',
   'fields.cc',
   'kv_codec.cc',
   'kv_service.cc',

@@ -254,7 +254,7 @@ v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& stat
   // Never 0, since alert rules divide by it.
   const std::uint64_t total =
       std::max<std::uint64_t>(quota != 0 ? status.data_bytes : node.state_db_bytes(), 1);
-  const std::uint64_t in_use = total - std::min(total - 1, quota != 0 ? 0 : disk.state_free_bytes);
+  const std::uint64_t in_use = total - std::min(total - 1, quota != 0 ? 0 : disk.dead_bytes);
   const std::uint64_t left = std::min(status.room_left, disk.free_bytes + disk.state_free_bytes);
   v1::DatabaseSize size;
   size.set_total_bytes(total);

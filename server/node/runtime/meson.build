@@ -1,5 +1,6 @@
 node_runtime_src = files(
   'activity_table.cc',
+  'defragmenter.cc',
   'diagnostics.cc',
   'dispatcher.cc',
   'health_monitor.cc',
