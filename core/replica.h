@@ -164,6 +164,7 @@ struct PeerStatus {
   std::optional<Duration> replication_time;  // of the last answered append
   Duration silence = {};     // since the last reply, or since this leader began to replicate to it
   bool is_outdated = false;  // its release cannot read what the cluster writes: it gets nothing
+  bool is_lagging = false;   // it is late in storing entries
 };
 
 struct Status {
@@ -208,6 +209,8 @@ struct Status {
   std::uint64_t index_bytes = 0;
   std::uint64_t cache_bytes = 0;
   std::uint64_t loaded_values = 0;  // since the start
+  // It has a leader, and is late in applying entries (core/replica/lag_tracker.h).
+  bool is_lagging = false;
 };
 
 class Replica {

@@ -505,6 +505,11 @@ NodeId Node::leader() const {
   return std::holds_alternative<Leader>(role_) ? config_.id : NodeId();
 }
 
+std::optional<Index> Node::leader_commit() const {
+  const auto* follower = std::get_if<Follower>(&role_);
+  return follower != nullptr ? follower->leader_commit : std::nullopt;
+}
+
 const Progress* Node::progress(NodeId peer) const {
   const auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) {
@@ -530,6 +535,8 @@ void Node::RejectStale(const Message& message) {
 
 void Node::Handle(NodeId from, const AppendEntries& request, Term) {
   Follower& follower = FollowLeader(from);
+  follower.leader_commit =
+      std::max(follower.leader_commit.value_or(Index()), request.leader_commit);
   follower.round = std::max(follower.round, request.round);
   if (receiver_.installing()) {
     if (request.entries.empty()) {

@@ -193,6 +193,8 @@ class Node {
   Index durable_index() const { return writer_.durability().index(); }
   // Of the current term; 0 if not known.
   NodeId leader() const;
+  // On a follower: its leader's commit index, if it has received one. The log may end before it.
+  std::optional<Index> leader_commit() const;
   bool installing() const { return receiver_.installing(); }
   // Whether a write of the log has been in flight for Config::disk_stall_timeout.
   bool DiskStalls() const { return now_ >= DiskStallsAt(); }

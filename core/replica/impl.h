@@ -24,6 +24,7 @@
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
 #include "core/replica/forwarding.h"
+#include "core/replica/lag_tracker.h"
 #include "core/replica/log_clock.h"
 #include "core/replica/replay.h"
 #include "core/replica/requests.h"
@@ -459,6 +460,7 @@ class Replica::Impl {
   CommitNotice commit_notice_;
   Watches watches_;
   Replay replay_;  // after a restart, tracks catching up with the state that was served before
+  LagTracker lag_;
   HeldCommands held_;
   std::optional<Index>
       log_full_at_;                // the commit index when a command exceeded uncommitted_bytes_max

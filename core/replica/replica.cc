@@ -90,6 +90,7 @@ Effects Replica::Impl::TakeEffects() {
   digests_.AttachDigests(from_node.messages, node_);
   RequestCommitNotices(from_node.messages);
   forwarding_.PrependMessages(from_node.messages);
+  lag_.Update(node_, applied());
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
   machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
   Effects effects = Take(effects_);
@@ -157,6 +158,10 @@ Status Replica::Impl::GetStatus(Instant now) const {
   status.is_replaying = !replay_.is_done();
   status.is_disk_stalled = node_.DiskStalls();
   status.is_checkpoint_stalled = CheckpointStalls(now);
+  status.is_lagging = status.leader != NodeId() && lag_.IsLagging(now);
+  for (PeerStatus& peer : status.peers) {
+    peer.is_lagging = lag_.IsLagging(peer.id, now);
+  }
   if (node_.ConflictsWithLeader()) {
     status.inconsistency = "this member's log contradicts that of its leader";
   } else if (digests_.disputed() != Index()) {
