@@ -234,11 +234,48 @@ class PendingStatus {
   std::optional<grpc::Status> status_ ABSL_GUARDED_BY(mutex_);
 };
 
+// Uses gRPC's callback API, whose threads also notice immediately when an idle connection closes.
+CallResult CallOn(const std::shared_ptr<grpc::Channel>& channel, std::string_view method,
+                  std::string_view request, const CallParameters& parameters) {
+  const std::string path(method);
+  grpc::GenericStub stub(channel);
+  grpc::ClientContext context;
+  Configure(parameters, &context);
+  const grpc::ByteBuffer sent = ToBuffer(request);
+  grpc::ByteBuffer received;
+  PendingStatus pending;
+  stub.UnaryCall(&context, path, grpc::StubOptions(), &sent, &received,
+                 [&pending](grpc::Status result) { pending.Set(std::move(result)); });
+  std::optional<grpc::Status> status;
+  while (!(status = pending.Take(kCancelPollInterval))) {
+    if (IsCancelled(parameters)) {
+      context.TryCancel();
+    }
+  }
+  return {CallStatusOf(*status, context), FromBuffer(received)};
+}
+
+// Returns ": REASON", or "". gRPC reveals why a channel has failed only in the status of a call, which such a channel
+// fails immediately.
+std::string DescribeChannelFailure(const std::shared_ptr<grpc::Channel>& channel) {
+  if (channel->GetState(/*try_to_connect=*/false) != GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    return "";
+  }
+  const std::string error = CallOn(channel, "/grpc.health.v1.Health/Check", "",
+                                   {.deadline = SystemEnvironment().Now() + kCancelPollInterval})
+                                .status.text;
+  constexpr std::string_view kMark = "last error: ";
+  const std::size_t found = error.find(kMark);
+  return found == std::string::npos ? "" : ": " + error.substr(found + kMark.size());
+}
+
 // Its deadlines are on the clock of SystemEnvironment(). REQUIRES: Check(options.tls) was OK.
 class GrpcTransport final : public StreamingTransport {
  public:
   explicit GrpcTransport(const ClientOptions& options)
-      : credentials_(MakeCredentials(options.tls)), dns_server_(options.dns.server) {
+      : credentials_(MakeCredentials(options.tls)),
+        uses_tls_(options.tls.enabled),
+        dns_server_(options.dns.server) {
     // A proxy in the environment is meant for downloads.
     arguments_.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ToMilliseconds(options.keepalive_interval));
@@ -256,29 +293,17 @@ class GrpcTransport final : public StreamingTransport {
     arguments_.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   }
 
-  // Uses gRPC's callback API, whose threads also notice immediately when an idle connection closes.
   CallResult Call(const std::string& address, std::string_view method, std::string_view request,
                   const CallParameters& parameters) override {
     const std::shared_ptr<grpc::Channel> channel = ChannelTo(address);
     if (!AwaitConnection(*channel, parameters)) {
-      return {NoConnection()};
-    }
-    const std::string path(method);
-    grpc::GenericStub stub(channel);
-    grpc::ClientContext context;
-    Configure(parameters, &context);
-    const grpc::ByteBuffer sent = ToBuffer(request);
-    grpc::ByteBuffer received;
-    PendingStatus pending;
-    stub.UnaryCall(&context, path, grpc::StubOptions(), &sent, &received,
-                   [&pending](grpc::Status result) { pending.Set(std::move(result)); });
-    std::optional<grpc::Status> status;
-    while (!(status = pending.Take(kCancelPollInterval))) {
-      if (IsCancelled(parameters)) {
-        context.TryCancel();
+      CallStatus status = NoConnection();
+      if (uses_tls_) {  // a failed handshake would look like a stopped server
+        status.text += DescribeChannelFailure(channel);
       }
+      return {status};
     }
-    return {CallStatusOf(*status, context), FromBuffer(received)};
+    return CallOn(channel, method, request, parameters);
   }
 
   std::unique_ptr<CallStream> Open(const std::string& address, std::string_view method,
@@ -303,6 +328,7 @@ class GrpcTransport final : public StreamingTransport {
   }
 
   const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const bool uses_tls_;
   const std::string dns_server_;
   grpc::ChannelArguments arguments_;
   Mutex mutex_;
