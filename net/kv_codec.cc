@@ -329,6 +329,7 @@ void Encode(const PeerStatus& peer, v1::PeerStatus* out) {
   out->set_state(peer.state);
   out->set_in_flight(peer.in_flight);
   out->set_silence_ns(peer.silence.ns);
+  out->set_lagging(peer.is_lagging);
   if (peer.since_contact) {
     out->set_since_contact_ns(peer.since_contact->ns);
   }

@@ -11,7 +11,9 @@ from harness.prometheus import ALERTS, ETCD_RULES, packaged_rules
 PAGE = (ROOT / 'docs/operate/monitoring.md').read_text()
 MINUTES = 90
 BACKUP = 'backup_interval_seconds=3600 uptime_seconds={} backup_age_seconds={}'.format
-LAG = 'commit_index=0+100 peer_match_index[peer=2]={} peer_unreachable[peer=2]={} peer_is_learner[peer=2]={}'.format
+CERTIFICATE = 'certificate_expiry_seconds={} certificate_renewal_due_seconds={}'.format
+DATA = 'database_size_bytes[database=state]=500'
+LEADER = f'{DATA} peer_match_index[peer=2]=1 peer_match_index[peer=3]=1'
 LINK = 'peer_connected[peer=2]={} leader_id={} | peer_unreachable[peer=2]={}'.format
 SPACE = 'space_low_bytes[resource={0}]=100 space_available_bytes[resource={0}]={1}'.format
 ORIGIN = 'cluster_info[cluster_id=c,origin={}]={}'.format
@@ -29,7 +31,8 @@ CASES = {
     'revision-decreased': (['revision=1~~9 is_leader=1', 'revision=_~~9 | revision=1~~_ is_leader=1'],
                            ['revision=1~~9 is_leader=0 | revision=9 is_leader=1', 'revision=1~9 is_leader=1',
                             'revision=0+100 is_leader=1 | revision=50+100 is_leader=0']),
-    'quorum-lost': (['leader_id=0 | leader_id=0'], ['leader_id=0 | leader_id=2', 'leader_id=0~1']),
+    'quorum-lost': (['leader_id=0 | leader_id=0', 'leader_id=1 fault_tolerance=-1'],
+                    ['leader_id=0 | leader_id=2 fault_tolerance=0', 'leader_id=0~1']),
     'no-fault-tolerance': (['fault_tolerance=0 voters=3 | voters=3', 'fault_tolerance=0 voters=2'],
                            ['fault_tolerance=1 voters=3', 'fault_tolerance=0 voters=1',
                             'fault_tolerance=0~1 voters=3']),
@@ -38,15 +41,18 @@ CASES = {
     'member-partitioned': (['leader_id=0 is_leader=0 | leader_id=2 is_leader=1'],
                            ['leader_id=0 is_leader=0 | leader_id=0 is_leader=0', 'leader_id=1 is_leader=1']),
     'peer-link-down': ([LINK(0, 1, 0)], [LINK(1, 1, 0), LINK('0~1', 1, 0), LINK(0, 0, 0), LINK(0, 1, 1)]),
-    'member-lagging': ([LAG('0', 0, 0), LAG('0+90', 0, 0)], [LAG('-50+100', 0, 0), LAG('0', 1, 0), LAG('0', 0, 1)]),
+    'member-lagging': (['member_lagging[peer=2]=1 | member_lagging[peer=2]=0'],
+                       ['member_lagging[peer=2]=0', 'member_lagging[peer=2]=1~0']),
     'slow-disk': (['log_sync_median_seconds=0.1'], ['log_sync_median_seconds=0.099', 'log_sync_median_seconds=1~0']),
     'disk-stalled': (['log_sync_in_flight_seconds=5~0'], ['log_sync_in_flight_seconds=4.9']),
     'disk-filling': ([SPACE('data-dir', 99), SPACE('wal-dir', 0)], [SPACE('data-dir', 100), SPACE('quota', 0)]),
+    'no-snapshot-space': ([f"{LEADER} | {SPACE('data-dir', 499)}"],
+                          [f"{LEADER} | {SPACE('data-dir', 500)}", f"{DATA} {SPACE('data-dir', 0)}"]),
     'quota-filling': ([SPACE('quota', 99)], [SPACE('quota', 100), SPACE('memory', 0)]),
     'memory-filling': ([SPACE('memory', 99)], [SPACE('memory', 100), SPACE('data-dir', 0)]),
     'no-space': (['no_space=1~0'], ['no_space=0']),
-    'certificate-expiring': (['certificate_expiry_seconds=2591999'],
-                             ['certificate_expiry_seconds=2592000', 'certificate_expiry_seconds=-1']),
+    'certificate-expiring': ([CERTIFICATE(300, -1)], [CERTIFICATE(3600, 0), CERTIFICATE(-1, -9)]),
+    'certificate-invalid': (['certificate_invalid=1'], ['certificate_invalid=0', 'certificate_invalid=1~0']),
     'certificate-expired': (['certificate_expiry_seconds=0~1'], ['certificate_expiry_seconds=1']),
     'peer-auth-missing': (['peer_auth_missing=1 | peer_auth_missing=0'], ['peer_auth_missing=0']),
     'peer-ca-shared': (['peer_ca_shared=1 | peer_ca_shared=1'], ['peer_ca_shared=0']),
@@ -112,7 +118,6 @@ def test_thresholds_match_doctor():
     source = (ROOT / 'server/node/base/health_rules.h').read_text().replace("'", '')
     for constant, finding, pattern in (('kSlowLogSync', 'slow-disk', r'>= (\S+)'),
                                        ('kStalledLogSync', 'disk-stalled', r'>= (\S+)'),
-                                       ('kCertificateWarning', 'certificate-expiring', r'< (\S+)'),
                                        ('kBackupOverdueAfterIntervals', 'backup-overdue', r'(\S+) \*')):
         (unit, number), = re.findall(rf'{constant} = (Milliseconds\(|Seconds\(|)(\d+)', source)
         in_rule = {float(each) for each in re.findall(pattern, packaged_rules()[finding]['expr'])}

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/backup/node_snapshot.h"
-#include "server/node/runtime/health_monitor.h"
+#include "server/node/runtime/diagnostics.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -139,7 +139,10 @@ absl::Status BackupScheduler::BackUpIfDue() {
 
 std::optional<raft::Membership> BackupScheduler::TrustedMembership() const {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(kQueryTimeout);
-  if (!status || !IsReady(*node_.settings, *status) ||
+  // The data must be right, but the member need not be healthy: the backup waits for one that lags.
+  if (!status || status->leader == NodeId() || status->is_replaying ||
+      !status->inconsistency.empty() ||
+      MatchCluster(*node_.settings, *status) == ClusterMatch::kOtherCluster ||
       status->membership.index > status->commit_index ||
       status->membership.membership.origin == Origin()) {
     return std::nullopt;

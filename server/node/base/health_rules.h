@@ -1,5 +1,5 @@
-// The thresholds and rules that `lockstepctl doctor`, `status` and the metrics share. A test compares
-// server/packaging/monitoring/alerts.yml with the constants.
+// The definition of health and the thresholds that `lockstepctl doctor`, `status`, the health checks and the metrics
+// share. A test compares server/packaging/monitoring/alerts.yml with the constants.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_HEALTH_RULES_H_
 #define LOCKSTEP_SERVER_NODE_BASE_HEALTH_RULES_H_
@@ -8,6 +8,7 @@
 #include <optional>
 #include <vector>
 
+#include "core/replica.h"
 #include "core/types.h"
 #include "net/proto/cluster.pb.h"
 
@@ -23,6 +24,27 @@ inline constexpr int kBackupOverdueAfterIntervals = 2;
 // prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";
 
+// A reason why a member is not healthy. Lack of space is none: the member must stay in service for reads and deletes.
+enum class HealthProblem : std::uint8_t {
+  kOtherCluster,
+  kInconsistent,
+  kNoLeader,
+  kReplaying,
+  kDiskStalled,
+  kPartitioned,  // it hears its leader, but cannot respond
+  kLagging,
+  kCorruptAlarm,
+};
+// As `lockstepctl status` prints it, such as "no leader".
+const char* NameOf(HealthProblem problem);
+
+// Returns the member's problems, causes before their effects. A member is healthy if it has none.
+std::vector<HealthProblem> HealthProblems(const v1::StatusResponse& status);
+// The same from a replica's status, which has no connections and so never yields kPartitioned.
+std::vector<HealthProblem> HealthProblems(const Status& status, bool is_of_other_cluster);
+// Sets the fields that HealthProblems() reads, except for the members.
+void EncodeHealth(const Status& status, bool is_of_other_cluster, v1::StatusResponse* response);
+
 // Returns the default for members of release 0.2 and earlier, which do not report their election timeout.
 Duration ElectionTimeoutOf(const v1::StatusResponse& status);
 
@@ -37,17 +59,23 @@ std::optional<Duration> SilenceOf(const v1::StatusResponse& status, std::uint64_
 bool IsUnreachable(const v1::StatusResponse& status, const v1::Member& member);
 std::vector<std::uint64_t> UnreachableMembers(const v1::StatusResponse& status);
 
+// Whether the responding node knows that the member lags. A leader knows that of all members that it reaches, any other
+// node only of itself.
+bool IsLagging(const v1::StatusResponse& status, const v1::Member& member);
+// Returns the other members that are unreachable or lag, and so do not help to commit a write.
+std::vector<std::uint64_t> UnavailableMembers(const v1::StatusResponse& status);
+
 struct VoterCount {
   int all = 0;
-  int reachable = 0;
+  int available = 0;
 
   int quorum() const { return all / 2 + 1; }
   // How many more voters may fail. Negative without a quorum.
-  int fault_tolerance() const { return reachable - quorum(); }
+  int fault_tolerance() const { return available - quorum(); }
 };
 // During a membership change, counts the voters of the new configuration.
 VoterCount CountVoters(const v1::StatusResponse& status,
-                       const std::vector<std::uint64_t>& unreachable);
+                       const std::vector<std::uint64_t>& unavailable);
 
 }  // namespace lockstep::server
 

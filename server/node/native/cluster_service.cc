@@ -16,6 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "net/cluster_codec.h"
 #include "net/kv_codec.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/base/version.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/runtime/diagnostics.h"
@@ -25,6 +26,13 @@
 
 namespace lockstep::server {
 namespace {
+
+// A string field must be UTF-8, but an error may quote a path or a remote server.
+std::string PrintableAscii(std::string text) {
+  std::ranges::replace_if(
+      text, [](unsigned char c) { return !absl::ascii_isprint(c); }, '?');
+  return text;
+}
 
 // Appends the members of `membership`, with the addresses that this node knows.
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,
@@ -39,6 +47,8 @@ void AddMembers(const ServiceContext& node, const raft::Membership& membership,
     const PeerLinkStats* const link = FindLink(links, id);
     if (link != nullptr && link->connected) {
       added.set_reached_at(link->address);
+    } else if (link != nullptr) {
+      added.set_link_error(PrintableAscii(link->error));
     }
   }
 }
@@ -297,11 +307,9 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_incarnation(node.incarnation.value);
   response.set_own_peer_address(settings.advertised_peer_address().ToString());
   const std::string claim = node.directory->claim();
-  response.set_other_cluster(!claim.empty() ||
-                             MatchCluster(settings, status) != ClusterMatch::kSameCluster);
-  response.set_replaying(status.is_replaying);
-  response.set_disk_stalled(status.is_disk_stalled || status.is_checkpoint_stalled);
-  response.set_inconsistent(!status.inconsistency.empty());
+  EncodeHealth(status,
+               !claim.empty() || MatchCluster(settings, status) != ClusterMatch::kSameCluster,
+               &response);
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
   for (const Diagnostic& diagnostic : DiagnoseNode(settings, status, node.links(), claim)) {
@@ -319,16 +327,10 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   if (const std::optional<v1::PeerPortRisk> risk = FindPeerPortRisk(node, status)) {
     *response.mutable_peer_port_risk() = *risk;
   }
-  for (const kv::Alarm& alarm : status.alarms) {
-    v1::RaisedAlarm& added = *response.add_alarms();
-    added.set_node_id(alarm.member.value);
-    added.set_type(alarm.type == kv::Alarm::Type::kNoSpace ? "NOSPACE" : "CORRUPT");
-  }
-  if (node.certificate_expiries) {
-    for (const auto& [setting, expires_in] : node.certificate_expiries()) {
-      v1::CertificateExpiry& added = *response.add_certificates();
-      added.set_setting(setting);
-      added.set_expires_in_seconds(expires_in);
+  if (node.certificates) {
+    for (v1::CertificateExpiry& certificate : node.certificates()) {
+      certificate.set_error(PrintableAscii(certificate.error()));
+      *response.add_certificates() = std::move(certificate);
     }
   }
   if (backup) {

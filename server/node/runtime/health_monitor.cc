@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_join.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/runtime/diagnostics.h"
 
 namespace lockstep::server {
@@ -18,17 +19,21 @@ constexpr int kNoLeaderAfter = 10;
 constexpr int kCloseStreamsAfter = 3;  // as in etcd
 constexpr Duration kDiagnosticLogInterval = Seconds(60);
 
-}  // namespace
-
-bool RefusesWrites(const Status& status) {
-  return status.role != Role::kLeader && (status.is_disk_stalled || status.is_checkpoint_stalled);
-}
-
-bool IsReady(const Settings& settings, const Status& status) {
+// Returns "" if a load balancer may send clients to the node.
+std::string WhyNotServing(const ServiceContext& node, const std::optional<Status>& status) {
+  if (!status) {
+    return "no response";
+  }
   // With two clusters behind one load balancer, clients would alternate between two data sets.
-  return status.leader != NodeId() && !status.is_replaying && status.inconsistency.empty() &&
-         MatchCluster(settings, status) != ClusterMatch::kOtherCluster;
+  std::vector<HealthProblem> problems = HealthProblems(
+      *status, node.directory->is_claimed() ||
+                   MatchCluster(*node.settings, *status) == ClusterMatch::kOtherCluster);
+  // An alarm applies to all members, and the request that disarms it must reach one.
+  std::erase(problems, HealthProblem::kCorruptAlarm);
+  return problems.empty() ? "" : NameOf(problems.front());
 }
+
+}  // namespace
 
 HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callbacks callbacks)
     : node_(*node),
@@ -50,9 +55,12 @@ void HealthMonitor::CheckLinks() {
     if (link.connected != known.connected) {
       known.connected = link.connected;
       known.logged = true;
-      log_.Write(link.connected ? LogLevel::kInfo : LogLevel::kWarning,
-                 link.connected ? "peer-connected" : "peer-lost",
-                 {peer, Field("address", link.address)});
+      const Field address("address", link.address);
+      if (link.connected) {
+        log_.Write(LogLevel::kInfo, "peer-connected", {peer, address});
+      } else {
+        log_.Write(LogLevel::kWarning, "peer-lost", {peer, address, Field("error", link.error)});
+      }
     }
     if (!known.logged && now >= known.since + election_timeout_ * kUnreachableAfter) {
       known.logged = true;
@@ -81,12 +89,16 @@ void HealthMonitor::CheckStatus() {
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
   }
-  const bool serving = status && !RefusesWrites(*status) && IsReady(*node_.settings, *status) &&
-                       !node_.directory->is_claimed();
+  const std::string reason = WhyNotServing(node_, status);
+  const bool serving = reason.empty();
   if (serving != serving_) {
     serving_ = serving;
-    log_.Write(serving ? LogLevel::kInfo : LogLevel::kWarning, serving ? "serving" : "not-serving",
-               {Field("leader", status ? status->leader : NodeId())});
+    const Field leader("leader", status ? status->leader : NodeId());
+    if (serving) {
+      log_.Write(LogLevel::kInfo, "serving", {leader});
+    } else {
+      log_.Write(LogLevel::kWarning, "not-serving", {leader, Field("reason", reason)});
+    }
     callbacks_.set_serving(serving);
   }
 }

@@ -16,17 +16,11 @@
 
 namespace lockstep::server {
 
-// Whether a load balancer may send clients to the node.
-bool IsReady(const Settings& settings, const Status& status);
-
-// Whether a stalled disk makes this member refuse writes. A stalled leader steps down instead.
-bool RefusesWrites(const Status& status);
-
 class HealthMonitor {
  public:
   // Called by the monitor's task when the value changes.
   struct Callbacks {
-    std::function<void(bool)> set_serving;  // IsReady(); false at first
+    std::function<void(bool)> set_serving;  // the member is healthy; false at first
     // Called at each poll after three election timeouts without a leader.
     std::function<void()> lost_leader;
     // Whether the node does not lead, and a log sync has been in flight for the disk stall timeout.

@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +15,7 @@
 #include "absl/status/status.h"
 #include "core/types.h"
 #include "net/environment.h"
+#include "net/proto/cluster.pb.h"
 #include "net/transport.h"
 #include "server/node/base/auth_crypto.h"
 #include "server/node/base/event_log.h"
@@ -126,8 +126,8 @@ struct ServiceContext {
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;
   EventLog* log = nullptr;
-  // Seconds until each certificate expires, by the setting that names its file. Thread-safe; may be null.
-  std::function<std::map<std::string, std::int64_t>()> certificate_expiries = nullptr;
+  // The state of each certificate file. Thread-safe; may be null.
+  std::function<std::vector<v1::CertificateExpiry>()> certificates = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

@@ -40,11 +40,11 @@ groups:
           summary: The revision of {{ $labels.job }} has fallen to {{ $value }}, so acknowledged writes are lost.
           next_step: Unless you have restored it, stop the clients' writes, and check the members' volumes. Restart clients that watch.
       - alert: LockstepQuorumLost
-        expr: max by (job, namespace) (lockstep_leader_id) == 0
+        expr: max by (job, namespace) (lockstep_leader_id) == 0 or max by (job, namespace) (lockstep_fault_tolerance) < 0
         for: 1m
         labels: {severity: critical, finding: quorum-lost}
         annotations:
-          summary: No member of {{ $labels.job }} has a leader, so writes fail.
+          summary: No member of {{ $labels.job }} has a leader with a quorum, so writes fail.
           next_step: Start the stopped members, and check the network between them. Run 'lockstepctl doctor'.
       - alert: LockstepNoFaultTolerance
         expr: max by (job, namespace) (lockstep_fault_tolerance and lockstep_voters > 1) == 0
@@ -77,14 +77,12 @@ groups:
           summary: '{{ $labels.instance }} has no connection to node {{ $labels.peer }}, which the leader reaches.'
           next_step: Check the firewall and the peer certificates between them. Until then, do not restart the leader.
       - alert: LockstepMemberLagging
-        expr: >-
-          (lockstep_peer_match_index < ignoring (peer) group_left lockstep_commit_index offset 1m)
-          unless lockstep_peer_unreachable == 1 unless lockstep_peer_is_learner == 1
+        expr: max by (job, namespace, peer) (lockstep_member_lagging) == 1
         for: 3m
         labels: {severity: warning, finding: member-lagging}
         annotations:
-          summary: Node {{ $labels.peer }} of {{ $labels.job }} lacks entries that were committed a minute ago.
-          next_step: Check its disk and its link to the leader. Stop no other member until it has caught up.
+          summary: Node {{ $labels.peer }} of {{ $labels.job }} does not keep up with the log.
+          next_step: Check its disk, and the bandwidth and MTU of its peer links. Stop no other member until it has caught up.
       - alert: LockstepSlowDisk
         expr: lockstep_log_sync_median_seconds >= 0.1
         for: 10m
@@ -105,6 +103,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B left on the disk of {{ $labels.resource }}.'
           next_step: Free space on that disk or enlarge it, or delete keys and run 'lockstepctl compact'.
+      - alert: LockstepNoSnapshotSpace
+        expr: >-
+          lockstep_space_available_bytes{resource="data-dir"} < on (job, namespace) group_left max by (job, namespace)
+          (lockstep_database_size_bytes{database="state"} and ignoring (database, peer) lockstep_peer_match_index)
+        for: 15m
+        labels: {severity: warning, finding: no-snapshot-space}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B left, too little for a snapshot from its leader.'
+          next_step: Before you restart it, free space on its disk or enlarge it, or delete keys and run 'lockstepctl compact'.
       - alert: LockstepQuotaFilling
         expr: lockstep_space_available_bytes{resource="quota"} < lockstep_space_low_bytes
         for: 5m
@@ -126,18 +133,25 @@ groups:
           summary: '{{ $labels.instance }} refuses writes that add data.'
           next_step: Run 'lockstepctl doctor' to see whether its disk, its quota or its memory is full.
       - alert: LockstepCertificateExpiring
-        expr: lockstep_certificate_expiry_seconds < 2592000 > 0
-        for: 1h
+        expr: lockstep_certificate_expiry_seconds > 0 and lockstep_certificate_renewal_due_seconds < 0
+        for: 1m
         labels: {severity: warning, finding: certificate-expiring}
         annotations:
-          summary: '{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
-          next_step: Replace the file with a renewed certificate. No restart is needed.
+          summary: '{{ $labels.setting }} of {{ $labels.instance }} is overdue for renewal, and expires in {{ $value | humanizeDuration }}.'
+          next_step: Renew the certificates in the file, or remove a CA that is no longer used. No restart is needed.
       - alert: LockstepCertificateExpired
         expr: lockstep_certificate_expiry_seconds <= 0
         labels: {severity: critical, finding: certificate-expired}
         annotations:
           summary: '{{ $labels.setting }} of {{ $labels.instance }} has expired, so new connections fail.'
           next_step: Replace the file with a renewed certificate. No restart is needed.
+      - alert: LockstepCertificateInvalid
+        expr: lockstep_certificate_invalid == 1
+        for: 1m
+        labels: {severity: warning, finding: certificate-invalid}
+        annotations:
+          summary: New connections or the next start of {{ $labels.instance }} will fail because of {{ $labels.setting }}.
+          next_step: Run 'lockstepd --check-config' there, and correct the files. Until then, restart no member.
       - alert: LockstepPeerAuthMissing
         expr: max by (job, namespace) (lockstep_peer_auth_missing) == 1
         for: 5m

@@ -110,10 +110,8 @@ ReplicaRuntime::ReplicaRuntime(const Dependencies& dependencies,
       .links = [this] { return transport_.Stats(); },
       .started = Driver::Now(),
       .log = &log_,
-      .certificate_expiries =
-          [&certificates = dependencies.certificates] {
-            return certificates.SecondsUntilExpiry();
-          }};
+      .certificates = [&certificates =
+                           dependencies.certificates] { return certificates.Describe(); }};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

@@ -13,13 +13,14 @@ namespace {
 double SecondsOf(std::int64_t ns) { return static_cast<double>(ns) / 1e9; }
 
 void AddQuorum(const v1::StatusResponse& status, Scrape& scrape) {
-  const VoterCount voters = CountVoters(status, UnreachableMembers(status));
+  const VoterCount voters = CountVoters(status, UnavailableMembers(status));
   scrape.Gauge("lockstep_voters", "Voters in the cluster.", voters.all);
   if (status.role() != v1::LEADER) {
     return;
   }
   scrape.Gauge("lockstep_fault_tolerance",
-               "On the leader: how many more voters may fail without loss of the quorum.",
+               "On the leader: how many more voters may fail without loss of the quorum. "
+               "Unreachable and lagging voters count as failed.",
                voters.fault_tolerance());
   for (const v1::Member& member : status.members()) {
     if (member.node_id() == status.node_id()) {
@@ -33,6 +34,35 @@ void AddQuorum(const v1::StatusResponse& status, Scrape& scrape) {
     scrape.Gauge("lockstep_peer_is_learner", "On the leader: 1 if a member is a learner.",
                  member.standing() == v1::Member::LEARNER, peer);
   }
+}
+
+void AddMemberHealth(const v1::StatusResponse& status, Scrape& scrape) {
+  scrape.Gauge("lockstep_healthy", "1 if this member is healthy, as in 'lockstepctl status'.",
+               HealthProblems(status).empty());
+  for (const v1::Member& member : status.members()) {
+    if (status.role() == v1::LEADER || member.node_id() == status.node_id()) {
+      scrape.Gauge("lockstep_member_lagging",
+                   "1 if a member does not keep up with the log. The leader reports all members, "
+                   "and any other member itself.",
+                   IsLagging(status, member), {{"peer", std::to_string(member.node_id())}});
+    }
+  }
+}
+
+void AddCertificate(const v1::CertificateExpiry& certificate, Scrape& scrape) {
+  const Scrape::Labels setting = {{"setting", certificate.setting()}};
+  scrape.Gauge("lockstep_certificate_expiry_seconds",
+               "Time until a needed certificate in the file that a setting names expires; negative "
+               "afterwards.",
+               certificate.expires_in_seconds(), setting);
+  scrape.Gauge("lockstep_certificate_renewal_due_seconds",
+               "Time until the renewal of a needed certificate in that file is overdue; negative "
+               "afterwards.",
+               certificate.renewal_due_in_seconds(), setting);
+  scrape.Gauge("lockstep_certificate_invalid",
+               "1 if handshakes with a certificate, or the next start, will fail for another "
+               "reason than expiry.",
+               !certificate.error().empty(), setting);
 }
 
 void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
@@ -70,6 +100,7 @@ void AddPeerPortRisk(const v1::PeerPortRisk& risk, Scrape& scrape) {
 }  // namespace
 
 void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
+  AddMemberHealth(status, scrape);
   AddQuorum(status, scrape);
   AddDisk(status, scrape);
   AddPeerPortRisk(status.peer_port_risk(), scrape);
@@ -95,10 +126,7 @@ void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
       "Problems that this member reports in 'lockstepctl status', other than having no leader.",
       troubles);
   for (const v1::CertificateExpiry& certificate : status.certificates()) {
-    scrape.Gauge("lockstep_certificate_expiry_seconds",
-                 "Time until the certificate in the file that a setting names expires; negative "
-                 "afterwards. Of a CA bundle, the latest expiry.",
-                 certificate.expires_in_seconds(), {{"setting", certificate.setting()}});
+    AddCertificate(certificate, scrape);
   }
   for (const v1::SettingValue& setting : status.shared_settings()) {
     scrape.Gauge("lockstep_setting_info", "1 for each setting that should be equal on all members.",

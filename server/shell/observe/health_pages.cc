@@ -6,8 +6,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/base/version.h"
-#include "server/node/runtime/health_monitor.h"
 
 namespace lockstep::server {
 namespace {
@@ -17,11 +17,55 @@ constexpr int kUnavailable = 503;
 
 constexpr char kText[] = "text/plain; charset=utf-8";
 
-// Why a live member should get no clients for now; empty if it should.
-std::string WhyUnavailable(const Status& status) {
-  return status.is_replaying     ? "the member has not replayed its log yet"
-         : RefusesWrites(status) ? "the member's disk is stalled"
-                                 : "";
+constexpr char kNoResponse[] = "the node does not respond";
+constexpr char kOfOtherCluster[] = "the data is of another cluster";
+
+// Why each of etcd's checks fails; empty if it passes.
+struct CheckFailures {
+  std::string data_corruption;
+  std::string serializable_read;
+  std::string linearizable_read;
+};
+
+// Assigns each of the member's problems to a check.
+CheckFailures FailuresOf(const std::optional<Status>& status, bool cluster_matches,
+                         const char* no_leader) {
+  if (!status) {
+    return {"", kNoResponse, kNoResponse};
+  }
+  CheckFailures failures;
+  const auto fail = [](std::string& check, const std::string& reason) {
+    if (check.empty()) {
+      check = reason;
+    }
+  };
+  for (const HealthProblem problem : HealthProblems(*status, !cluster_matches)) {
+    switch (problem) {
+      case HealthProblem::kInconsistent:
+        fail(failures.data_corruption, status->inconsistency);
+        break;
+      case HealthProblem::kCorruptAlarm:
+        fail(failures.data_corruption, "alarm activated: CORRUPT");
+        break;
+      case HealthProblem::kReplaying:
+        fail(failures.serializable_read, "the member has not replayed its log yet");
+        break;
+      case HealthProblem::kDiskStalled:
+        fail(failures.serializable_read, "the member's disk is stalled");
+        break;
+      case HealthProblem::kOtherCluster:
+        fail(failures.linearizable_read, kOfOtherCluster);
+        break;
+      case HealthProblem::kNoLeader:
+        fail(failures.linearizable_read, no_leader);
+        break;
+      case HealthProblem::kPartitioned:
+      case HealthProblem::kLagging:
+        fail(failures.linearizable_read, absl::StrCat("the member is ", NameOf(problem)));
+        break;
+    }
+  }
+  return failures;
 }
 
 // A parsed request target, such as "/livez?verbose&exclude=a".
@@ -51,36 +95,27 @@ bool HasAlarm(const Status& status, kv::Alarm::Type type) {
                         [type](const kv::Alarm& alarm) { return alarm.type == type; });
 }
 
-std::string CorruptionOf(const Status& status) {
-  return HasAlarm(status, kv::Alarm::Type::kCorrupt) ? "alarm activated: CORRUPT"
-                                                     : status.inconsistency;
-}
-
-// Returns "" on success. `no_leader` is the text for a missing leader; if it is empty, no leader is required.
-std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool cluster_matches,
-                                  const char* no_leader, const HealthChecks& checks) {
-  if (!status) {
-    return "the node does not respond";
-  }
-  if (!cluster_matches) {
-    return "the data is of another cluster";
-  }
-  if (*no_leader == '\0' || status->leader == NodeId()) {
-    return no_leader;
-  }
-  return checks.can_read() ? "" : "a linearizable read has failed";
+// Returns "" on success. Makes a read only if no cause is known.
+std::string WhyNoLinearizableRead(const CheckFailures& failures, const HealthChecks& checks) {
+  return !failures.linearizable_read.empty() || checks.can_read()
+             ? failures.linearizable_read
+             : "a linearizable read has failed";
 }
 
 Page Health(const Target& target, const std::optional<Status>& status, bool cluster_matches,
             const HealthChecks& checks) {
-  std::string failure = WhyNoLinearizableRead(
-      status, cluster_matches, target.Has("serializable=true") ? "" : "RAFT NO LEADER", checks);
-  if (status && !CorruptionOf(*status).empty() && !target.Has("exclude=CORRUPT")) {
+  const CheckFailures failures = FailuresOf(status, cluster_matches, "RAFT NO LEADER");
+  std::string failure;
+  if (!failures.data_corruption.empty() && !target.Has("exclude=CORRUPT")) {
     failure = "ALARM CORRUPT";
-  }
-  // With serializable=true this is a liveness probe, and a restart does not help a replay.
-  if (failure.empty() && !target.Has("serializable=true")) {
-    failure = WhyUnavailable(*status);
+  } else if (target.Has("serializable=true")) {
+    // This is a liveness probe, and a restart helps neither a replay nor a member that lags.
+    failure = !status ? kNoResponse : cluster_matches ? "" : kOfOtherCluster;
+  } else {
+    failure = WhyNoLinearizableRead(failures, checks);
+    if (failure.empty()) {
+      failure = failures.serializable_read;
+    }
   }
   if (failure.empty() && (status->short_of_space || HasAlarm(*status, kv::Alarm::Type::kNoSpace)) &&
       !target.Has("exclude=NOSPACE")) {
@@ -138,21 +173,15 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
   if (parsed.path() == "/version") {
     return VersionPage();
   }
-  const NamedCheck alive{"serializable_read",
-                         [&] { return status ? "" : "the node does not respond"; }};
+  const NamedCheck alive{"serializable_read", [&] { return status ? "" : kNoResponse; }};
   if (std::optional<Page> page = ChecksPage(parsed, "/livez", {alive})) {
     return page;
   }
+  const CheckFailures failures = FailuresOf(status, cluster_matches, "there is no leader");
   std::vector<NamedCheck> ready = {
-      {"data_corruption", [&] { return status ? CorruptionOf(*status) : ""; }},
-      {alive.name,
-       [&] {
-         const std::string why = status ? WhyUnavailable(*status) : "";
-         return why.empty() ? alive.failure() : why;
-       }},
-      {"linearizable_read", [&] {
-         return WhyNoLinearizableRead(status, cluster_matches, "there is no leader", checks);
-       }}};
+      {"data_corruption", [&] { return failures.data_corruption; }},
+      {alive.name, [&] { return failures.serializable_read; }},
+      {"linearizable_read", [&] { return WhyNoLinearizableRead(failures, checks); }}};
   if (checks.must_vote != NodeId()) {
     ready.push_back({"non_learner", [&] {
                        return status && status->membership.membership.IsVoter(checks.must_vote)

@@ -1,22 +1,18 @@
 #include "server/shell/rpc/certificates.h"
 
-#include <algorithm>
 #include <ctime>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "net/tls.h"
-#include "server/node/base/health_rules.h"
-#include "server/shell/rpc/x509.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
 
 constexpr std::chrono::seconds kReloadInterval(1);
-constexpr std::chrono::seconds kExpiryReadInterval(10);
-constexpr std::chrono::seconds kWarnBefore(kCertificateWarning.ns / Seconds(1).ns);
-constexpr std::chrono::hours kExpiryWarningInterval(24);
+constexpr std::chrono::seconds kInspectionInterval(10);
+constexpr std::int64_t kExpiryWarningIntervalSeconds = 86'400;
 constexpr Duration kTlsWarningInterval = Seconds(10);
 
 absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
@@ -55,6 +51,12 @@ net::TlsFiles FilesToClientPorts(const Settings& settings) {
           .takes_any_certificate = settings.auto_tls};
 }
 
+// Returns "" if the settings do not say which host peers dial.
+std::string DialedPeerHost(const Settings& settings) {
+  const std::string host = settings.advertised_peer_address().host;
+  return host == "0.0.0.0" || host == "::" ? "" : host;
+}
+
 }  // namespace
 
 absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
@@ -68,7 +70,7 @@ absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
 
 absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings& settings,
                                                                  EventLog* log) {
-  std::unique_ptr<Certificates> certificates(new Certificates(log));
+  std::unique_ptr<Certificates> certificates(new Certificates(settings, log));
   rpc::TlsServerSettings tls;
   if (settings.clients_use_tls()) {
     tls.policy = PolicyOf(settings, settings.client_certificates);
@@ -91,52 +93,75 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(certificates->outgoing_, OutgoingTls::Load(settings));
-  certificates->clients_.is_from_file = !settings.cert_file.empty();
-  certificates->peers_.is_from_file = !settings.peer_cert_file.empty();
-  certificates->other_files_ = {{"trusted-ca-file", settings.trusted_ca_file},
-                                {"peer-trusted-ca-file", settings.peer_trusted_ca_file},
-                                {"peer-client-cert-file", settings.peer_client_cert_file}};
-  std::erase_if(certificates->other_files_, [](const auto& file) { return file.second.empty(); });
-  certificates->ReadExpiries();
+  certificates->Inspect();
   return certificates;
 }
 
-void Certificates::ReadExpiries() {
-  for (const auto& [setting, path] : other_files_) {
-    auto read = rpc::ReadCertificates(path);
-    if (!read.ok()) {
-      continue;  // the last valid file stays in use
+absl::StatusOr<std::vector<std::string>> Certificates::Check(const Settings& settings) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<Certificates> loaded, Load(settings, nullptr));
+  std::vector<std::string> warnings;
+  for (const v1::CertificateExpiry& file : loaded->Describe()) {
+    if (!file.error().empty()) {
+      warnings.push_back(absl::StrCat(file.setting(), ": ", file.error()));
     }
-    if (!setting.ends_with("ca-file")) {
-      read->resize(1);  // the others are its issuers
+    if (file.renewal_due_in_seconds() < 0) {
+      warnings.push_back(
+          absl::StrCat(file.setting(), ": a certificate ",
+                       file.expires_in_seconds() <= 0 ? "has expired" : "is overdue for renewal"));
     }
-    std::int64_t latest = 0;
-    for (const rpc::SharedCertificate& certificate : *read) {
-      std::tm time{};
-      ASN1_TIME_to_tm(X509_get0_notAfter(certificate.get()), &time);
-      latest = std::max<std::int64_t>(latest, timegm(&time));
-    }
-    const net::MutexLock lock(mutex_);
-    expiries_[setting] = latest;
   }
+  return warnings;
 }
 
-std::map<std::string, std::int64_t> Certificates::SecondsUntilExpiry() const {
-  std::map<std::string, std::int64_t> left;
-  {
-    const net::MutexLock lock(mutex_);
-    left = expiries_;
-  }
-  for (const Port* const port : {&clients_, &peers_}) {
-    if (port->tls != nullptr && port->is_from_file) {
-      left[port->setting] = port->tls->expires().time_since_epoch().count();
+Certificates::FileStates Certificates::Inspect() {
+  const std::int64_t now = std::time(nullptr);
+  FileStates states;
+  const auto add = [&](const char* setting, const char* ca_setting, const rpc::LoadedTls& loaded,
+                       std::string rejection) {
+    FileState& state = states[setting];
+    state.expiry.Include(rpc::ChainExpiry(loaded.contents));
+    state.refusal.Update(loaded.refusal);
+    if (state.rejection.empty()) {
+      state.rejection = std::move(rejection);
     }
+    if (!loaded.contents.anchors.empty()) {
+      states[ca_setting].expiry.Include(rpc::AnchorExpiry(loaded.contents, now));
+    }
+  };
+  if (clients_.tls != nullptr && !settings_.auto_tls) {
+    const rpc::LoadedTls server = clients_.tls->loaded();
+    add(clients_.setting, "trusted-ca-file", server, rpc::WhyClientsReject(server.contents, now));
   }
-  const std::time_t now = std::time(nullptr);
-  for (auto& [setting, seconds] : left) {
-    seconds -= now;
+  if (peers_.tls != nullptr && !settings_.peer_auto_tls) {
+    const CertificateLimits& limits = settings_.peer_certificates;
+    const rpc::LoadedTls server = peers_.tls->loaded();
+    add(peers_.setting, "peer-trusted-ca-file", server,
+        rpc::WhyPeersReject(server.contents, limits, rpc::TlsRole::kServer,
+                            DialedPeerHost(settings_)));
+    const rpc::LoadedTls client = outgoing_.peers->Reload();
+    add(settings_.peer_client_cert_file.empty() ? peers_.setting : "peer-client-cert-file",
+        "peer-trusted-ca-file", client,
+        rpc::WhyPeersReject(client.contents, limits, rpc::TlsRole::kClient, ""));
   }
-  return left;
+  const net::MutexLock lock(mutex_);
+  states_ = states;
+  return states;
+}
+
+std::vector<v1::CertificateExpiry> Certificates::Describe() const {
+  const std::int64_t now = std::time(nullptr);
+  std::vector<v1::CertificateExpiry> files;
+  const net::MutexLock lock(mutex_);
+  for (const auto& [setting, state] : states_) {
+    v1::CertificateExpiry& file = files.emplace_back();
+    file.set_setting(setting);
+    file.set_expires_in_seconds(state.expiry.expires - now);
+    file.set_renewal_due_in_seconds(state.expiry.renewal_due - now);
+    file.set_error(state.refusal.ok()
+                       ? state.rejection
+                       : absl::StrCat("the next start will fail: ", state.refusal.message()));
+  }
+  return files;
 }
 
 void Certificates::ConfigureTls(rpc::PortOptions* clients, rpc::PortOptions* peers) {
@@ -163,10 +188,7 @@ void Certificates::Poll() {
     return;
   }
   next_reload_ = now + kReloadInterval;
-  if (now >= next_read_) {
-    next_read_ = now + kExpiryReadInterval;
-    ReadExpiries();
-  }
+  std::vector<const char*> renewed;
   for (Port* const port : {&clients_, &peers_}) {
     if (port->tls == nullptr) {
       continue;
@@ -177,19 +199,43 @@ void Certificates::Poll() {
                   {Field("setting", port->setting), Field("reason", std::string(error.message()))});
     }
     if (reload.is_renewed) {
-      log_->Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
-      port->warned_at = {};
-    }
-    const auto wall = std::chrono::system_clock::now();
-    const auto left = port->tls->expires() - std::chrono::floor<std::chrono::seconds>(wall);
-    if (left < kWarnBefore && wall - port->warned_at > kExpiryWarningInterval) {
-      port->warned_at = wall;
-      log_->Write(
-          LogLevel::kWarning, "certificate-expires",
-          {Field("setting", port->setting),
-           Field("in_hours", std::chrono::duration_cast<std::chrono::hours>(left).count())});
+      renewed.push_back(port->setting);
     }
   }
+  if (renewed.empty() && now < next_inspection_) {
+    return;
+  }
+  next_inspection_ = now + kInspectionInterval;
+  if (LogWarnings(Inspect())) {
+    return;  // operators take certificate-renewed for success
+  }
+  for (const char* const setting : renewed) {
+    log_->Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", setting)});
+  }
+}
+
+bool Certificates::LogWarnings(const FileStates& states) {
+  const std::int64_t now = std::time(nullptr);
+  bool is_rejected = false;
+  for (const auto& [setting, state] : states) {
+    Logged& logged = logged_[setting];
+    const bool is_new =
+        std::exchange(logged.renewal_due, state.expiry.renewal_due) != state.expiry.renewal_due;
+    if ((is_new || logged.rejection != state.rejection) && !state.rejection.empty()) {
+      is_rejected = true;
+      log_->Write(LogLevel::kWarning, "certificate-invalid",
+                  {Field("setting", setting), Field("reason", state.rejection)});
+    }
+    logged.rejection = state.rejection;
+    if (state.expiry.renewal_due < now &&
+        (is_new || now >= logged.expiry_warning_at + kExpiryWarningIntervalSeconds)) {
+      logged.expiry_warning_at = now;
+      log_->Write(
+          LogLevel::kWarning, "certificate-expires",
+          {Field("setting", setting), Field("in_hours", (state.expiry.expires - now) / 3600)});
+    }
+  }
+  return is_rejected;
 }
 
 }  // namespace lockstep::server

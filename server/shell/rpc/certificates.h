@@ -1,4 +1,4 @@
-// The certificates of a node's client and peer ports: reloads renewed files, and warns before a certificate expires.
+// The certificates of a node's client and peer ports: reloads renewed files, and warns before handshakes fail.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
@@ -12,9 +12,11 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "net/proto/cluster.pb.h"
 #include "net/shell/mutex.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
+#include "server/shell/rpc/certificate_checks.h"
 #include "server/shell/rpc/port.h"
 #include "server/shell/rpc/tls.h"
 
@@ -38,44 +40,56 @@ class Certificates {
   static absl::StatusOr<std::unique_ptr<Certificates>> Load(const Settings& settings,
                                                             EventLog* log);
 
-  // Returns the status that Load() would.
-  static absl::Status Check(const Settings& settings) { return Load(settings, nullptr).status(); }
+  // Returns the error of Load(), or else the warnings that a node would log, as "SETTING: REASON".
+  static absl::StatusOr<std::vector<std::string>> Check(const Settings& settings);
 
   // Enables TLS on each port that is configured for it. This object must outlive the ports.
   void ConfigureTls(rpc::PortOptions* clients, rpc::PortOptions* peers);
 
   const OutgoingTls& outgoing() const { return outgoing_; }
 
-  // Reloads changed files and logs expiry warnings. Call it periodically, from one thread.
+  // Reloads changed files and logs warnings. Call it periodically, from one thread.
   void Poll();
 
-  // Returns the remaining validity by setting name; negative once expired. In a CA bundle, the latest expiry counts.
-  // Omits auto-tls certificates. Thread-safe.
-  std::map<std::string, std::int64_t> SecondsUntilExpiry() const;
+  // Returns the state of each file. Omits auto-tls certificates. Thread-safe.
+  std::vector<v1::CertificateExpiry> Describe() const;
 
  private:
   struct Port {
     const char* setting;  // the setting that names the certificate file
     std::unique_ptr<rpc::TlsServer> tls;
-    std::chrono::system_clock::time_point warned_at = {};  // the last expiry warning
-    bool is_from_file = false;
+  };
+  struct FileState {
+    rpc::Expiry expiry;
+    std::string rejection;  // why the other side will reject the certificate in use
+    absl::Status refusal;   // why this file, or one that is used with it, cannot be loaded
+  };
+  using FileStates = std::map<std::string, FileState>;  // by setting
+  // What was last logged about a file.
+  struct Logged {
+    std::string rejection;
+    std::int64_t renewal_due = 0;
+    std::int64_t expiry_warning_at = 0;
   };
 
-  explicit Certificates(EventLog* log) : log_(log) {}
+  Certificates(const Settings& settings, EventLog* log) : settings_(settings), log_(log) {}
   void ConfigurePort(Port& port, rpc::PortOptions* options);
-  void ReadExpiries();
+  // Updates states_, and returns a copy.
+  FileStates Inspect();
+  // Returns whether it logged a rejection.
+  bool LogWarnings(const FileStates& states);
 
+  const Settings settings_;
   EventLog* const log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
   bool verifies_peer_san_ = false;
   OutgoingTls outgoing_;
   std::chrono::steady_clock::time_point next_reload_;
-  std::map<std::string, std::string> other_files_;   // files that no port presents, by setting
-  std::chrono::steady_clock::time_point next_read_;  // of other_files_
+  std::chrono::steady_clock::time_point next_inspection_;
+  std::map<std::string, Logged> logged_;  // by setting
   mutable net::Mutex mutex_;
-  // Unix times for other_files_.
-  std::map<std::string, std::int64_t> expiries_ ABSL_GUARDED_BY(mutex_);
+  FileStates states_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace lockstep::server

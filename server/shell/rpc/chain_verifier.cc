@@ -36,16 +36,6 @@ bool MatchesName(absl::string_view pattern, absl::string_view host) {
   return absl::EqualsIgnoreCase(pattern, host);
 }
 
-bool MatchesHost(X509* certificate, const std::string& host) {
-  constexpr int kNoAddress = -2;
-  if (const int matches = X509_check_ip_asc(certificate, host.c_str(), 0); matches != kNoAddress) {
-    return matches == 1;
-  }
-  const AltNames names = AltNamesOf(certificate);
-  return std::any_of(names.dns.begin(), names.dns.end(),
-                     [&host](const std::string& name) { return MatchesName(name, host); });
-}
-
 // Empty for a client that was given no host.
 std::string ExpectedHost(SSL* connection) {
   X509_VERIFY_PARAM* const parameters = SSL_get0_param(connection);
@@ -69,10 +59,18 @@ class ChainVerifier {
   }
 
   int Verify(SSL* connection, X509* leaf, STACK_OF(X509) * presented) const {
-    const bool is_client_cert = SSL_is_server(connection) == 1;
-    const Purpose purpose{
-        .usage = static_cast<std::uint32_t>(is_client_cert ? XKU_SSL_CLIENT : XKU_SSL_SERVER),
-        .level = SSL_get_security_level(connection)};
+    const TlsRole role = SSL_is_server(connection) == 1 ? TlsRole::kClient : TlsRole::kServer;
+    const int result = Verify(role, SSL_get_security_level(connection), leaf, presented);
+    return result == X509_V_OK && role == TlsRole::kServer &&
+                   !MatchesHost(leaf, ExpectedHost(connection))
+               ? X509_V_ERR_HOSTNAME_MISMATCH
+               : result;
+  }
+
+  int Verify(TlsRole role, int security_level, X509* leaf, STACK_OF(X509) * presented) const {
+    const Purpose purpose{.usage = static_cast<std::uint32_t>(
+                              role == TlsRole::kClient ? XKU_SSL_CLIENT : XKU_SSL_SERVER),
+                          .level = security_level};
     int result = VerifyChain(store_, leaf, presented, purpose);
     // OpenSSL tries only the first anchor of a name, and takes a certificate with its CA's subject for self-signed.
     for (auto anchor = settings_.anchors.begin();
@@ -85,9 +83,6 @@ class ChainVerifier {
     }
     if (result != X509_V_OK) {
       return result;
-    }
-    if (!is_client_cert && !MatchesHost(leaf, ExpectedHost(connection))) {
-      return X509_V_ERR_HOSTNAME_MISMATCH;
     }
     return IsRevoked(leaf, presented) ? X509_V_ERR_CERT_REVOKED
            : IsAllowed(leaf)          ? X509_V_OK
@@ -192,6 +187,30 @@ int VerifierSlot() {
 }
 
 }  // namespace
+
+int VerifyPresentedChain(TrustSettings settings, const std::vector<SharedCertificate>& chain,
+                         TlsRole role) {
+  STACK_OF(X509)* const presented = sk_X509_new_null();
+  for (const SharedCertificate& certificate : chain) {
+    sk_X509_push(presented, certificate.get());
+  }
+  // OpenSSL applies the security level to a chain when it loads it.
+  const int result = ChainVerifier(std::move(settings))
+                         .Verify(role, /*security_level=*/0, chain.front().get(), presented);
+  sk_X509_free(presented);
+  ERR_clear_error();
+  return result;
+}
+
+bool MatchesHost(X509* certificate, const std::string& host) {
+  constexpr int kNoAddress = -2;
+  if (const int matches = X509_check_ip_asc(certificate, host.c_str(), 0); matches != kNoAddress) {
+    return matches == 1;
+  }
+  const AltNames names = AltNamesOf(certificate);
+  return std::any_of(names.dns.begin(), names.dns.end(),
+                     [&host](const std::string& name) { return MatchesName(name, host); });
+}
 
 std::string CommonNameOf(const X509* certificate) {
   const X509_NAME* const subject = X509_get_subject_name(certificate);

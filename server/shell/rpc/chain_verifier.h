@@ -12,6 +12,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
+#include <cstdint>
 #include <set>
 #include <string>
 #include <vector>
@@ -32,6 +33,16 @@ struct TrustSettings {
 // Makes the connections of `context` require a certificate. A client's connection also requires the name that
 // SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it.
 void RequireCertificate(SSL_CTX* context, TrustSettings settings);
+
+enum class TlsRole : std::uint8_t { kServer, kClient };
+
+// Returns the X509_V_ code of a handshake in which the side with `role` presents `chain`, apart from the dialed host.
+// REQUIRES: `chain` is not empty.
+int VerifyPresentedChain(TrustSettings settings, const std::vector<SharedCertificate>& chain,
+                         TlsRole role);
+
+// Whether a subjectAltName matches `host`, which is a name or an IP address.
+bool MatchesHost(X509* certificate, const std::string& host);
 
 // Returns the subject's common name, or "" unless there is exactly one.
 std::string CommonNameOf(const X509* certificate);

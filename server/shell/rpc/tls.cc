@@ -153,11 +153,6 @@ void Trust(SSL_CTX* tls, const TlsContents& contents, const TlsPolicy& policy) {
   RequireCertificate(tls, {contents.anchors, contents.revoked, policy.common_names, policy.hosts});
 }
 
-// Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
-std::string NormalizeHost(const std::string& host) {
-  return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
-}
-
 absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
                                               const TlsContents& contents) {
   ERR_clear_error();
@@ -217,6 +212,10 @@ absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const 
 
 }  // namespace
 
+std::string NormalizeHost(const std::string& host) {
+  return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
+}
+
 absl::StatusOr<ReloadingContext> ReloadingContext::Load(TlsPaths paths, Build build) {
   ReloadingContext loaded;
   loaded.groups_ = {{{paths.cert_file, paths.key_file}, &ReadIdentity},
@@ -235,6 +234,7 @@ absl::StatusOr<ReloadingContext> ReloadingContext::Load(TlsPaths paths, Build bu
 
 TlsReload ReloadingContext::Reload() {
   TlsReload reload;
+  refusal_ = absl::OkStatus();
   for (Group& group : groups_) {
     const std::string stamp = StampOf(group.paths);
     if (stamp == group.used_stamp) {
@@ -245,6 +245,7 @@ TlsReload ReloadingContext::Reload() {
     if (status.ok()) {
       status = Use(std::move(contents));
     }
+    refusal_.Update(status);
     if (status.ok()) {
       group.used_stamp = stamp;
       reload.is_renewed = true;
@@ -327,6 +328,12 @@ absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsF
       ReloadingContext::Load(std::move(paths),
                              std::bind_front(&BuildClientContext, files, policy)));
   return std::shared_ptr<const TlsClient>(new TlsClient(std::move(loaded)));
+}
+
+LoadedTls TlsClient::Reload() const {
+  const net::MutexLock lock(mutex_);
+  files_.Reload();
+  return files_.loaded();
 }
 
 Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {

@@ -40,6 +40,14 @@ struct TlsContents {
   std::set<std::string> revoked;           // serial numbers
 };
 
+struct LoadedTls {
+  TlsContents contents;
+  absl::Status refusal;  // why a file is unusable, so that `contents` has its earlier version
+};
+
+// Returns `host` as certificates have it: without the zone of an IPv6 address, or the dot that may end a name.
+std::string NormalizeHost(const std::string& host);
+
 struct TlsReload {
   bool is_renewed = false;
   // Each names a file and the cause, once for each change of that file.
@@ -62,6 +70,7 @@ class ReloadingContext {
   absl::Status Rebuild() { return Use(contents_); }
 
   const TlsContext& context() const { return context_; }
+  LoadedTls loaded() const { return {contents_, refusal_}; }
 
  private:
   // Files that are only valid together.
@@ -80,6 +89,7 @@ class ReloadingContext {
   Build build_;
   std::vector<Group> groups_;
   TlsContents contents_;
+  absl::Status refusal_;
   TlsContext context_;
 };
 
@@ -122,12 +132,15 @@ class TlsServer {
   // one thread may call it.
   TlsReload Renew();
 
-  // Returns the expiry time of the server's certificate.
-  std::chrono::sys_seconds expires() const;
+  // Only the thread that calls Renew() may call this.
+  LoadedTls loaded() const { return files_.loaded(); }
 
  private:
   TlsServer(ReloadingContext files, bool is_self_signed)
       : files_(std::move(files)), is_self_signed_(is_self_signed), context_(files_.context()) {}
+
+  // Returns the expiry time of the server's certificate.
+  std::chrono::sys_seconds expires() const;
 
   ReloadingContext files_;
   const bool is_self_signed_;
@@ -145,6 +158,9 @@ class TlsClient {
   // Returns the TLS session for a connection to `host`, which the server's certificate must name, or null on failure.
   // Reloads changed files first; if they are invalid, the last good ones stay in use.
   Socket::Tls Start(int descriptor, const std::string& host) const;
+
+  // Reloads changed files, and returns what the next connection uses.
+  LoadedTls Reload() const;
 
  private:
   explicit TlsClient(ReloadingContext files) : files_(std::move(files)) {}

@@ -64,7 +64,8 @@ def test_stalled_disk_and_lagging_member(cluster):
     cluster.launch(nodes=[3], peers=ALL, wrapper=fault.wrapper)
     strace = wait('strace to attach', lambda: cluster[3].proc_status('TracerPid'))
     try:
-        cluster.expect(CRITICAL, {('disk-stalled', 3): 'dmesg', ('member-lagging', 3): 'status --cluster'},
+        cluster.expect(CRITICAL, {('disk-stalled', 3): 'dmesg', ('member-lagging', 3): 'status --cluster',
+                                  ('no-fault-tolerance', 0): 'node 3'},
                        meanwhile=lambda: cluster.try_ctl('put', 'k', 'v'))
     finally:
         os.kill(strace, signal.SIGKILL)  # ends the delay
@@ -79,7 +80,7 @@ def test_expired_peer_ca(cluster):
     cluster.launch('--peer-trusted-ca-file=bundle.pem', nodes=[1])
     cluster.expect_no_finding()
     files.join('bundle', 'old-ca')
-    cluster.expect(CRITICAL, {('certificate-expired', 1): 'peer-trusted-ca-file'})
+    cluster.expect(CRITICAL, {('certificate-expired', 1): 'peer-trusted-ca-file', ('certificate-invalid', 1): 'issuer'})
 
 
 @scenario
@@ -249,6 +250,25 @@ def test_filling_then_full_disk(cluster):
 
 
 @scenario
+def test_no_space_for_a_snapshot(cluster):
+    if not can_mount():
+        pytest.skip('needs a mount namespace')
+    data = cluster[3].data_dir
+    data.mkdir()
+    flags = ['--disk-reserve-mib=4', *SLOW_ELECTIONS]
+    cluster.launch(*flags, nodes=[1, 2], peers=ALL)
+    client = Client(cluster.leader())
+    cluster.launch(*flags, nodes=[3], peers=ALL, wrapper=with_tmpfs(data, '256m'))
+    for number in range(96):
+        client('Put', key=bytes([number + 1]), value=os.urandom(MIB // 2))
+    cluster.expect_no_finding()
+    volume = f'/proc/{cluster[3].process.pid}/root{data}'
+    with open(f'{volume}/ballast', 'wb') as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(volume).free - 28 * MIB)
+        cluster.expect(WARNING, {('no-snapshot-space', 3): 'enlarge'})
+
+
+@scenario
 def test_filling_then_full_quota(cluster):
     cluster.launch('--data-bytes-max=100000', nodes=[1])
     cluster.put('a', 'v' * 70_000)
@@ -261,7 +281,9 @@ def test_filling_then_full_quota(cluster):
 
 @scenario
 def test_expiring_certificate_is_renewed(cluster):
-    files = cluster.enable_tls(days=10)
+    files = cluster.enable_tls()
+    files.make_dated('node', 'ca', -355, 10)
+    files.make('renewed', 'ca', options=['-days', '1'])
     cluster.launch(*TLS_TIMING)
     cluster.expect(WARNING, {('certificate-expiring', node): 'expires in 9 days' for node in ALL})
     for suffix in ('pem', 'key'):
@@ -495,6 +517,6 @@ def test_mismatched_versions(programs, old_programs, prometheus):
 def test_every_rule_has_fired(prometheus):
     """Needs all of the scenarios above."""
     missing = prometheus.all_alerts - FIRED
-    if missing == {('LockstepDiskFilling', 'warning')} and not can_mount():
+    if missing == {('LockstepDiskFilling', 'warning'), ('LockstepNoSnapshotSpace', 'warning')} and not can_mount():
         pytest.skip('needs a mount namespace')
     assert not missing

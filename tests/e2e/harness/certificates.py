@@ -45,6 +45,19 @@ class Certificates:
         if expired:
             time.sleep(1)
 
+    def make_dated(self, name, issuer, first_day, last_day, extensions=LEAF):
+        """Makes a certificate that is valid between two times, in days from now. No issuer means self-signed."""
+        self.make(name, issuer, extensions)
+        start, end = (time.strftime('%Y%m%d%H%M%SZ', time.gmtime(time.time() + day * 86400))
+                      for day in (first_day, last_day))
+        self.write('index', b'')
+        self.write('serial', b'%02X' % self.serials[name])
+        self.write('ca.cnf', b'[ca]\ndefault_ca=own\n[own]\ndatabase=index\nserial=serial\ndefault_md=sha256\n'
+                             b'new_certs_dir=.\npolicy=any\n[any]\ncommonName=supplied\n')
+        self.openssl(*'ca -batch -notext -config ca.cnf -in request -extfile extensions'.split(),
+                     *(['-cert', f'{issuer}.pem'] if issuer else ['-selfsign']), '-keyfile', f'{issuer or name}.key',
+                     '-startdate', start, '-enddate', end, '-out', f'{name}.pem')
+
     def join(self, name, *parts):
         self.write(f'{name}.pem', b''.join(self.read(f'{part}.pem') for part in parts))
 

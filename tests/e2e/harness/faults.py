@@ -37,7 +37,7 @@ class SyscallFault:
 
 
 class Proxy:
-    """Forwards TCP connections to a local server. It can stall the responses, or cut the server off."""
+    """Forwards TCP connections to a local server. It can stall responses or large writes, or cut the server off."""
 
     def __init__(self, server: str, handshake_seconds: float = 0) -> None:
         self.handshake_seconds = handshake_seconds
@@ -47,6 +47,7 @@ class Proxy:
         self.changed = threading.Condition()
         self.budget: Optional[int] = None
         self.is_cut = False
+        self.stalls_large_writes = False
         threading.Thread(target=self.accept, daemon=True).start()
 
     def __enter__(self) -> 'Proxy':
@@ -55,6 +56,7 @@ class Proxy:
     def __exit__(self, *_: object) -> None:
         self.cut()
         self.stall_after(None)
+        self.stall_large_writes(False)
         self.listener.shutdown(socket.SHUT_RDWR)
 
     def cut(self) -> None:
@@ -64,6 +66,12 @@ class Proxy:
         """Stalls after forwarding this many more bytes of responses. None resumes."""
         with self.changed:
             self.budget = response_bytes
+            self.changed.notify_all()
+
+    def stall_large_writes(self, stalls: bool) -> None:
+        """Stalls each connection once its client sends 4 KiB in one piece, as a path that drops large packets does."""
+        with self.changed:
+            self.stalls_large_writes = stalls
             self.changed.notify_all()
 
     @property
@@ -87,6 +95,8 @@ class Proxy:
                     if not data or self.is_cut:
                         return
                     with self.changed:
+                        if end is client and len(data) == 4096:
+                            self.changed.wait_for(lambda: not self.stalls_large_writes)
                         if end is server and self.budget is not None:
                             self.budget -= len(data)
                             self.changed.wait_for(lambda: not self.stalled)

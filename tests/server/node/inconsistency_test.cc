@@ -45,6 +45,15 @@ ctl::EndpointStatus StatusWithDigest(std::uint64_t index, std::uint64_t digest,
   return {.endpoint = "node", .status = status, .reason = ""};
 }
 
+TEST(InconsistencyTest, StatusIsNotHealthyWhereReadinessFails) {
+  ctl::EndpointStatus corrupt = StatusWithDigest(5, 1);
+  corrupt.status->add_alarms()->set_type("CORRUPT");
+  ctl::EndpointStatus partitioned = StatusWithDigest(5, 1);
+  partitioned.status->add_members()->set_node_id(1);
+  const std::string table = ctl::Print(std::vector{corrupt, partitioned}, false).out;
+  EXPECT_EQ(table.find("healthy"), std::string::npos) << table;
+}
+
 TEST(InconsistencyTest, StatusComparesDigestsAtEqualIndexes) {
   const std::vector equal = {StatusWithDigest(5, 1), StatusWithDigest(5, 1),
                              StatusWithDigest(6, 2)};

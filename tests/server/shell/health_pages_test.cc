@@ -46,6 +46,18 @@ TEST(HealthPagesTest, LeaderlessNodeIsLiveButNotReady) {
   EXPECT_EQ(GetHealth("/readyz?exclude=linearizable_read", status), "200 ok\n");
 }
 
+TEST(HealthPagesTest, LaggingOrStalledLeaderIsLiveButNotReady) {
+  for (bool Status::*const problem : {&Status::is_lagging, &Status::is_disk_stalled}) {
+    Status status = HealthyStatus();
+    status.role = Role::kLeader;
+    status.*problem = true;
+    EXPECT_EQ(GetHealth("/readyz", status).substr(0, 3), "503");
+    EXPECT_EQ(GetHealth("/health", status).substr(0, 3), "503");
+    EXPECT_EQ(GetHealth("/health?serializable=true", status).substr(0, 3), "200");
+    EXPECT_EQ(GetHealth("/livez", status), "200 ok\n");
+  }
+}
+
 TEST(HealthPagesTest, FullDiskReportsTheNoSpaceAlarm) {
   Status status = HealthyStatus();
   status.short_of_space = true;

@@ -172,6 +172,29 @@ TEST(DoctorTest, AVoterLagsIfItLacksWhatTheFirstSurveySawCommitted) {
   EXPECT_EQ(latest.Found(&first), "member-lagging:2 member-lagging:3");
 }
 
+TEST(DoctorTest, LaggingVotersDoNotCountForTheQuorum) {
+  SurveyedCluster cluster(3, 1);
+  cluster.node(4).set_lagging(true);
+  EXPECT_EQ(cluster.Found(), "member-lagging:4");
+  cluster.peer(3).set_lagging(true);
+  EXPECT_EQ(cluster.Found(), "member-lagging:3 member-lagging:4 no-fault-tolerance");
+  cluster.peer(2).set_lagging(true);
+  EXPECT_TRUE(cluster.Found().starts_with("quorum-lost "));
+}
+
+TEST(DoctorTest, AMemberWithPeersNeedsSpaceForTheLeadersData) {
+  for (const int last : {1, 3}) {
+    SurveyedCluster cluster(static_cast<std::uint64_t>(last));
+    v1::Space& space = *cluster.node(last).add_space();
+    space.set_resource("data-dir");
+    space.set_available_bytes(500);
+    cluster.node(1).set_state_db_bytes(500);
+    EXPECT_EQ(cluster.Found(), "");
+    cluster.node(1).set_state_db_bytes(501);
+    EXPECT_EQ(cluster.Found(), last == 1 ? "" : "no-snapshot-space:3");
+  }
+}
+
 TEST(DoctorTest, DigestsAreComparedAtEqualIndexesOfOneCluster) {
   SurveyedCluster cluster(3);
   cluster.node(3).set_digest(7);

@@ -45,8 +45,7 @@ std::string EndpointJson(const EndpointStatus& response) {
   json.Number("node_id", status.node_id())
       .Text("cluster_id", std::to_string(status.cluster_id()))
       .Text("role", RoleName(status.role()))
-      .Bool("healthy", status.leader_id() != 0 && !status.other_cluster() &&
-                           !status.inconsistent() && !status.replaying() && !status.disk_stalled())
+      .Bool("healthy", HealthProblems(status).empty())
       .Number("term", status.term())
       .Number("leader_id", status.leader_id())
       .Text("leader_address", status.leader_address())
@@ -68,6 +67,7 @@ std::string EndpointJson(const EndpointStatus& response) {
       .Bool("other_cluster", status.other_cluster())
       .Bool("inconsistent", status.inconsistent())
       .Bool("replaying", status.replaying())
+      .Bool("lagging", status.lagging())
       .Text("origin", std::to_string(status.origin()))
       .Raw("troubles", JsonArray(status.troubles(), JsonString))
       .Bool("client_tls", status.client_tls())
@@ -80,13 +80,10 @@ std::string EndpointJson(const EndpointStatus& response) {
 }
 
 std::string DescribeHealth(const v1::StatusResponse& status) {
-  const char* const health = status.other_cluster()    ? "other cluster"
-                             : status.inconsistent()   ? "inconsistent"
-                             : status.leader_id() == 0 ? "no leader"
-                             : status.replaying()      ? "replaying"
-                             : status.disk_stalled()   ? "disk stalled"
-                             : status.no_space()       ? "no space"
-                                                       : "healthy";
+  const std::vector<HealthProblem> problems = HealthProblems(status);
+  const char* const health = !problems.empty()   ? NameOf(problems.front())
+                             : status.no_space() ? "no space"
+                                                 : "healthy";
   const char* const encrypted = status.client_tls() && status.peer_tls() ? ", TLS"
                                 : status.client_tls()                    ? ", TLS with clients"
                                 : status.peer_tls()                      ? ", TLS with peers"
@@ -134,8 +131,22 @@ std::vector<EndpointStatus> WithDigestsCompared(std::vector<EndpointStatus> resp
   return responses;
 }
 
-std::vector<std::uint64_t> UnreachableIn(const ClusterView& view) {
-  return view ? UnreachableMembers(*view) : std::vector<std::uint64_t>();
+// A follower does not know of uncommitted entries that it lacks, and one of release 0.4 or earlier reports no lag.
+std::vector<EndpointStatus> WithLagSeenBy(const ClusterView& view,
+                                          std::vector<EndpointStatus> responses) {
+  for (EndpointStatus& response : responses) {
+    if (view && response.status && IsSameCluster(*view, *response.status)) {
+      const v1::Member* const member = FindMember(*view, response.status->node_id());
+      if (member != nullptr && IsLagging(*view, *member)) {
+        response.status->set_lagging(true);
+      }
+    }
+  }
+  return responses;
+}
+
+std::vector<std::uint64_t> UnavailableIn(const ClusterView& view) {
+  return view ? UnavailableMembers(*view) : std::vector<std::uint64_t>();
 }
 
 // Returns "" if all responses are from one cluster.
@@ -184,23 +195,28 @@ Json& AddAvailability(const ClusterView& view, Json& json) {
   return json
       .Raw("unreachable_members",
            JsonArray(unreachable, [](std::uint64_t id) { return std::to_string(id); }))
-      .Raw("fault_tolerance", std::to_string(CountVoters(*view, unreachable).fault_tolerance()));
+      .Raw("fault_tolerance",
+           std::to_string(CountVoters(*view, UnavailableMembers(*view)).fault_tolerance()));
 }
 
 std::string DescribeAvailability(const ClusterView& view) {
-  const std::vector<std::uint64_t> unreachable = UnreachableIn(view);
-  if (unreachable.empty()) {
+  const std::vector<std::uint64_t> unavailable = UnavailableIn(view);
+  if (unavailable.empty()) {
     return "";
   }
   std::string text = "\n";
-  for (const std::uint64_t id : unreachable) {
+  for (const std::uint64_t id : unavailable) {
+    if (IsLagging(*view, *FindMember(*view, id))) {
+      absl::StrAppend(&text, "node ", id, " is lagging; ");
+      continue;
+    }
     const std::optional<Duration> silence = SilenceOf(*view, id);
     absl::StrAppend(&text, "node ", id,
                     silence ? absl::StrCat(" has not been heard for ", FormatDuration(*silence))
                             : absl::StrCat(" is not connected to node ", view->node_id()),
                     "; ");
   }
-  const int tolerance = CountVoters(*view, unreachable).fault_tolerance();
+  const int tolerance = CountVoters(*view, unavailable).fault_tolerance();
   return absl::StrCat(text,
                       tolerance < 0 ? "the other voters are no quorum"
                       : tolerance == 0
@@ -210,7 +226,7 @@ std::string DescribeAvailability(const ClusterView& view) {
 }
 
 Printed Print(const std::vector<EndpointStatus>& responses, bool json, const ClusterView& view) {
-  const std::vector<EndpointStatus> nodes = WithDigestsCompared(responses);
+  const std::vector<EndpointStatus> nodes = WithLagSeenBy(view, WithDigestsCompared(responses));
   const bool all = std::all_of(nodes.begin(), nodes.end(), [](const EndpointStatus& response) {
     return response.status.has_value();
   });
@@ -232,7 +248,7 @@ Printed Print(const std::vector<EndpointStatus>& responses, bool json, const Clu
                                                  "DIGEST", "LOG.DB", "STATE.DB", "HEALTH"}};
   for (const EndpointStatus& response : nodes) {
     rows.push_back(EndpointRow(response));
-    if (response.status && response.status->leader_id() != 0 && !UnreachableIn(view).empty()) {
+    if (response.status && response.status->leader_id() != 0 && !UnavailableIn(view).empty()) {
       rows.back().back() += ", cluster degraded";
     }
   }

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "server/node/base/health_rules.h"
@@ -26,6 +27,19 @@ std::string JoinFlags(std::uint64_t replaced) {
   return absl::StrCat("an empty data directory and the flags '--join ADDRESS",
                       replaced == 0 ? "" : absl::StrCat(" --join-replaces ", replaced),
                       "' (members.md).");
+}
+
+constexpr char kCheckCertificates[] =
+    "It is running, but TLS handshakes fail. Run 'lockstepd --check-config' with its settings, and "
+    "compare the certificates and CA files of both sides (security.md).";
+
+// Returns a sentence to append to a message, or "" if `from` reports no error for that link.
+std::string DescribeLinkError(const v1::StatusResponse& from, std::uint64_t to) {
+  const v1::Member* const member = FindMember(from, to);
+  return member == nullptr || member->link_error().empty()
+             ? ""
+             : absl::StrCat(". Link from node ", from.node_id(), " to node ", to, ": ",
+                            member->link_error());
 }
 
 Finding NoEndpointResponded(const Survey& survey) {
@@ -114,6 +128,23 @@ class Availability {
                    : "its peers have no connection to it";
   }
 
+  std::string DescribeLinksTo(std::uint64_t id) const {
+    std::string text;
+    for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
+      text += DescribeLinkError(*status, id);
+    }
+    return text;
+  }
+
+  // In both directions.
+  std::string DescribeLinksOf(const v1::StatusResponse& status) const {
+    std::string text = DescribeLinksTo(status.node_id());
+    for (const v1::Member& member : status.members()) {
+      text += DescribeLinkError(status, member.node_id());
+    }
+    return text;
+  }
+
   // Returns null if the member's client address was not queried.
   const EndpointStatus* ResponseAt(const v1::Member& member) const {
     for (const EndpointStatus& response : latest_.responses) {
@@ -134,6 +165,9 @@ class Availability {
   }
 
   std::string AdviseOnRestart(const v1::Member& member) const {
+    if (absl::StrContains(DescribeLinksTo(member.node_id()), "TLS: ")) {
+      return kCheckCertificates;
+    }
     const EndpointStatus* const response = ResponseAt(member);
     const bool is_displaced = response != nullptr && response->status;
     std::string advice =
@@ -158,16 +192,15 @@ class Availability {
         return;  // CheckMembers() reports its disk
       }
       if (responded) {
-        found_.push_back(
-            {&findings::kMemberPartitioned, id,
-             absl::StrCat(name, " responds to clients, but ", DescribeSilence(member)),
-             absl::StrCat("Check the network to its peer address ", member.peer_address(),
-                          " and its peer certificate. The members log the cause as "
-                          "peer-unreachable or tls-refused.")});
+        found_.push_back({&findings::kMemberPartitioned, id,
+                          absl::StrCat(name, " responds to clients, but ", DescribeSilence(member),
+                                       DescribeLinksOf(*latest_.StatusOf(id))),
+                          absl::StrCat("Check the network to its peer address ",
+                                       member.peer_address(), " and its peer certificate.")});
       } else {
         found_.push_back({&findings::kMemberUnreachable, id,
                           absl::StrCat(name, " does not respond (", WhyNoResponse(member),
-                                       "), and ", DescribeSilence(member)),
+                                       "), and ", DescribeSilence(member), DescribeLinksTo(id)),
                           AdviseOnRestart(member)});
       }
       return;
@@ -182,13 +215,11 @@ class Availability {
                         "pass that in --endpoints or run 'lockstepctl member update ",
                         id, " --client-address HOST:PORT'.")});
     }
-    // A learner is expected to lag while it catches up.
-    if (member.standing() == v1::Member::VOTER && LeaderResponded()) {
-      CheckLag(id);
-    }
+    CheckLag(member);
   }
 
-  void CheckLag(std::uint64_t id) {
+  void CheckLag(const v1::Member& member) {
+    const std::uint64_t id = member.node_id();
     std::uint64_t reached = view_.commit_index();
     bool gets_snapshot = false;
     for (const v1::PeerStatus& peer : view_.peers()) {
@@ -197,28 +228,37 @@ class Availability {
         gets_snapshot = peer.state() == "snapshot";
       }
     }
+    bool is_reported = IsLagging(view_, member);
     if (const v1::StatusResponse* const own = latest_.StatusOf(id)) {
+      is_reported = is_reported || own->lagging();
       reached = std::min(reached, own->applied_index());
     }
     const v1::StatusResponse* const earlier = first_.View();
-    if (earlier == nullptr || reached >= std::min(earlier->commit_index(), view_.commit_index())) {
+    const bool is_observed = member.standing() == v1::Member::VOTER && LeaderResponded() &&
+                             earlier != nullptr &&
+                             reached < std::min(earlier->commit_index(), view_.commit_index());
+    if (!is_reported && !is_observed) {
       return;
     }
     found_.push_back(
         {&findings::kMemberLagging, id,
-         absl::StrCat("node ", id, " is ", view_.commit_index() - reached,
-                      " entries behind the commit index, and has lagged for at least ",
-                      FormatDuration(latest_.began - first_.began),
+         absl::StrCat("node ", id, " does not keep up with the log",
+                      view_.last_index() > reached
+                          ? absl::StrCat(": it is at index ", reached, " of ", view_.last_index())
+                          : "",
                       gets_snapshot ? "; it is receiving a snapshot" : ""),
          "Stop no other member until it has caught up: watch APPLIED in 'lockstepctl status "
-         "--cluster'. If the gap does not shrink, check its disk and its link to the leader."});
+         "--cluster'. If the gap does not shrink, check its disk, and the bandwidth and MTU of its "
+         "peer links."});
   }
 
   void CheckQuorum() {
-    const VoterCount voters = CountVoters(view_, unreachable_);
+    std::vector<std::uint64_t> missing =
+        LeaderResponded() ? UnavailableMembers(view_) : unreachable_;
+    const VoterCount voters = CountVoters(view_, missing);
     const std::string count =
-        absl::StrCat(voters.reachable, " of ", voters.all,
-                     " voters are reachable, and a quorum needs ", voters.quorum());
+        absl::StrCat(voters.available, " of ", voters.all,
+                     " voters are reachable and keep up, and a quorum needs ", voters.quorum());
     if (leader_ == 0 || (LeaderResponded() && voters.fault_tolerance() < 0)) {
       std::string message =
           "no member that responded has a leader with a quorum, so they accept no writes";
@@ -236,26 +276,25 @@ class Availability {
       return;
     }
     if (voters.fault_tolerance() <= 0 && voters.all > 1) {
-      std::vector<std::uint64_t> missing = unreachable_;
       std::erase_if(missing, [this](std::uint64_t id) {
         return FindMember(view_, id)->standing() != v1::Member::VOTER;
       });
       found_.push_back(
           {&findings::kNoFaultTolerance, 0,
            absl::StrCat("one more failure loses the quorum: ", count),
-           voters.reachable == voters.all
+           voters.available == voters.all
                ? "Start a third voter with " + JoinFlags(0)
-               : absl::StrCat("Restart, reconnect or replace ", FormatNodes(missing),
+               : absl::StrCat("Repair or replace ", FormatNodes(missing),
                               ". Until then, do not restart or upgrade another member.")});
     }
     // The leader may hear a member that does not hear the leader.
     for (const v1::StatusResponse* const status : latest_.MemberStatuses()) {
       const std::uint64_t id = status->node_id();
       if (status->leader_id() == 0 && !IsCutOff(id)) {
-        found_.push_back(
-            {&findings::kMemberPartitioned, id,
-             absl::StrCat("node ", id, " has no leader, while node ", leader_, " leads"),
-             "Check the network and the peer certificates between the two."});
+        found_.push_back({&findings::kMemberPartitioned, id,
+                          absl::StrCat("node ", id, " has no leader, while node ", leader_,
+                                       " leads", DescribeLinksOf(*status)),
+                          "Check the network and the peer certificates between the two."});
       }
     }
   }
@@ -267,18 +306,19 @@ class Availability {
       return;
     }
     std::vector<std::uint64_t> peers;
+    std::string errors;
     for (const std::uint64_t peer : UnreachableMembers(status)) {
       if (FindMember(view_, peer) != nullptr && !IsCutOff(peer)) {
         peers.push_back(peer);
+        errors += DescribeLinkError(status, peer);
       }
     }
     if (!peers.empty()) {
-      found_.push_back(
-          {&findings::kPeerLinkDown, id,
-           absl::StrCat("node ", id, " has no connection to ", FormatNodes(peers),
-                        ", so the quorum may be lost when the leader stops"),
-           "Check the firewall and the peer certificates between them; the log has "
-           "peer-lost, peer-unreachable or tls-refused. Until then, do not restart the leader."});
+      found_.push_back({&findings::kPeerLinkDown, id,
+                        absl::StrCat("node ", id, " has no connection to ", FormatNodes(peers),
+                                     ", so the quorum may be lost when the leader stops", errors),
+                        "Check the firewall and the peer certificates between them. Until then, do "
+                        "not restart the leader."});
     }
   }
 

@@ -100,22 +100,50 @@ void CheckSpace(const v1::StatusResponse& status, Findings* found) {
   }
 }
 
+// A member keeps its old data until it has received a whole snapshot, which is about as large as the leader's data.
+void CheckSnapshotSpace(const v1::StatusResponse& view, const v1::StatusResponse& status,
+                        Findings* found) {
+  for (const v1::Space& space : status.space()) {
+    if (view.members_size() > 1 && space.resource() == "data-dir" &&
+        space.available_bytes() < view.state_db_bytes()) {
+      const SpaceAdvice advice = AdviceFor(space.resource());
+      found->push_back(
+          {&findings::kNoSnapshotSpace, status.node_id(),
+           absl::StrCat("node ", status.node_id(), " has ", FormatSize(space.available_bytes()),
+                        " left ", advice.where, ", but needs about ",
+                        FormatSize(view.state_db_bytes()),
+                        " to catch up from a snapshot, as it may have to after a restart"),
+           advice.remedy});
+    }
+  }
+}
+
 void CheckCertificates(const v1::StatusResponse& status, Findings* found) {
   constexpr std::int64_t kCentury = std::int64_t{100} * 365 * 86'400;  // a Duration holds no more
   for (const v1::CertificateExpiry& certificate : status.certificates()) {
+    if (!certificate.error().empty()) {
+      found->push_back({&findings::kCertificateInvalid, status.node_id(),
+                        absl::StrCat(certificate.setting(), " of node ", status.node_id(), ": ",
+                                     certificate.error()),
+                        "Correct the files (security.md). Until then, restart no member: open "
+                        "connections still work."});
+    }
     const std::int64_t seconds = std::clamp(certificate.expires_in_seconds(), -kCentury, kCentury);
-    if (Seconds(seconds) >= kCertificateWarning) {
+    const bool is_overdue = certificate.has_renewal_due_in_seconds()
+                                ? certificate.renewal_due_in_seconds() < 0
+                                : Seconds(seconds) < kCertificateWarning;
+    if (seconds > 0 && !is_overdue) {
       continue;
     }
     const std::string time = FormatDuration(Seconds(std::abs(seconds)));
     found->push_back(
         {seconds <= 0 ? &findings::kCertificateExpired : &findings::kCertificateExpiring,
          status.node_id(),
-         absl::StrCat("the certificate in ", certificate.setting(), " of node ", status.node_id(),
+         absl::StrCat("a certificate in ", certificate.setting(), " of node ", status.node_id(),
                       seconds <= 0 ? " expired " + time + " ago, so new connections fail"
-                                   : " expires in " + time),
-         "Replace the file with a renewed certificate; lockstepd loads it within seconds, without "
-         "a restart (security.md)."});
+                                   : " is overdue for renewal; the file expires in " + time),
+         "Renew the certificates in the file, including those of CAs, or remove a CA that is no "
+         "longer used. lockstepd loads the file within seconds, without a restart (security.md)."});
   }
 }
 
@@ -258,6 +286,7 @@ Findings CheckMembers(const Survey& survey) {
   for (const v1::StatusResponse* const status : members) {
     CheckLogSyncs(*status, &found);
     CheckSpace(*status, &found);
+    CheckSnapshotSpace(*view, *status, &found);
     CheckCertificates(*status, &found);
     CheckBackup(*status, &found);
     CheckDiagnostics(*status, &found);
