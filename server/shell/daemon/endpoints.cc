@@ -103,7 +103,8 @@ StartFailure Listeners::CannotListen(const absl::Status& why) const {
 
 std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   rpc::PortOptions options, Services* services,
-                                                  Metrics* metrics, const Pages& find_page) {
+                                                  Metrics* metrics, const NodeLog* log,
+                                                  const Pages& find_page) {
   rpc::PortOptions monitors = options;
   options.name = "clients";
   options.anonymous.requires_credentials = [services] { return services->requires_credentials(); };
@@ -112,7 +113,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.keepalive_timeout = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
   options.methods.merge(services->NativeMethods(
-      {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; })}));
+      {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; }, log)}));
   // Compute how many HTTP clients one host can have.
   constexpr std::uint64_t kKeptMin = 96;
   const std::uint64_t files = std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptMin);

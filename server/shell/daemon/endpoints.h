@@ -18,6 +18,7 @@
 #include "server/shell/daemon/replica_runtime.h"
 #include "server/shell/http/gateway.h"
 #include "server/shell/http/http_server.h"
+#include "server/shell/observe/log.h"
 #include "server/shell/observe/metrics.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/peers/service.h"
@@ -70,7 +71,8 @@ class ClientEndpoint {
   // `options` has the TLS settings. `services` must outlive the endpoint. `find_page` renders the pages: read-only HTTP
   // endpoints such as /metrics.
   std::optional<StartFailure> Start(const Settings& settings, rpc::PortOptions options,
-                                    Services* services, Metrics* metrics, const Pages& find_page);
+                                    Services* services, Metrics* metrics, const NodeLog* log,
+                                    const Pages& find_page);
   // Stops accepting connections. With a timeout, also sends clients GOAWAY while the node can still respond.
   void Drain(Duration timeout);
   // Waits up to `grace` for the calls in flight.

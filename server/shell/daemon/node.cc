@@ -174,7 +174,7 @@ class Node::Impl {
     if (Failure failure = peers_->Listen()) {
       return failure;
     }
-    return clients_->Start(settings_, std::move(clients), services_.get(), &metrics_,
+    return clients_->Start(settings_, std::move(clients), services_.get(), &metrics_, &log_,
                            [this](const std::string& target) { return FindPage(target); });
   }
 

@@ -43,12 +43,13 @@ std::string SettingsWithoutSecrets(const Settings& settings) {
 
 }  // namespace
 
-Rpc DiagnosticsRpc(std::function<std::string()> metrics) {
-  const auto serve = [metrics = std::move(metrics)](CallPtr& call) {
-    ReturnCall(call, [metrics](UnaryCall& done) {
+Rpc DiagnosticsRpc(std::function<std::string()> metrics, const NodeLog* log) {
+  const auto serve = [metrics = std::move(metrics), log](CallPtr& call) {
+    ReturnCall(call, [metrics, log](UnaryCall& done) {
       v1::DiagnosticsResponse response;
       response.set_settings(SettingsWithoutSecrets(*done.node.settings));
       response.set_metrics(metrics());
+      response.set_warnings(log->recent_warnings());
       done.Succeed(response);
     });
     return absl::OkStatus();

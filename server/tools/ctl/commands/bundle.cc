@@ -1,4 +1,4 @@
-// `lockstepctl bundle`: the status, findings, settings and metrics of all members in one archive.
+// `lockstepctl bundle`: the status, findings, settings, metrics and warnings of all members in one archive.
 
 #include <google/protobuf/util/json_util.h>
 #include <libdeflate.h>
@@ -83,6 +83,9 @@ void AddMemberFiles(const Context& context, const std::string& endpoint,
   } else {
     bundle.files[directory + "settings.txt"] = outcome.value().settings();
     bundle.files[directory + "metrics.txt"] = outcome.value().metrics();
+    if (outcome.value().has_warnings()) {
+      bundle.files[directory + "warnings.txt"] = outcome.value().warnings();
+    }
   }
 }
 
@@ -170,9 +173,9 @@ class BundleCommand final : public Command {
 }  // namespace
 
 void AddBundle(CLI::App& app, CommandSet& commands) {
-  commands.Add<BundleCommand>(
-      app, "bundle",
-      "Save the status, findings, settings and metrics of all members in one archive.");
+  commands.Add<BundleCommand>(app, "bundle",
+                              "Save the status, findings, settings, metrics and recent warnings of "
+                              "all members in one archive.");
 }
 
 }  // namespace lockstep::server::ctl
