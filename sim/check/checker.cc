@@ -136,6 +136,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddStallCheckers();
   AddWriteCheckers();
   AddOutageCheckers();
+  AddHealthCheckers();
   AddResourceCheckers();
   AddProbes();
 }

@@ -91,6 +91,7 @@ class Checkers {
   void AddStallCheckers();
   void AddWriteCheckers();
   void AddOutageCheckers();
+  void AddHealthCheckers();
   void AddResourceCheckers();
   void AddProbes();
 

@@ -89,6 +89,7 @@ class DoctorCheck {
     if (diagnosis_.survey.View() != nullptr && SawCommittedMembership()) {
       CheckDownMembersAreReported();
       CheckBrokenLinksAreReported();
+      CheckLagIsReported();
     }
     CheckLostQuorumIsReported();
     if (IsSettled()) {
@@ -164,6 +165,23 @@ class DoctorCheck {
     }
   }
 
+  // sim/check/liveness/health.cc compares the leader's reports with the members' logs.
+  void CheckLagIsReported() const {
+    const v1::StatusResponse& view = *diagnosis_.survey.View();
+    for (const v1::PeerStatus& peer : view.peers()) {
+      const NodeId id{peer.node_id()};
+      if (!peer.lagging()) {
+        continue;
+      }
+      Expect(Has(findings::kMemberLagging, id) || Has(findings::kMemberUnreachable, id) ||
+                 Has(findings::kMemberPartitioned, id) || Has(findings::kDiskStalled, id),
+             absl::StrCat("node ", id.value, " lags"));
+      Expect(!membership_.IsVoter(id) || Voters() > 4 || Has(findings::kNoFaultTolerance) ||
+                 Has(findings::kQuorumLost),
+             absl::StrCat("no voter may fail while node ", id.value, " lags"));
+    }
+  }
+
   void CheckLostQuorumIsReported() const {
     for (const v1::StatusResponse* const status : diagnosis_.survey.MemberStatuses()) {
       const std::uint64_t named = status->leader_id();
@@ -219,6 +237,11 @@ class DoctorCheck {
       const SimNode& node = user_.node({finding.node});
       return node.config().data_bytes_max != 0 || node.config().index_bytes_max != 0 ||
              node.disk().room() < 4 * node.config().disk_reserve_bytes;
+    }
+    if (kind == &findings::kNoSnapshotSpace) {
+      const SimNode& node = user_.node({finding.node});
+      return node.disk().room() <
+             4 * node.config().disk_reserve_bytes + 2 * diagnosis_.survey.View()->state_db_bytes();
     }
     if (kind == &findings::kSettingMismatch) {
       return settings.own_limits != 0 || settings.lease_reads == 2 || settings.upgrade != 0;
