@@ -136,6 +136,10 @@ void NodeLog::Write(LogLevel level, std::string_view event, const std::vector<Fi
   const net::MutexLock lock(mutex_);
   const std::vector<Field> context = {Field("node", node_), Field("term", term_),
                                       Field("role", Name(role_))};
+  if (level >= LogLevel::kWarning) {
+    warnings_.Add(event, FormatLine(LogFormat::kLogfmt, now, level, context, event,
+                                    RedactFields(event, fields)));
+  }
   if (dropped_ > reported_dropped_ &&
       sink_(FormatLine(format_, now, LogLevel::kWarning, context, "log-lines-dropped",
                        {Field("lines", dropped_ - reported_dropped_)}))) {
@@ -167,6 +171,11 @@ void NodeLog::WriteLimited(LogLevel level, const std::string& key, Duration inte
     }
   }
   Write(level, event, fields);
+}
+
+std::string NodeLog::recent_warnings() const {
+  const net::MutexLock lock(mutex_);
+  return warnings_.Text();
 }
 
 std::uint64_t NodeLog::dropped() const {

@@ -17,6 +17,7 @@
 #include "net/shell/mutex.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
+#include "server/shell/observe/recent_warnings.h"
 
 namespace lockstep::server {
 
@@ -54,6 +55,9 @@ class NodeLog final : public EventLog {
   // Returns the total of lines that the sink has dropped.
   std::uint64_t dropped() const;
 
+  // Returns the latest warnings and errors, redacted, as logfmt.
+  std::string recent_warnings() const;
+
  private:
   struct Limited {
     std::chrono::steady_clock::time_point last;
@@ -68,6 +72,7 @@ class NodeLog final : public EventLog {
   Term term_ ABSL_GUARDED_BY(mutex_);
   Role role_ ABSL_GUARDED_BY(mutex_) = Role::kFollower;
   std::map<std::string, Limited> limited_ ABSL_GUARDED_BY(mutex_);
+  RecentWarnings warnings_ ABSL_GUARDED_BY(mutex_);
   std::uint64_t dropped_ ABSL_GUARDED_BY(mutex_) = 0;
   std::uint64_t reported_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
 };
