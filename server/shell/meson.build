@@ -100,6 +100,7 @@ server_src = files(
   'observe/audit_log.cc',
   'observe/diagnostics_rpc.cc',
   'observe/log.cc',
+  'observe/recent_warnings.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
   'observe/status_page.cc',
@@ -107,6 +108,7 @@ server_src = files(
   'os/memory.cc',
   'os/port_watch.cc',
   'rpc/certificates.cc',
+  'rpc/certificate_checks.cc',
   'rpc/node_transport.cc',
 )
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),

@@ -8,6 +8,7 @@ sim_src += files(
   'kv/sessions.cc',
   'kv/watch_responses.cc',
   'kv/watches.cc',
+  'liveness/health.cc',
   'liveness/outages.cc',
   'liveness/resources.cc',
   'liveness/stalls.cc',

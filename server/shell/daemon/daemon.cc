@@ -367,7 +367,11 @@ int RunDaemon(int argc, char** argv, const StateMachineType* state_machine) {
   absl::StatusOr<Invocation> invocation = ReadCommandLine(argv[0], {argv + 1, argv + argc});
   if (invocation.ok() && invocation->checks_only) {
     invocation->print = "The configuration is valid.\n";
-    absl::Status keys = Certificates::Check(invocation->settings);
+    const auto warnings = Certificates::Check(invocation->settings);
+    for (const std::string& warning : warnings.value_or(std::vector<std::string>())) {
+      std::cerr << "lockstepd: warning: " << warning << "\n";
+    }
+    absl::Status keys = warnings.status();
     keys.Update(LoadAuthCrypto(invocation->settings).status());
     keys.Update(AuditLog::Check(invocation->settings.audit_log, invocation->settings.data_dir));
     if (!keys.ok()) {
