@@ -1,5 +1,5 @@
 // Finds the members of a cluster by DNS: the SRV records (RFC 2782) _lockstep-peer._tcp.DOMAIN and
-// _lockstep-client._tcp.DOMAIN.
+// _lockstep-client._tcp.DOMAIN. The search domains of resolv.conf apply, unless DOMAIN ends with a dot.
 //
 // Only the records are asked for; what the names in them stand for is gRPC's to find out when it
 // connects. What a server sends is checked: targets that can be host names, with ports, and not too

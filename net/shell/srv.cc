@@ -95,9 +95,19 @@ void TakeAnswer(void* argument, ares_status_t status, std::size_t /*timeouts*/,
 }
 
 void AskForSrv(ares_channel channel, const std::string& name, Answer* answer) {
-  // What it returns, TakeAnswer() is told too.
-  ares_query_dnsrec(channel, name.c_str(), ARES_CLASS_IN, ARES_REC_TYPE_SRV, &TakeAnswer, answer,
-                    nullptr);
+  ares_dns_record_t* query = nullptr;
+  ares_status_t status =
+      ares_dns_record_create(&query, 0, ARES_FLAG_RD, ARES_OPCODE_QUERY, ARES_RCODE_NOERROR);
+  if (status == ARES_SUCCESS) {
+    status = ares_dns_record_query_add(query, name.c_str(), ARES_REC_TYPE_SRV, ARES_CLASS_IN);
+  }
+  if (status == ARES_SUCCESS) {
+    status = ares_search_dnsrec(channel, query, &TakeAnswer, answer);
+  }
+  if (status != ARES_SUCCESS && !answer->ended) {
+    TakeAnswer(answer, status, 0, nullptr);
+  }
+  ares_dns_record_destroy(query);
 }
 
 #else
@@ -118,7 +128,7 @@ void TakeAnswer(void* argument, int status, int /*timeouts*/, unsigned char* byt
 }
 
 void AskForSrv(ares_channel channel, const std::string& name, Answer* answer) {
-  ares_query(channel, name.c_str(), ns_c_in, ns_t_srv, &TakeAnswer, answer);
+  ares_search(channel, name.c_str(), ns_c_in, ns_t_srv, &TakeAnswer, answer);
 }
 
 #endif
@@ -159,8 +169,7 @@ class Channel {
   }
 
   // Blocks.
-  Answer Ask(const std::string& name, Duration timeout) {
-    const auto end = Clock::now() + std::chrono::nanoseconds(timeout.ns);
+  Answer Ask(const std::string& name, Clock::time_point end) {
     Answer answer;
     AskForSrv(channel_, name, &answer);
     while (!answer.ended) {
@@ -296,7 +305,13 @@ absl::StatusOr<std::vector<std::string>> LookUpService(const std::string& servic
   const std::string question = absl::StrCat("SRV ", name);
   Channel channel;
   LOCKSTEP_RETURN_IF_ERROR(channel.Open(options));
-  Answer answer = channel.Ask(name, options.timeout);
+  const auto deadline = Clock::now() + std::chrono::nanoseconds(options.timeout.ns);
+  Answer answer = channel.Ask(absl::StrCat(service, ".", domain), deadline);
+  if (answer.status != ARES_SUCCESS && !domain.ends_with('.') &&
+      absl::IsUnavailable(ErrorOf(answer.status, question))) {
+    // The search ends at the first refusal, and a server for the cluster's zone may refuse the search domains.
+    answer = channel.Ask(name + ".", deadline);
+  }
   if (answer.status != ARES_SUCCESS) {
     return ErrorOf(answer.status, question);
   }
