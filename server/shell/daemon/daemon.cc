@@ -1,6 +1,5 @@
 #include "server/shell/daemon/daemon.h"
 
-#include <fcntl.h>
 #include <google/protobuf/stubs/logging.h>
 #include <pthread.h>
 #include <sys/socket.h>
@@ -8,7 +7,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <chrono>
 #include <csignal>
 #include <cstddef>
@@ -146,11 +144,11 @@ std::string OpenLog(const std::vector<std::string>& names, Output* output) {
     } else if (name == "stdout") {
       output->log.push_back(&output->standard);
     } else {
-      const int file = open(name.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
-      if (file < 0) {
-        return absl::StrCat("--log-outputs: ", name, ": ", std::strerror(errno));
+      auto file = LineWriter::OpenFile(name, 0640);
+      if (!file.ok()) {
+        return absl::StrCat("--log-outputs: ", file.status().message());
       }
-      output->files.push_back(std::make_unique<LineWriter>(file));
+      output->files.push_back(*std::move(file));
       output->log.push_back(output->files.back().get());
     }
   }
@@ -169,8 +167,21 @@ sigset_t BlockSignals() {
   return signals;
 }
 
-// Waits for SIGTERM or SIGINT. Other signals are only logged: the log needs no reopening, and a closed terminal must
-// not stop the node.
+// Returns false if the process writes no log file.
+bool ReopenLogFiles(NodeLog* log) {
+  const auto results = LineWriter::ReopenFiles();
+  for (const auto& [path, status] : results) {
+    if (status.ok()) {
+      log->Write(LogLevel::kInfo, "log-reopened", {Field("path", path)});
+    } else {
+      log->Write(LogLevel::kError, "log-not-reopened",
+                 {Field("error", std::string(status.message()))});
+    }
+  }
+  return !results.empty();
+}
+
+// Waits for SIGTERM or SIGINT. SIGHUP only reopens the log files, because a closed terminal must not stop the node.
 int WaitForStopSignal(const sigset_t& signals, NodeLog* log) {
   while (true) {
     int number = 0;
@@ -178,7 +189,9 @@ int WaitForStopSignal(const sigset_t& signals, NodeLog* log) {
     if (number == SIGTERM || number == SIGINT) {
       return number;
     }
-    log->Write(LogLevel::kInfo, "signal-ignored", {Field("signal", strsignal(number))});
+    if (number != SIGHUP || !ReopenLogFiles(log)) {
+      log->Write(LogLevel::kInfo, "signal-ignored", {Field("signal", strsignal(number))});
+    }
   }
 }
 

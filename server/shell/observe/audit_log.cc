@@ -1,6 +1,5 @@
 #include "server/shell/observe/audit_log.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 #include <cstring>
 #include <filesystem>
 #include <system_error>
+#include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
@@ -52,23 +52,17 @@ absl::Status AuditLog::Check(const std::string& path, const std::string& data_di
 }
 
 absl::StatusOr<std::unique_ptr<AuditLog>> AuditLog::Open(const std::string& path, EventLog* log) {
-  const int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-  if (descriptor < 0) {
-    return CannotOpen(path, errno);
+  auto writer = LineWriter::OpenFile(path, 0600, kQueuedBytesMax);
+  if (!writer.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat("audit-log: ", writer.status().message()));
   }
-  return std::unique_ptr<AuditLog>(new AuditLog(descriptor, log));
+  return std::unique_ptr<AuditLog>(new AuditLog(*std::move(writer), log));
 }
 
-AuditLog::AuditLog(int descriptor, EventLog* log)
-    : descriptor_(descriptor),
-      log_(*log),
-      writer_(std::make_unique<LineWriter>(descriptor, kQueuedBytesMax)) {}
+AuditLog::AuditLog(std::unique_ptr<LineWriter> writer, EventLog* log)
+    : log_(*log), writer_(std::move(writer)) {}
 
-AuditLog::~AuditLog() {
-  writer_->Flush(Seconds(2));
-  writer_.reset();
-  close(descriptor_);
-}
+AuditLog::~AuditLog() { writer_->Flush(Seconds(2)); }
 
 void AuditLog::Write(const std::vector<kv::AuditRecord>& records) {
   const std::string time =

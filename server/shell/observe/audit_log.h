@@ -30,9 +30,8 @@ class AuditLog {
   void Write(const std::vector<kv::AuditRecord>& records);
 
  private:
-  AuditLog(int descriptor, EventLog* log);
+  AuditLog(std::unique_ptr<LineWriter> writer, EventLog* log);
 
-  const int descriptor_;
   EventLog& log_;
   std::unique_ptr<LineWriter> writer_;
   std::uint64_t dropped_ = 0;  // since the last line

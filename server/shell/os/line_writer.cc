@@ -1,5 +1,6 @@
 #include "server/shell/os/line_writer.h"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -7,7 +8,11 @@
 #include <cerrno>
 #include <chrono>
 #include <climits>
+#include <cstring>
 #include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -15,12 +20,85 @@ namespace {
 // How often the thread checks for a stop while the reader is stalled.
 constexpr int kStopPollMs = 50;
 
+// The writers of files. A signal addresses the whole process, so there is one list.
+struct FileWriters {
+  struct Target {
+    std::string path;
+    mode_t mode = 0;
+  };
+
+  static FileWriters& Get() {
+    static auto* const writers = new FileWriters();
+    return *writers;
+  }
+
+  net::Mutex mutex;
+  std::map<LineWriter*, Target> targets ABSL_GUARDED_BY(mutex);
+};
+
+absl::StatusOr<int> OpenToAppend(const std::string& path, mode_t mode, int flags) {
+  const int descriptor =
+      open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | flags, mode);
+  if (descriptor < 0) {
+    return absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
+  }
+  return descriptor;
+}
+
 }  // namespace
+
+struct LineWriter::File {
+  explicit File(int opened) : descriptor(opened) {}
+  ~File() { close(descriptor); }
+  File(const File&) = delete;
+  File& operator=(const File&) = delete;
+
+  const int descriptor;
+};
+
+absl::StatusOr<std::unique_ptr<LineWriter>> LineWriter::OpenFile(const std::string& path,
+                                                                 mode_t mode,
+                                                                 std::size_t queued_bytes_max) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const int descriptor, OpenToAppend(path, mode, 0));
+  auto writer = std::make_unique<LineWriter>(-1, queued_bytes_max);
+  writer->SetFile(descriptor);
+  FileWriters& writers = FileWriters::Get();
+  const net::MutexLock lock(writers.mutex);
+  writers.targets[writer.get()] = {path, mode};
+  return writer;
+}
+
+std::map<std::string, absl::Status> LineWriter::ReopenFiles() {
+  std::map<std::string, absl::Status> results;
+  FileWriters& writers = FileWriters::Get();
+  const net::MutexLock lock(writers.mutex);
+  for (const auto& [writer, target] : writers.targets) {
+    // A named pipe without a reader must not block the caller.
+    const absl::StatusOr<int> descriptor = OpenToAppend(target.path, target.mode, O_NONBLOCK);
+    if (descriptor.ok()) {
+      writer->SetFile(*descriptor);
+    }
+    results[target.path].Update(descriptor.status());
+  }
+  return results;
+}
+
+void LineWriter::SetFile(int descriptor) {
+  // The old file is closed after the lock is released, because that may wait for the disk.
+  auto file = std::make_shared<const File>(descriptor);
+  const net::MutexLock lock(mutex_);
+  file_.swap(file);
+}
 
 LineWriter::LineWriter(int descriptor, std::size_t queued_bytes_max)
     : descriptor_(descriptor), queued_bytes_max_(queued_bytes_max), thread_([this] { Run(); }) {}
 
 LineWriter::~LineWriter() {
+  {
+    FileWriters& writers = FileWriters::Get();
+    const net::MutexLock lock(writers.mutex);
+    writers.targets.erase(this);
+  }
   {
     const net::MutexLock lock(mutex_);
     stop_ = true;
@@ -67,8 +145,10 @@ void LineWriter::Run() {
     }
     const std::string line = std::move(lines_.front());
     lines_.pop_front();
+    std::shared_ptr<const File> file = file_;
     mutex_.Unlock();
-    const bool is_written = Write(line);
+    const bool is_written = Write(file != nullptr ? file->descriptor : descriptor_, line);
+    file.reset();
     mutex_.Lock();
     failures_ += is_written ? 0 : 1;
     queued_bytes_ -= line.size();
@@ -78,10 +158,10 @@ void LineWriter::Run() {
   }
 }
 
-bool LineWriter::Write(const std::string& line) {
+bool LineWriter::Write(int descriptor, const std::string& line) {
   std::size_t written = 0;
   while (written < line.size()) {
-    pollfd writable{.fd = descriptor_, .events = POLLOUT, .revents = 0};
+    pollfd writable{.fd = descriptor, .events = POLLOUT, .revents = 0};
     if (poll(&writable, 1, kStopPollMs) == 0) {
       const net::MutexLock lock(mutex_);
       if (stop_) {
@@ -90,7 +170,7 @@ bool LineWriter::Write(const std::string& line) {
       continue;
     }
     // A writable pipe accepts PIPE_BUF bytes (pipe(7)), so this does not block even on a blocking descriptor.
-    const ssize_t count = write(descriptor_, line.data() + written,
+    const ssize_t count = write(descriptor, line.data() + written,
                                 std::min<std::size_t>(line.size() - written, PIPE_BUF));
     if (count >= 0) {
       written += static_cast<std::size_t>(count);

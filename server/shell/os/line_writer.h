@@ -4,12 +4,18 @@
 #ifndef LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
 #define LOCKSTEP_SERVER_SHELL_OS_LINE_WRITER_H_
 
+#include <sys/types.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
+#include <memory>
 #include <string>
 #include <thread>
 
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "core/types.h"
 #include "net/shell/mutex.h"
 
@@ -23,6 +29,13 @@ class LineWriter {
   // `descriptor` is a pipe, terminal, file or socket. It must outlive the writer, which does not close it. A process
   // that writes to pipes must ignore SIGPIPE.
   explicit LineWriter(int descriptor, std::size_t queued_bytes_max = kQueuedBytesMax);
+  // Returns a writer that appends to the file at `path`, which it creates with `mode`. InvalidArgument names the file
+  // and the cause.
+  static absl::StatusOr<std::unique_ptr<LineWriter>> OpenFile(
+      const std::string& path, mode_t mode, std::size_t queued_bytes_max = kQueuedBytesMax);
+  // Opens the path of each such writer again, after a log rotation, and returns the results by path. No line is lost or
+  // split. After an error, the writer keeps its old file.
+  static std::map<std::string, absl::Status> ReopenFiles();
   // Drops unwritten lines: call Flush() first.
   ~LineWriter();
 
@@ -39,13 +52,17 @@ class LineWriter {
   std::uint64_t TakeFailures();
 
  private:
-  void Run();
-  bool Write(const std::string& line);
+  struct File;
 
-  const int descriptor_;
+  void SetFile(int descriptor);
+  void Run();
+  bool Write(int descriptor, const std::string& line);
+
+  const int descriptor_;  // used if file_ is null
   const std::size_t queued_bytes_max_;
   net::Mutex mutex_;
   net::CondVar changed_;
+  std::shared_ptr<const File> file_ ABSL_GUARDED_BY(mutex_);  // shared with a write in flight
   std::deque<std::string> lines_ ABSL_GUARDED_BY(mutex_);
   std::size_t queued_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // includes the line being written
   std::uint64_t failures_ ABSL_GUARDED_BY(mutex_) = 0;
