@@ -35,7 +35,6 @@ constexpr unsigned int kIdleSeconds = 5;
 constexpr unsigned int kApiIdleSeconds = 60;
 // Applies while other clients wait for the memory of the response.
 constexpr unsigned int kBlockingIdleSeconds = 10;
-constexpr std::chrono::seconds kBodyTimeout{60};
 // An incomplete body of this age is evicted for newer ones if memory is short.
 constexpr std::chrono::seconds kBodyGrace{2};
 // A body up to this size counts as part of its connection.
@@ -215,7 +214,10 @@ struct HttpServer::Callbacks {
     if (*upload_size != 0) {
       // A page request's body is discarded, but must be read before the response.
       const std::string_view bytes(upload, std::exchange(*upload_size, 0));
-      return !request.is_for_api || self.TakeBody(request, bytes) ? MHD_YES : MHD_NO;
+      if (request.is_for_api) {
+        self.TakeBody(request, bytes);
+      }
+      return MHD_YES;
     }
     if (!request.connection->is_encrypted &&
         !self.api_.AllowsHost(HeaderOf(connection, MHD_HTTP_HEADER_HOST))) {
@@ -629,19 +631,16 @@ bool HttpServer::EvictFor(std::size_t bytes) {
   return true;
 }
 
-bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
+void HttpServer::TakeBody(Request& request, std::string_view bytes) {
   const Clock::time_point now = Clock::now();
-  if (now - request.began > kBodyTimeout) {
-    return false;
-  }
   if (!request.received.ok()) {
-    return true;
+    return;
   }
   if (request.body.size() + bytes.size() > api_.body_bytes_max) {
     request.received = absl::ResourceExhaustedError(
         absl::StrCat("the request body exceeds the limit of ", api_.body_bytes_max, " bytes"));
     ReleaseBody(request);
-    return true;
+    return;
   }
   request.body.append(bytes);
   if (request.body.size() > kOwnBodyBytes) {
@@ -654,7 +653,6 @@ bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
     victim.received = absl::ResourceExhaustedError("too many requests");
     ReleaseBody(victim);
   }
-  return true;
 }
 
 std::string HttpServer::ReleaseBody(Request& request) {

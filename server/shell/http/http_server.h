@@ -91,8 +91,8 @@ class HttpServer {
   // Evicts connections until `bytes` more fit. Returns whether they do.
   bool EvictFor(std::size_t bytes);
 
-  // Appends to the request's body. Returns false if the upload has timed out.
-  bool TakeBody(Request& request, std::string_view bytes);
+  // Appends to the request's body. A slow upload ends only if others need its memory.
+  void TakeBody(Request& request, std::string_view bytes);
   // Moves the body out, and releases its charge.
   std::string ReleaseBody(Request& request);
   // Resumes a request after a socket event or a wake.

@@ -55,6 +55,13 @@ PeerStream::PeerStream(const std::string& address, const PeerTransportOptions& o
 }
 
 PeerStream::~PeerStream() {
+  if (connection_ != nullptr) {
+    // Otherwise the kernel would retransmit stale data for minutes. An open stream has no such timeout, because it also
+    // expires while a slow proxy keeps its receive window closed.
+    const int unacknowledged_ms = WholeMilliseconds(ping_interval_ + ping_timeout_);
+    setsockopt(connection_->fd(), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms,
+               sizeof(unacknowledged_ms));
+  }
   if (wake_ >= 0) {
     close(wake_);
   }
@@ -69,10 +76,6 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
     return;
   }
   connection_ = *std::move(opened);
-  // Otherwise the kernel would retransmit stale data for minutes after the stream was abandoned.
-  const int unacknowledged_ms = WholeMilliseconds(ping_interval_ + ping_timeout_);
-  setsockopt(connection_->fd(), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms,
-             sizeof(unacknowledged_ms));
   rpc::Metadata headers;
   if (!options.self.address.empty()) {
     headers[net::kIntroductionKey] = net::DescribeSender(options.cluster, options.self);
@@ -124,7 +127,8 @@ void PeerStream::Poll(net::Mutex& mutex) {
   }
 }
 
-// Without pings, a partition shows only when TCP gives up, and a process that hangs never does.
+// Without pings, a partition shows only when TCP gives up, and a process that hangs never does. A ping may wait
+// behind data, so any input counts as its response: a port keeps sending frames while it reads (server/shell/rpc/port.cc).
 void PeerStream::KeepAlive(bool received) {
   const Clock::time_point now = Clock::now();
   if (received) {
