@@ -73,6 +73,8 @@ nghttp2_nv Header(std::string_view name, std::string_view value) {
 
 constexpr char kRefused[] = "lockstep/connection-refused";  // a status payload key
 
+constexpr char kNeedsHttp2[] = "peers and gRPC clients need HTTP/2, also through a proxy";
+
 // A close by the server gives different errors, depending on the operation in progress.
 std::string SystemError(int number) {
   return number == ECONNRESET || number == EPIPE ? "the server closed the connection"
@@ -294,8 +296,8 @@ struct ClientConnection::Callbacks {
     } else if (!call->error_.empty() && call->grpc_status_ < 0) {
       return;  // cancelled
     } else if (!call->http_status_.empty()) {
-      call->error_ =
-          absl::StrCat("HTTP status ", call->http_status_, " instead of a gRPC response");
+      call->error_ = absl::StrCat("HTTP status ", call->http_status_,
+                                  " instead of a gRPC response; ", kNeedsHttp2);
     } else if (code != NGHTTP2_NO_ERROR) {
       call->error_ =
           absl::StrCat("the server reset the stream (", nghttp2_http2_strerror(code), ")");
@@ -403,7 +405,9 @@ absl::Status ClientConnection::ConnectionError(const std::string& why) const {
 
 absl::Status ClientConnection::ClosedError() const {
   if (!socket_.tls_error().empty()) {
-    return ConnectionError("TLS: " + socket_.tls_error());
+    const bool refuses_http2 = socket_.tls_error().ends_with("no application protocol");
+    return ConnectionError(absl::StrCat("TLS: ", socket_.tls_error(),
+                                        refuses_http2 ? absl::StrCat("; ", kNeedsHttp2) : ""));
   }
   // A server that rejects the client's certificate may close before its alert arrives.
   return ConnectionError(SystemError(ECONNRESET) +
@@ -426,6 +430,11 @@ absl::Status ClientConnection::Receive() {
 }
 
 absl::Status ClientConnection::Consume(const char* bytes, std::size_t size) {
+  // HTTP/2 begins with a short SETTINGS frame. An older server rejects the preface with a status line, or only a page.
+  const std::string_view input(bytes, size);
+  if (received_bytes_ == 0 && (input.starts_with("HTTP/") || input.starts_with('<'))) {
+    return ConnectionError(absl::StrCat("the server speaks HTTP/1, but ", kNeedsHttp2));
+  }
   received_bytes_ += size;
   const ssize_t taken =
       nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes), size);

@@ -272,7 +272,9 @@ TEST(LoadTest, CountsBadResponsesByReason) {
        "UNAVAILABLE: no leader, 100% sure"},
       {{.grpc_status = "99"}, "status 99"},
       {{.grpc_status = ""}, "the response has no gRPC status"},
-      {{.grpc_status = "", .http_status = "404"}, "HTTP status 404 instead of a gRPC response"},
+      {{.grpc_status = "", .http_status = "404"},
+       "HTTP status 404 instead of a gRPC response; peers and gRPC clients need HTTP/2, also "
+       "through a proxy"},
       {{.message = "12345", .truncated = true}, "the response is truncated"},
       {{.message = "\xff\xff\xff"}, "malformed response"},
   };
