@@ -1,4 +1,4 @@
-// Time, randomness and concurrency, as deterministic code sees them. Programs pass SystemEnvironment()
+// Time, randomness, concurrency and host names, as deterministic code sees them. Programs pass SystemEnvironment()
 // (net/system_environment.h). The simulator passes one whose tasks are coroutines on a virtual clock.
 //
 // A simulated process can be killed in any wait. The wait then throws, and the task's stack unwinds:
@@ -10,8 +10,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
 #include "core/types.h"
 
 namespace lockstep::net {
@@ -76,6 +79,13 @@ class Environment {
   virtual std::unique_ptr<Monitor> NewMonitor() = 0;
   // `name` has at most 15 characters, and static storage duration.
   virtual std::unique_ptr<Task> Spawn(const char* name, std::function<void()> function) = 0;
+
+  // Returns the IP addresses of `host` as text, or none if there is no such name. Blocks until `deadline` at most.
+  // Unavailable means that the lookup has failed temporarily. The default knows no names.
+  virtual absl::StatusOr<std::vector<std::string>> ResolveHost(const std::string& /*host*/,
+                                                               Instant /*deadline*/) {
+    return std::vector<std::string>();
+  }
 
   void Sleep(Duration duration) {
     const std::unique_ptr<Monitor> monitor = NewMonitor();

@@ -1,12 +1,17 @@
 #include "net/system_environment.h"
 
+#include <netdb.h>
 #include <pthread.h>
+#include <sys/socket.h>
 
+#include <array>
 #include <chrono>
+#include <future>
 #include <random>
 #include <thread>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "net/shell/mutex.h"
 
 namespace lockstep::net {
@@ -53,6 +58,29 @@ class ThreadTask final : public Task {
   std::thread thread_;
 };
 
+absl::StatusOr<std::vector<std::string>> GetIpAddresses(const std::string& host) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  std::vector<std::string> addresses;
+  const int error = getaddrinfo(host.c_str(), nullptr, &hints, &found);
+  if (error == EAI_NONAME || error == EAI_NODATA) {
+    return addresses;
+  }
+  if (error != 0) {
+    return absl::UnavailableError(absl::StrCat("cannot resolve ", host, ": ", gai_strerror(error)));
+  }
+  const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owner(found, &freeaddrinfo);
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    std::array<char, NI_MAXHOST> text{};
+    if (getnameinfo(one->ai_addr, one->ai_addrlen, text.data(), text.size(), nullptr, 0,
+                    NI_NUMERICHOST) == 0) {
+      addresses.emplace_back(text.data());
+    }
+  }
+  return addresses;
+}
+
 class OperatingSystem final : public Environment {
  public:
   Instant Now() override { return {NanosecondsOf<std::chrono::steady_clock>()}; }
@@ -68,6 +96,21 @@ class OperatingSystem final : public Environment {
 
   std::unique_ptr<Task> Spawn(const char* name, std::function<void()> function) override {
     return std::make_unique<ThreadTask>(name, std::move(function));
+  }
+
+  // getaddrinfo() has no deadline and cannot be interrupted, so it runs on a thread that is not joined.
+  absl::StatusOr<std::vector<std::string>> ResolveHost(const std::string& host,
+                                                       Instant deadline) override {
+    if (Now() < deadline) {
+      std::packaged_task lookup(&GetIpAddresses);
+      auto result = lookup.get_future();
+      std::thread(std::move(lookup), host).detach();
+      const CondVar::Clock::time_point until(std::chrono::nanoseconds(deadline.ns));
+      if (result.wait_until(until) == std::future_status::ready) {
+        return result.get();
+      }
+    }
+    return absl::UnavailableError(absl::StrCat("cannot resolve ", host, ": timed out"));
   }
 };
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/strip.h"
 #include "core/assert.h"
 #include "sim/base/coroutine.h"
 #include "sim/base/violation.h"
@@ -15,6 +16,10 @@ namespace {
 struct ProcessKilled {};
 
 }  // namespace
+
+std::string WithIpAddress(const std::string& address) {
+  return std::string(absl::StripPrefix(address, kHostNamePrefix));
+}
 
 struct Process::Fiber {
   Fiber(FiberId fiber_id, std::function<void()> function)

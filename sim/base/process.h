@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "core/random.h"
@@ -17,6 +18,11 @@
 #include "sim/base/scheduler.h"
 
 namespace lockstep::sim {
+
+// In the simulated DNS, the name of each host is its IP address with this prefix.
+inline constexpr char kHostNamePrefix[] = "host-";
+// Replaces the name in HOST or HOST:PORT by its IP address.
+std::string WithIpAddress(const std::string& address);
 
 class Process final : public net::Environment {
  public:
@@ -34,6 +40,9 @@ class Process final : public net::Environment {
   std::uint64_t RandomNumber() override { return random_.Next(); }
   std::unique_ptr<net::Monitor> NewMonitor() override;
   std::unique_ptr<net::Task> Spawn(const char* name, std::function<void()> function) override;
+  absl::StatusOr<std::vector<std::string>> ResolveHost(const std::string& host, Instant) override {
+    return std::vector{WithIpAddress(host)};
+  }
 
   // Now() stands still at this reading after the clock has stepped back.
   Instant latest_reading() const { return latest_; }

@@ -22,7 +22,7 @@ std::string PeerAddressOf(NodeId id) { return "10.0.0." + std::to_string(id.valu
 std::string ClientAddressOf(NodeId id) { return "10.0.0." + std::to_string(id.value) + ":7201"; }
 
 const RpcPort* RpcNetwork::PortAt(const std::string& address) const {
-  const auto found = ports_.find(address);
+  const auto found = ports_.find(WithIpAddress(address));
   return found == ports_.end() ? nullptr : found->second;
 }
 
@@ -139,7 +139,7 @@ class RpcStream final : public net::CallStream {
         is_unary_(only_request.has_value()) {
     connection_->id = ++network_.last_connection_;
     connection_->caller = caller;
-    connection_->address = address;
+    connection_->address = WithIpAddress(address);
     connection_->reader = monitor_.get();
     if (const RpcPort* const port = network_.PortAt(address)) {
       connection_->server = port->machine();
