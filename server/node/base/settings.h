@@ -47,6 +47,9 @@ struct EtcdModeSettings {
   std::vector<Peer> initial_cluster;     // includes this node
   bool joins = false;                    // --initial-cluster-state is "existing"
   bool forces_new_cluster = false;
+  // --discovery-srv and --discovery-srv-name. With a domain, initial_cluster is empty until a start needs it.
+  std::string srv_domain;
+  std::string srv_name;
   ClusterId cluster;  // 0: not known yet
   std::uint64_t learners_max = 1;
   std::vector<std::string> log_outputs;  // "stderr", "stdout" or paths of files

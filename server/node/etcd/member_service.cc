@@ -16,6 +16,7 @@
 #include "net/transport.h"
 #include "server/node/auth/simple_token.h"
 #include "server/node/base/address.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/base/contact.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
@@ -143,10 +144,11 @@ absl::StatusOr<std::string> ChoosePeerAddress(const ServiceContext& node, const 
     }
     valid.push_back(*parsed);
   }
+  AddressMatcher matcher(*node.environment, AddressMatcher::kTimeoutWhileRunning);
   for (const auto& [id, member] : members.members) {
     const std::string taken = node.directory->PeerAddressOf(id, member);
-    if (id != target && std::any_of(valid.begin(), valid.end(), [&taken](const Url& url) {
-          return url.address.ToString() == taken;
+    if (id != target && std::any_of(valid.begin(), valid.end(), [&](const Url& url) {
+          return matcher.IsSame(url.address.ToString(), taken);
         })) {
       return Refused("Peer URLs already exists");
     }

@@ -8,7 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "net/srv.h"
 #include "server/node/auth/simple_token.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/base/contact.h"
+#include "server/node/membership/discovery.h"
 #include "server/node/rpc/invoke.h"
 
 namespace lockstep::server {
@@ -50,6 +52,7 @@ void AddressKeeper::Run() {
   Instant next_discovery = node_.Now() + discovery_interval;
   Instant next_try = node_.Now();
   while (stop_.Sleep(is_correct ? kDiscoveryIntervalMin : kTick)) {
+    UpdateAliases();
     if (node_.Now() >= next_discovery) {
       discovery_interval = DiscoverMembers()
                                ? kDiscoveryIntervalMin
@@ -108,28 +111,22 @@ bool AddressKeeper::DiscoverMembers() {
 }
 
 std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
-  const bool peers = settings_.bootstraps();
   std::vector<Endpoint> endpoints;
-  for (const Address& address : peers ? settings_.discover : settings_.join) {
-    endpoints.push_back({address.ToString(), peers});
-  }
-  const auto discover = [&](bool is_peer) {
-    const absl::StatusOr<std::vector<std::string>> found =
-        node_.peer_transport->LookUp(is_peer ? net::kPeerService : net::kClientService,
-                                     settings_.discovery_srv, kDiscoveryTimeout);
-    for (const std::string& address : found.ok() ? *found : std::vector<std::string>()) {
-      endpoints.push_back({address, is_peer});
+  if (settings_.joins()) {
+    for (const Address& address : settings_.join) {
+      endpoints.push_back({address.ToString(), false});
     }
-  };
-  if (!settings_.discovery_srv.empty()) {
-    discover(peers);
-    if (!peers && settings_.peers_use_tls()) {
-      discover(true);
+    if (!settings_.discovery_srv.empty()) {
+      const auto found = node_.peer_transport->LookUp(net::kClientService, settings_.discovery_srv,
+                                                      kDiscoveryTimeout);
+      for (const std::string& address : found.value_or(std::vector<std::string>())) {
+        endpoints.push_back({address, false});
+      }
     }
   }
-  if (settings_.etcd) {
-    for (const EtcdModeSettings::Peer& peer : settings_.etcd->initial_cluster) {
-      endpoints.push_back({peer.address.ToString(), true});
+  if (!settings_.joins() || settings_.peers_use_tls()) {
+    for (const std::string& address : DiscoveredPeers()) {
+      endpoints.push_back({address, true});
     }
   }
   // Connected members may know where the others are.
@@ -139,6 +136,32 @@ std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
     }
   }
   return endpoints;
+}
+
+std::vector<std::string> AddressKeeper::DiscoveredPeers() const {
+  return DiscoverPeers(*node_.peer_transport, settings_, kDiscoveryTimeout)
+      .value_or(std::vector<std::string>());
+}
+
+void AddressKeeper::UpdateAliases() {
+  std::vector<PeerTarget> peers = node_.directory->Peers();
+  if (peers == resolved_peers_) {
+    return;
+  }
+  AddressMatcher matcher(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
+  PeerDirectory::Aliases aliases;
+  for (const PeerTarget& peer : peers) {
+    const std::string& listed = peer.addresses.front();
+    for (const std::string& address : peer.addresses) {
+      if (address != listed && matcher.IsSame(listed, address)) {
+        aliases.emplace(listed, address);
+      }
+    }
+  }
+  if (matcher.status().ok()) {
+    node_.directory->SetAliases(std::move(aliases));
+    resolved_peers_ = std::move(peers);
+  }
 }
 
 // ---- This node
@@ -226,10 +249,32 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
     } else {
       correction->error = NotRespondingError(own);
     }
-  } else if (reached.empty()) {
+    return;
+  }
+  if (reached.empty()) {
     correction->pending = !node_.links().empty();
-  } else if (reached.count(listed) == 0) {
-    correction->peer = *reached.begin();
+    return;
+  }
+  AddressMatcher matcher(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
+  const bool has_moved =
+      !reached.contains(listed) && std::ranges::none_of(reached, [&](const std::string& address) {
+        return matcher.IsSame(address, listed);
+      });
+  if (has_moved && !matcher.status().ok()) {
+    correction->error = std::string(matcher.status().message());
+    return;
+  }
+  std::string address = has_moved ? *reached.begin() : listed;
+  for (const std::string& discovered : DiscoveredPeers()) {
+    // The probe fails if this node's certificate lacks the name.
+    if (discovered == address ||
+        (matcher.IsSame(discovered, address) && IsSelf(discovered, Port::kPeers))) {
+      address = discovered;
+      break;
+    }
+  }
+  if (address != listed) {
+    correction->peer = address;
   }
 }
 

@@ -8,6 +8,9 @@
 // the leader correct the list, as `lockstepctl member update` does. A node corrects only its own entry, so that
 // settings that disagree about a third node change nothing. It does so once, so that an operator's later change
 // stands until the next start.
+//
+// A member is listed at the peer address that it is configured to advertise. Without one, it is listed as `discover` or
+// the SRV records spell its address.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_ADDRESS_KEEPER_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_ADDRESS_KEEPER_H_
@@ -63,6 +66,10 @@ class AddressKeeper {
   // Returns true if all members are connected.
   bool DiscoverMembers();
   std::vector<Endpoint> EndpointsToQuery() const;
+  // Returns the result of DiscoverPeers(), or no addresses if it fails.
+  std::vector<std::string> DiscoveredPeers() const;
+  // Resolves the peers' addresses if they have changed, and sets the directory's aliases.
+  void UpdateAliases();
 
   // ---- This node
   // Returns true if no further attempt is needed until the next start.
@@ -85,6 +92,8 @@ class AddressKeeper {
   const ServiceContext& node_;
   const Settings& settings_;
   EventLog& log_;
+
+  std::vector<PeerTarget> resolved_peers_;  // as of the last successful UpdateAliases()
 
   int tries_ = 0;         // to correct the member list
   Index tried_at_index_;  // of the configuration at the last try

@@ -6,16 +6,17 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "core/raft/membership.h"
 #include "net/environment.h"
 #include "net/introduction.h"
 #include "net/proto/forming.pb.h"
-#include "net/srv.h"
 #include "server/node/base/address.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
+#include "server/node/membership/discovery.h"
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/invoke.h"
 #include "storage/status.h"
@@ -156,7 +157,7 @@ class Bootstrapper {
   }
 
   ExistingCluster Existing(std::string refusal) {
-    ExistingCluster existing{.refusal = std::move(refusal), .members = {}};
+    ExistingCluster existing{.refusal = std::move(refusal), .members = {}, .own_address = own_};
     const net::MonitorLock lock(*monitor_);
     for (const std::string& address : protocol_.Others()) {
       existing.members.push_back({.peer_address = address});
@@ -188,18 +189,11 @@ class Bootstrapper {
 
   // The last successful DNS response stays valid until the next one.
   void Resolve() {
-    if (settings_.discovery_srv.empty()) {
-      found_.clear();
-      for (const Address& address : settings_.discover) {
-        found_.push_back(address.ToString());
-      }
-      return;
-    }
     if (resolved_at_ && environment_.Now() < *resolved_at_ + kResolveInterval) {
       return;
     }
     absl::StatusOr<std::vector<std::string>> found =
-        transport_.LookUp(net::kPeerService, settings_.discovery_srv, kResolveTimeout);
+        DiscoverPeers(transport_, settings_, kResolveTimeout);
     resolved_at_ = environment_.Now();
     dns_error_ = found.ok() ? "" : std::string(found.status().message());
     if (found.ok()) {
@@ -217,7 +211,8 @@ class Bootstrapper {
       case absl::StatusCode::kOk:
         return DecodeView(*response);
       case absl::StatusCode::kUnavailable:
-        return absl::UnavailableError("no connection");
+        return absl::UnavailableError(absl::StrCat(
+            "no connection: ", absl::StripPrefix(response.status().message(), address + ": ")));
       case absl::StatusCode::kDeadlineExceeded:
         return absl::DeadlineExceededError("no response");
       default:

@@ -30,6 +30,7 @@ namespace lockstep::server {
 struct ExistingCluster {
   std::string refusal;                // the error message for the operator
   std::vector<raft::Member> members;  // only candidate peer addresses are set
+  std::string own_address;            // the discovered address that leads to this node, if any
 };
 
 using BootstrapOutcome = std::variant<std::monostate, Proposal, ExistingCluster, StartFailure>;

@@ -56,10 +56,11 @@ std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& 
 }
 
 // Returns the newest match, because a learner has the same address as the member that it is to replace.
-const v1::Member* MemberAt(const v1::StatusResponse& status, const std::string& address) {
+const v1::Member* MemberAt(AddressMatcher& matcher, const v1::StatusResponse& status,
+                           const std::string& address) {
   const v1::Member* newest = nullptr;
   for (const v1::Member& member : status.members()) {
-    if (member.peer_address() == address &&
+    if (matcher.IsSame(member.peer_address(), address) &&
         (newest == nullptr || member.node_id() > newest->node_id())) {
       newest = &member;
     }
@@ -109,6 +110,7 @@ std::vector<std::string> InitialPeers(const Settings& settings) {
 
 constexpr Duration kClaimQueryTimeout = Seconds(1);
 constexpr Duration kClaimQueryInterval = Milliseconds(500);
+constexpr Duration kResolvedNamesLast = Seconds(10);
 constexpr Duration kLeaderlessClaimLasts = Seconds(60);
 
 std::string DescribeClaim(const Settings& settings, const std::string& claimant) {
@@ -122,18 +124,21 @@ std::string DescribeClaim(const Settings& settings, const std::string& claimant)
 }
 
 // Whether a member with this peer address has ever started.
-bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address) {
+bool HasStartedMemberAt(AddressMatcher& matcher, const raft::Membership& membership,
+                        const std::string& address) {
   return std::any_of(membership.members.begin(), membership.members.end(), [&](const auto& each) {
-    return each.second.peer_address == address && each.second.incarnation != Incarnation();
+    return each.second.incarnation != Incarnation() &&
+           matcher.IsSame(each.second.peer_address, address);
   });
 }
 
 // Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.
-bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
+bool IsClaimedBy(AddressMatcher& matcher, const Status& own, const v1::StatusResponse& other) {
   const raft::Membership& membership = own.membership.membership;
   // An old copy of a volume has the same origin. Its log conflicts, or its member was replaced since.
   const raft::Member* const self = membership.Find(own.id);
-  const v1::Member* const at_own = self != nullptr ? MemberAt(other, self->peer_address) : nullptr;
+  const v1::Member* const at_own =
+      self != nullptr ? MemberAt(matcher, other, self->peer_address) : nullptr;
   // A follower sends nothing that could conflict, so one that was added since is judged by its leader.
   const bool was_added_since = NodeId{other.node_id()} >= membership.next_id;
   const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
@@ -146,8 +151,8 @@ bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
   // the wrong directory.
   const v1::Member* const claimant = FindMember(other, other.node_id());
   if (!is_other_cluster || claimant == nullptr ||
-      claimant->peer_address() != other.own_peer_address() ||
-      HasStartedMemberAt(membership, other.own_peer_address())) {
+      !matcher.IsSame(claimant->peer_address(), other.own_peer_address()) ||
+      HasStartedMemberAt(matcher, membership, other.own_peer_address())) {
     return false;
   }
   // A restored or recovered cluster is meant to succeed one that has lost its quorum.
@@ -157,7 +162,7 @@ bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
   std::size_t voters = 0;
   std::size_t claimed = 0;
   for (const auto& [id, member] : membership.members) {
-    const v1::Member* const theirs = MemberAt(other, member.peer_address);
+    const v1::Member* const theirs = MemberAt(matcher, other, member.peer_address);
     voters += member.voter ? 1 : 0;
     claimed += member.voter && theirs != nullptr && theirs->incarnation() != 0 ? 1 : 0;
   }
@@ -175,15 +180,19 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
   const raft::Member* const self = known && known->cluster == settings.cluster_id()
                                        ? known->membership.Find(known->node)
                                        : nullptr;
+  AddressMatcher matcher(launcher.host().environment, AddressMatcher::kTimeoutAtStart);
   if (self == nullptr || self->peer_address.empty() ||
-      self->peer_address == configured.ToString()) {
+      matcher.IsSame(self->peer_address, configured.ToString())) {
     return std::nullopt;
   }
   // Without an address of its own, a node advertises the listed one.
   const std::string own =
       (IsDialable(configured) && !settings.etcd ? configured : settings.advertised_peer_address())
           .ToString();
-  if (!settings.auto_move && own != self->peer_address) {
+  if (!settings.auto_move && !matcher.IsSame(own, self->peer_address)) {
+    if (!matcher.status().ok()) {
+      return StartFailure{ExitCode::kFailure, std::string(matcher.status().message())};
+    }
     return DataFailure(
         absl::StrCat(settings.data_dir, ": belongs to node ", known->node.value, " at ",
                      self->peer_address, ", but this node's peer address is ", own,
@@ -208,8 +217,8 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                    marked.ok() ? "" : "; ", marked.message()));
 }
 
-absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
-                               v1::JoinClusterRequest* request) {
+absl::Status ChoosePredecessor(net::Environment& environment, const Settings& settings,
+                               const v1::StatusResponse& leader, v1::JoinClusterRequest* request) {
   if (leader.role() != v1::LEADER) {
     // A follower's member list may be stale.
     return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
@@ -222,15 +231,20 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
     request->set_client_address(previous->client_address());
   }
   const std::string& address = request->peer_address();
-  const v1::Member* const listed = MemberAt(leader, address);
+  AddressMatcher matcher(environment, AddressMatcher::kTimeoutAtStart);
+  const v1::Member* const listed = MemberAt(matcher, leader, address);
   if (listed != nullptr && listed->incarnation() == request->incarnation()) {
     return absl::OkStatus();  // an earlier request has succeeded
   }
-  if (previous != nullptr && previous->peer_address() != address) {
+  if (listed == nullptr && !matcher.status().ok()) {
+    return matcher.status();  // the unresolved name may be this node's
+  }
+  if (previous != nullptr && !matcher.IsSame(previous->peer_address(), address)) {
     return absl::UnavailableError(absl::StrCat(
         "node ", previous->node_id(), " is listed at ", previous->peer_address(),
         " and is not replaced from ", address, ". If it has moved here, run 'lockstepctl member ",
-        "update ", previous->node_id(), " --peer-address ", address, "'"));
+        "update ", previous->node_id(), " --peer-address ", address,
+        "'; if it has not, give the listed address as advertise-peer"));
   }
   if (previous == nullptr && !settings.auto_join) {
     return absl::OkStatus();  // the leader rejects it
@@ -243,7 +257,7 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
                                                   "empty the data directory ", settings.data_dir));
   }
   for (const v1::Member& member : leader.members()) {
-    if (member.peer_address() == address &&
+    if (matcher.IsSame(member.peer_address(), address) &&
         (member.node_id() == leader.node_id() || !member.reached_at().empty())) {
       return absl::UnavailableError(
           absl::StrCat("node ", member.node_id(), " is running at ", address,
@@ -326,10 +340,19 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
   }
   std::string backups = WhyNoEmptyCluster(files, settings);
   const std::string own = settings.advertised_peer_address().ToString();
-  for (const std::string& peer : InitialPeers(settings)) {
+  AddressMatcher matcher(launcher.host().environment, AddressMatcher::kTimeoutAtStart);
+  const std::vector<std::string> peers = InitialPeers(settings);
+  for (const std::string& peer : peers) {
+    if (peer != own && matcher.IsSame(peer, own)) {
+      return StartFailure{
+          ExitCode::kUsage,
+          absl::StrCat("the initial members include this node twice, as ", own, " and as ", peer)};
+    }
+  }
+  for (const std::string& peer : peers) {
     const std::optional<v1::StatusResponse> status =
         peer == own ? std::nullopt : QueryPeer(launcher, settings, peer);
-    const v1::Member* const self = status ? MemberAt(*status, own) : nullptr;
+    const v1::Member* const self = status ? MemberAt(matcher, *status, own) : nullptr;
     if (self == nullptr || status->origin() == 0) {
       continue;
     }
@@ -363,17 +386,23 @@ void ClaimMonitor::Check() {
   if (!own) {
     return;
   }
+  if (!matcher_ || node_.Now() >= matcher_expires_) {
+    matcher_.emplace(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
+    matcher_expires_ = node_.Now() + kResolvedNamesLast;
+  }
+  AddressMatcher& matcher = *matcher_;
   for (const std::string& address : addresses) {
-    if (!claimants_.contains(address) && HasStartedMemberAt(own->membership.membership, address)) {
+    if (!claimants_.contains(address) &&
+        HasStartedMemberAt(matcher, own->membership.membership, address)) {
       continue;
     }
     const auto other = rpc::QueryStatus(*node_.peer_transport, address,
                                         {.deadline = node_.Now() + kClaimQueryTimeout});
     next_query_ = node_.Now() + kClaimQueryInterval;
-    if (other.ok() && IsClaimedBy(*own, *other)) {
+    if (other.ok() && IsClaimedBy(matcher, *own, *other)) {
       claimants_[address] =
           other->leader_id() != 0 ? Instant::Never() : node_.Now() + kLeaderlessClaimLasts;
-    } else if (other.ok()) {
+    } else if (other.ok() && matcher.status().ok()) {
       claimants_.erase(address);
     }
   }

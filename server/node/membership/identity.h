@@ -2,7 +2,8 @@
 // under a new ID after corruption; an auto-join is the join of a node that was to bootstrap, but found its cluster
 // running.
 //
-// A member is one data directory at one peer address, and its cluster's member list records both.
+// A member is one data directory at one peer address, and its cluster's member list records both. A name and its IP
+// address are one peer address (server/node/base/address_matcher.h).
 //
 //   1. A directory with data is the member that it names. At another address than the listed one it has moved, unless
 //      that member or its replacement runs there: then it is a copy, and never starts.
@@ -26,6 +27,7 @@
 #include "core/types.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/base/address.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
@@ -44,8 +46,8 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
 // request of a repair replaces the node's previous ID, and that of an auto-join none.
 //   Unavailable  the node must wait, for the given reason
 //   NotFound     an operator has removed the member
-absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
-                               v1::JoinClusterRequest* request);
+absl::Status ChoosePredecessor(net::Environment& environment, const Settings& settings,
+                               const v1::StatusResponse& leader, v1::JoinClusterRequest* request);
 
 // Rule 2, for a node that its cluster no longer accepts. With auto-join the directory may be an outdated volume of the
 // member at this address, so the next start attempts a repair. Without it, a node that has not finished its bootstrap
@@ -81,6 +83,8 @@ class ClaimMonitor {
   // Owned by the task.
   std::map<std::string, Instant> claimants_;  // when each claim expires, by peer address
   Instant next_query_;
+  std::optional<AddressMatcher> matcher_;  // kept, so that not every check queries DNS
+  Instant matcher_expires_;
 
   PeriodicTask task_;
 };

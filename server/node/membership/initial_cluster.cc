@@ -9,6 +9,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "net/proto/cluster.pb.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/health_rules.h"
 #include "server/node/rpc/invoke.h"
@@ -29,6 +30,9 @@ std::string OwnPeerAddress(const Settings& settings) { return settings.advertise
 
 // Returns an error message unless --initial-cluster lists this node with its name and peer address.
 std::string ValidateInitialCluster(const Settings& settings) {
+  if (!settings.etcd->srv_domain.empty() && !settings.etcd->initial_cluster.empty()) {
+    return "";  // DiscoverInitialCluster() has found this node by its address
+  }
   const std::string own = OwnPeerAddress(settings);
   for (const EtcdModeSettings::Peer& peer : settings.etcd->initial_cluster) {
     if (peer.name == settings.etcd->name) {
@@ -114,8 +118,9 @@ class MemberLookup {
   }
 
   const v1::Member* FindSelf(const v1::StatusResponse& status) const {
-    const auto found = absl::c_find_if(status.members(), [this](const v1::Member& member) {
-      return member.peer_address() == own_;
+    AddressMatcher matcher(environment_, AddressMatcher::kTimeoutAtStart);
+    const auto found = absl::c_find_if(status.members(), [&](const v1::Member& member) {
+      return matcher.IsSame(member.peer_address(), own_);
     });
     return found == status.members().end() ? nullptr : &*found;
   }
@@ -157,7 +162,7 @@ std::variant<InitialIdentity, StartFailure> IdentityInNewCluster(const Settings&
       return WrongFlags(absl::StrCat("--initial-cluster has no name for the member at ", address));
     }
     absl::StrAppend(&hashed, "\n", address);
-    if (peer.name == settings.etcd->name) {
+    if (peer.address == settings.advertise_peer) {
       identity.node = identity.initial_membership.next_id;
     }
     // Each member publishes its client URLs once it runs.

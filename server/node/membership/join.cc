@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
@@ -189,11 +190,26 @@ class Joiner {
     return MoveFiles(files_, names, directory_, aside);
   }
 
+  std::string OwnPeerAddress() {
+    std::string advertised = settings_.advertised_peer_address().ToString();
+    if (!settings_.bootstraps() || settings_.given.contains("advertise-peer") ||
+        !IsDialable(settings_.peer_address())) {
+      return advertised;
+    }
+    if (!discovered_address_.empty()) {
+      return discovered_address_;
+    }
+    // The advertised address comes from the data directory, which may be a copy from another machine.
+    const std::string bound = settings_.peer_address().ToString();
+    AddressMatcher matcher(launcher_.host().environment, AddressMatcher::kTimeoutAtStart);
+    return matcher.IsSame(advertised, bound) ? advertised : bound;
+  }
+
   v1::JoinClusterRequest MakeRequest() {
     v1::JoinClusterRequest request;
     request.set_cluster_id(record_.cluster.value);
     request.set_incarnation(record_.incarnation.value);
-    request.set_peer_address(settings_.advertised_peer_address().ToString());
+    request.set_peer_address(OwnPeerAddress());
     request.set_client_address(settings_.advertised_client_address().ToString());
     request.set_priority(static_cast<std::uint32_t>(settings_.join_priority));
     request.set_stay_learner(settings_.join_as_learner);
@@ -264,6 +280,7 @@ class Joiner {
       return *failure;
     }
     if (const auto* existing = std::get_if<ExistingCluster>(&outcome)) {
+      discovered_address_ = existing->own_address;
       return settings_.auto_join ? JoinCluster(existing->members)
                                  : StartFailure{ExitCode::kNotJoined, existing->refusal};
     }
@@ -335,6 +352,7 @@ class Joiner {
   const std::filesystem::path directory_;
   const std::filesystem::path path_;
   JoinRecord record_;
+  std::string discovered_address_;       // this node's, as the initial members would list it
   std::optional<MemberFile> known_;      // read for a repair
   raft::Membership initial_membership_;  // after a join, only the origin is set
 };

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "net/srv.h"
 #include "server/node/base/contact.h"
+#include "server/node/membership/discovery.h"
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/invoke.h"
 #include "storage/status.h"
@@ -37,26 +38,27 @@ class JoinAttempt {
     for (const raft::Member& member : known) {
       AddMember(member.peer_address, ClientAddressIn(member.client_address));
     }
-    // A repair may have lost the member file too, or find it outdated.
-    for (const Address& address : settings.discover) {
-      AddMember(address.ToString(), "");
+    if (settings.discovery_srv.empty()) {
+      // A repair may have lost the member file too, or find it outdated.
+      const auto peers = DiscoverPeers(*transports.peers, settings, kJoinCallTimeout);
+      if (!peers.ok()) {
+        failures_.emplace_back(peers.status().message());
+      }
+      for (const std::string& address : peers.value_or(std::vector<std::string>())) {
+        AddMember(address, "");
+      }
+      return;
     }
-    if (settings.etcd) {
-      for (const EtcdModeSettings::Peer& peer : settings.etcd->initial_cluster) {
-        AddMember(peer.address.ToString(), "");
-      }
+    if (!settings.bootstraps()) {
+      Discover(net::kClientService);
     }
-    if (!settings.discovery_srv.empty()) {
-      if (!settings.bootstraps()) {
-        Discover(net::kClientService);
-      }
-      if (settings.bootstraps() || settings.peers_use_tls()) {
-        Discover(net::kPeerService);
-      }
+    if (settings.bootstraps() || settings.peers_use_tls()) {
+      Discover(net::kPeerService);
     }
   }
 
-  bool has_targets() const { return !targets_.empty(); }
+  // Whether an address is known, or a failed lookup may still find one.
+  bool has_targets() const { return !targets_.empty() || !failures_.empty(); }
 
   // InvalidArgument and NotFound are permanent refusals. Unavailable lists the failure of each address.
   absl::StatusOr<v1::JoinClusterResponse> Run(const v1::JoinClusterRequest& request) {
@@ -120,7 +122,8 @@ class JoinAttempt {
                                                const v1::StatusResponse& status,
                                                v1::JoinClusterRequest request) {
     if (settings_.auto_join || request.keeps_standing()) {
-      LOCKSTEP_RETURN_IF_ERROR(ChoosePredecessor(settings_, status, &request));
+      LOCKSTEP_RETURN_IF_ERROR(
+          ChoosePredecessor(launcher_.host().environment, settings_, status, &request));
     }
     return rpc::Invoke<v1::JoinClusterResponse>(
         transport, address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());

@@ -21,6 +21,7 @@
 #include "server/node/datadir/restore.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/node/membership/bootstrap.h"
+#include "server/node/membership/discovery.h"
 #include "server/node/membership/identity.h"
 #include "server/node/membership/join.h"
 #include "storage/node_store.h"
@@ -162,7 +163,8 @@ bool HasOtherVoters(const Settings& settings, const std::optional<MemberFile>& k
         [&](const auto& each) { return each.first != settings.node_id && each.second.voter; });
   }
   return settings.joins() || settings.bootstrap_expect > 1 || settings.members.size() > 1 ||
-         (settings.etcd && settings.etcd->initial_cluster.size() > 1);
+         (settings.etcd &&
+          (settings.etcd->initial_cluster.size() > 1 || !settings.etcd->srv_domain.empty()));
 }
 
 // Repeats all checks that a start performs on the files.
@@ -210,6 +212,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   }
   if (std::optional<StartFailure> refused = CheckNotCopy(launcher, *settings, configured)) {
     return *refused;
+  }
+  if (std::optional<StartFailure> failure = DiscoverInitialCluster(launcher, settings)) {
+    return *failure;
   }
   if (std::optional<StartFailure> refused = CheckNoLostCluster(launcher, *settings)) {
     return *refused;

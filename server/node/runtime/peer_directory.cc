@@ -28,6 +28,11 @@ void PeerDirectory::SetDiscovered(NodeId node, const std::string& address) {
   }
 }
 
+void PeerDirectory::SetAliases(Aliases aliases) {
+  const net::MonitorLock lock(*monitor_);
+  aliases_ = std::move(aliases);
+}
+
 void PeerDirectory::SetInbound(const net::PeerAddress& peer, bool is_open) {
   const net::MonitorLock lock(*monitor_);
   if (is_open && inbound_.size() < kInboundMax) {
@@ -76,7 +81,8 @@ std::string PeerDirectory::ClientAddressOf(NodeId node) const {
   const raft::Member* member = membership_.Find(node);
   const std::string reached = ReachedAt(node);
   const bool has_moved = member != nullptr && !member->peer_address.empty() && !reached.empty() &&
-                         reached != member->peer_address;
+                         reached != member->peer_address &&
+                         !aliases_.contains({member->peer_address, reached});
   if (member != nullptr && !member->client_address.empty() && !has_moved) {
     return ClientAddressIn(member->client_address);
   }

@@ -16,6 +16,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/raft/membership.h"
@@ -87,6 +88,10 @@ class PeerDirectory {
   // Records that member `node` has responded at `address`, or has reported that address.
   void SetDiscovered(NodeId node, const std::string& address);
 
+  // Pairs of a member's listed address and another spelling of it. A member that is reached there has not moved.
+  using Aliases = std::set<std::pair<std::string, std::string>>;
+  void SetAliases(Aliases aliases);
+
   // Records that an inbound stream from `peer` has opened or closed.
   void SetInbound(const net::PeerAddress& peer, bool is_open);
 
@@ -132,6 +137,7 @@ class PeerDirectory {
   // Each member's last announced address. It outlives the inbound stream, since an outbound one may use it.
   std::map<NodeId, std::string> announced_ ABSL_GUARDED_BY(monitor_);
   std::vector<net::PeerAddress> inbound_ ABSL_GUARDED_BY(monitor_);  // one per stream, oldest first
+  Aliases aliases_ ABSL_GUARDED_BY(monitor_);
   std::set<std::string> callers_ ABSL_GUARDED_BY(monitor_);
   std::string claim_ ABSL_GUARDED_BY(monitor_);
   std::atomic<bool> is_claimed_ = false;

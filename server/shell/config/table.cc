@@ -126,7 +126,8 @@ std::vector<Setting> MakeSettings() {
              "a higher priority.")
           .OnceMember(&JoinPriorityOverride),
       Dialed("advertise-peer", "Joining", &S::advertise_peer,
-             "Peer address to advertise to the other members. Default: listen-peer.")
+             "Peer address to advertise to the other members. Default: this node's entry in "
+             "discover or the SRV records, or else listen-peer.")
           .OnceMember(&NoOverride),
       Dialed("advertise-client", "Joining", &S::advertise_client,
              "Client address to advertise. Default: listen-client.")

@@ -19,7 +19,6 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server {
@@ -128,18 +127,6 @@ absl::Status CannotListen(const Address& address, std::string_view reason) {
 }
 
 }  // namespace
-
-bool IsSameAddress(const Address& one, const Address& other) {
-  if (one.port != other.port) {
-    return false;
-  }
-  if (absl::EqualsIgnoreCase(one.host, other.host)) {
-    return true;
-  }
-  const auto ones = ResolveHost(one.host).value_or(std::vector<SocketAddress>());
-  const auto others = ResolveHost(other.host).value_or(std::vector<SocketAddress>());
-  return std::find_first_of(ones.begin(), ones.end(), others.begin(), others.end()) != ones.end();
-}
 
 std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted) {
   rlimit limit{};

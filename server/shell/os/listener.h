@@ -27,10 +27,6 @@ std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted);
 // `reserved` shrinks in proportion.
 bool LeavesDescriptors(int opened, std::uint64_t reserved);
 
-// Whether both have the same port, and host names that differ only in case or resolve to a common IP address. May block
-// on DNS.
-bool IsSameAddress(const Address& one, const Address& other);
-
 class Listener {
  public:
   // Binds all IPv4 and IPv6 addresses of the host, skipping those that this machine lacks as long as one works. 0.0.0.0

@@ -47,7 +47,7 @@ def assert_one_cluster(*members):
 def test_late_and_duplicate_starts_form_one_cluster(cluster):
     a, b, c = cluster
     start(c).wait_log('event=forming-waits')
-    assert 'for="2 of 3: ' in c.log() and '(no connection)' in c.log()
+    assert 'for="2 of 3: ' in c.log() and '(no connection: ' in c.log()
     assert run(*c.process.args, code=None).returncode in (BAD_DATA_DIR, PORT_IN_USE)
     start(a)
     time.sleep(0.3)

@@ -60,26 +60,39 @@ def wait_voters(*running, stopped=()):
 
 
 class NameServer:
-    """A dnsmasq on loopback, initially stopped. `flags` make lockstepd and lockstepctl discover members through it."""
+    """A dnsmasq on loopback, initially stopped. `flags` make lockstepd and lockstepctl discover members through it.
 
-    def __init__(self, cluster):
+    With `as_system`, it is instead the system's server for commands under `wrapper`, whose search domain is 'test'.
+    """
+
+    def __init__(self, cluster, as_system=False):
+        self.host = '127.0.0.1'
         self.port, = free_ports(1)
-        self.flags = ['--discovery-srv=example.test', f'--dns-server=127.0.0.1:{self.port}']
+        if as_system:  # resolv.conf cannot name a port, so the unique port selects an address
+            self.host, self.port = f'127.53.{self.port >> 8}.{self.port & 255}', 53
+            config = cluster.directory / 'resolv.conf'
+            config.write_text(f'nameserver {self.host}\nsearch test\n')
+            self.wrapper = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" /etc/resolv.conf && exec "$@"', config]
+        self.flags = ['--discovery-srv=example.test', f'--dns-server={self.host}:{self.port}']
         self._dnsmasq = None
         cluster.cleanup.callback(self.stop)
 
     def _is_listening(self):
         with socket.socket() as probe:
-            return probe.connect_ex(('127.0.0.1', self.port)) == 0
+            return probe.connect_ex((self.host, self.port)) == 0
 
     def serve(self, service, *ports):
         """Restarts with one SRV record for each port. `service` is 'client' or 'peer'."""
+        self.serve_records({f'_lockstep-{service}': ports})
+
+    def serve_records(self, ports_by_service):
         self.stop()
         self._dnsmasq = Background(
-            '/usr/sbin/dnsmasq', '--keep-in-foreground', f'--port={self.port}', '--listen-address=127.0.0.1',
+            '/usr/sbin/dnsmasq', '--keep-in-foreground', f'--port={self.port}', f'--listen-address={self.host}',
             '--bind-interfaces', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--pid-file=', '--user=',
-            '--log-facility=-', '--local=/test/',
-            *(f'--srv-host=_lockstep-{service}._tcp.example.test,localhost,{port}' for port in ports))
+            '--log-facility=-', '--local=/test/example/',
+            *(f'--srv-host={service}._tcp.example.test,localhost,{port}'
+              for service, ports in ports_by_service.items() for port in ports))
         wait('dnsmasq', self._is_listening)
 
     def stop(self):

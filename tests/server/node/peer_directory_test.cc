@@ -41,6 +41,15 @@ TEST(PeerDirectoryTest, ConfigurationSuppliesMissingAddresses) {
   EXPECT_EQ(directory.ClientAddressOf({9}), "");
 }
 
+TEST(PeerDirectoryTest, MemberAtTheAddressOfItsNameHasNotMoved) {
+  PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
+  directory.SetMembership(Voters({{{2}, "two:2"}}));
+  directory.SetInbound({{2}, "10.0.0.2:2"}, true);
+  EXPECT_EQ(directory.ClientAddressOf({2}), "");
+  directory.SetAliases({std::pair<std::string, std::string>("two:2", "10.0.0.2:2")});
+  EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-two:2");
+}
+
 // Another cluster may be listening at the old address of a member that has moved.
 TEST(PeerDirectoryTest, NeverRedirectsClientsToAStaleAddress) {
   PeerDirectory directory(

@@ -192,8 +192,15 @@ TEST(EtcdFlagsTest, ReportsEachInvalidFlag) {
        "--watch-progress-notify-interval: a unit is missing, as in 10m"},
       {{"--auto-compaction-mode=never"},
        "--auto-compaction-mode: 'never' is neither periodic nor revision"},
-      {{"--discovery-srv=example.org"},
-       "--discovery-srv: not supported; list the members in --initial-cluster"},
+      {{"--discovery-token=t"},
+       "--discovery-token: not supported; list the members in --initial-cluster, or use "
+       "--discovery-srv"},
+      {{"--discovery-srv=a..b"}, "--discovery-srv: 'a..b' is not a domain"},
+      {{"--discovery-srv-name=blue"}, "--discovery-srv-name: requires --discovery-srv"},
+      {{"--discovery-srv=example.test", "--discovery-srv-name=a b"},
+       "--discovery-srv-name: 'a b' cannot be part of a DNS name"},
+      {{"--discovery-srv=example.test", "--initial-cluster=default=http://localhost:2380"},
+       "--discovery-srv and --initial-cluster are mutually exclusive"},
       {{"--config-file=/nowhere/etcd.yml"}, "/nowhere/etcd.yml: No such file or directory"},
   };
   for (const InvalidFlags& invalid : kCases) {

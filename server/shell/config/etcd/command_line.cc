@@ -20,12 +20,14 @@
 #include "core/kv/codec.h"
 #include "core/raft/membership.h"
 #include "core/request_limits.h"
+#include "net/srv.h"
+#include "net/system_environment.h"
+#include "server/node/base/address_matcher.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/version.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/table.h"
-#include "server/shell/os/listener.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
@@ -108,8 +110,9 @@ class Translation {
           &Translation::TranslateName, &Translation::TranslateWalDirectory,
           &Translation::TranslateClients, &Translation::TranslateMetrics,
           &Translation::TranslateClientTls, &Translation::TranslateClientProtocols,
-          &Translation::TranslatePeers, &Translation::TranslateInitialCluster,
-          &Translation::TranslateTiming, &Translation::TranslateLimits, &Translation::TranslateAuth,
+          &Translation::TranslatePeers, &Translation::TranslateDiscovery,
+          &Translation::TranslateInitialCluster, &Translation::TranslateTiming,
+          &Translation::TranslateLimits, &Translation::TranslateAuth,
           &Translation::TranslateHistory, &Translation::TranslateLog,
           &Translation::ApplyLockstepSettings}) {
       LOCKSTEP_RETURN_IF_ERROR((this->*step)());
@@ -410,6 +413,34 @@ class Translation {
     return CheckLists({"peer-cert-allowed-cn", "peer-cert-allowed-hostname"});
   }
 
+  absl::Status TranslateDiscovery() {
+    const std::string domain = values_.Get("discovery-srv");
+    const std::string name = values_.Get("discovery-srv-name");
+    const bool has_list = !values_.Get("initial-cluster").empty();
+    if (domain.empty()) {
+      if (name.empty()) {
+        return absl::OkStatus();
+      }
+      etcd().notes.emplace_back("--discovery-srv-name has no effect without --discovery-srv");
+      // Without a list, each member would bootstrap a cluster of its own.
+      return has_list ? absl::OkStatus()
+                      : FlagError("discovery-srv-name", "requires --discovery-srv");
+    }
+    if (has_list) {
+      return Invalid("--discovery-srv and --initial-cluster are mutually exclusive");
+    }
+    if (const absl::Status valid = net::CheckDomain(domain); !valid.ok()) {
+      return FlagError("discovery-srv", valid);
+    }
+    if (!net::CheckDomain(absl::StrCat("_etcd-server-ssl-", name, "._tcp")).ok()) {
+      return FlagError("discovery-srv-name",
+                       absl::StrCat("'", name, "' cannot be part of a DNS name"));
+    }
+    etcd().srv_domain = domain;
+    etcd().srv_name = name;
+    return absl::OkStatus();
+  }
+
   absl::Status TranslateInitialCluster() {
     constexpr char kFlag[] = "initial-cluster";
     std::map<std::string, std::vector<Url>> urls_by_name;
@@ -438,7 +469,7 @@ class Translation {
         peer.address = ChoosePeerUrl(urls_by_name[peer.name]).address;
       }
     }
-    if (etcd().initial_cluster.empty()) {
+    if (etcd().initial_cluster.empty() && etcd().srv_domain.empty()) {
       etcd().initial_cluster.push_back({etcd().name, *settings_.advertise_peer});
     }
     if (etcd().initial_cluster.size() > raft::kMembersMax) {
@@ -453,10 +484,11 @@ class Translation {
     etcd().joins = state == "existing";
     // k3s and RKE2 give a joining member's peer URL only in --initial-cluster. If the two flags spell one address
     // differently, use the list's spelling, which all members share.
+    AddressMatcher matcher(net::SystemEnvironment(), AddressMatcher::kTimeoutAtStart);
     const bool is_only_listed = etcd().joins && !IsActive(values_, "initial-advertise-peer-urls");
     for (const EtcdModeSettings::Peer& peer : etcd().initial_cluster) {
       if (peer.name == etcd().name &&
-          (is_only_listed || IsSameAddress(peer.address, *settings_.advertise_peer))) {
+          (is_only_listed || matcher.ResolveAlike(peer.address, *settings_.advertise_peer))) {
         settings_.advertise_peer = peer.address;
       }
     }

@@ -25,7 +25,8 @@ constexpr Renamed kRenamed[] = {
 
 constexpr char kEtcdSpecific[] = "specific to etcd's implementation";
 constexpr char kTraces[] = "distributed tracing is not implemented";
-constexpr char kDiscovery[] = "list the members in --initial-cluster";
+constexpr char kDiscovery[] = "list the members in --initial-cluster, or use --discovery-srv";
+constexpr char kNoDiscoveryService[] = "the discovery service is not implemented";
 constexpr char kNoProxy[] = "the v2 proxy is not implemented";
 
 std::vector<Flag> MakeFlags() {
@@ -65,25 +66,27 @@ std::vector<Flag> MakeFlags() {
       {"force-new-cluster", "false", Use::kSupported,
        "Create a new one-member cluster from this member's data, after the permanent loss of a "
        "quorum."},
-      {"discovery-srv", "", Use::kRefused, kDiscovery},
-      {"discovery-srv-name", "", Use::kRefused, kDiscovery},
+      {"discovery-srv", "", Use::kSupported,
+       "Domain whose SRV records replace --initial-cluster: _etcd-server._tcp.DOMAIN, or with peer "
+       "TLS _etcd-server-ssl._tcp.DOMAIN."},
+      {"discovery-srv-name", "", Use::kSupported,
+       "Suffix of the service that --discovery-srv queries, as in _etcd-server-NAME._tcp.DOMAIN."},
       {"discovery", "", Use::kRefused, kDiscovery},
       {"discovery-proxy", "", Use::kRefused, kDiscovery},
-      {"discovery-fallback", "proxy", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-fallback", "proxy", Use::kIgnored, kNoDiscoveryService},
       {"discovery-token", "", Use::kRefused, kDiscovery},
       {"discovery-endpoints", "", Use::kRefused, kDiscovery},
-      {"discovery-dial-timeout", "2s", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-request-timeout", "5s", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-keepalive-time", "2s", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-keepalive-timeout", "6s", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-insecure-transport", "true", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-insecure-skip-tls-verify", "false", Use::kIgnored,
-       "discovery is not implemented"},
-      {"discovery-cert", "", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-key", "", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-cacert", "", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-user", "", Use::kIgnored, "discovery is not implemented"},
-      {"discovery-password", "", Use::kIgnored, "discovery is not implemented"},
+      {"discovery-dial-timeout", "2s", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-request-timeout", "5s", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-keepalive-time", "2s", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-keepalive-timeout", "6s", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-insecure-transport", "true", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-insecure-skip-tls-verify", "false", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-cert", "", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-key", "", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-cacert", "", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-user", "", Use::kIgnored, kNoDiscoveryService},
+      {"discovery-password", "", Use::kIgnored, kNoDiscoveryService},
 
       {"cert-file", "", Use::kSupported,
        "Path to the server certificate (PEM) for https client URLs."},
@@ -141,8 +144,8 @@ std::vector<Flag> MakeFlags() {
       {"snapshot-count", "10000", Use::kSupported,
        "Number of log entries between two checkpoints."},
       {"quota-backend-bytes", "0", Use::kSupported,
-       "Quota in bytes for data and history; beyond it, puts are refused until space is freed. 0 "
-       "or less: unlimited."},
+       "Quota in bytes for the current values; keys and history do not count. Beyond it, puts are "
+       "refused until deletes free space. 0 or less: unlimited."},
       {"auto-compaction-mode", "periodic", Use::kSupported,
        "Meaning of --auto-compaction-retention: periodic or revision."},
       {"auto-compaction-retention", "0", Use::kSupported,
@@ -172,12 +175,13 @@ std::vector<Flag> MakeFlags() {
       {"log-level", "info", Use::kSupported,
        "Minimum level to log: debug, info, warn, error, panic or fatal."},
       {"log-outputs", "default", Use::kSupported,
-       "Log destinations: stderr, stdout or file paths, separated by commas."},
+       "Log destinations: stderr, stdout or file paths, separated by commas. SIGHUP reopens the "
+       "files."},
       {"log-format", "json", Use::kSupported,
        "Log format: json, or console for lines of NAME=VALUE."},
       {"log-package-levels", "", Use::kIgnored, "--log-level applies to all components"},
       {"debug", "false", Use::kSupported, "Same as --log-level debug."},
-      {"enable-log-rotation", "false", Use::kRefused, "use journald or logrotate"},
+      {"enable-log-rotation", "false", Use::kRefused, "use journald, or logrotate with SIGHUP"},
       {"log-rotation-config-json", "", Use::kIgnored, "the log is not rotated"},
       {"warning-apply-duration", "100ms", Use::kIgnored,
        "--warning-unary-request-duration covers all phases of a request"},
