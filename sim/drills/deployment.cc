@@ -128,7 +128,7 @@ void DeployedNode::OnDiskFailure(const absl::Status& status, const char*) {
 bool DeployedNode::IsConnected(NodeId peer, const std::string& address) const {
   const auto link = links_.find(peer);
   return link != links_.end() && link->second.is_open() && link->second.is_member &&
-         link->second.to->addresses().peer.ToString() == address;
+         link->second.to->addresses().peer.ToString() == WithIpAddress(address);
 }
 
 void DeployedNode::ReconnectPeriodically() {
@@ -164,7 +164,7 @@ void DeployedNode::Reconnect() {
 
 std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& peer,
                                                      const std::string& address) {
-  const auto found = deployment_.nodes_.find(address);
+  const auto found = deployment_.nodes_.find(WithIpAddress(address));
   if (found == deployment_.nodes_.end() || deployment_.calls_.PortAt(address) == nullptr) {
     return std::nullopt;
   }
@@ -172,8 +172,7 @@ std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& p
   const raft::Config& own = config().raft;
   if (!to->has_replica()) {  // the peer is bootstrapping
     machine_.process().Start([this, address, own] {
-      const std::string header =
-          net::DescribeSender(own.cluster, {own.id, addresses().peer.ToString()});
+      const std::string header = net::DescribeSender(own.cluster, {own.id, advertised_address()});
       SimTransport(deployment_.calls_, machine_.process(), {})
           .Call(address, net::kExchangeMethod, "",
                 {.deadline = machine_.process().Now() + kRedialInterval,
@@ -201,7 +200,7 @@ std::optional<DeployedNode::Link> DeployedNode::Dial(const server::PeerTarget& p
 }
 
 void DeployedNode::Announce(DeployedNode& to, bool is_present) {
-  to.directory().SetInbound({config().raft.id, addresses().peer.ToString()}, is_present);
+  to.directory().SetInbound({config().raft.id, advertised_address()}, is_present);
 }
 
 void DeployedNode::Send(raft::Message message) {
@@ -226,6 +225,14 @@ Deployment::Deployment(const Random& random, bool verifies_peers, Duration work_
       client_(scheduler_, nullptr, random.Child(2)),
       transport_(calls_, client_, {}) {
   limits_.thresholds.health_interval = Milliseconds(500);
+  calls_.SetLookUp([this](const std::string& service,
+                          const std::string& domain) -> absl::StatusOr<std::vector<std::string>> {
+    const auto found = srv_records_.find(absl::StrCat(service, ".", domain));
+    if (found == srv_records_.end()) {
+      return absl::NotFoundError("no such name");
+    }
+    return found->second;
+  });
 }
 
 // Nodes refer to each other while they run.
@@ -281,6 +288,12 @@ server::Settings Deployment::EtcdFlags(std::size_t number, std::size_t members, 
     etcd.initial_cluster.push_back({absl::StrCat("m", each), AddressesAt(each, site).peer});
   }
   return flags;
+}
+
+std::string Deployment::PublishSrvRecords(std::vector<std::string> peers) {
+  std::string domain = absl::StrCat("zone-", srv_records_.size(), ".test");
+  srv_records_["_etcd-server._tcp." + domain] = std::move(peers);
+  return domain;
 }
 
 void Deployment::RunFor(Duration time) {

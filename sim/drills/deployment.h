@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -79,6 +80,9 @@ class DeployedNode final : private Machine::Owner {
   void Exit(server::StartFailure why);
 
   server::PeerDirectory& directory() const { return *machine_.services().context().directory; }
+  std::string advertised_address() const {
+    return machine_.services().settings().advertised_peer_address().ToString();
+  }
   bool IsConnected(NodeId peer, const std::string& address) const override;
   void Reconnect();
   void ReconnectPeriodically();
@@ -111,6 +115,9 @@ class Deployment {
   server::Settings ChartFlags(std::size_t number, std::size_t replicas, std::size_t site = 0);
   // etcd's flags, with the first `members` machines as --initial-cluster.
   server::Settings EtcdFlags(std::size_t number, std::size_t members, std::size_t site = 0);
+
+  // Serves `peers` as etcd's SRV records, and returns their domain.
+  std::string PublishSrvRecords(std::vector<std::string> peers);
 
   void RunFor(Duration time);
   // Evaluates `condition` twice a second. False if it does not hold within `timeout`.
@@ -184,7 +191,8 @@ class Deployment {
   Process client_;
   SimTransport transport_;
   std::string steps_;
-  std::map<std::string, std::unique_ptr<DeployedNode>> nodes_;  // by peer address
+  std::map<std::string, std::vector<std::string>> srv_records_;  // by name
+  std::map<std::string, std::unique_ptr<DeployedNode>> nodes_;   // by peer address
 };
 
 }  // namespace lockstep::sim

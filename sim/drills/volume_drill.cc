@@ -4,6 +4,7 @@
 //   - all nodes that serve are one cluster, and it is not empty while any volume or backup is left;
 //   - while a quorum of the volumes is intact, no write is lost, and auto-join rebuilds the others;
 //   - without that quorum, corrupt files stay in place.
+// All of this must also hold if the operator gives a peer address now as a name and now as an IP address.
 
 #include <algorithm>
 #include <cstddef>
@@ -14,6 +15,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -46,7 +48,9 @@ class VolumeDrill : public Deployment {
   VolumeDrill(const Random& random, ProbeCounts& probes)
       : Deployment(random.Child(1), /*verifies_peers=*/true),
         random_(random.Child(0)),
+        spelling_(random.Child(0).Child(2)),
         probes_(probes),
+        uses_names_(spelling_.Chance(1, 2)),
         uses_chart_(random_.Chance(2, 3)),
         is_chart_of_release_03_(uses_chart_ && random_.Chance(1, 2)),
         has_backups_(random_.Chance(1, 2)),
@@ -58,7 +62,7 @@ class VolumeDrill : public Deployment {
          is_chart_of_release_03_ ? "the chart of release 0.3"
          : uses_chart_           ? "the chart"
                                  : "etcd's flags",
-         has_backups_ ? " and backups" : "");
+         has_backups_ ? " and backups" : "", uses_names_ ? " and host names" : "");
     for (std::size_t i = 0; i < size_; ++i) {
       Node(i).Start(Flags(i));
     }
@@ -92,7 +96,31 @@ class VolumeDrill : public Deployment {
       flags.join.clear();
     }
     flags.backup_dir = has_backups_ ? kVolumeBackups : "";
+    if (!uses_names_) {
+      return flags;
+    }
+    std::ranges::transform(flags.discover, flags.discover.begin(), &ByName);
+    flags.advertise_peer = DrawSpelling(*flags.listen_peer);
+    if (!uses_chart_) {
+      std::vector<std::string> records;
+      for (const auto& peer : std::exchange(flags.etcd->initial_cluster, {})) {
+        records.insert(spelling_.Chance(1, 2) ? records.begin() : records.end(),
+                       ByName(peer.address).ToString());
+      }
+      flags.etcd->srv_domain = PublishSrvRecords(std::move(records));
+    } else if (spelling_.Chance(1, 2)) {
+      flags.advertise_peer.reset();
+      flags.given.erase("advertise-peer");
+    }
     return flags;
+  }
+
+  static server::Address ByName(const server::Address& address) {
+    return {kHostNamePrefix + address.host, address.port};
+  }
+
+  server::Address DrawSpelling(const server::Address& address) {
+    return uses_names_ && spelling_.Chance(1, 2) ? ByName(address) : address;
   }
 
   Subset DrawSubset() {
@@ -128,7 +156,7 @@ class VolumeDrill : public Deployment {
 
   void Restart(const Subset& machines) {
     for (const std::size_t i : machines) {
-      Node(i).Restart();
+      Node(i).Start(uses_chart_ ? Flags(i) : Node(i).flags());
     }
   }
 
@@ -172,9 +200,15 @@ class VolumeDrill : public Deployment {
     server::Settings flags = Flags(number);
     if (!uses_chart_) {
       etcdserverpb::MemberAddRequest request;
-      request.add_peerurls("http://" + Node(number).addresses().peer.ToString());
+      request.add_peerurls("http://" + DrawSpelling(Node(number).addresses().peer).ToString());
       CallOrFail<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
                                                   "/etcdserverpb.Cluster/MemberAdd", request);
+      request.set_peerurls(0, "http://" + DrawSpelling(Node(number).addresses().peer).ToString());
+      if (uses_names_ && Call<etcdserverpb::MemberAddResponse>(
+                             Node(0).addresses().client, "/etcdserverpb.Cluster/MemberAdd", request)
+                             .ok()) {
+        Fail(kOneClusterServes, "a second member was added at ", request.peerurls(0));
+      }
       flags.etcd = EtcdFlags(number, number + 1).etcd;
       flags.etcd->joins = true;
     }
@@ -263,7 +297,7 @@ class VolumeDrill : public Deployment {
     Kill(others_are_down ? AllBut({}) : lost);
     for (const std::size_t i : lost) {
       EmptyDataDirectory(i);
-      Node(i).Restart();
+      Restart({i});
     }
     // Determine whether the emptied nodes can find any sign of their cluster before it contacts them.
     const bool has_survivor = lost.size() < size_;
@@ -409,7 +443,7 @@ class VolumeDrill : public Deployment {
     node.Kill();
     EmptyDataDirectory(0);
     raft::Membership members = raft::MembershipOf({NodeId{1}});
-    members.members.at({1}).peer_address = node.addresses().peer.ToString();
+    members.members.at({1}).peer_address = DrawSpelling(node.addresses().peer).ToString();
     members.members.at({1}).client_address = node.addresses().client.ToString();
     Check(server::RestoreFromEtcd({environment(), node.files()}, *BackupOf(0),
                                   {.data_dir = kDataDirectory,
@@ -506,7 +540,19 @@ class VolumeDrill : public Deployment {
     }
   }
 
-  // Whether machine `number` is one voter of exactly size_ members, and has the last write.
+  // Whether the machine is listed as its flags spell it: by advertise-peer, or else as in `discover`.
+  bool IsListedByItsFlags(std::size_t number, const v1::MembersResponse& list) {
+    const server::Settings& flags = Node(number).flags();
+    if (!uses_names_ || !uses_chart_ ||
+        (!flags.advertise_peer && number >= flags.discover.size())) {
+      return true;
+    }
+    const std::string expected =
+        (flags.advertise_peer ? *flags.advertise_peer : flags.discover[number]).ToString();
+    return std::ranges::count(list.members(), expected, &v1::Member::peer_address) == 1;
+  }
+
+  // Whether machine `number` is one voter of exactly size_ members, is listed correctly, and has the last write.
   bool IsHealthy(std::size_t number) {
     const auto list = Call<v1::MembersResponse>(
         Node(number).addresses().client, "/lockstep.v1.Cluster/Members", v1::MembersRequest());
@@ -514,7 +560,8 @@ class VolumeDrill : public Deployment {
       return member.standing() == v1::Member::VOTER && member.incarnation() != 0;
     };
     return list.ok() && static_cast<std::size_t>(list->members_size()) == size_ &&
-           std::ranges::all_of(list->members(), is_voter) && Get(Node(number)) == value_;
+           std::ranges::all_of(list->members(), is_voter) && IsListedByItsFlags(number, *list) &&
+           Get(Node(number)) == value_;
   }
 
   void AwaitHealthy(const Subset& harmed = {}) {
@@ -523,8 +570,8 @@ class VolumeDrill : public Deployment {
             CheckIntact(harmed);
             return IsHealthy(i);
           })) {
-        Fail(kOneClusterServes, "all ", size_, " should be voters with '", value_, "', but ",
-             Describe(i));
+        Fail(kOneClusterServes, "all ", size_, " should be voters at their addresses with '",
+             value_, "', but ", Describe(i));
       }
     }
   }
@@ -583,7 +630,9 @@ class VolumeDrill : public Deployment {
   }
 
   Random random_;
+  Random spelling_;
   ProbeCounts& probes_;
+  const bool uses_names_;
   const bool uses_chart_;
   const bool is_chart_of_release_03_;  // without auto-move off and join
   const bool has_backups_;
