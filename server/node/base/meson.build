@@ -1,5 +1,6 @@
 node_base_src = files(
   'address.cc',
+  'address_matcher.cc',
   'contact.cc',
   'health_rules.cc',
   'settings.cc',

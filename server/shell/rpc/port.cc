@@ -35,6 +35,10 @@ constexpr std::size_t kWriteBytes = 128 << 10;
 constexpr int kWritesPerTurn = 8;
 constexpr int kReadsAtShutdown = 16;
 
+// The input and the time without output after which Receive() sends a sign of life.
+constexpr std::size_t kSilentReadBytes = 4 << 10;
+constexpr Duration kSilentReadTime = Milliseconds(100);
+
 constexpr Duration kPrefaceTimeout = Seconds(10);
 // Timeouts for a client that does not read.
 constexpr Duration kWriteStallTimeout = Seconds(60);
@@ -108,7 +112,8 @@ struct Port::Connection {
   const std::string peer;
   const Instant opened;
   Instant last_received;
-  Instant last_sent;  // meaningful while `unsent` is not empty
+  Instant last_sent;
+  std::size_t read_since_sent = 0;
   Instant ping_sent;  // a ping is outstanding if this is after `last_received`
   std::uint32_t watched = 0;
   std::uint32_t inner_watched = 0;
@@ -525,6 +530,12 @@ void Port::DetectProtocol(Connection& connection, std::string first) {
 void Port::Receive(Connection& connection, std::string_view bytes) {
   received_bytes_.fetch_add(bytes.size(), std::memory_order_relaxed);
   connection.closing = !connection.http2->Receive(bytes, now_) || connection.closing;
+  // On a slow link the sender's ping waits behind its data. Any frame shows it that this end is still reading.
+  connection.read_since_sent += bytes.size();
+  if (connection.read_since_sent >= kSilentReadBytes &&
+      now_ - connection.last_sent >= kSilentReadTime && connection.unsent.empty()) {
+    connection.http2->Ping();
+  }
   ScheduleWrite(connection);
 }
 
@@ -576,6 +587,7 @@ void Port::Write(Connection& connection) {
     sent_bytes_.fetch_add(sent, std::memory_order_relaxed);
     if (sent > 0 || connection.unsent.empty()) {
       connection.last_sent = now_;
+      connection.read_since_sent = 0;
     }
     if (connection.unsent.empty()) {
       connection.unsent.assign(scratch_, sent);
