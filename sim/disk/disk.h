@@ -206,6 +206,11 @@ class Disk {
     return Exists(name) && InodeAt(name).is_mount_point;
   }
 
+  // A logical time, or 0 if there is no such file.
+  Duration BirthTime(std::string_view name) const {
+    return {Exists(name) ? static_cast<std::int64_t>(InodeAt(name).number) : 0};
+  }
+
   // What a process would read. REQUIRES: Exists(name).
   const std::string& Content(std::string_view name) const { return InodeAt(name).image.bytes(); }
 

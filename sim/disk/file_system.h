@@ -112,6 +112,8 @@ class SimFileSystem final : public server::FileSystem {
     return ToStatus(disk_.SetAttributes(path.native(), std::nullopt, mode), path);
   }
 
+  Duration BirthTime(const Path& path) override { return disk_.BirthTime(path.native()); }
+
  private:
   static absl::Status ToStatus(IoResult result, const std::string& path) {
     switch (result) {

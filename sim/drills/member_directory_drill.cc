@@ -1,7 +1,7 @@
 // Tests what etcd's operators do to member/ (server/node/datadir/member_directory.h): they delete it, replace it with a
-// restore, and put it back, even after an interrupted start. Each start must follow the table in that header, and must
-// never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that setting, and
-// never roll back.
+// restore, and put it or a copy back, even after an interrupted start. Each start must follow the table in that header,
+// and must never delete data. They also change, lose and move wal-dir (wal_directory.h): the log must follow that
+// setting, and never roll back.
 
 #include <cstddef>
 #include <cstdint>
@@ -36,14 +36,16 @@ namespace {
 constexpr char kDataDir[] = "/data";
 constexpr char kMember[] = "/data/member";
 constexpr char kLink[] = "/data/member-link";
+constexpr char kPlaceholderPath[] = "/data/member/snap/db/lockstep";
 constexpr char kMembers[] = "/data/members";
 constexpr char kOldRestore[] = "/old-restore";
 
 // Arguments of DrillMachine::Interrupt().
-constexpr std::uint64_t kRelinkSteps = 20;
-constexpr std::uint64_t kMoveLogSteps = 30;
-constexpr std::uint64_t kNewDataSteps = 85;
-constexpr std::uint64_t kImportSteps = 100;
+constexpr std::uint64_t kStopSteps = 8;
+constexpr std::uint64_t kRelinkSteps = 28;
+constexpr std::uint64_t kMoveLogSteps = 38;
+constexpr std::uint64_t kNewDataSteps = 96;
+constexpr std::uint64_t kImportSteps = 111;
 
 // The format is described in server/node/etcd_files/restored_wal.h. Field numbers are those of etcd's messages.
 class WalWriter {
@@ -185,6 +187,46 @@ class MemberDirectoryDrill : public DrillMachine {
     CheckNothingIsDeleted();
   }
 
+  // A copy of member/ must be refused if the node has written since it was taken.
+  void RunWithCopy() {
+    NoteStep("first start");
+    TryStart(ExpectEmpty());
+    bool is_stopped = random().Chance(1, 2) && Stop();
+    std::string copy = disk().Content(kPlaceholderPath);
+    if (is_stopped) {
+      NoteStep("current copy put back");
+      PutCopyBack(copy, /*overwrites=*/false);
+    }
+    StartUntilDone(current_, kRelinkSteps);
+    if (was_interrupted()) {
+      TryStart(current_);  // a start that survives a disk error need not outdate copies
+    }
+    const bool is_live_copy = random().Chance(1, 2);
+    if (is_live_copy) {
+      NoteStep("copied while running");
+      copy = placeholder_before_write_;
+    }
+    is_stopped = random().Chance(1, 2) && Stop();
+    const std::size_t latest = current_;
+    const bool is_set_aside = random().Chance(1, 3);
+    if (is_set_aside) {
+      NoteStep("deleted");
+      Remove(kMember);
+      StartUntilDone(ExpectEmpty(), kNewDataSteps);
+    }
+    NoteStep("outdated copy put back");
+    // After a crash, overwriting member/ with a copy from that run changes nothing that a start could see.
+    PutCopyBack(copy, (is_stopped || !is_live_copy) && random().Chance(1, 2));
+    if (!is_stopped && random().Chance(1, 2)) {
+      Stop();  // the node was still running
+    }
+    ExpectRefusal();
+    NoteStep("the error's advice followed");
+    Remove(refusal().substr(refusal().rfind(' ') + 1));
+    StartUntilDone(latest, is_set_aside ? kNewDataSteps : kRelinkSteps);
+    CheckNothingIsDeleted();
+  }
+
  private:
   void NoteStep(const std::string& action) {
     absl::StrAppend(&step_log_, step_log_.empty() ? "" : "; ", action);
@@ -198,6 +240,15 @@ class MemberDirectoryDrill : public DrillMachine {
     Check(server::MoveFile(files(), from, to));
   }
   void Remove(const std::string& path) { Check(server::RemoveAll(files(), path)); }
+
+  void PutCopyBack(const std::string& placeholder, bool overwrites) {
+    if (!overwrites) {
+      Remove(kMember);
+      Check(
+          server::MakeDirectories(files(), std::filesystem::path(kPlaceholderPath).parent_path()));
+    }
+    disk().Replace(kPlaceholderPath, placeholder);
+  }
 
   EtcdRestore WriteRestore(const std::string& directory, bool etcd_has_run = false) {
     EtcdRestore restore{.cluster = random().Next(), .hosts = {"m"}, .value = {}};
@@ -367,6 +418,17 @@ class MemberDirectoryDrill : public DrillMachine {
     TryStart(expected);
   }
 
+  // Ends the last run with a clean stop instead of a crash. Returns false if that fails.
+  bool Stop() {
+    if (random().Chance(1, 3)) {
+      Interrupt(kStopSteps);
+    }
+    const bool is_done =
+        RunCommand([this] { return server::StampMemberAtStop(files(), kDataDir); }).ok();
+    NoteStep(is_done ? "stopped" : "failed to stop");
+    return is_done;
+  }
+
   void ExpectRefusal() {
     CutPower(CrashMode::kKeepAll);  // so that no later power cut changes the list
     const std::vector<std::string> before = disk().List();
@@ -391,6 +453,8 @@ class MemberDirectoryDrill : public DrillMachine {
       LoadValues(*node);
       CheckDataset(*node, expected);
       CheckWalDirectory(*node);
+      placeholder_before_write_ =
+          disk().Exists(kPlaceholderPath) ? disk().Content(kPlaceholderPath) : "";
       Write(*node);
       disk().KillProcess();  // leaves write-ahead logs behind
     }
@@ -530,6 +594,7 @@ class MemberDirectoryDrill : public DrillMachine {
   server::Settings flags_;
   std::vector<Dataset> datasets_;
   std::size_t current_ = 0;
+  std::string placeholder_before_write_;
   std::vector<std::string> notes_;  // the operator's files in replaced-* directories
 };
 
@@ -538,6 +603,7 @@ class MemberDirectoryDrill : public DrillMachine {
 void RunMemberDirectoryDrill(Random random) {
   MemberDirectoryDrill(random, /*changes_wal_dir=*/false).Run();
   MemberDirectoryDrill(random.Child(2), /*changes_wal_dir=*/true).Run();
+  MemberDirectoryDrill(random.Child(3), /*changes_wal_dir=*/false).RunWithCopy();
 }
 
 }  // namespace lockstep::sim

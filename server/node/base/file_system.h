@@ -110,6 +110,9 @@ class FileSystem {
   // Does not follow a symbolic link at `path`.
   virtual absl::Status SetOwner(const Path& path, FileOwner owner) = 0;
   virtual absl::Status SetMode(const Path& path, std::uint32_t mode) = 0;
+
+  // Returns when the file was created, or 0 if unknown. A rename keeps this time, and `cp -a` cannot.
+  virtual Duration BirthTime(const Path& path) = 0;
 };
 
 // The machine that a node or a tool runs on: real (server/shell/os/system_host.h) or simulated.

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
+#include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/sealed_text.h"
 #include "storage/status.h"
 
@@ -33,10 +34,8 @@ std::optional<raft::LogPosition> ParseCleanStop(std::string_view sealed, Incarna
   return raft::LogPosition{.index = {*applied_index}, .term = {*applied_term}};
 }
 
-}  // namespace
-
-absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
-                             const Replica& replica) {
+absl::Status WriteCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                            const Replica& replica) {
   const Status status = replica.GetStatus(replica.node().now());
   // A process that never finished its replay does not know what the one before had applied.
   if (status.is_replaying || status.checkpoint_index == status.last_index) {
@@ -48,6 +47,14 @@ absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& dir
                         status.term.value, "\nlast-index ", status.last_index.value,
                         "\napplied-index ", status.summary.applied_index.value, "\napplied-term ",
                         status.summary.applied_term.value, "\n")));
+}
+
+}  // namespace
+
+absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                             const Replica& replica) {
+  LOCKSTEP_RETURN_IF_ERROR(WriteCleanStop(files, directory, replica));
+  return StampMemberAtStop(files, directory);
 }
 
 absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& directory,

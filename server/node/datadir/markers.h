@@ -22,7 +22,7 @@ namespace lockstep::server {
 // the log goes beyond the last checkpoint (the state stored in state.db). With the file, the next process can serve
 // that state without a leader. Without it, the node starts as after a crash.
 
-// Writes the record. REQUIRES: `replica` gets no more input.
+// Writes the record, and stamps member/ (member_directory.h). REQUIRES: `replica` gets no more input.
 absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
                              const Replica& replica);
 

@@ -149,12 +149,19 @@ absl::Status PathError(const fs::path& path, const std::string& cause) {
 struct MemberLink {
   std::uint64_t id = 0;
   bool moving = false;
+  std::uint64_t generation = 0;  // only in a placeholder; releases 0.3 and 0.4 ignore it
 };
+
+// TakeNumber() does not read 0.
+std::string LineUnlessZero(const char* name, std::uint64_t number) {
+  return number == 0 ? "" : absl::StrCat(name, " ", number, "\n");
+}
 
 absl::Status WriteLink(FileSystem& files, const fs::path& path, MemberLink link) {
   return ReplaceFile(
       files, path,
-      Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : "")));
+      Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : "",
+                        LineUnlessZero("generation", link.generation))));
 }
 
 // The ID is 0 if the file is missing or corrupt.
@@ -168,8 +175,92 @@ absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
     return MemberLink();
   }
   return MemberLink{.id = TakeNumber(&*body, "id").value_or(0),
-                    .moving = Take(&*body, kMovingLine)};
+                    .moving = Take(&*body, kMovingLine),
+                    .generation = TakeNumber(&*body, "generation").value_or(0)};
 }
+
+// ---- The stamp (INVARIANT 5)
+
+struct MemberStamp {
+  std::uint64_t generation = 0;
+  // 0 after a clean stop, or if unknown.
+  std::uint64_t placeholder_birth = 0;
+  std::uint64_t own_birth = 0;
+};
+
+std::uint64_t BirthOf(FileSystem& files, const fs::path& path) {
+  return static_cast<std::uint64_t>(files.BirthTime(path).ns);
+}
+
+// Returns nullopt if the stamp is missing, corrupt, or not that of the placeholder `id`.
+absl::StatusOr<std::optional<MemberStamp>> ReadStamp(FileSystem& files, const fs::path& path,
+                                                     std::uint64_t id) {
+  if (!MayExist(files, path)) {
+    return std::nullopt;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, path));
+  std::string_view body = Unseal(text).value_or("");
+  if (TakeNumber(&body, "id") != id) {
+    return std::nullopt;
+  }
+  return MemberStamp{.generation = TakeNumber(&body, "generation").value_or(0),
+                     .placeholder_birth = TakeNumber(&body, "placeholder-birth").value_or(0),
+                     .own_birth = TakeNumber(&body, "own-birth").value_or(0)};
+}
+
+// Fails if `member` is an outdated copy of the placeholder of the data in `directory`.
+absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::path& directory) {
+  const fs::path file = member / kPlaceholderFile;
+  const fs::path path = directory / kMemberStampName;
+  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto stamp, ReadStamp(files, path, placeholder.id));
+  // A crash in AdvanceStamp() leaves the placeholder ahead.
+  if (!stamp || placeholder.generation == stamp->generation + 1) {
+    return absl::OkStatus();
+  }
+  const bool is_copied_alone = stamp->own_birth != 0 && stamp->own_birth == BirthOf(files, path) &&
+                               stamp->placeholder_birth != BirthOf(files, file);
+  if (placeholder.generation == stamp->generation && !is_copied_alone) {
+    return absl::OkStatus();
+  }
+  return PathError(member, absl::StrCat("it is a copy, and the data may have changed since it was "
+                                        "taken. The data lies beside member/, so a copy of "
+                                        "member/ alone is no backup, and nothing was rolled back. "
+                                        "To roll back, restore a snapshot. To continue "
+                                        "with the latest data, delete ",
+                                        path.string()));
+}
+
+// `starting` is null at a stop.
+absl::Status AdvanceStamp(FileSystem& files, const fs::path& data_dir, net::Environment* starting) {
+  const fs::path member = data_dir / kEtcdMemberDirectory;
+  const fs::path file = member / kPlaceholderFile;
+  const fs::path path = data_dir / kMemberStampName;
+  LOCKSTEP_ASSIGN_OR_RETURN(MemberLink link, ReadLink(files, data_dir / kMemberLinkName));
+  if (link.id == 0) {
+    return absl::OkStatus();
+  }
+  // If member/ was changed while the node ran, the next start must see that.
+  LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files, member, data_dir));
+  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto last, ReadStamp(files, path, link.id));
+  if (placeholder.id != link.id || (!last && starting == nullptr)) {
+    return absl::OkStatus();
+  }
+  // The first generation is random, so that no copy becomes valid again after the stamp was deleted.
+  link.generation = (last ? last->generation : starting->RandomNumber() >> 2) + 1;
+  LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
+  std::string text = absl::StrCat("id ", link.id, "\ngeneration ", link.generation, "\n");
+  if (starting != nullptr) {
+    const fs::path fresh = path.string() + ".new";  // ReplaceFile() fills and renames this file
+    LOCKSTEP_RETURN_IF_ERROR(files.Create(fresh, 0644).status());
+    absl::StrAppend(&text, LineUnlessZero("placeholder-birth", BirthOf(files, file)),
+                    LineUnlessZero("own-birth", BirthOf(files, fresh)));
+  }
+  return ReplaceFile(files, path, Seal(text));
+}
+
+// ---- The table
 
 // Describes the contents of member/. Empty directories are ignored.
 struct MemberContents {
@@ -221,7 +312,7 @@ absl::StatusOr<std::vector<std::string>> NodeFileNames(FileSystem& files,
                                                        const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(std::vector<std::string> names, DatabaseFileNames(files, directory));
   names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
-                             kMemberFileName, kJoinRecordName});
+                             kMemberFileName, kMemberStampName, kJoinRecordName});
   return names;
 }
 
@@ -264,7 +355,7 @@ class MemberDirectory {
                                      : absl::OkStatus();
     }
     if (IsUnchanged(link, contents)) {
-      return absl::OkStatus();
+      return CheckStamp(files_, member_, root_);
     }
     if (!settings_.etcd) {
       return Refuse("it was restored, replaced or deleted, which only 'lockstepd etcd' acts on");
@@ -410,6 +501,9 @@ class MemberDirectory {
           "it is a placeholder whose data is not in this directory: a copy of member/ alone is no "
           "backup. Restore a snapshot, or delete member/ to start empty");
     }
+    // After an interrupted move, the stamp may be in either directory.
+    LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files_, member_, root_));
+    LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files_, member_, aside));
     LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(aside));
     LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
     // The attempt that is being undone may have ended before it had data.
@@ -474,6 +568,14 @@ absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, member / "wal"));
   LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
   return WriteLink(files, data_dir / kMemberLinkName, link);
+}
+
+absl::Status StampMemberAtStart(const Host& host, const fs::path& data_dir) {
+  return AdvanceStamp(host.files, data_dir, &host.environment);
+}
+
+absl::Status StampMemberAtStop(FileSystem& files, const fs::path& data_dir) {
+  return AdvanceStamp(files, data_dir, /*starting=*/nullptr);
 }
 
 }  // namespace lockstep::server

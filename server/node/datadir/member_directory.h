@@ -8,6 +8,7 @@
 //   member/ is           linked data                    data without a link             no data
 //   missing              set aside; start empty         kept                            start empty
 //   its placeholder      kept
+//   an outdated copy     refused                        kept                            refused
 //   another placeholder  swapped for that one's data    kept                            that one's data returns
 //   a complete restore   set aside; import              see (*)                         import
 //   anything else        refused                        see (*)                         refused
@@ -23,6 +24,10 @@
 //       the table applies again. Every other step leaves a state of the table.
 //   (4) If member/ is on another volume, its operator expects the data there. Existing data is kept, with a warning;
 //       everything else is refused.
+//   (5) A copy of a placeholder cannot roll the data back, so it is refused if the node may have run since it was
+//       taken. Each start and clean stop writes the next *generation* to the placeholder, and then to the *stamp*, a
+//       file that stays with the data. A killed node leaves the generation that it ran with, so the stamp of a running
+//       node also has the birth times of both files. Both change if the whole data directory is copied.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
@@ -37,6 +42,7 @@
 namespace lockstep::server {
 
 inline constexpr char kMemberLinkName[] = "member-link";
+inline constexpr char kMemberStampName[] = "member-stamp";
 
 // Applies the table, before the node's files are opened. Only a node in etcd mode (`lockstepd etcd`) follows etcd's
 // procedures; any other fails where the table would change which data it has.
@@ -44,6 +50,11 @@ absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, E
 
 // Creates the placeholder and the link, unless there is a link. REQUIRES: the node's files exist.
 absl::Status LinkMemberDirectory(const Host& host, const std::filesystem::path& data_dir);
+
+// These outdate all copies of member/, and do nothing without a link. A failure leaves a valid state.
+// REQUIRES: this process has the node's files open.
+absl::Status StampMemberAtStart(const Host& host, const std::filesystem::path& data_dir);
+absl::Status StampMemberAtStop(FileSystem& files, const std::filesystem::path& data_dir);
 
 }  // namespace lockstep::server
 

@@ -14,6 +14,7 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
+#include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/wal_directory.h"
 #include "storage/state/value_file.h"
 #include "storage/status.h"
@@ -124,6 +125,11 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
       log->Write(LogLevel::kInfo, "format-raised",
                  {Field("file", file), Field("from", from), Field("to", to)});
     }
+  }
+  // A member must start even on a full disk.
+  if (const absl::Status stamped = StampMemberAtStart(host, directory); !stamped.ok()) {
+    log->Write(LogLevel::kWarning, "member-directory-not-stamped",
+               {Field("error", std::string(stamped.message()))});
   }
   StoredState stored = store->TakeStored();
   if (const absl::Status consumed =

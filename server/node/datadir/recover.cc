@@ -36,9 +36,9 @@ constexpr char kLostLabel[] = "lost";
 constexpr char kUncertainLabel[] = "uncertain";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // These files describe the old cluster, and are of no use to the new one.
-constexpr const char* kMetadataFiles[] = {kJoinRecordName,    "members",
-                                          kBootstrapFileName, kBootstrapChecksumsName,
-                                          kDivergedName,      kMemberLinkName};
+constexpr const char* kMetadataFiles[] = {
+    kJoinRecordName, "members",       kBootstrapFileName, kBootstrapChecksumsName,
+    kDivergedName,   kMemberLinkName, kMemberStampName};
 
 // Treats a missing file as empty.
 absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {

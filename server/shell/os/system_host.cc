@@ -43,6 +43,12 @@ absl::Status Checked(int result, const fs::path& path) {
   return result == 0 ? absl::OkStatus() : PathError(path, errno);
 }
 
+Duration FileTime(std::int64_t seconds, std::int64_t nanoseconds) {
+  // Beyond that, nanoseconds overflow.
+  constexpr std::int64_t kSecondsMax = 9'000'000'000;
+  return Seconds(std::clamp<std::int64_t>(seconds, 0, kSecondsMax)) + Duration{nanoseconds};
+}
+
 // Converts the result of a stat() call that has filled `found`.
 absl::StatusOr<FileInfo> ToFileInfo(int result, const struct stat& found, const fs::path& path) {
   if (result != 0) {
@@ -50,18 +56,14 @@ absl::StatusOr<FileInfo> ToFileInfo(int result, const struct stat& found, const 
     const absl::Status status = PathError(path, error);
     return error == ENOTDIR ? absl::NotFoundError(status.message()) : status;
   }
-  // Beyond that, nanoseconds overflow.
-  constexpr std::int64_t kSecondsMax = 9'000'000'000;
-  return FileInfo{
-      .type = S_ISREG(found.st_mode)   ? FileType::kRegular
-              : S_ISDIR(found.st_mode) ? FileType::kDirectory
-              : S_ISLNK(found.st_mode) ? FileType::kSymbolicLink
-                                       : FileType::kOther,
-      .size = static_cast<std::uint64_t>(found.st_size),
-      .modified = Seconds(std::clamp<std::int64_t>(found.st_mtim.tv_sec, 0, kSecondsMax)) +
-                  Duration{found.st_mtim.tv_nsec},
-      .owner = {.user = found.st_uid, .group = found.st_gid},
-      .mode = found.st_mode & 07777};
+  return FileInfo{.type = S_ISREG(found.st_mode)   ? FileType::kRegular
+                          : S_ISDIR(found.st_mode) ? FileType::kDirectory
+                          : S_ISLNK(found.st_mode) ? FileType::kSymbolicLink
+                                                   : FileType::kOther,
+                  .size = static_cast<std::uint64_t>(found.st_size),
+                  .modified = FileTime(found.st_mtim.tv_sec, found.st_mtim.tv_nsec),
+                  .owner = {.user = found.st_uid, .group = found.st_gid},
+                  .mode = found.st_mode & 07777};
 }
 
 class PosixFile final : public File, public DirectoryLock {
@@ -246,6 +248,15 @@ class PosixFileSystem final : public FileSystem {
 
   absl::Status SetMode(const Path& path, std::uint32_t mode) override {
     return Checked(chmod(path.c_str(), mode), path);
+  }
+
+  Duration BirthTime(const Path& path) override {
+    struct statx found = {};
+    if (statx(AT_FDCWD, path.c_str(), 0, STATX_BTIME, &found) != 0 ||
+        (found.stx_mask & STATX_BTIME) == 0) {
+      return {};
+    }
+    return FileTime(found.stx_btime.tv_sec, found.stx_btime.tv_nsec);
   }
 };
 

@@ -89,6 +89,48 @@ def test_emptied_member_directory_starts_empty(member, snapshot):
     assert restart(member).contents() == BAD
 
 
+@pytest.mark.parametrize('end', ['stop', 'kill'])
+@pytest.mark.parametrize('copied_while', ['stopped', 'running'])
+def test_outdated_copy_of_member_stops_the_start(cluster, copied_while, end):
+    def end_all():
+        for member in cluster:
+            getattr(member, end)()
+
+    if (copied_while, end) == ('running', 'kill') and run('stat', '-c', '%W', cluster.directory).stdout == '0\n':
+        pytest.skip('needs a file system with birth times')
+    put(cluster.start()[1], 'k', 'good')
+    assert [member.contents() for member in cluster] == [GOOD] * 3
+    if copied_while == 'stopped':
+        end_all()
+    for member in cluster:
+        run('cp', '-a', 'member', f'../saved-{member}', cwd=member.data_dir)
+    if copied_while == 'stopped':
+        cluster.start()
+    put(cluster[1], 'k', 'newest')
+    end_all()
+    for member in cluster:
+        # After a clean stop, even overwriting the files in place is detected.
+        if end == 'kill':
+            shutil.rmtree(member.data_dir / 'member')
+        run('cp', '-aT', f'../saved-{member}', 'member', cwd=member.data_dir)
+        member.start(wait=False).wait('an exit or a start', lambda: not member.is_running() or member.is_listening())
+        assert member.process.poll() == 3
+        assert 'nothing was rolled back' in member.log() and f'delete {member.data_dir}/member-stamp' in member.log()
+        (member.data_dir / 'member-stamp').unlink()
+    assert [member.contents() for member in cluster.start()] == [NEWEST] * 3
+
+
+def test_current_copies_are_accepted(member, snapshot):
+    def replace_by_copy(path):
+        run('sh', '-ec', 'cp -a "$0" "$0.copy"; rm -r "$0"; mv "$0.copy" "$0"', path)
+
+    replace_by_copy(member.data_dir)
+    assert restart(member).contents() == BAD
+    member.stop()
+    replace_by_copy(member.data_dir / 'member')
+    assert restart(member).contents() == BAD
+
+
 def test_member_on_another_volume_is_refused(member, snapshot):
     link, volume = member.data_dir / 'member', member.directory / 'volume'
     link.rename(volume)
