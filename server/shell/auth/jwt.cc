@@ -5,6 +5,7 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <openssl/objects.h>
 #include <openssl/rsa.h>
 
 #include <algorithm>
@@ -48,6 +49,17 @@ constexpr SigningMethod kSigningMethods[] = {
     {"ES512", KeyFamily::kEcdsa, "SHA512", 521},
     {"EdDSA", KeyFamily::kEdDsa},
 };
+
+// As in etcd. RFC 7518 asks for 2,048.
+constexpr int kRsaBitsMin = 1024;
+
+std::string CurveOf(const SigningMethod& method) { return absl::StrCat("P-", method.curve_bits); }
+
+bool IsOnCurve(const EVP_PKEY* key, const std::string& curve) {
+  char name[64];
+  return EVP_PKEY_get_group_name(key, name, sizeof name, nullptr) == 1 &&
+         OBJ_sn2nid(name) == EC_curve_nist2nid(curve.c_str());
+}
 
 const unsigned char* BytesOf(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
@@ -136,8 +148,14 @@ absl::StatusOr<SharedKey> ReadSecret(const std::string& path) {
                    &EVP_PKEY_free);
 }
 
-absl::Status UnsuitableKey(const std::string& path) {
-  return absl::InvalidArgumentError(absl::StrCat(path, " is not a key for this sign-method"));
+absl::Status UnsuitableKey(const std::string& path, const SigningMethod& method) {
+  std::string text = absl::StrCat(path, " is not a key for this sign-method");
+  if (method.family == KeyFamily::kEcdsa) {
+    absl::StrAppend(&text, ": use an EC key on the curve ", CurveOf(method));
+  } else if (method.family == KeyFamily::kRsa || method.family == KeyFamily::kRsaPss) {
+    absl::StrAppend(&text, ": use an RSA key of 2048 bits or more");
+  }
+  return absl::InvalidArgumentError(text);
 }
 
 // Null for an empty path.
@@ -148,7 +166,7 @@ absl::StatusOr<SharedKey> ReadKey(const std::string& path, const SigningMethod& 
   }
   LOCKSTEP_ASSIGN_OR_RETURN(SharedKey key, read(path));
   if (key == nullptr || !method.Accepts(key.get())) {
-    return UnsuitableKey(path);
+    return UnsuitableKey(path, method);
   }
   return key;
 }
@@ -213,11 +231,11 @@ bool SigningMethod::Accepts(const EVP_PKEY* key) const {
     case KeyFamily::kHmac:
       return is("HMAC");
     case KeyFamily::kRsa:
-      return is("RSA");
+      return is("RSA") && EVP_PKEY_get_bits(key) >= kRsaBitsMin;
     case KeyFamily::kRsaPss:
-      return is("RSA") || is("RSA-PSS");
+      return (is("RSA") || is("RSA-PSS")) && EVP_PKEY_get_bits(key) >= kRsaBitsMin;
     case KeyFamily::kEcdsa:
-      return is("EC") && EVP_PKEY_get_bits(key) == curve_bits;
+      return is("EC") && IsOnCurve(key, CurveOf(*this));
     case KeyFamily::kEdDsa:
       return is("ED25519") || is("ED448");
   }
@@ -293,7 +311,7 @@ absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) 
   if (keys->signing_ != nullptr) {
     const std::optional<std::string> signature = method.Sign(keys->signing_.get(), "trial");
     if (!signature) {
-      return UnsuitableKey(options["priv-key"]);
+      return UnsuitableKey(options["priv-key"], method);
     }
     if (!method.Verify(keys->verifying_.get(), "trial", *signature)) {
       return absl::InvalidArgumentError(

@@ -24,7 +24,7 @@ struct SigningMethod {
   // Null for an unknown name.
   static const SigningMethod* Find(std::string_view name);
 
-  // Whether the key has the type, and for ECDSA the size, that the method needs.
+  // Whether the key has the type, and the size or curve, that the method needs.
   bool Accepts(const EVP_PKEY* key) const;
   // Nullopt if the key cannot sign, for example because it is too short for the digest.
   std::optional<std::string> Sign(EVP_PKEY* key, std::string_view message) const;

@@ -14,6 +14,8 @@ from harness.auth import FAST_BCRYPT, INVALID_TOKEN, add_user, enable_auth, log_
 OLD_REVISION = 'revision of auth store is old'
 SECRET = b'0123456789abcdef0123456789abcdef'
 KEYS = {'rsa': ['RSA'], 'ed25519': ['ED25519'], 'ed448': ['ED448'],
+        **{f'rsa{bits}': ['RSA', '-pkeyopt', f'rsa_keygen_bits:{bits}'] for bits in (1016, 1024)},
+        **{curve: ['EC', '-pkeyopt', f'ec_paramgen_curve:{curve}'] for curve in ('secp256k1', 'brainpoolP384r1')},
         **{f'p{bits}': ['EC', '-pkeyopt', f'ec_paramgen_curve:P-{bits}'] for bits in (256, 384, 521)}}
 
 
@@ -64,6 +66,7 @@ def expect_verified(issuer, verifier):
 @pytest.mark.parametrize('method, private, public', [
     ('HS256', 'secret', ''), ('HS384', 'secret', ''), ('HS512', 'secret', ''),
     ('RS256', 'rsa.key', 'rsa.pub'), ('RS384', 'rsa.old', 'rsa.pem'), ('RS512', 'rsa.key', ''),
+    ('RS256', 'rsa1024.key', ''),
     ('PS256', 'rsa.key', 'rsa.pub'), ('PS384', 'rsa.key', 'rsa.pub'), ('PS512', 'rsa.key', 'rsa.pub'),
     ('ES256', 'p256.old', 'p256.pub'), ('ES384', 'p384.old', 'p384.pem'), ('ES512', 'p521.old', '')])
 def test_tokens_are_exchanged_with_etcd(new_cluster, files, method, private, public):
@@ -86,6 +89,10 @@ def test_methods_and_key_formats_beyond_etcd_3_4_work(new_cluster, files, method
     ('EdDSA', 'other.key', 'ed25519.pub', 'ed25519.pub does not match'),
     ('ES256', 'p384.key', '', 'p384.key is not a key for this sign-method'),
     ('RS256', '', 'p256.pub', 'p256.pub is not a key for this sign-method'),
+    ('RS256', 'rsa1016.key', '', 'use an RSA key of 2048 bits'),
+    ('PS256', '', 'rsa1016.pem', 'use an RSA key of 2048 bits'),
+    ('ES256', 'secp256k1.key', '', 'on the curve P-256'),
+    ('ES384', '', 'brainpoolP384r1.pub', 'on the curve P-384'),
     ('RS256', 'rsa.pub', '', 'no readable private key'),
     ('RS256', '', 'rsa.key', 'no public key or certificate, but a private key'),
     ('HS256', 'empty', '', 'the file is empty'),
