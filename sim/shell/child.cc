@@ -8,18 +8,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
-#include <set>
-#include <sstream>
 #include <system_error>
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "server/shell/os/descendants.h"
 #include "sim/hunt/stopwatch.h"
 
 namespace lockstep::sim {
@@ -46,18 +45,13 @@ std::vector<int> NumbersIn(const char* directory) {
   return numbers;
 }
 
-// See proc(5). A child's ID is not reused before it is reaped, so signaling it is safe.
-std::vector<pid_t> OwnChildren() {
-  std::vector<pid_t> children = NumbersIn("/proc");
-  std::erase_if(children, [](pid_t process) {
-    std::string stat;
-    std::getline(std::ifstream("/proc/" + std::to_string(process) + "/stat"), stat, '\0');
-    char state = 0;
-    pid_t parent = 0;
-    std::istringstream(stat.substr(stat.rfind(')') + 1)) >> state >> parent;
-    return parent != getpid();
-  });
-  return children;
+// Returns how many of them were running, apart from `command`.
+int TerminateDescendants(pid_t command) {
+  const std::vector<server::ProcessEntry> all = server::Descendants();
+  server::SignalProcesses(all, SIGTERM);
+  return static_cast<int>(std::ranges::count_if(all, [command](const server::ProcessEntry& each) {
+    return !each.zombie && each.id != command;
+  }));
 }
 
 // Returns an errno.
@@ -133,17 +127,13 @@ Child::Exit Supervise(const std::vector<std::string>& command, int socket, int s
   while (has_children() && !has_exited && poll(&stop, 1, kSupervisorPollMs) <= 0) {
   }
   exit.was_stopped = !has_exited;
-  // The children of an ended process become ours.
-  std::set<pid_t> signaled;
+  // Only once, so that the commands that a signal handler starts can clean up.
+  exit.leftovers = has_children() ? TerminateDescendants(process) : 0;
   for (const Stopwatch watch; has_children(); poll(nullptr, 0, kSupervisorPollMs)) {
-    for (const pid_t child : OwnChildren()) {
-      if (const bool is_late = watch.Elapsed() > kTerminationGrace;
-          signaled.insert(child).second || is_late) {
-        kill(child, is_late ? SIGKILL : SIGTERM);
-      }
+    if (watch.Elapsed() > kTerminationGrace) {
+      server::SignalProcesses(server::Descendants(), SIGKILL);
     }
   }
-  exit.leftovers = static_cast<int>(signaled.size() - signaled.count(process));
   return exit;
 }
 

@@ -3,6 +3,7 @@
 import re
 import shlex
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -69,6 +70,15 @@ def test_exit_ends_forked_and_detached_processes(sim):
     result = sim('serve', '--', 'sh', '-c', 'sleep 200 & echo $!; trap "" TERM; setsid sleep 200 & echo $!')
     assert [Path('/proc', pid).exists() for pid in result.stdout.split()] == [False, False]
     assert 'ended 2 processes' in result.stderr
+
+
+def test_every_descendant_can_handle_sigterm(serve):
+    """A shell runs its trap only after its foreground command has exited. --timeout stops a command in the same way."""
+    test = ('import os, signal; signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]); '
+            'os.system("env | grep ^LOCKSTEP_"); signal.sigtimedwait([signal.SIGTERM], 200); print("handler ran")')
+    cluster = serve('--', 'bash', '-c', 'trap "echo trap ran" TERM; "$0" -Sc "$1"', sys.executable, test)
+    cluster[1].stop()
+    assert 'handler ran\ntrap ran\n' in cluster[1].log()
 
 
 @pytest.mark.parametrize('number, code', [(signal.SIGKILL, -9), (signal.SIGTERM, 143)])
