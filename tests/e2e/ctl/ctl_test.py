@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness import REAL_ETCD, Proxy, run, wait
+from harness import REAL_ETCD, Proxy, b64, run, wait
 from harness.auth import FAST_BCRYPT, enable_auth, user_flag
 from harness.steps import Loop
 
@@ -107,6 +107,22 @@ def test_interrupted_history_has_no_gap(member, compacts):
         printed = [int(line.split()[0]) for line in (first, *history.stdout)]
     assert history.returncode == (4 if compacts else 0)
     assert printed == (revisions[:len(printed)] if compacts else revisions)
+
+
+def test_revision_that_is_too_large_to_watch_is_not_called_compacted(member):
+    member.start('--memory-bytes-max=1GiB')
+    keys = [f'k/{number}' for number in range(270)]
+    for key in keys:
+        member.put(key, 'v' * 1_000_000)
+    puts = [{'request_put': {'key': b64(key), 'ignore_value': True}} for key in keys]
+    nested = [{'request_txn': {'success': puts[part::3]}} for part in range(3)]
+    revision = member.call('kv/txn', {'success': nested})['header']['revision']
+    member.put('k/later')
+    member.stop()
+    member.restart().wait_value('k/later', 'v')  # empties the cache
+    for command in ('history', 'watch'):
+        done = member.ctl(command, '--prefix', 'k/', '--revision', revision, code=4)
+        assert 'size limit of a watch' in done.stderr and 'compacted' not in done.stderr and not done.stdout
 
 
 def test_history_of_etcd_is_complete_or_refused(new_cluster):

@@ -77,7 +77,7 @@ class HistoryCommand final : public Command {
                       deadline);
       });
       if (compacted_ > next_) {
-        error = WriteSurvivors(context);
+        error = HandleCancellation(context);
       } else if (next_ > start) {
         error.reset();  // progress restarts the timeout
       }
@@ -119,6 +119,15 @@ class HistoryCommand final : public Command {
       deadline = clock.Now() + context.timeout;
     }
     return std::nullopt;
+  }
+
+  std::optional<net::Error> HandleCancellation(const Context& context) {
+    const std::int64_t revision = compacted_ - 1;
+    const std::optional<net::Error> error = TryReadAt(*context.client, keys_.key, revision);
+    if (!error) {
+      return net::InvalidError(absl::StrCat("the values of revision ", revision, kTooLargeToWatch));
+    }
+    return error->cause == net::ErrorCause::kCompacted ? WriteSurvivors(context) : error;
   }
 
   // Prints the older versions that were current at the compacted revision. No watch returns them.

@@ -143,7 +143,12 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
     while (true) {
       const net::Watcher::Next next = watcher.Wait(Milliseconds(200));
       if (next == net::Watcher::Next::kEnded) {
-        return Print(net::NotDone{watcher.error().kind, watcher.error().text}, context.json);
+        net::Error error = watcher.error();
+        if (error.cause == net::ErrorCause::kCompacted &&
+            !TryReadAt(*context.client, options_.keys.front().key, watcher.from())) {
+          error.text = absl::StrCat("the values of the next change", kTooLargeToWatch);
+        }
+        return Print(net::NotDone{error.kind, error.text}, context.json);
       }
       logger.Update(watcher);
       if (watcher.from() == 0 &&
@@ -171,6 +176,15 @@ class WatchCommand final : public CommandWithOptions<WatchOptions> {
 };
 
 }  // namespace
+
+std::optional<net::Error> TryReadAt(net::Client& client, const std::string& key,
+                                    std::int64_t revision) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(key);
+  request.set_revision(revision);
+  request.set_count_only(true);
+  return client.Range(request).error();
+}
 
 std::string FormatEvent(const mvccpb::Event& event, bool json, bool with_previous) {
   return json ? EventJson(event, with_previous) : EventText(event);
