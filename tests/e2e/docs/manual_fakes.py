@@ -105,7 +105,7 @@ class Service:
         user, = self.setting('User')
         variables = self.setting('Environment')
         for file in self.setting('EnvironmentFile'):
-            variables += Path(file.lstrip('-')).read_text().splitlines()
+            variables += re.findall(r'(?m)^\w.*', Path(file.lstrip('-')).read_text())
         program, _, arguments = self.setting('ExecStart')[-1].partition(' ')
         setup = [f'umask {mask}' for mask in self.setting('UMask')]
         for name in self.setting('StateDirectory'):
@@ -143,7 +143,7 @@ def systemctl(*words: str) -> None:
         return
     service = Service(words[-1])
     match ' '.join(words[:-1]):
-        case 'start' | 'enable --now' | 'start --no-block':
+        case 'start' | 'enable --now' | 'start --no-block' | 'enable --now --no-block':
             service.start(blocks='--no-block' not in words)
         case 'stop' | 'disable --now':
             service.stop()

@@ -10,7 +10,7 @@ import manual_reader
 from harness import ROOT, run
 from manual_machines import ISOLATE
 from manual_pages import Block
-from manual_reader import PAGES, PRECONDITIONS, WALKTHROUGHS
+from manual_reader import BUMP_SNAPSHOT, PAGES, PRECONDITIONS, REPLACEMENTS, WALKTHROUGHS
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or run(*ISOLATE, 'true', code=None).returncode != 0,
                                 reason='needs root and namespaces')
@@ -33,6 +33,7 @@ def test_page(page, programs):
 
 def test_every_block_has_run(programs):
     executed = {location for pages in WALKTHROUGHS for location in follow(programs, *pages).stdout.split()}
-    steps = [step for page in PAGES.values() for step in page]
+    steps = [step for page in PAGES.values() for step in page
+             if step.section != BUMP_SNAPSHOT or not manual_reader.etcdutl_bumps()]
     assert not {step.location for step in steps if isinstance(step, Block) and not step.skip_reason} - executed
-    assert not PRECONDITIONS.keys() - {step.section for step in steps}
+    assert not {*PRECONDITIONS, *REPLACEMENTS} - {step.section for step in steps}
