@@ -15,7 +15,7 @@ VALID = {
     'one member without backups': {'replicas': 1, 'backup': {'enabled': False}},
     'mutual TLS': {'replicas': 5, 'tls': TLS},
     'a restore': {'clusterName': 'new', 'restore': {'snapshot': 'a.snapshot', 'flags': ['--revision=7']}},
-    'a recovery': {'clusterName': 'new', 'recover': {'pod': 'orders-2'}},
+    'a recovery': {'clusterName': 'new', 'recover': {'pod': 'orders-2', 'flags': ['--salvage']}},
     'all other values': {
         'image': {'repository': 'host:5000/a/b', 'tag': '1', 'pullPolicy': 'Always', 'pullSecrets': ['pull']},
         'fullnameOverride': 'n' * 52, 'clusterDomain': 'example.org', 'storage': {'size': '1Ti', 'className': 'fast'},
@@ -46,6 +46,7 @@ INVALID = [
     ({'tls': {**TLS, 'clientSecret': 'peer'}}, 'different CAs'),
     ({'restore': {'snapshot': 'a'}}, 'set clusterName'),
     ({'restore': {'claim': 'a'}}, 'need restore.snapshot'),
+    ({'recover': {'flags': ['--salvage']}}, 'needs recover.pod'),
     ({'clusterName': 'new', 'restore': {'snapshot': 'a'}, 'backup': {'enabled': False}}, 'needs restore.claim'),
     ({'clusterName': 'new', 'restore': {'snapshot': 'a'}, 'recover': {'pod': 'orders-0'}}, 'not both'),
     ({'clusterName': 'new', 'recover': {'pod': 'orders-3'}}, 'orders-0 to orders-2'),
@@ -109,6 +110,10 @@ def steps(release):
             '--backup-keep=1000000', '--auto-move=on'} <= set(found), found
     run(release.cluster.programs / 'lockstepd', '--check-config',
         *(flag for flag in found if not flag.startswith('--audit-log')))
+
+    yield 'flags reach the Jobs'
+    for name, flag in (('a restore', '--revision=7'), ('a recovery', '--salvage')):
+        assert flag in objects(VALID[name])['Job']['spec']['containers'][0]['args']
 
     yield 'the chart refuses wrong values, and settings that would override its own'
     own = {flag[2:].partition('=')[0] for flag in flags(objects({'tls': TLS}))}

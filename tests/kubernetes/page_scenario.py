@@ -31,6 +31,10 @@ def steps(release):
         assert release.fewest_ready == 2, release.fewest_ready
         release.verify(3)
 
+    def verify_watch_is_canceled(seen):
+        done = release.attempt(f'kubectl exec orders-0 -- lockstepctl --timeout 60s watch --all --revision {seen + 1}')
+        assert 'was compacted' in done.stderr, done
+
     yield 'install with mutual TLS'
     for number in range(4):
         release.kubelet.add_node(f'page-{number}', {'topology.kubernetes.io/zone': f'zone-{number % 3}'})
@@ -40,9 +44,9 @@ def steps(release):
     release.sh(f'kubectl exec orders-0 -- lockstepctl --timeout 60s --endpoints {release.host}:7201 get greeting')
 
     yield 'clients need a certificate of the client CA, and a user'
-    for certificate in (None, 'peer', 'client'):
+    for certificate in (None, 'members/orders/node', 'clients/root'):
         release.use_tls(certificate)
-        assert is_refused(release) == (certificate != 'client'), certificate
+        assert is_refused(release) == (certificate != 'clients/root'), certificate
     release.sh('''ctl() { kubectl exec orders-0 -- lockstepctl --timeout 60s "$@"; }
                   ctl user add root --no-password && ctl user grant-role root root
                   echo secret | ctl user add app && ctl role add app && ctl user grant-role app app
@@ -97,17 +101,19 @@ def steps(release):
     first = backups()
     snapshot = wait('three newer backups', lambda: len(found := backups()) == 3 and found[0] > first[-1] and found)[-1]
     release.sh(f'kubectl exec orders-0 -- tar -cf - -C /backup/snapshots {snapshot} | tar -xf -\n'  # as kubectl cp does
-               f'{release.cluster.programs}/lockstepctl snapshot status {snapshot}')
+               f'lockstepctl snapshot status {snapshot}')
 
     yield 'total loss and restore'
     wait('writes after the backup', lambda: load.revision() > revision_of(snapshot))
     load.stop()
+    seen = load.revision()
     release.lose_volumes(*release.pods())
     wait('the pods refuse an empty cluster', lambda: all(
         not pod.is_ready and 'allow-empty-cluster' in pod.container.log.read_text() for pod in release.pods()))
     follow('Restore a backup', snapshot=snapshot)
     assert not release.pods()
     assert follow('Restore a backup').split()[-1] == 'hello'
+    verify_watch_is_canceled(seen)
     release.verify_restored(revision_of(snapshot))
     load.start()
     release.verify(3)
@@ -118,7 +124,8 @@ def steps(release):
     release.sh('mkdir damaged-1 && touch damaged-1/damage && tar -cf damaged.tar damaged-1 && '
                'kubectl exec orders-1 -- tar -xf - -C /data/node <damaged.tar')
     follow('Delete files')
-    wait('the deletion', lambda: 'damaged-' not in release.sh('kubectl exec orders-1 -- ls /data/node'))
+    assert 'damaged-' not in release.sh('kubectl exec orders-1 -- ls /data/node')
+    assert [pod.exit_codes for pod in release.all_pods() if pod.name.startswith('cleanup')] == [[0]]
     follow('Delete files')
     release.verify(3)
 
@@ -135,6 +142,7 @@ def steps(release):
     wait('the empty pods wait', lambda: not any(pod.is_ready for pod in release.pods()) and all(
         pod.container.log.read_text().count('-waits') > count + 2 for pod, count in zip(empty, logged)))
     follow('Recover from a lost quorum')
+    verify_watch_is_canceled(load.revision())
     load.start()
     release.verify(3)
 

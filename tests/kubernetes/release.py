@@ -86,7 +86,8 @@ class Release:
     def attempt(self, script, **variables):
         return run(
             'bash', '-euo', 'pipefail', '-c', PRELUDE + script, cwd=self.directory, code=None, timeout=2 * TIMEOUT,
-            env={'PATH': f'{self.cluster.tools}:{os.environ["PATH"]}', 'HOME': str(self.cluster.directory),
+            env={'PATH': f'{self.cluster.tools}:{self.cluster.programs}:{os.environ["PATH"]}',
+                 'HOME': str(self.cluster.directory),
                  'KUBECONFIG': f'{self.cluster.directory}/config', 'KUBELET': str(self.kubelet.directory),
                  'HELM_NAMESPACE': self.namespace, **variables})
 
@@ -99,10 +100,10 @@ class Release:
         return json.loads(self.sh(f'kubectl exec {pod.name} -- lockstepctl --json --timeout 60s {arguments}'))
 
     def use_tls(self, certificate=None):
-        self.tls = ssl.create_default_context(cafile=self.directory / 'server-ca.crt')
-        self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        self.tls = ssl.create_default_context(cafile=self.directory / 'pki/members.pem')
+        self.tls.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
         if certificate:
-            self.tls.load_cert_chain(self.directory / f'{certificate}.crt', self.directory / f'{certificate}.key')
+            self.tls.load_cert_chain(*(self.directory / f'pki/{certificate}.{suffix}' for suffix in ('pem', 'key')))
 
     def all_pods(self):
         return [pod for pod in list(self.kubelet.pods.values()) if pod.namespace == self.namespace]

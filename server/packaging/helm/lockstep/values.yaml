@@ -59,11 +59,14 @@ restore:
   snapshot: ""
   # The claim that has the file. Default: the backup claim of pod 0.
   claim: ""
-  # Further flags of `lockstepctl snapshot restore`, such as --revision=17.
+  # Further flags of `lockstepctl snapshot restore`, such as --revision=17. Without --bump-revision=N and
+  # --mark-compacted, the new cluster reuses revisions, and watchers silently miss writes.
   flags: []
 recover:
   # Name of the pod whose data starts a new cluster after a permanent loss of quorum.
   pod: ""
+  # Further flags of `lockstepctl recover`, such as --salvage.
+  flags: []
 
 # Further settings of lockstepd, such as `election-timeout-ms: 2s`. The schema refuses those that the chart sets.
 settings: {}

@@ -31,6 +31,9 @@
 {{- if and .restore.snapshot (not .restore.claim) (not .backup.enabled) }}
   {{- fail "without backup.enabled, restore.snapshot needs restore.claim" }}
 {{- end }}
+{{- if and .recover.flags (not .recover.pod) }}
+  {{- fail "recover.flags needs recover.pod" }}
+{{- end }}
 {{- if .recover.pod }}
   {{- if not (regexMatch (printf "^%s-[0-%d]$" $name (sub .replicas 1)) .recover.pod) }}
     {{- fail (printf "recover.pod must be one of %s-0 to %s-%d" $name $name (sub .replicas 1)) }}

@@ -37,6 +37,9 @@ spec:
             - --peer-address={{ $host }}:7101
             - --client-address={{ $host }}:7201
             - --yes-lose-what-only-others-had
+            {{- range .Values.recover.flags }}
+            - {{ . }}
+            {{- end }}
             {{- else }}
             - snapshot
             - restore
