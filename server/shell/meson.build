@@ -17,8 +17,8 @@ if not with_grpc
 endif
 
 # Signals and input files, for all programs.
-process_lib = static_library('process', files('os/interrupt.cc', 'os/read_file.cc'), include_directories : root_inc,
-  dependencies : node_base_dep)
+process_lib = static_library('process', files('os/descendants.cc', 'os/interrupt.cc', 'os/read_file.cc'),
+  include_directories : root_inc, dependencies : node_base_dep)
 process_dep = declare_dependency(link_with : process_lib, dependencies : node_base_dep)
 
 # gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
