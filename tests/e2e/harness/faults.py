@@ -91,7 +91,7 @@ class Proxy:
             time.sleep(self.handshake_seconds)
             while True:
                 for end in select.select([client, server], [], [])[0]:
-                    data = end.recv(4096)
+                    data = end.recv(1 << 18 if self.budget is None else 4096)
                     if not data or self.is_cut:
                         return
                     with self.changed:
