@@ -272,7 +272,8 @@ std::vector<Setting> MakeSettings() {
              "Maximum size of responses that clients have not received yet. Half is for large "
              "reads, half for other requests. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,
-             "Maximum number of open files and connections, up to the system's hard limit. Each "
+             "Limit of open files and connections that the node raises its own to, up to the "
+             "system's hard limit. A higher inherited limit stays. Each "
              "client takes one; some are reserved for peers, monitoring and data files."),
 
       Number("checkpoint-entries", "Checkpoints", "ENTRIES", 1, 1'000'000'000,

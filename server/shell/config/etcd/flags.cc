@@ -49,7 +49,8 @@ std::vector<Flag> MakeFlags() {
       {"initial-advertise-peer-urls", "http://localhost:2380", Use::kSupported,
        "Peer URLs to advertise to the other members. Of several, they use the lowest address."},
       {"listen-metrics-urls", "", Use::kSupported,
-       "Additional URLs for the metrics and health endpoints. https uses the client TLS settings."},
+       "Additional URLs for metrics, health checks and the status page. https uses the client TLS "
+       "settings."},
       {"listen-client-http-urls", "", Use::kSupported,
        "Additional client URLs. Every client URL serves both gRPC and HTTP."},
       {"metrics", "basic", Use::kIgnored,
