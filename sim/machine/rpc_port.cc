@@ -242,6 +242,7 @@ void RpcPort::Tick() {
     const std::optional<absl::StatusCode> code = options_.timeouts.Check(
         {.idle = process_.Now() - call->last_read,
          .is_stream = is_stream,
+         .may_stay = call->unsent == nullptr || call->unsent->may_stay_unread(),
          .blocks_others = (call->exchange != nullptr && call->exchange->blocks_others()) ||
                           (call->unsent != nullptr && call->unsent->blocks_others())});
     if (!code) {

@@ -10,13 +10,11 @@ absl::Status Resumable(std::string_view cause) {
 }
 
 std::optional<absl::StatusCode> ReadTimeouts::Check(const UnreadCall& call) const {
-  if (!call.is_stream) {
-    const bool has_expired = call.idle > (call.blocks_others ? blocking_response : abandoned);
-    return has_expired ? std::optional(absl::StatusCode::kCancelled) : std::nullopt;
+  const Duration blocking = call.is_stream ? blocking_stream : blocking_response;
+  if ((call.blocks_others && call.idle > blocking) || (!call.may_stay && call.idle > abandoned)) {
+    return call.is_stream ? absl::StatusCode::kInternal : absl::StatusCode::kCancelled;
   }
-  const bool has_expired = (call.blocks_others && call.idle > blocking_stream) ||
-                           (call.is_finished && call.idle > abandoned);
-  return has_expired ? std::optional(absl::StatusCode::kInternal) : std::nullopt;
+  return std::nullopt;
 }
 
 Status DeniedRequestAllowance::Admit(const Request& request, const Status& denial, Instant now) {

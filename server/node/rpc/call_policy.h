@@ -23,7 +23,7 @@ absl::Status Resumable(std::string_view cause);
 struct UnreadCall {
   Duration idle;               // since the client last read
   bool is_stream = false;      // the method is a streaming one
-  bool is_finished = false;    // the service has ended the call
+  bool may_stay = true;        // it is an open stream, or see Call::may_stay_unread()
   bool blocks_others = false;  // other clients wait for the memory that it holds
 };
 
@@ -33,7 +33,7 @@ struct ReadTimeouts {
 
   Duration blocking_response = Seconds(3);
   Duration blocking_stream = Seconds(10);
-  Duration abandoned = Seconds(60);  // never applies to an open stream
+  Duration abandoned = Seconds(60);  // unless the call may stay
 };
 
 // Limits the requests that a port passes to their methods after their credentials have failed its check.

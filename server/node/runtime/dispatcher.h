@@ -181,6 +181,10 @@ class Dispatcher {
   virtual void PollDiskSpace() = 0;
 
   AdmissionCounts admission() const;
+  // Whether unread responses are too few to slow other requests down.
+  bool has_response_capacity() const {
+    return admission().response_bytes <= limits_.response_bytes_max / 2;
+  }
   // The replica's current term.
   Term term() const { return {term_.load()}; }
   // Whether the replica knows a leader.

@@ -89,6 +89,9 @@ class UnaryCall final : public rpc::Call {
   void Complete() override;
   bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return !is_slow_method && hold.is_contended(); }
+  bool may_stay_unread() const override {
+    return hold.bytes() > 0 && node.dispatcher->has_response_capacity();
+  }
 
   const ServiceContext& node;
   Batcher* const batcher;  // null on the peer port

@@ -182,8 +182,8 @@ void Http2Connection::ResetIfUnread(Stream& stream) {
   }
   const std::optional<absl::StatusCode> code = ReadTimeouts().Check(
       {.idle = now_ - stream.last_progress,
-       .is_stream = stream.is_exchange() || (stream.api_response != nullptr && !stream.finished),
-       .is_finished = stream.finished,
+       .is_stream = stream.is_exchange(),
+       .may_stay = !stream.finished || (stream.call != nullptr && stream.call->may_stay_unread()),
        .blocks_others = stream.blocks_others()});
   if (!code) {
     return;
