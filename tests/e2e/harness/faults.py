@@ -95,7 +95,7 @@ class Proxy:
                     if not data or self.is_cut:
                         return
                     with self.changed:
-                        if end is client and len(data) == 4096:
+                        if end is client and len(data) >= 4096:
                             self.changed.wait_for(lambda: not self.stalls_large_writes)
                         if end is server and self.budget is not None:
                             self.budget -= len(data)
