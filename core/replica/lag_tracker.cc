@@ -43,14 +43,16 @@ void LagTracker::Update(const raft::Node& node, Index applied) {
   std::erase_if(peers_, [&node](const auto& peer) { return node.progress(peer.first) == nullptr; });
   for (const auto& [id, member] : node.membership().membership.members) {
     if (const raft::Progress* const progress = node.progress(id)) {
-      peers_[id].Update(progress->match_index(), wanted, node.now(), limit);
+      // A member lags until it has first caught up, so that an election does not make a stuck one count again.
+      Lag& lag = peers_.try_emplace(id, /*is_behind=*/true).first->second;
+      lag.Update(progress->match_index(), wanted, node.now(), limit);
     }
   }
 }
 
 bool LagTracker::IsLagging(NodeId peer, Instant now) const {
   const auto found = peers_.find(peer);
-  return found != peers_.end() && found->second.IsBehind(now);
+  return found == peers_.end() || found->second.IsBehind(now);
 }
 
 }  // namespace lockstep

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>
+#include <openssl/x509v3.h>
 
 #include <algorithm>
 #include <ctime>
@@ -15,10 +16,10 @@ namespace {
 
 constexpr std::int64_t kRenewalMarginMax = kCertificateWarning.ns / Seconds(1).ns;
 
+// Returns 0 for a malformed time, so that such an end of validity counts as past.
 std::int64_t UnixTimeOf(const ASN1_TIME* time) {
   std::tm fields{};
-  ASN1_TIME_to_tm(time, &fields);
-  return timegm(&fields);
+  return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0;
 }
 
 Expiry ExpiryOf(const X509* certificate) {
@@ -97,6 +98,11 @@ Expiry AnchorExpiry(const TlsContents& contents, std::int64_t now) {
 }
 
 std::string WhyClientsReject(const TlsContents& contents, std::int64_t now) {
+  // Without the extension, all usages are allowed.
+  if ((X509_get_extended_key_usage(contents.chain.front().get()) & (XKU_SSL_SERVER | XKU_ANYEKU)) ==
+      0) {
+    return "clients will reject this certificate: its extendedKeyUsage lacks serverAuth";
+  }
   const auto is_early = [now](const X509* each) {
     return UnixTimeOf(X509_get0_notBefore(each)) > now;
   };

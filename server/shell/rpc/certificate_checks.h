@@ -32,7 +32,7 @@ Expiry AnchorExpiry(const TlsContents& contents, std::int64_t now);
 
 // These return "" if they find no cause other than expiry.
 
-// The clients' CAs for servers are not known, so this checks only the date.
+// The clients' CAs for servers are not known, so this checks only the date and the key usage.
 std::string WhyClientsReject(const TlsContents& contents, std::int64_t now);
 // Assumes that peers have the same CAs, revocation list and `limits`. `host` is what they dial; "" is not checked.
 std::string WhyPeersReject(const TlsContents& contents, const CertificateLimits& limits,

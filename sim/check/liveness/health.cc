@@ -38,6 +38,8 @@ class ReportedHealthChecker : public Checker {
     Index& longest = longest_logs_[node.id()];
     longest = std::max(longest, raft.log().last_index());
     State& state = StateOf(node);
+    const Index first_commit = state.first_commit.value_or(raft.commit_index());
+    state.first_commit = first_commit;
     if (raft.leader() == NodeId() || raft.now() < state.next_check || judge_.promises_are_void() ||
         judge_.WasAnother()) {
       return;
@@ -50,6 +52,11 @@ class ReportedHealthChecker : public Checker {
                           : state.announced;
     CheckOwnHealth(node, status, due, state);
     for (const PeerStatus& peer : status.peers) {
+      if (!peer.is_lagging && longest_logs_[peer.id] < first_commit) {
+        Fail("health-report", node, "reports that node ", peer.id,
+             " keeps up, but that node lacks entry ", first_commit,
+             ", which was committed before the election");
+      }
       Debt& debt = state.debts[peer.id];
       if (debt.IsOverdue(raft, longest_logs_[peer.id], due) && !peer.is_lagging) {
         Fail("health-report", node, "reports that node ", peer.id,
@@ -77,6 +84,7 @@ class ReportedHealthChecker : public Checker {
     std::pair<Term, NodeId> leader = {};
     Index announced = {};  // as committed
     std::optional<Index> lowest_announced = {};
+    std::optional<Index> first_commit = {};
     std::map<NodeId, Debt> debts = {};
     Instant next_check = {};
   };

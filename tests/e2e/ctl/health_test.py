@@ -45,6 +45,10 @@ def test_follower_that_gets_only_heartbeats_is_not_healthy(new_cluster):
     wait('the findings', lambda: {('member-lagging', follower.id), ('no-fault-tolerance', 0)} <= set(findings(leader)))
     wait('the cause', lambda: 'lagging, cluster degraded' in follower.ctl('status').stdout)
 
+    successor, = (member for member in cluster.others(leader) if member is not follower)
+    leader.ctl_json('leader', 'transfer', str(successor.id))
+    assert cluster.leader().metrics().get('lockstep_fault_tolerance') != 1
+
     follower.restart()
     wait('its leader', lambda: follower.status().get('lagging'))
     assert verdicts(follower) == {False} and 'event=serving' not in follower.log()
@@ -59,7 +63,7 @@ def test_leader_that_cannot_commit_is_not_healthy(new_cluster):
     leader = cluster.leader()
     assert not leader.ctl_json('put', 'k', os.urandom(10_000).hex())['ok']
     wait('an unhealthy leader', lambda: verdicts(leader) == {False} and tolerances(leader) == {-1})
-    wait('the finding', lambda: ('quorum-lost', 0) in findings(leader))
+    wait('the finding', lambda: 'Stop the leader' in findings(leader).get(('quorum-lost', 0), ''))
 
 
 def test_certificate_of_another_ca_is_named(new_cluster):
@@ -104,6 +108,13 @@ def test_unusable_file_is_reported_until_it_is_corrected(new_cluster):
     wait('the finding', lambda: 'does not match' in findings(member).get(('certificate-invalid', 1), ''))
     files.write('node.key', key)
     wait('no finding', lambda: ('certificate-invalid', 1) not in findings(member))
+
+
+def test_client_certificate_is_no_server_certificate(new_cluster):
+    cluster = new_cluster(1)
+    cluster.certificates.make('ca', extensions=AUTHORITY)
+    cluster.certificates.make('node', 'ca', extensions=[*LEAF, 'extendedKeyUsage=clientAuth'])
+    assert 'lacks serverAuth' in cluster[1].run(*tls_flags(''), '--check-config').stderr
 
 
 # Validities, in days from now.

@@ -22,6 +22,15 @@ constexpr char kRestoreQuorum[] =
     "majority is lost permanently, and not merely cut off, run 'lockstepctl recover' on a survivor "
     "(disaster-recovery.md).";
 
+constexpr char kAwaitCatchUp[] =
+    "Stop no other member until it has caught up: watch APPLIED in 'lockstepctl status --cluster'. "
+    "If the gap does not shrink, check its disk, and the bandwidth and MTU of its peer links.";
+
+constexpr char kUnblockLeader[] =
+    "The members are connected, but entries do not replicate. Stop the leader, so that the others "
+    "elect a new one, and check the MTU and bandwidth of its peer links. If they stay stuck too, "
+    "start it again, and check their links and disks.";
+
 // Returns the end of a sentence on how to join. `replaced` is 0 for an additional member.
 std::string JoinFlags(std::uint64_t replaced) {
   return absl::StrCat("an empty data directory and the flags '--join ADDRESS",
@@ -89,6 +98,12 @@ class Availability {
 
  private:
   bool LeaderResponded() const { return view_.role() == v1::LEADER; }
+
+  // Whether the leader reaches all members, and yet can commit nothing.
+  bool IsLeaderBlocked() const {
+    return LeaderResponded() && view_.lagging() && UnreachableMembers(view_).empty() &&
+           CountVoters(view_, UnavailableMembers(view_)).fault_tolerance() < 0;
+  }
 
   // Returns the leader's ID, or 0. A leader that did not respond counts if one of its followers is connected to it.
   std::uint64_t FindLeader() const {
@@ -247,9 +262,7 @@ class Availability {
                           ? absl::StrCat(": it is at index ", reached, " of ", view_.last_index())
                           : "",
                       gets_snapshot ? "; it is receiving a snapshot" : ""),
-         "Stop no other member until it has caught up: watch APPLIED in 'lockstepctl status "
-         "--cluster'. If the gap does not shrink, check its disk, and the bandwidth and MTU of its "
-         "peer links."});
+         IsLeaderBlocked() ? kUnblockLeader : kAwaitCatchUp});
   }
 
   void CheckQuorum() {
@@ -272,7 +285,8 @@ class Availability {
           }
         }
       }
-      found_.push_back({&findings::kQuorumLost, 0, message, kRestoreQuorum});
+      found_.push_back({&findings::kQuorumLost, 0, message,
+                        IsLeaderBlocked() ? kUnblockLeader : kRestoreQuorum});
       return;
     }
     if (voters.fault_tolerance() <= 0 && voters.all > 1) {
