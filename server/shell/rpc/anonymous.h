@@ -2,7 +2,7 @@
 // thread serves all its connections.
 //
 // A connection is anonymous during its TLS handshake and, while the port requires credentials, until it has presented
-// a verified certificate or a valid token. For anonymous connections:
+// a verified certificate, a valid token or a valid password. For anonymous connections:
 //   - the credentials of a call are checked before its body is read (http2_anonymous.cc);
 //   - all share one budget of memory, and some are closed when it is exceeded;
 //   - all share one queue for the port's thread, which gets at most half of it while others have work (port.cc).

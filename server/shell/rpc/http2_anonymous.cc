@@ -30,8 +30,7 @@ constexpr std::size_t kAnonymousStreamBytes = 8 << 10;
 
 // These methods bound their own work.
 bool NeedsNoUser(std::string_view path) {
-  return path.starts_with("/grpc.") || path == "/etcdserverpb.Auth/Authenticate" ||
-         path.ends_with("/auth/authenticate");
+  return path.starts_with("/grpc.") || path == kLoginMethod || path.ends_with("/auth/authenticate");
 }
 
 bool IsTokenHeader(std::string_view name) { return name == "token" || name == "authorization"; }

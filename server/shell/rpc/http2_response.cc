@@ -87,6 +87,10 @@ void Http2Connection::Respond(std::unique_ptr<Call> call) {
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->ignores_input = true;
     stream->last_progress = now_;
+    // A password proves a user as a token does. jetcd's next call may be queued behind thousands of logins.
+    if (stream->method_path == kLoginMethod && call->status.ok()) {
+      has_credentials_ = true;
+    }
     if (stream->is_page) {
       PageCall& page_call = static_cast<PageCall&>(*call);
       if (!page_call.page) {

@@ -32,6 +32,7 @@ inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
 inline constexpr std::uint32_t kAnonymousStreamsMax = 128;  // its client queues further calls
 inline constexpr std::size_t kAnonymousUnsentMax = 64 << 10;
 inline constexpr std::size_t kAnonymousPagesMax = 8;  // queued page requests
+inline constexpr std::string_view kLoginMethod = "/etcdserverpb.Auth/Authenticate";
 // The pseudo stream ID under which the result of a credential check returns.
 inline constexpr std::int32_t kCheckOrigin = -1;
 

@@ -121,6 +121,16 @@ TEST_F(AnonymousConnectionTest, LoginSkipsTheTokenCheckAndSeesCancellation) {
   EXPECT_TRUE(login.cancellation.is_canceled());
 }
 
+TEST_F(AnonymousConnectionTest, OnlyASuccessfulLoginLiftsTheLimits) {
+  for (const auto code : {absl::StatusCode::kInvalidArgument, absl::StatusCode::kOk}) {
+    client_.Call(kLogin, "name");
+    CompleteChecks();
+    served_.at(0)->status.code = code;
+    RespondToNext();
+    EXPECT_EQ(connection_->is_anonymous(), code != absl::StatusCode::kOk);
+  }
+}
+
 TEST_F(AnonymousConnectionTest, BoundsTheFramesPerTurn) {
   for (int i = 0; i < 90; ++i) {
     client_.Call(kLogin, "name");
