@@ -75,7 +75,10 @@ absl::StatusOr<std::vector<std::string>> GetIpAddresses(const std::string& host)
     std::array<char, NI_MAXHOST> text{};
     if (getnameinfo(one->ai_addr, one->ai_addrlen, text.data(), text.size(), nullptr, 0,
                     NI_NUMERICHOST) == 0) {
-      addresses.emplace_back(text.data());
+      const std::string address = text.data();
+      const bool is_mapped_ipv4 =
+          address.starts_with("::ffff:") && address.find('.') != std::string::npos;
+      addresses.push_back(is_mapped_ipv4 ? address.substr(address.rfind(':') + 1) : address);
     }
   }
   return addresses;

@@ -53,7 +53,8 @@ def test_joined_member_is_listed_by_its_record(new_cluster):
 def test_added_member_is_one_member_by_name_and_address(new_cluster):
     a, b = new_cluster(2, ETCD_MODE)
     a.start(peers=[a]).retry('cluster/member/add', {'peerURLs': [f'http://{named(b)}']})
-    assert 'already exists' in a.try_call('cluster/member/add', {'peerURLs': [b.peer_url]}).get('message', '')
+    for url in (b.peer_url, f'http://[::ffff:127.0.0.1]:{b.peer_port}'):
+        assert 'already exists' in a.try_call('cluster/member/add', {'peerURLs': [url]}).get('message', '')
     b.start('--initial-cluster-state=existing').put('k')
 
 
