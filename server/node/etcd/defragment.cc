@@ -17,6 +17,7 @@ class DefragmentCall : public std::enable_shared_from_this<DefragmentCall> {
       : dispatcher_(*call->node.dispatcher), call_(std::move(call)) {}
 
   void CatchUp() {
+    call_->node.log->Write(LogLevel::kInfo, "defragmenting", {});
     dispatcher_.Submit(
         Read{.keys = {"k"}}, kv::Credentials::Member(), call_->ReplyDeadline(),
         [self = shared_from_this()](const ReplyResult& reply, const ResponseBudget::Hold&) {
@@ -72,6 +73,8 @@ class DefragmentCall : public std::enable_shared_from_this<DefragmentCall> {
     } else if (result == storage::DefragmentResult::kInProgress) {
       error_ = Error(call_->cancellation.is_canceled() ? Reason::kTimedOut : Reason::kStopping);
     }
+    call_->node.log->Write(LogLevel::kInfo, "defragment-ended",
+                           {Field("result", error_.ToString())});
     ReturnCall(call_, [error = error_](UnaryCall& done) {
       // As in etcd, the response has no header.
       error.ok() ? done.Succeed(pb::DefragmentResponse()) : done.Fail(error);

@@ -90,6 +90,7 @@ def test_defragment_erases_compacted_values(new_cluster, checkpoint):
         member.save_snapshot()
         assert dead_bytes(member) > 1_500_000
         Client(member)('Defragment')
+        member.wait_log('event=defragment-ended result=OK')
         assert (remains(member), dead_bytes(member)) == (0, 0)
         assert reported_bytes(member) < 2_500_000
     assert has_values(cluster[1].restart(), [values[key] for key in sorted(values)])
