@@ -208,6 +208,14 @@ absl::StatusOr<std::optional<MemberStamp>> ReadStamp(FileSystem& files, const fs
                      .own_birth = TakeNumber(&body, "own-birth").value_or(0)};
 }
 
+absl::Status WriteStamp(FileSystem& files, const fs::path& path, std::uint64_t id,
+                        MemberStamp stamp) {
+  return ReplaceFile(files, path,
+                     Seal(absl::StrCat("id ", id, "\ngeneration ", stamp.generation, "\n",
+                                       LineUnlessZero("placeholder-birth", stamp.placeholder_birth),
+                                       LineUnlessZero("own-birth", stamp.own_birth))));
+}
+
 // Fails if `member` is an outdated copy of the placeholder of the data in `directory`.
 absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::path& directory) {
   const fs::path file = member / kPlaceholderFile;
@@ -227,8 +235,8 @@ absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::pat
                                         "taken. The data lies beside member/, so a copy of "
                                         "member/ alone is no backup, and nothing was rolled back. "
                                         "To roll back, restore a snapshot. To continue "
-                                        "with the latest data, delete ",
-                                        path.string()));
+                                        "with the latest data in ",
+                                        directory.string(), ", delete ", path.string()));
 }
 
 // `starting` is null at a stop.
@@ -247,17 +255,21 @@ absl::Status AdvanceStamp(FileSystem& files, const fs::path& data_dir, net::Envi
   if (placeholder.id != link.id || (!last && starting == nullptr)) {
     return absl::OkStatus();
   }
+  // Complete an interrupted call first, because a copy may already have its generation.
+  if (last && placeholder.generation != last->generation) {
+    LOCKSTEP_RETURN_IF_ERROR(WriteStamp(files, path, link.id, {placeholder.generation}));
+  }
   // The first generation is random, so that no copy becomes valid again after the stamp was deleted.
-  link.generation = (last ? last->generation : starting->RandomNumber() >> 2) + 1;
+  link.generation = (last ? placeholder.generation : starting->RandomNumber() >> 2) + 1;
   LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
-  std::string text = absl::StrCat("id ", link.id, "\ngeneration ", link.generation, "\n");
+  MemberStamp stamp{.generation = link.generation};
   if (starting != nullptr) {
     const fs::path fresh = path.string() + ".new";  // ReplaceFile() fills and renames this file
     LOCKSTEP_RETURN_IF_ERROR(files.Create(fresh, 0644).status());
-    absl::StrAppend(&text, LineUnlessZero("placeholder-birth", BirthOf(files, file)),
-                    LineUnlessZero("own-birth", BirthOf(files, fresh)));
+    stamp.placeholder_birth = BirthOf(files, file);
+    stamp.own_birth = BirthOf(files, fresh);
   }
-  return ReplaceFile(files, path, Seal(text));
+  return WriteStamp(files, path, link.id, stamp);
 }
 
 // ---- The table
