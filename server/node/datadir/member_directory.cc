@@ -16,8 +16,8 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/markers.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/datadir/member_link.h"
 #include "server/node/datadir/restore.h"
-#include "server/node/datadir/sealed_text.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/restored_wal.h"
@@ -31,7 +31,6 @@ namespace fs = std::filesystem;
 using etcd_files::RestoredCluster;
 
 // Relative to a data directory.
-constexpr char kEtcdMemberDirectory[] = "member";
 constexpr char kEtcdDatabasePath[] = "member/snap/db";
 
 // ---- Import
@@ -130,13 +129,8 @@ absl::Status ImportFromEtcd(const Host& host, const RestoreOptions& plan, EventL
   return absl::OkStatus();
 }
 
-// ---- The placeholder and the link
+// ---- The table
 
-constexpr char kPlaceholderFile[] = "snap/db/lockstep";
-constexpr char kLinkHeader[] =
-    "lockstep-member-link 1\n"
-    "# The data lies beside member/, not in it. Back up with 'etcdctl snapshot save'.\n";
-constexpr char kMovingLine[] = "moving\n";
 constexpr char kOnOtherVolume[] =
     "it is, or its snap/ is, a symbolic link or a mount point, but Lockstep stores its data beside "
     "member/, not in it: make the volume the data directory itself";
@@ -144,135 +138,6 @@ constexpr char kOnOtherVolume[] =
 absl::Status PathError(const fs::path& path, const std::string& cause) {
   return absl::FailedPreconditionError(absl::StrCat(path.string(), ": ", cause));
 }
-
-// The content of the link, and of the placeholder's file.
-struct MemberLink {
-  std::uint64_t id = 0;
-  bool moving = false;
-  std::uint64_t generation = 0;  // only in a placeholder; releases 0.3 and 0.4 ignore it
-};
-
-// TakeNumber() does not read 0.
-std::string LineUnlessZero(const char* name, std::uint64_t number) {
-  return number == 0 ? "" : absl::StrCat(name, " ", number, "\n");
-}
-
-absl::Status WriteLink(FileSystem& files, const fs::path& path, MemberLink link) {
-  return ReplaceFile(
-      files, path,
-      Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : "",
-                        LineUnlessZero("generation", link.generation))));
-}
-
-// The ID is 0 if the file is missing or corrupt.
-absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
-  if (!MayExist(files, path)) {
-    return MemberLink();
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, path));
-  std::optional<std::string_view> body = Unseal(text);
-  if (!body || !Take(&*body, kLinkHeader)) {
-    return MemberLink();
-  }
-  return MemberLink{.id = TakeNumber(&*body, "id").value_or(0),
-                    .moving = Take(&*body, kMovingLine),
-                    .generation = TakeNumber(&*body, "generation").value_or(0)};
-}
-
-// ---- The stamp (INVARIANT 5)
-
-struct MemberStamp {
-  std::uint64_t generation = 0;
-  // 0 after a clean stop, or if unknown.
-  std::uint64_t placeholder_birth = 0;
-  std::uint64_t own_birth = 0;
-};
-
-std::uint64_t BirthOf(FileSystem& files, const fs::path& path) {
-  return static_cast<std::uint64_t>(files.BirthTime(path).ns);
-}
-
-// Returns nullopt if the stamp is missing, corrupt, or not that of the placeholder `id`.
-absl::StatusOr<std::optional<MemberStamp>> ReadStamp(FileSystem& files, const fs::path& path,
-                                                     std::uint64_t id) {
-  if (!MayExist(files, path)) {
-    return std::nullopt;
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, path));
-  std::string_view body = Unseal(text).value_or("");
-  if (TakeNumber(&body, "id") != id) {
-    return std::nullopt;
-  }
-  return MemberStamp{.generation = TakeNumber(&body, "generation").value_or(0),
-                     .placeholder_birth = TakeNumber(&body, "placeholder-birth").value_or(0),
-                     .own_birth = TakeNumber(&body, "own-birth").value_or(0)};
-}
-
-absl::Status WriteStamp(FileSystem& files, const fs::path& path, std::uint64_t id,
-                        MemberStamp stamp) {
-  return ReplaceFile(files, path,
-                     Seal(absl::StrCat("id ", id, "\ngeneration ", stamp.generation, "\n",
-                                       LineUnlessZero("placeholder-birth", stamp.placeholder_birth),
-                                       LineUnlessZero("own-birth", stamp.own_birth))));
-}
-
-// Fails if `member` is an outdated copy of the placeholder of the data in `directory`.
-absl::Status CheckStamp(FileSystem& files, const fs::path& member, const fs::path& directory) {
-  const fs::path file = member / kPlaceholderFile;
-  const fs::path path = directory / kMemberStampName;
-  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto stamp, ReadStamp(files, path, placeholder.id));
-  // A crash in AdvanceStamp() leaves the placeholder ahead.
-  if (!stamp || placeholder.generation == stamp->generation + 1) {
-    return absl::OkStatus();
-  }
-  const bool is_copied_alone = stamp->own_birth != 0 && stamp->own_birth == BirthOf(files, path) &&
-                               stamp->placeholder_birth != BirthOf(files, file);
-  if (placeholder.generation == stamp->generation && !is_copied_alone) {
-    return absl::OkStatus();
-  }
-  return PathError(member, absl::StrCat("it is a copy, and the data may have changed since it was "
-                                        "taken. The data lies beside member/, so a copy of "
-                                        "member/ alone is no backup, and nothing was rolled back. "
-                                        "To roll back, restore a snapshot. To continue "
-                                        "with the latest data in ",
-                                        directory.string(), ", delete ", path.string()));
-}
-
-// `starting` is null at a stop.
-absl::Status AdvanceStamp(FileSystem& files, const fs::path& data_dir, net::Environment* starting) {
-  const fs::path member = data_dir / kEtcdMemberDirectory;
-  const fs::path file = member / kPlaceholderFile;
-  const fs::path path = data_dir / kMemberStampName;
-  LOCKSTEP_ASSIGN_OR_RETURN(MemberLink link, ReadLink(files, data_dir / kMemberLinkName));
-  if (link.id == 0) {
-    return absl::OkStatus();
-  }
-  // If member/ was changed while the node ran, the next start must see that.
-  LOCKSTEP_RETURN_IF_ERROR(CheckStamp(files, member, data_dir));
-  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
-  LOCKSTEP_ASSIGN_OR_RETURN(const auto last, ReadStamp(files, path, link.id));
-  if (placeholder.id != link.id || (!last && starting == nullptr)) {
-    return absl::OkStatus();
-  }
-  // Complete an interrupted call first, because a copy may already have its generation.
-  if (last && placeholder.generation != last->generation) {
-    LOCKSTEP_RETURN_IF_ERROR(WriteStamp(files, path, link.id, {placeholder.generation}));
-  }
-  // The first generation is random, so that no copy becomes valid again after the stamp was deleted.
-  link.generation = (last ? placeholder.generation : starting->RandomNumber() >> 2) + 1;
-  LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
-  MemberStamp stamp{.generation = link.generation};
-  if (starting != nullptr) {
-    const fs::path fresh = path.string() + ".new";  // ReplaceFile() fills and renames this file
-    LOCKSTEP_RETURN_IF_ERROR(files.Create(fresh, 0644).status());
-    stamp.placeholder_birth = BirthOf(files, file);
-    stamp.own_birth = BirthOf(files, fresh);
-  }
-  return WriteStamp(files, path, link.id, stamp);
-}
-
-// ---- The table
 
 // Describes the contents of member/. Empty directories are ignored.
 struct MemberContents {

@@ -38,11 +38,9 @@
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
+#include "server/node/datadir/member_link.h"
 
 namespace lockstep::server {
-
-inline constexpr char kMemberLinkName[] = "member-link";
-inline constexpr char kMemberStampName[] = "member-stamp";
 
 // Applies the table, before the node's files are opened. Only a node in etcd mode (`lockstepd etcd`) follows etcd's
 // procedures; any other fails where the table would change which data it has.

@@ -4,6 +4,7 @@ node_datadir_src = files(
   'join_record.cc',
   'member_directory.cc',
   'member_file.cc',
+  'member_link.cc',
   'node_files.cc',
   'recover.cc',
   'restore.cc',
