@@ -165,7 +165,7 @@ struct Settings {
   std::string peer_client_key_file;
   // The idle time after which a client is pinged (0: never), and the time that it has to respond.
   Duration client_keepalive_interval = Seconds(10);
-  Duration client_keepalive_timeout = Seconds(7200);
+  Duration client_keepalive_timeout = Seconds(5);
   bool serves_json = true;                // etcd's JSON gateway
   std::vector<std::string> cors_origins;  // "*" allows all origins
   // The hosts that plaintext HTTP requests may name. Empty, or with "*": all.

@@ -111,6 +111,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.anonymous.check = services->CredentialCheck();
   options.keepalive_interval = settings.client_keepalive_interval;
   options.keepalive_timeout = settings.client_keepalive_timeout;
+  options.allows_pauses = !settings.etcd;  // etcd's flags state the timeout
   options.methods = services->EtcdMethods();
   options.methods.merge(services->NativeMethods(
       {DiagnosticsRpc([find_page] { return find_page("/metrics")->text; }, log)}));

@@ -137,8 +137,8 @@ void Http2Connection::LiftStreamLimit() {
   }
 }
 
-bool Http2Connection::is_between_calls() const {
-  return idle() && nghttp2_session_get_last_proc_stream_id(session_) > 0 && !is_anonymous();
+bool Http2Connection::is_established() const {
+  return nghttp2_session_get_last_proc_stream_id(session_) > 0 && !is_anonymous();
 }
 
 void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }

@@ -129,8 +129,8 @@ class Http2Connection {
 
   // Whether no call is in flight and TakeOutput() has returned all responses.
   bool idle() const { return streams_.empty(); }
-  // Idle after at least one call, and not anonymous.
-  bool is_between_calls() const;
+  // Whether the client has made a call, and is not anonymous.
+  bool is_established() const;
   // Returns the response bytes that wait for the client.
   std::size_t unsent_bytes() const { return unsent_unary_bytes_ + unsent_stream_bytes_; }
   // Whether the client has acknowledged Drain() and the connection is idle.

@@ -753,8 +753,11 @@ void Port::Tick() {
       }
       continue;
     }
+    const Duration pause = connection->http2->is_established() ? kTimeoutWithoutPings : Duration();
+    const Duration timeout =
+        std::max(options_.keepalive_timeout, options_.allows_pauses ? pause : Duration());
     if (!connection->unsent.empty() &&
-        now_ - connection->last_sent > std::max(stall_timeout, options_.keepalive_timeout)) {
+        now_ - connection->last_sent > std::max(stall_timeout, timeout)) {
       expired.push_back(id);  // even if it still sends requests
       continue;
     }
@@ -769,9 +772,8 @@ void Port::Tick() {
         connection->ping_sent = now_;
       }
       // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
-      const Duration grace =
-          connection->http2->is_between_calls() ? kTimeoutWithoutPings : Duration();
-      if (now_ - connection->ping_sent > std::max(options_.keepalive_timeout, grace)) {
+      const Duration grace = connection->http2->idle() ? pause : Duration();
+      if (now_ - connection->ping_sent > std::max(timeout, grace)) {
         expired.push_back(id);
         continue;
       }

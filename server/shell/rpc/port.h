@@ -37,6 +37,8 @@ struct PortOptions : ConnectionOptions {
   // A client is pinged after being idle for the interval (0: never), and must respond within the timeout.
   Duration keepalive_interval = Seconds(10);
   Duration keepalive_timeout = Seconds(5);
+  // Whether an established client (http2_connection.h) may pause beyond that timeout during calls, as it may between them.
+  bool allows_pauses = false;
   // Called on the port's thread after each turn in which methods were called, so that they can batch their work.
   std::function<void()> after_turn = [] {};
   // Decides whether to admit a connection from a host that has over half of all connections. Called on the port's
