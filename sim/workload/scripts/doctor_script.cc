@@ -239,9 +239,7 @@ class DoctorCheck {
              node.disk().room() < 4 * node.config().disk_reserve_bytes;
     }
     if (kind == &findings::kNoSnapshotSpace) {
-      const SimNode& node = user_.node({finding.node});
-      return node.disk().room() <
-             4 * node.config().disk_reserve_bytes + 2 * diagnosis_.survey.View()->state_db_bytes();
+      return user_.node({finding.node}).disk().room() != Disk::kPlenty;  // a fault limits the disk
     }
     if (kind == &findings::kSettingMismatch) {
       return settings.own_limits != 0 || settings.lease_reads == 2 || settings.upgrade != 0;
