@@ -83,7 +83,7 @@ class RpcPort::ServerCall final : public rpc::Client {
         {.code = status.code, .text = std::move(status.text), .detail = std::move(status.detail)});
     port_.process_.Post({}, [port = &port_, is_open = port_.is_open_, id = connection_->id] {
       if (*is_open) {
-        port->Erase(id);
+        port->Cancel(id);
       }
     });
   }
@@ -267,7 +267,7 @@ void RpcPort::NoteCrowding() {
   }
 }
 
-void RpcPort::Erase(std::uint64_t id) {
+void RpcPort::Cancel(std::uint64_t id) {
   if (is_tick_scheduled_) {
     NoteCrowding();
   }
@@ -322,8 +322,6 @@ void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
     call->Acknowledge(bytes);
   }
 }
-
-void RpcPort::Cancel(std::uint64_t id) { Erase(id); }
 
 std::string RpcPort::FindWaitingCall(bool requires_leader) const {
   static constexpr std::array kMethods = {"/Watch", "/LeaseKeepAlive", "/Lock", "/Campaign",

@@ -83,7 +83,6 @@ class RpcPort final : public server::rpc::CallReturn {
   void Acknowledge(std::uint64_t id, std::size_t bytes);
   void Cancel(std::uint64_t id);
 
-  void Erase(std::uint64_t id);
   void NoteCrowding();
   // Null if the call has ended.
   ServerCall* Find(std::uint64_t id) const;

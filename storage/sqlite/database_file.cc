@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
+#include "storage/file/big_endian.h"
 #include "storage/file/checksum.h"
 #include "storage/file/raw_file.h"
 #include "storage/sqlite/wal_check.h"
@@ -29,15 +30,6 @@ std::uint64_t ChecksumOf(const Format& format, const Identity& identity, Incarna
       .value();
 }
 
-// The 32-bit number at `offset`, most significant byte first, as SQLite writes all of its own.
-std::uint64_t BigEndian32(const std::string& bytes, std::size_t offset) {
-  std::uint64_t number = 0;
-  for (std::size_t i = offset; i < offset + 4; ++i) {
-    number = number << 8 | static_cast<unsigned char>(bytes[i]);
-  }
-  return number;
-}
-
 // `format`, or the one among the older ones that has this version; null if there is none.
 const Format* FormatOf(std::uint64_t version, const Format& format) {
   const Format* found = &format;
@@ -57,7 +49,7 @@ absl::Status CheckJournal(const std::string& path, const RawFile& journal,
   if (head.empty() || head.front() == '\0') {
     return absl::OkStatus();  // SQLite takes it for no journal
   }
-  if (head.size() < kPagesBeforeOffset + 4 || BigEndian32(head, kPagesBeforeOffset) > 1 ||
+  if (head.size() < kPagesBeforeOffset + 4 || BigEndianAt(head, kPagesBeforeOffset, 4) > 1 ||
       database_bytes > kPageBytesMax) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s-journal: unexpected rollback journal: another program has created or "
@@ -95,8 +87,8 @@ absl::Status CheckHeader(const std::string& path, const std::string& vfs, const 
     LOCKSTEP_RETURN_IF_ERROR(database->Read(0, kHeaderBytes, &header));
   }
   if (header.size() < kHeaderBytes ||
-      BigEndian32(header, kApplicationIdOffset) != format.application_id ||
-      FormatOf(BigEndian32(header, kVersionOffset), format) == nullptr) {
+      BigEndianAt(header, kApplicationIdOffset, 4) != format.application_id ||
+      FormatOf(BigEndianAt(header, kVersionOffset, 4), format) == nullptr) {
     return absl::OkStatus();  // told by FindFormat()
   }
   std::size_t damaged = 0;
@@ -109,7 +101,7 @@ absl::Status CheckHeader(const std::string& path, const std::string& vfs, const 
       }
     }
   }
-  if (!IsPageSize(BigEndian32(header, 14) & 0xffff)) {
+  if (!IsPageSize(BigEndianAt(header, 14, 4) & 0xffff)) {
     first = damaged == 0 ? 16 : first;
     ++damaged;
   }
