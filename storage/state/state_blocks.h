@@ -96,7 +96,7 @@ class BlockWriter {
   // Estimates the deleted rows' share of `used_bytes`, the pages of state.db that are not free.
   std::uint64_t DeadBytes(std::uint64_t used_bytes) const;
 
-  // Verifies one block of each value file, which tells the file from another of the same name. Needs no transaction.
+  // Verifies one block of each value file, which detects a stale file of the same name. Needs no transaction.
   absl::Status VerifyFileIdentities();
 
   // Removes all rows.

@@ -1,4 +1,4 @@
-// How etcd's client libraries resume a watch, as observed with the versions that tests/clients pins.
+// How etcd's client libraries resume a watch, according to the source of the versions that tests/clients pins.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_RESUME_RULES_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_RESUME_RULES_H_

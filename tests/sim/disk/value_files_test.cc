@@ -332,7 +332,7 @@ TEST_F(ValueFilesTest, APowerCutDuringDefragmentationLosesNothing) {
   }
 }
 
-// Release 0.4 stored chunks until the disk was full, as a store does that is not told the free space.
+// Release 0.4 stored chunks until the disk was full, as a store does when the free space is unknown.
 TEST_F(ValueFilesTest, AStartDiscardsASnapshotThatHasFilledTheDisk) {
   Store(Overwrite(0, 120, 10'000));
   std::vector<raft::SnapshotPart> chunks;
