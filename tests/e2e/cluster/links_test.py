@@ -15,8 +15,16 @@ from harness import ETCD_MODE, wait
 VALUE = random.Random(1).randbytes(1_000_000)  # incompressible
 
 
+class Proxy(socketserver.ThreadingTCPServer):
+    daemon_threads = True
+    target: int
+    seconds: float
+
+
 class Throttle(socketserver.BaseRequestHandler):
     """Forwards to the server's `target` port, so slowly that VALUE needs its `seconds` at least."""
+
+    server: Proxy
 
     def handle(self):
         with contextlib.suppress(OSError), socket.create_connection(('127.0.0.1', self.server.target)) as target:
@@ -38,8 +46,8 @@ class Http1Only(socketserver.BaseRequestHandler):
 
 
 def serve(cluster, handler, target=None, seconds=0):
-    server = cluster.cleanup.enter_context(socketserver.ThreadingTCPServer(('127.0.0.1', 0), handler))
-    server.daemon_threads, server.target, server.seconds = True, target, seconds
+    server = cluster.cleanup.enter_context(Proxy(('127.0.0.1', 0), handler))
+    server.target, server.seconds = target, seconds
     server.address = f'127.0.0.1:{server.server_address[1]}'
     threading.Thread(target=server.serve_forever, daemon=True).start()
     cluster.cleanup.callback(server.shutdown)
