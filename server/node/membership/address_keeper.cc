@@ -251,15 +251,15 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
     }
     return;
   }
-  if (reached.empty()) {
-    correction->pending = !node_.links().empty();
+  if (reached.empty() && !node_.links().empty()) {
+    correction->pending = true;
     return;
   }
   AddressMatcher matcher(*node_.environment, AddressMatcher::kTimeoutWhileRunning);
-  const bool has_moved =
-      !reached.contains(listed) && std::ranges::none_of(reached, [&](const std::string& address) {
-        return matcher.IsSame(address, listed);
-      });
+  const bool has_moved = !reached.empty() && !reached.contains(listed) &&
+                         std::ranges::none_of(reached, [&](const std::string& address) {
+                           return matcher.IsSame(address, listed);
+                         });
   if (has_moved && !matcher.status().ok()) {
     correction->error = std::string(matcher.status().message());
     return;
