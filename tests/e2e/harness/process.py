@@ -22,7 +22,9 @@ def wait(what, condition, timeout=60):
 
 
 def environment(variables):
-    return {**os.environ, **{name: str(value) for name, value in (variables or {}).items()}}
+    # pytest removes a variable after each test, perhaps while another thread is here.
+    inherited = {name: value for name in os.environ if (value := os.environ.get(name)) is not None}
+    return {**inherited, **{name: str(value) for name, value in (variables or {}).items()}}
 
 
 def run(*command, code=0, stdin='', env=None, timeout=120, **options):
