@@ -192,7 +192,10 @@ int VerifyPresentedChain(TrustSettings settings, const std::vector<SharedCertifi
                          TlsRole role) {
   STACK_OF(X509)* const presented = sk_X509_new_null();
   for (const SharedCertificate& certificate : chain) {
-    sk_X509_push(presented, certificate.get());
+    if (sk_X509_push(presented, certificate.get()) <= 0) {
+      sk_X509_free(presented);
+      return X509_V_ERR_OUT_OF_MEM;
+    }
   }
   // OpenSSL applies the security level to a chain when it loads it.
   const int result = ChainVerifier(std::move(settings))
