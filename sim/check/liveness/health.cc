@@ -22,7 +22,8 @@ class ReportedHealthChecker : public Checker {
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
-    if (append != nullptr && message.from == RaftOf(node).leader() &&
+    // A plan may misdeliver a leader's message to that leader.
+    if (append != nullptr && message.from != node.id() && message.from == RaftOf(node).leader() &&
         message.term == RaftOf(node).current_term()) {
       State& state = StateOf(node);
       const Index commit = append->leader_commit;
