@@ -42,7 +42,7 @@ using WatchRequest = std::variant<CreateWatch, CancelWatch, RequestWatchProgress
 struct WatchCreated {
   WatchId id = 0;
   // The store's revision; by default the watch reports all later changes. Clients resume from here, so it is the
-  // revision before the watch's start instead, unless all past events are small and follow in the same effects.
+  // revision before the watch's start instead, unless all past events fit `large_bytes` and follow immediately.
   Revision revision;
   std::string user = {};  // who has created it, if known
 };

@@ -17,8 +17,6 @@ using kv::Versions;
 
 constexpr std::uint64_t kResponseOverheadBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
-// Responses of this total size fit one HTTP/2 frame, and so reach a client together.
-constexpr std::uint64_t kFrameBytes = 16 << 10;
 
 bool PassesEventFilter(const Version& change, const CreateWatch& request) {
   return !(change.is_delete() ? request.without_deletes : request.without_puts);
@@ -149,13 +147,13 @@ void Watches::Send(Stream& stream, decltype(WatchResponse::said) body, std::uint
   responses_.push_back({.stream = stream.id, .said = std::move(body), .bytes = bytes});
 }
 
-// jetcd and npm's etcd3 resume after the revision of a WatchCreated, so it must not arrive ahead of the events.
+// A port may reset a stream that holds a large response, and a client may then resume from the revision of its
+// WatchCreated. So that revision must not arrive ahead of a backlog that is large, or of unknown size.
 std::vector<WatchResponse> Watches::TakeResponses() {
   for (const Creation& creation : std::exchange(creations_, {})) {
     const auto found = watches_.find(creation.watch);
-    if (found != watches_.end() &&
-        (found->second->state == Watch::State::kUnsynced ||
-         found->second->stream->unread_bytes > std::min(kFrameBytes, limits_.large_bytes))) {
+    if (found != watches_.end() && (found->second->state == Watch::State::kUnsynced ||
+                                    found->second->stream->unread_bytes > limits_.large_bytes)) {
       // Revision 1 has no events.
       std::get<WatchCreated>(responses_[creation.response].said).revision =
           std::max(creation.start.Previous(), Revision{1});

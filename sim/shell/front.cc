@@ -184,6 +184,9 @@ ProgramInput Front::NewCall(const std::string& path, const std::string& peer,
   if (metadata.retries_elsewhere) {
     input.headers.emplace_back(net::kNoWaitHeader, "true");
   }
+  if (metadata.resumes_from_creation && path == "/etcdserverpb.Watch/Watch") {
+    input.headers.emplace_back("user-agent", "grpc-java");  // stands for all such clients
+  }
   if (!metadata.token.empty()) {
     input.headers.emplace_back("token", metadata.token);
   }

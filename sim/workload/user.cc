@@ -146,6 +146,10 @@ std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view meth
   if (required_leader_) {
     parameters.headers.emplace_back("hasleader", "true");
   }
+  if (has_user_agent()) {
+    parameters.headers.emplace_back("user-agent",
+                                    number % 3 == 1 ? "grpc-java-netty/1.0" : "grpc-node-js/1.0");
+  }
   has_short_deadline_ = false;
   return transport.Open(node(member).addresses().client.ToString(), method, parameters);
 }

@@ -140,7 +140,9 @@ class User {
   }
   // Opens a stream, sometimes with the header that requires a leader.
   std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
-  // Whether the last Call() or Open() had that header.
+  // Whether this user's streams have the user agent of jetcd or of npm's etcd3.
+  bool has_user_agent() const { return number % 3 != 0; }
+  // Whether the last Call() or Open() had the header that requires a leader.
   bool required_leader() const { return required_leader_; }
   // Returns false if the stream has ended or `until` has passed.
   static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);

@@ -1,5 +1,6 @@
 #include "server/node/etcd/watch_service.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -180,7 +181,7 @@ class WatchService::Stream final : public rpc::Exchange {
       }
       CreateWatch create = DecodeCreate(request.mutable_create_request());
       pending_creates_.push_back(
-          {request.create_request().fragment(), std::string(LabelOf(create.keys))});
+          {request.create_request().fragment(), std::string(LabelOf(create.keys)), create.start});
       create.credentials = client_.credentials();
       dispatcher.Watch(id_, std::move(create), &service_);
     } else if (request.has_cancel_request()) {
@@ -215,6 +216,7 @@ class WatchService::Stream final : public rpc::Exchange {
   struct PendingCreate {
     bool is_fragmented = false;
     std::string key;
+    Revision start;
   };
   struct OpenWatch {
     bool is_fragmented = false;
@@ -238,8 +240,14 @@ class WatchService::Stream final : public rpc::Exchange {
                                 .key = pending_creates_.front().key};
     watches_[created.id] = {pending_creates_.front().is_fragmented,
                             activity().OpenWatch(request, service_.context_.Now())};
+    Revision revision = created.revision;
+    if (const Revision start = pending_creates_.front().start;
+        resumes_from_creation_ && start != Revision()) {
+      // The connection may break before the first event. Revision 1 has no events.
+      revision = std::min(revision, std::max(start.Previous(), Revision{1}));
+    }
     pending_creates_.pop_front();
-    pb::WatchResponse response = Response(created.id, created.revision);
+    pb::WatchResponse response = Response(created.id, revision);
     response.set_created(true);
     client_.Send(response);
   }
@@ -338,6 +346,7 @@ class WatchService::Stream final : public rpc::Exchange {
   rpc::Client& client_;
   const WatchStreamId id_;
   const std::shared_ptr<const std::string> peer_ = std::make_shared<std::string>(client_.peer());
+  const bool resumes_from_creation_ = client_.Metadata().resumes_from_creation;
   std::deque<PendingCreate> pending_creates_;
   std::map<WatchId, OpenWatch> watches_;
   std::uint64_t unacknowledged_bytes_ = 0;

@@ -102,6 +102,10 @@ struct CallMetadata {
   void AddHeader(std::string_view name, std::string_view value) {
     requires_leader = requires_leader || (name == "hasleader" && value == "true");
     retries_elsewhere = retries_elsewhere || (name == net::kNoWaitHeader && value == "true");
+    if (name == "user-agent") {
+      resumes_from_creation = value.find("grpc-java") != std::string_view::npos ||
+                              value.find("grpc-node") != std::string_view::npos;
+    }
     if (name == "token" || (name == "authorization" && token.empty())) {
       constexpr std::string_view kScheme = "Bearer ";
       token = value.substr(value.starts_with(kScheme) ? kScheme.size() : 0);
@@ -115,6 +119,8 @@ struct CallMetadata {
 
   bool requires_leader = false;  // Go's WithRequireLeader()
   bool retries_elsewhere = false;
+  // The client may be jetcd or npm's etcd3, which resume a watch from the revision of its `created` response.
+  bool resumes_from_creation = false;
   std::string token = {};
   // The CN of the client's verified certificate, or null. As in etcd, the JSON gateway sets none.
   std::shared_ptr<const std::string> common_name = nullptr;
@@ -218,7 +224,8 @@ class Client {
   // REQUIRES: called within Method::open.
   CallMetadata Metadata() const {
     CallMetadata metadata{.common_name = common_name()};
-    for (const char* const name : {"hasleader", net::kNoWaitHeader, "authorization", "token"}) {
+    for (const char* const name :
+         {"hasleader", net::kNoWaitHeader, "authorization", "token", "user-agent"}) {
       if (const std::string_view value = Header(name); value.data() != nullptr) {
         metadata.AddHeader(name, value);
       }

@@ -56,7 +56,7 @@ ProgramInput ReadInput(LineWords words, Fault (*read_fault)(const LineWords&)) {
     input.connection = ReadNumber(arguments.Take("connection"));
     input.method = ReadBytes(arguments.Take("method"));
     input.timeout = ReadDuration(arguments.TakeOr("timeout", "0"));
-    for (const char* const name : {"hasleader", net::kNoWaitHeader, "token"}) {
+    for (const char* const name : {"hasleader", net::kNoWaitHeader, "user-agent", "token"}) {
       if (arguments.Has(name)) {
         input.headers.emplace_back(name, ReadBytes(arguments.Take(name)));
       }

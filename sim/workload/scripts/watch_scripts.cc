@@ -359,8 +359,8 @@ class WatchStream {
         LibrariesResumeAfter(*status) || (error == EtcdError::kNoLeader && user_.required_leader()),
         kResumptionProperty, start_,
         "client libraries do not resume after \"" + status->text + "\"", pb::WatchRequest());
-    if (status->text == "connection timed out") {
-      return;  // the simulated network also breaks between messages that share a frame
+    if (status->text == "connection timed out" && !user_.has_user_agent()) {
+      return;  // an unknown library gets etcd's `created`, and the network may break after it
     }
     for (const auto& [id, watch] : watches_) {
       for (const auto& [library, next] : watch.resume.ByLibrary()) {

@@ -113,10 +113,10 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   EXPECT_FALSE(watches.has_starved_watch());
 }
 
-TEST(WatchesTest, RevisionOfACreationDoesNotArriveAheadOfTheEvents) {
+TEST(WatchesTest, RevisionOfACreationDoesNotArriveAheadOfALargeBacklog) {
   WatchedMachine w;
-  w.Put("small");
-  w.Put("large", std::string(100'000, 'v'));
+  w.Put("small", std::string(100'000, 'v'));
+  w.Put("large", std::string(WatchLimits().large_bytes, 'v'));
   w.Put("other");
   w.Send(CreateWatch{.keys = {"small"}, .start = {2}});
   const std::vector<WatchResponse> together = w.watches.TakeResponses();

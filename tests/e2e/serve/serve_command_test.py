@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import free_ports, wait
+from harness import free_ports, rpc, wait
 
 pytest_plugins = ['serve_fixtures']
 
@@ -115,3 +115,15 @@ def test_members_advertise_their_ports_and_are_healthy(serve, nodes):
     assert len(urls) == nodes and set(urls) == {member.client_url for member in cluster}
     for path, status in {'/health': 200, '/livez': 200, '/readyz': 200, '/version': 200, '/metrics': 200}.items():
         assert {member.request('GET', path).status for member in cluster} == {status}, path
+
+
+@pytest.mark.parametrize('is_simulated', [False, True])
+def test_created_revision_depends_on_how_the_library_resumes(serve, new_cluster, is_simulated):
+    member = (serve('--nodes', 1) if is_simulated else new_cluster(1).start())[1]
+    writer = rpc.Client(member)
+    _, start, current = (writer('Put', key=b'k', value=bytes(size)).header.revision for size in (1, 100_000, 1))
+    for agent, is_earlier in {'grpc-go/1.0': False, 'app grpc-java-netty/1.0': True, 'grpc-node-js/1.0': True}.items():
+        client = rpc.Client(member, options={'grpc.primary_user_agent': agent})
+        revisions = [client.watch(created=True, key=b'k', start_revision=each).header.revision
+                     for each in (1, start, current, 0, current + 5)]
+        assert revisions == ([1, start - 1, current - 1, current, current] if is_earlier else [current] * 5), agent
