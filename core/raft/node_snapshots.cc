@@ -48,8 +48,8 @@ void Node::CloseView() {
 // Asks for the parts that followers need next. They are sent when they have been read.
 void Node::ReadSnapshots() {
   auto* leader = std::get_if<Leader>(&role_);
-  if (sender_.is_open() &&
-      (leader == nullptr || now_ >= sender_.ExpiresAt(config_.snapshot_kept))) {
+  if (sender_.is_open() && (leader == nullptr || now_ >= sender_.ExpiresAt(config_.snapshot_kept) ||
+                            sender_.IsDelivered(*this, retention_.covered()))) {
     CloseView();
     CompactLog();
   } else if (retention_.defers_compaction() && leader == nullptr) {

@@ -42,6 +42,7 @@ void SnapshotSender::RequestChunks(const Node& node, Index covered,
     if (offset != 0 || !position()) {
       view_->used = node.now();
     }
+    view_->receivers.insert(peer);
     wanted.push_back({.peer = peer,
                       .view = view_->number,
                       .offset = offset,
@@ -55,6 +56,15 @@ Instant SnapshotSender::NextDeadline(const Node& node) const {
       node.peers(), [](const auto& peer) { return peer.second.may_read_part(); });
   return std::min(ExpiresAt(node.config().snapshot_kept),
                   is_wanted ? next_chunk_ : Instant::Never());
+}
+
+bool SnapshotSender::IsDelivered(const Node& node, Index covered) const {
+  return position() && std::ranges::all_of(view_->receivers, [&](NodeId id) {
+           const auto peer = node.peers().find(id);
+           return peer == node.peers().end() ||
+                  (peer->second.state() != Progress::State::kSnapshot &&
+                   peer->second.match_index() >= std::max(keeps_log_after(), covered));
+         });
 }
 
 bool SnapshotSender::ChunkRead(const SnapshotPart& chunk) {
@@ -87,6 +97,11 @@ void SnapshotSender::Serialize(Instant now, Duration kept, StateSink& sink) cons
     sink.Number(view_->keeps_log_after.value);
     sink.Number(view_->bytes_sent);
     sink.Number(view_->sent_to);
+    for (const NodeId id : view_->receivers) {
+      sink.Section(id);
+      sink.Text("receiver");
+    }
+    sink.Section(NodeId());
     sink.Number(static_cast<std::uint64_t>(std::min(now - view_->used, kept).ns));
   }
 }

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/raft/message.h"
@@ -36,8 +37,10 @@ class SnapshotSender {
   Instant ExpiresAt(Duration kept) const { return view_ ? view_->used + kept : Instant::Never(); }
   void Close() { view_.reset(); }
 
-  // The next four functions require is_open().
+  // The next five functions require is_open().
 
+  // Whether each follower that was sent this snapshot has left the cluster, or has caught up with it and with `covered`.
+  bool IsDelivered(const Node& node, Index covered) const;
   // The snapshot's last included entry, known once a chunk has been read.
   const std::optional<LogPosition>& position() const { return view_->position; }
   // The entries after this index must stay in the log.
@@ -60,6 +63,7 @@ class SnapshotSender {
     Instant used;  // the last use, or the next scheduled one
     std::uint64_t bytes_sent = 0;
     std::uint64_t sent_to = 0;  // the offset after the chunks sent
+    std::set<NodeId> receivers = {};
   };
   std::optional<View> view_;
   std::uint64_t last_number_ = 0;

@@ -108,7 +108,8 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
   // These wait for other users: the lock's holder, and the readers of snapshots.
-  const bool may_wait = method == "/v3lockpb.Lock/Lock" || method.ends_with("/Defragment");
+  const bool may_wait =
+      method == "/v3lockpb.Lock/Lock" || (method.ends_with("/Defragment") && MayReadSnapshots());
   if (MustProgress(start) && !may_wait && took > election_timeout() * 2) {
     Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
@@ -264,6 +265,11 @@ bool User::MayLackSpace() const {
 
 bool User::MayHaveTooManySnapshots() const {
   return world.snapshots > 2 || HasAction(world.plan, ClientAction::kStalledClient);
+}
+
+bool User::MayReadSnapshots() const {
+  return HasAction(world.plan, ClientAction::kStalledClient) ||
+         HasAction(world.plan, ClientAction::kEtcdSnapshot);
 }
 
 bool User::HasTinyLimits() const {

@@ -379,6 +379,30 @@ TEST(SnapshotTest, ASnapshotToAServerThatFallsSilentCountsAsLost) {
   EXPECT_EQ(cluster.snapshots_wanted(1).size(), 2u);
 }
 
+TEST(SnapshotTest, ViewClosesWhenItsReceiverHasCaughtUp) {
+  RaftCluster cluster(5, [](Config& config) {
+    config.entries_retained = 0;
+    config.snapshot_timeout = Seconds(3600);
+    config.snapshot_kept = Seconds(3600);
+  });
+  cluster.Elect(1);
+  cluster.Isolate(4);
+  cluster.Isolate(5);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.Checkpoint(1);
+  cluster.Run(Seconds(2));
+  cluster.Heal();
+  cluster.Isolate(5);  // it never gets a chunk, so it has nothing to resume
+  cluster.Run(Seconds(1));
+  cluster.SendSnapshot(1, 4);
+  EXPECT_TRUE(cluster.node(1).keeps_log_after().has_value());
+  cluster.Deliver();
+  cluster.InstallSnapshot(4);
+  cluster.Run(Seconds(1));
+  EXPECT_FALSE(cluster.node(1).keeps_log_after().has_value());
+}
+
 TEST(SnapshotTest, AServerInstallingASnapshotTakesNoEntriesAndDoesNotCampaign) {
   RaftCluster cluster(3);
   cluster.node(2).Receive({.cluster = {1},
