@@ -14,6 +14,18 @@ namespace rpc = server::rpc;
 // The CallOrigin::stream of a credential check.
 constexpr std::int32_t kCredentialCheck = -1;
 
+namespace {
+
+// Go's client repeats any request after the first two, and npm's etcd3 after all of these.
+bool LibrariesRepeatAfter(absl::StatusCode code) {
+  using Code = absl::StatusCode;
+  return code == Code::kCancelled || code == Code::kDeadlineExceeded || code == Code::kUnknown ||
+         code == Code::kResourceExhausted || code == Code::kAborted || code == Code::kInternal ||
+         code == Code::kUnavailable;
+}
+
+}  // namespace
+
 class RpcPort::ServerCall final : public rpc::Client {
  public:
   ServerCall(RpcPort& port, RpcNetwork::Connection connection, Headers headers)
@@ -244,7 +256,8 @@ void RpcPort::Tick() {
          .is_stream = is_stream,
          .may_stay = call->unsent == nullptr || call->unsent->may_stay_unread(),
          .blocks_others = (call->exchange != nullptr && call->exchange->blocks_others()) ||
-                          (call->unsent != nullptr && call->unsent->blocks_others())});
+                          (call->unsent != nullptr && call->unsent->blocks_others()),
+         .is_repeatable = call->unsent == nullptr || call->unsent->is_repeatable()});
     if (!code) {
       ScheduleTick();
       continue;
@@ -254,6 +267,14 @@ void RpcPort::Tick() {
           "watch-resumption",
           absl::StrCat("node ", machine().value, " reset an unread call of ", call->method->first,
                        ", but had too few streams for any to be waiting for memory"));
+    }
+    // Only a stalled client leaves a response unread, and its transactions write.
+    if (call->method->first.ends_with("/Txn") && call->unsent->status.ok() &&
+        LibrariesRepeatAfter(*code)) {
+      throw Violation("exactly-once",
+                      absl::StrCat("node ", machine().value, " ended a successful write with ",
+                                   absl::StatusCodeToString(*code),
+                                   ", after which a client library sends it again"));
     }
     call->Reset({.code = *code, .text = kStreamReset});
   }

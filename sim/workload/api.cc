@@ -52,8 +52,9 @@ std::vector<ActionRow> ApiActions() {
              "Script: raises an alarm, writes, and disarms it."),
       {.action = ClientAction::kStalledClient,
        .name = "stalled-client",
-       .help = "Until the liveness phase has ended, one connection requests lists, watches and "
-               "snapshots, and reads no response.",
+       .help =
+           "Until the liveness phase has ended, one connection requests lists, writes, watches and "
+           "snapshots, and reads no response.",
        .script = RunStalledClient,
        .lasts = true},
       {.action = ClientAction::kIdleKeepAlive,

@@ -198,8 +198,10 @@ class Call {
   virtual bool is_slow() const { return false; }
   // Whether other clients are waiting for the memory that this response holds.
   virtual bool blocks_others() const { return false; }
-  // Whether the response may stay unread for any time, because it counts against a budget that has space.
+  // Whether the response may stay unread for any time, because it is small or its budget has space.
   virtual bool may_stay_unread() const { return false; }
+  // Whether it is harmless if the client sends the request again after it has succeeded.
+  virtual bool is_repeatable() const { return true; }
 
   // Returns a served call to its port.
   static void Return(std::unique_ptr<Call> call) {

@@ -12,6 +12,9 @@ absl::Status Resumable(std::string_view cause) {
 std::optional<absl::StatusCode> ReadTimeouts::Check(const UnreadCall& call) const {
   const Duration blocking = call.is_stream ? blocking_stream : blocking_response;
   if ((call.blocks_others && call.idle > blocking) || (!call.may_stay && call.idle > abandoned)) {
+    if (!call.is_repeatable) {
+      return absl::StatusCode::kDataLoss;
+    }
     return call.is_stream ? absl::StatusCode::kInternal : absl::StatusCode::kCancelled;
   }
   return std::nullopt;

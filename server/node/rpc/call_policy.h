@@ -1,7 +1,8 @@
 // The rules by which a port itself ends or refuses a call. lockstepd's ports and the simulated ones share them.
 //
 // etcd's clients resume a stream only after UNAVAILABLE or INTERNAL (docs/reference/client-recovery.md), so a temporary
-// cause must never end a stream with another status.
+// cause must never end a stream with another status. They also repeat any request after CANCELLED or
+// DEADLINE_EXCEEDED, and npm's etcd3 after any reset, so a write that has succeeded must never end that way.
 
 #ifndef LOCKSTEP_SERVER_NODE_RPC_CALL_POLICY_H_
 #define LOCKSTEP_SERVER_NODE_RPC_CALL_POLICY_H_
@@ -25,10 +26,15 @@ struct UnreadCall {
   bool is_stream = false;      // the method is a streaming one
   bool may_stay = true;        // it is an open stream, or see Call::may_stay_unread()
   bool blocks_others = false;  // other clients wait for the memory that it holds
+  bool is_repeatable = true;   // see Call::is_repeatable()
 };
 
+// The text of DATA_LOSS, which replaces the rest of a response if the request must not be repeated.
+inline constexpr char kResponseDropped[] =
+    "the request has succeeded, but its response was dropped because the client did not read it";
+
 struct ReadTimeouts {
-  // Returns the status with which the call must be reset now, if any.
+  // Returns the status with which the call must be ended now, if any.
   std::optional<absl::StatusCode> Check(const UnreadCall& call) const;
 
   Duration blocking_response = Seconds(3);

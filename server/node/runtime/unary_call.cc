@@ -96,11 +96,13 @@ void UnaryCall::End(rpc::Status result) {
     status.code = absl::StatusCode::kDeadlineExceeded;
   }
   node.metrics->CountRequest(metric, status.code, now - began);
+  const std::size_t bytes = message.size() + (tail == nullptr ? 0 : tail->bytes());
+  has_small_response_ = bytes <= 4096;
   if (trace && continuation != nullptr) {
     trace->Discard();
   } else if (trace) {
-    trace->sent_bytes = message.size() + (tail == nullptr ? 0 : tail->bytes());
-    if (trace->sent_bytes <= 4096) {  // it does not have to wait for its client
+    trace->sent_bytes = bytes;
+    if (has_small_response_) {  // it does not have to wait for its client
       trace->Finish(now);
     }
   }
@@ -129,6 +131,7 @@ Instant UnaryCall::ReplyDeadline() const {
 void UnaryCall::Complete() {
   if (reply) {
     node.metrics->CountOperations(*reply);
+    is_read_ = std::holds_alternative<ReadResult>(*reply);
   }
   if (responder != nullptr) {
     responder(*this);

@@ -90,8 +90,10 @@ class UnaryCall final : public rpc::Call {
   bool is_slow() const override { return is_slow_method || hold.bytes() >= ResponseBudget::kLarge; }
   bool blocks_others() const override { return !is_slow_method && hold.is_contended(); }
   bool may_stay_unread() const override {
-    return hold.bytes() > 0 && node.dispatcher->has_response_capacity();
+    return hold.bytes() > 0 ? node.dispatcher->has_response_capacity() : has_small_response_;
   }
+  // The native API detects a repeated write by its session.
+  bool is_repeatable() const override { return api == Api::kNative || is_read_; }
 
   const ServiceContext& node;
   Batcher* const batcher;  // null on the peer port
@@ -103,6 +105,10 @@ class UnaryCall final : public rpc::Call {
   std::optional<ReplyResult> reply;
   ResponseBudget::Hold hold;  // until the client has read the response
   std::optional<RequestTrace> trace;
+
+ private:
+  bool is_read_ = false;
+  bool has_small_response_ = false;
 };
 
 // Returns the call to its port. Thread-safe.

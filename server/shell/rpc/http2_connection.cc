@@ -184,16 +184,23 @@ void Http2Connection::ResetIfUnread(Stream& stream) {
       {.idle = now_ - stream.last_progress,
        .is_stream = stream.is_exchange(),
        .may_stay = !stream.finished || (stream.call != nullptr && stream.call->may_stay_unread()),
-       .blocks_others = stream.blocks_others()});
+       .blocks_others = stream.blocks_others(),
+       .is_repeatable = stream.call == nullptr || stream.call->is_repeatable()});
   if (!code) {
     return;
   }
-  nghttp2_submit_rst_stream(
-      session_, NGHTTP2_FLAG_NONE, stream.id,
-      code == absl::StatusCode::kCancelled ? NGHTTP2_CANCEL : NGHTTP2_INTERNAL_ERROR);
-  // Release the memory now. The stream lives until the reset is sent, which a full socket prevents.
   stream.Finish({.code = *code});
   stream.status.code = *code;
+  if (code == absl::StatusCode::kDataLoss) {
+    // Trailers need no flow-control window, and precede queued data.
+    stream.status.text = kResponseDropped;
+    SubmitTrailer(stream);
+  } else {
+    nghttp2_submit_rst_stream(
+        session_, NGHTTP2_FLAG_NONE, stream.id,
+        code == absl::StatusCode::kCancelled ? NGHTTP2_CANCEL : NGHTTP2_INTERNAL_ERROR);
+  }
+  // Release the memory now. The stream lives until its last frame is sent, which a full socket prevents.
   stream.parts.clear();
   std::string().swap(stream.out);
   stream.sent = stream.unencoded_bytes = 0;

@@ -501,6 +501,11 @@ void RunStalledClient(User& user) {
     call->Write(request.SerializeAsString());
     return call;
   };
+  // A write that changes nothing. Its call often outlasts the port's timeout.
+  pb::TxnRequest write;
+  write.add_success()->mutable_request_delete_range()->set_key("never-written");
+  *write.add_success()->mutable_request_range() = list;
+  std::unique_ptr<net::CallStream> unread_write;
   // One watch stream, since two can exhaust a tiny budget for large events (docs/reference/memory.md).
   std::unique_ptr<net::CallStream> watches;
   std::deque<std::unique_ptr<net::CallStream>> calls;
@@ -509,6 +514,10 @@ void RunStalledClient(User& user) {
       watches.reset();
       user.process.Sleep(user.election_timeout() / 10);
       watches = open("/etcdserverpb.Watch/Watch", watch);
+    }
+    if (user.has_faults() && (unread_write == nullptr || user.OneIn(16))) {
+      unread_write = open("/etcdserverpb.KV/Txn", write);
+      unread_write->CloseWrites();
     }
     for (std::int64_t left = Pick(user.random, {1, 4, 16}); left > 0; --left) {
       list.set_serializable(user.OneIn(2));
