@@ -4,6 +4,7 @@ import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
 import io.etcd.jetcd.Watch;
 import io.etcd.jetcd.lease.LeaseKeepAliveResponse;
+import io.etcd.jetcd.options.DeleteOption;
 import io.etcd.jetcd.options.GetOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.grpc.stub.StreamObserver;
@@ -79,6 +80,13 @@ final class Driver {
     });
   }
 
+  static void delete(String call, Client client, String prefix) throws Exception {
+    var option = DeleteOption.builder().isPrefix(true).withPrevKV(true).build();
+    if (client.getKVClient().delete(bytes(prefix), option).get().getDeleted() == 0) {
+      report(call, "event", "repeated");
+    }
+  }
+
   static void execute(String call, String name, String command, String[] args) {
     Client client = clients.get(name);
     try {
@@ -87,6 +95,7 @@ final class Driver {
         case "watch" -> watch(call, client, args);
         case "keep-alive" -> keepAlive(call, client, Long.parseLong(args[0]));
         case "put" -> client.getKVClient().put(bytes(args[0]), bytes("v".repeat(Integer.parseInt(args[1])))).get();
+        case "delete" -> delete(call, client, args[0]);
         case "list" -> client.getKVClient().get(bytes(args[0]), GetOption.builder().isPrefix(true).build()).get();
         case "close" -> clients.remove(name).close();
         default -> throw new AssertionError(command);

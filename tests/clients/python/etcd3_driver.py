@@ -59,11 +59,19 @@ def keep_alive(call, client, ttl):
             time.sleep(0.5)
 
 
+def delete(call, client, prefix):
+    """The library's delete_prefix() cannot return previous values."""
+    request = client._build_delete_request(prefix, etcd3.utils.increment_last_byte(prefix), prev_kv=True)
+    if not client.kvstub.DeleteRange(request).deleted:
+        report(call, 'event', 'repeated')
+
+
 def execute(call, name, command, *args):
     action = {'connect': lambda: clients.update({name: connect(*args)}),
               'watch': lambda: watch(call, clients[name], args[0], int(args[1])),
               'keep-alive': lambda: keep_alive(call, clients[name], int(args[0])),
               'put': lambda: clients[name].put(args[0], 'v' * int(args[1])),
+              'delete': lambda: delete(call, clients[name], args[0].encode()),
               'list': lambda: list(clients[name].get_prefix(args[0])),
               'close': lambda: clients.pop(name).close()}[command]
     try:

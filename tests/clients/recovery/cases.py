@@ -44,11 +44,37 @@ def frame(kind, flags=0, stream=0, payload=b''):
     return struct.pack('>IBI', len(payload) << 8 | kind, flags, stream) + payload
 
 
-HEADERS, SETTINGS, PING, END_HEADERS = 1, 4, 6, 4
+def header_block(method):
+    fields = {':method': 'POST', ':scheme': 'http', ':authority': 'test', ':path': f'/etcdserverpb.KV/{method}',
+              'content-type': 'application/grpc'}
+    return ''.join(f'\0{chr(len(name))}{name}{chr(len(value))}{value}' for name, value in fields.items()).encode()
+
+
+DATA, HEADERS, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 3, 4, 6, 8
+END_STREAM, END_HEADERS = 1, 4
+INITIAL_WINDOW_SIZE = 4
 PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + frame(SETTINGS)
 
 
 # Slow clients.
+
+@contextlib.contextmanager
+def unread_put(scene):
+    """Sends a put on a connection without a flow-control window. Its response must outlast the block."""
+    request = rpc.ETCD.PutRequest(key=b'unwatched').SerializeToString()
+    with scene.member.socket(timeout=PATIENCE) as other, other.makefile('rb') as frames:
+        other.sendall(PREFACE + frame(SETTINGS, payload=struct.pack('>HI', INITIAL_WINDOW_SIZE, 0)) +
+                      frame(HEADERS, END_HEADERS, 1, header_block('Put')) +
+                      frame(DATA, END_STREAM, 1, struct.pack('>BI', 0, len(request)) + request))
+        yield
+        other.sendall(frame(WINDOW_UPDATE, 0, 1, struct.pack('>I', 1000)))
+        kind = None
+        while kind != DATA:
+            head, flags, stream = struct.unpack('>IBI', frames.read(9))
+            frames.read(head >> 8)
+            kind = head & 0xff
+            assert kind != RST_STREAM and not (stream and flags & END_STREAM), 'the response to a put was dropped'
+
 
 @case('the client pauses for 65 s')
 def long_pause(scene):
@@ -58,7 +84,68 @@ def long_pause(scene):
     watchers = scene.watch().wait('created').pause()
     scene.delete()
     watchers.wait_paused()
+    with unread_put(scene):
+        time.sleep(65)
+
+
+def keep_memory_short(scene):
+    """Outlasts the timeout for unread responses. A later one keeps half of 64 MiB in use when they are dropped."""
+    end = time.monotonic() + 65
+    time.sleep(15)
+    request = {'key': b'other/', 'range_end': b'other0', 'prev_kv': True}
+    add_paused_readers(scene, 1, lambda other: other.method('DeleteRange').future(request))
+    time.sleep(max(5, end - time.monotonic()))
+
+
+@case('the client holds a list for 65 s while memory is short')
+def abandoned_list(scene):
+    scene.start(answers_bytes_max='64MiB')
+    scene.fill(350, 'other/')
+    scene.fill()
+    scene.connect('list').pause().start('list', PREFIX).wait_paused()
+    keep_memory_short(scene)
+
+
+@case("the client holds a write's response for 65 s while memory is short")
+def abandoned_write(scene):
+    scene.start(answers_bytes_max='64MiB')
+    scene.fill(350, 'other/')
+    clients = scene.connect('delete').pause()
+    for proxy in clients.proxies:
+        scene.fill(prefix=f'{proxy.address}/')
+    clients.calls.append([driver.send(proxy.address, 'delete', f'{proxy.address}/')
+                          for driver, proxy in zip(scene.drivers, clients.proxies)])
+    clients.wait_paused()
+    keep_memory_short(scene)
+
+
+@case('the client pauses for 65 s within a request')
+def incomplete_request(scene):
+    scene.start()
+    scene.connect('put').pause(in_request=True)
+    scene.put(200_000).wait_paused()
     time.sleep(65)
+
+
+@case('the disk stalls and recovers, and the client pauses for 65 s')
+def abandoned_stream(scene):
+    start_with_backlog(scene, disk_stall_timeout_ms=5000)
+    with failing_disk(scene) as stall:
+        scene.watch_backlog()
+        stall()
+    time.sleep(65)
+
+
+@case('a new connection is silent for 13 s')
+def late_preface(scene):
+    scene.start()
+    scene.start_revision = scene.sync()
+    scene.handshake_seconds = 13
+    clients = scene.watch()
+    scene.write(3)
+    time.sleep(10)
+    for proxy in clients.proxies:
+        proxy.handshake_seconds = 0
 
 
 @case('the client pauses for 16 s, early')
@@ -239,6 +326,32 @@ def crash(scene):
     scene.member.restart()
 
 
+@case('crash, early, with 1 MB of past events')
+def crash_with_small_backlog(scene):
+    scene.start()
+    scene.fill(10)
+    scene.delete()
+    scene.watch_backlog()
+    scene.member.restart()
+    for proxy in scene.clients['watch'].proxies:
+        proxy.discard_buffered()
+
+
+@case('the member has formed a second cluster')
+def second_cluster(scene):
+    scene.start_native()
+    member = scene.member
+    snapshot = None if scene.is_etcd else member.save_snapshot()
+    member.wipe()
+    if scene.is_etcd:
+        member.start(peers=[member])
+    else:
+        member.restore(snapshot, peers=[member])
+        member.start(peers=[member]).wait_log('belongs to another cluster that has a member')
+    scene.watch()
+    scene.put()
+
+
 @case('the member is removed, early')
 def member_removed(scene):
     start_with_backlog(scene)
@@ -341,6 +454,13 @@ def start_compacted(scene):
     scene.watch()
 
 
+@case('the start revision is negative')
+def start_negative(scene):
+    scene.start()
+    scene.start_revision = -1
+    scene.watch()
+
+
 @case('a compaction passes a paused client, early')
 def compaction(scene):
     start_with_backlog(scene)
@@ -350,6 +470,14 @@ def compaction(scene):
 
 
 # Limits.
+
+@case('a revision has too many values to load')
+def large_revision(scene):
+    scene.start(memory_bytes_max='256MiB')
+    scene.fill(3000)
+    scene.delete()
+    scene.watch()
+
 
 @case('too many watches')
 def watch_limit(scene):
@@ -367,9 +495,7 @@ def watch_limit(scene):
 def stream_limit(scene):
     scene.start()
     scene.start_revision = scene.sync()
-    fields = {':method': 'POST', ':scheme': 'http', ':authority': 'test', ':path': '/etcdserverpb.KV/Range',
-              'content-type': 'application/grpc'}
-    block = ''.join(f'\0{chr(len(name))}{name}{chr(len(value))}{value}' for name, value in fields.items()).encode()
+    block = header_block('Range')
     streams = b''.join(frame(HEADERS, END_HEADERS, 2 * number + 1, block) for number in range(100_000))
     with scene.member.socket(timeout=PATIENCE) as other:
         other.sendall(PREFACE + streams + frame(PING, payload=b'all open'))

@@ -5,6 +5,7 @@ A driver reads lines `CALL CLIENT COMMAND ARGUMENT...`, and executes them concur
   connect ADDRESS [USER PASSWORD]   creates CLIENT, with default settings except for larger messages and timeouts
   watch PREFIX REVISION [leader]    with previous values; `leader` requires a leader, if the library can
   keep-alive TTL                    grants a lease, and keeps renewing it
+  delete PREFIX                     with previous values; reports the event `repeated` if it has deleted nothing
   put KEY BYTES, list PREFIX, close
 
 It prints lines `CALL KIND TEXT` with what an application would see:

@@ -22,7 +22,8 @@ class Clients:
     def __init__(self, scene, user):
         self.scene = scene
         cleanup = scene.cluster.cleanup
-        self.proxies = [cleanup.enter_context(Proxy(scene.member.client)) for _ in scene.drivers]
+        self.proxies = [cleanup.enter_context(Proxy(scene.member.client, scene.handshake_seconds))
+                        for _ in scene.drivers]
         self.calls: list[Any] = []  # the calls to judge; each has the reports of every library
         cleanup.callback(self.send, 'close')
         self.wait('done', [driver.send(proxy.address, 'connect', proxy.address, *([user, PASSWORD] if user else []))
@@ -48,14 +49,14 @@ class Clients:
         call = call or self.calls[-1]
         wait('the end of the calls', lambda: all(each['done'] or each['error'] for each in call), PATIENCE)
 
-    def pause(self):
-        """The clients stop reading and writing within their next large response."""
+    def pause(self, in_request=False):
+        """The clients stop reading and writing within their next large response, or request."""
         for proxy in self.proxies:
-            proxy.stall_after(30_000)
+            proxy.stall_after(30_000, in_request)
         return self
 
     def wait_paused(self):
-        wait('a large response', lambda: all(proxy.stalled for proxy in self.proxies), PATIENCE)
+        wait('a large message', lambda: all(proxy.stalled for proxy in self.proxies), PATIENCE)
 
     def resume(self):
         for proxy in self.proxies:
@@ -72,6 +73,7 @@ class Scene:
         self.clients: dict[str, Clients] = {}  # by the kind of call
         self.events: list[str] = []  # what each watch must get
         self.start_revision = 0
+        self.handshake_seconds = 0  # the delay of each connection
         self.user = None
         self.token = None
 
@@ -124,9 +126,9 @@ class Scene:
             key = f'{PREFIX}small{len(self.events)}'
             self.events.append(f'{key}@{self.call("Put", key=key.encode()).header.revision}')
 
-    def fill(self, count=90):
+    def fill(self, count=90, prefix=PREFIX):
         """Puts values of 100 kB. By default they exceed the buffers of a connection, and 8 MiB."""
-        self.filled = [f'{PREFIX}{number:04}' for number in range(count)]
+        self.filled = [f'{prefix}{number:04}' for number in range(count)]
         for first in range(0, count, 10):
             self.call('Txn', success=[rpc.put_op(key.encode(), b'v' * 100_000) for key in self.filled[first:][:10]])
         self.sync()

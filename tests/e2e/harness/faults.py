@@ -46,6 +46,8 @@ class Proxy:
         self.address = f'127.0.0.1:{self.listener.getsockname()[1]}'
         self.changed = threading.Condition()
         self.budget: Optional[int] = None
+        self.counts_requests = False
+        self.generation = 0
         self.is_cut = False
         self.stalls_large_writes = False
         threading.Thread(target=self.accept, daemon=True).start()
@@ -62,10 +64,14 @@ class Proxy:
     def cut(self) -> None:
         self.is_cut = True
 
-    def stall_after(self, response_bytes: Optional[int]) -> None:
-        """Stalls after forwarding this many more bytes of responses. None resumes."""
+    def discard_buffered(self) -> None:
+        """The current connections close instead of forwarding more."""
+        self.generation += 1
+
+    def stall_after(self, count: Optional[int], of_requests: bool = False) -> None:
+        """Stalls after forwarding this many more bytes of responses, or of requests. None resumes."""
         with self.changed:
-            self.budget = response_bytes
+            self.budget, self.counts_requests = count, of_requests
             self.changed.notify_all()
 
     def stall_large_writes(self, stalls: bool) -> None:
@@ -88,16 +94,17 @@ class Proxy:
         with client, contextlib.suppress(OSError), socket.create_connection(('127.0.0.1', self.port)) as server:
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            generation = self.generation
             time.sleep(self.handshake_seconds)
             while True:
                 for end in select.select([client, server], [], [])[0]:
                     data = end.recv(1 << 18 if self.budget is None else 4096)
-                    if not data or self.is_cut:
+                    if not data or self.is_cut or generation != self.generation:
                         return
                     with self.changed:
                         if end is client and len(data) >= 4096:
                             self.changed.wait_for(lambda: not self.stalls_large_writes)
-                        if end is server and self.budget is not None:
+                        if end is (client if self.counts_requests else server) and self.budget is not None:
                             self.budget -= len(data)
                             self.changed.wait_for(lambda: not self.stalled)
                     (client if end is server else server).sendall(data)

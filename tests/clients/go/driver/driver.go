@@ -94,6 +94,12 @@ func execute(call, name, command string, args []string) (err error) {
 		err = keepAlive(call, client, number(args[0]))
 	case "put":
 		_, err = client.Put(client.Ctx(), args[0], strings.Repeat("v", int(number(args[1]))))
+	case "delete":
+		var response *clientv3.DeleteResponse
+		response, err = client.Delete(client.Ctx(), args[0], clientv3.WithPrefix(), clientv3.WithPrevKV())
+		if err == nil && response.Deleted == 0 {
+			report(call, "event", "repeated")
+		}
 	case "list":
 		_, err = client.Get(client.Ctx(), args[0], clientv3.WithPrefix())
 	case "close":
