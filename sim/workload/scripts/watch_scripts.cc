@@ -294,6 +294,9 @@ class WatchStream {
             .second;
     user_.Require(is_new && (request.watch_id() == 0 || request.watch_id() == response.watch_id()),
                   kWatchProperty, start_, "the watch has the wrong ID", response);
+    if (user_.has_user_agent()) {
+      CheckResumption(watches_.at(response.watch_id()), "if it came right after `created`");
+    }
   }
 
   void CheckProgress(Watch& watch, const pb::WatchResponse& response) {
@@ -363,16 +366,21 @@ class WatchStream {
       return;  // an unknown library gets etcd's `created`, and the network may break after it
     }
     for (const auto& [id, watch] : watches_) {
-      for (const auto& [library, next] : watch.resume.ByLibrary()) {
-        const auto skipped = EventsDue(
-            watch,
-            std::min(user_.store().revision(), Revision{static_cast<std::uint64_t>(next - 1)}));
-        if (!skipped.empty() && !watch.is_compacted && !watch.is_cancelled) {
-          user_.Fail(kResumptionProperty,
-                     absl::StrCat("lost its watch stream on node ", start_.member.value, " (",
-                                  status->text, "), and ", library, " would resume at revision ",
-                                  next, " without ", Describe(KeyChangeOf(skipped.front()))));
-        }
+      CheckResumption(watch, status->text);
+    }
+  }
+
+  void CheckResumption(const Watch& watch, const std::string& ending) const {
+    for (const auto& [library, next] : watch.resume.ByLibrary()) {
+      const auto skipped = EventsDue(
+          watch,
+          std::min(user_.store().revision(), Revision{static_cast<std::uint64_t>(next - 1)}));
+      if (!skipped.empty() && !watch.is_compacted && !watch.is_cancelled) {
+        user_.Fail(
+            kResumptionProperty,
+            absl::StrCat("watched on node ", start_.member.value, ", and after the stream's end (",
+                         ending, ") ", library, " would resume at revision ", next, " without ",
+                         Describe(KeyChangeOf(skipped.front()))));
       }
     }
   }
