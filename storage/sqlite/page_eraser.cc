@@ -164,7 +164,11 @@ class PageFile {
     std::string entry;
     LOCKSTEP_RETURN_IF_ERROR(
         file_.ReadAll(OffsetOf(map) + kMapEntryBytes * (number - map - 1), kMapEntryBytes, &entry));
-    return MapEntry{static_cast<Kind>(entry[0]), BigEndianAt(entry, 1, kPageLinkBytes)};
+    const MapEntry parsed{static_cast<Kind>(entry[0]), BigEndianAt(entry, 1, kPageLinkBytes)};
+    if (parsed.kind < Kind::kRoot || parsed.kind > Kind::kTree || parsed.parent > pages_.all) {
+      return Malformed(map);
+    }
+    return parsed;
   }
 
   // Follows the chain back to its cell, which has the size.
