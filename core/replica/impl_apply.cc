@@ -43,8 +43,9 @@ void Replica::Impl::CompactIfDue() {
   if (!compact_to || node_.role() != raft::Role::kLeader) {
     return;
   }
+  // An entry that is not applied yet may enable authentication.
   const kv::Credentials credentials =
-      machine_.auth().is_enabled() ? kv::Credentials::Member() : kv::Credentials();
+      machine_.rules() >= raft::kRulesWithAuth ? kv::Credentials::Member() : kv::Credentials();
   const auto proposed =
       node_.Propose(kv::EncodeCommand(kv::Compact{*compact_to}, credentials), node_.now());
   const auto* const position = std::get_if<raft::LogPosition>(&proposed);
