@@ -107,9 +107,9 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
-  // These wait for other users: the lock's holder, and the readers of snapshots.
+  // These wait for other users.
   const bool may_wait =
-      method == "/v3lockpb.Lock/Lock" || (method.ends_with("/Defragment") && MayReadSnapshots());
+      method == "/v3lockpb.Lock/Lock" || (method.ends_with("/Defragment") && MayDelayDefragment());
   if (MustProgress(start) && !may_wait && took > election_timeout() * 2) {
     Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
@@ -267,9 +267,10 @@ bool User::MayHaveTooManySnapshots() const {
   return world.snapshots > 2 || HasAction(world.plan, ClientAction::kStalledClient);
 }
 
-bool User::MayReadSnapshots() const {
+bool User::MayDelayDefragment() const {
   return HasAction(world.plan, ClientAction::kStalledClient) ||
-         HasAction(world.plan, ClientAction::kEtcdSnapshot);
+         HasAction(world.plan, ClientAction::kEtcdSnapshot) ||
+         HasAction(world.plan, ClientAction::kLargeRevision);
 }
 
 bool User::HasTinyLimits() const {

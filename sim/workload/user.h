@@ -181,8 +181,8 @@ class User {
   bool MayLackSpace() const;
   // Whether a member may already be sending two snapshots in the liveness phase.
   bool MayHaveTooManySnapshots() const;
-  // Whether the plan has a client that streams snapshots. Defragment waits for those.
-  bool MayReadSnapshots() const;
+  // Whether the plan has a client that streams snapshots, or a revision whose paced compaction takes over a second.
+  bool MayDelayDefragment() const;
   // Runs `body`. Once a fault has altered a member's data, a Violation only ends the task, because that member
   // contradicts the model until digests are compared.
   void RunTask(const std::function<void()>& body) const;

@@ -100,7 +100,7 @@ Called<pb::DefragmentResponse> CallDefragment(User& user, NodeId member) {
   if (called.status.text.starts_with("etcdserver: no space to defragment")) {
     called.error = EtcdError::kNoSpace;
   }
-  if (!called.ok() && (called.error != EtcdError::kTransport || !user.MayReadSnapshots())) {
+  if (!called.ok() && (called.error != EtcdError::kTransport || !user.MayDelayDefragment())) {
     user.CheckUnavailable(called, request);
   }
   user.Require(!called.response.has_header(), "response-format", called.start,
