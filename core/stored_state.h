@@ -1,5 +1,4 @@
-// The interface between a replica and its storage: the state loaded at startup, and the operations on state.db. The
-// data consists of rows (stored records). A checkpoint writes the applied changes to state.db.
+// The interface between a replica and its storage: the state loaded at startup, and the operations on state.db.
 
 #ifndef LOCKSTEP_CORE_STORED_STATE_H_
 #define LOCKSTEP_CORE_STORED_STATE_H_
@@ -33,7 +32,8 @@ struct StoredState {
   std::optional<raft::LogPosition> applied_at_stop = {};
 };
 
-// Changes to write to state.db in one transaction. Report completion with Replica::CheckpointStored().
+// The changes applied since the last checkpoint, to write to state.db in one transaction. Report completion with
+// Replica::CheckpointStored().
 struct Checkpoint {
   CheckpointId id;
   std::vector<kv::Delta> deltas;  // at least one; each builds on the one before

@@ -1,6 +1,4 @@
-// The interfaces for testing your own code in the simulator: a workload and its invariants (docs/develop/library.md). A
-// plan lists the settings, faults and client operations of one simulated run. Shrinking reduces a failing plan while it
-// still fails.
+// The interfaces for testing your own code in the simulator: a workload and its invariants (docs/develop/library.md).
 
 #ifndef LOCKSTEP_SIM_APPLICATION_H_
 #define LOCKSTEP_SIM_APPLICATION_H_

@@ -20,8 +20,7 @@ inline testing::AssertionResult AsAssertion(const std::optional<std::string>& fa
                              : testing::AssertionSuccess();
 }
 
-// Runs the seeds of `options`. On failure, the message contains the plan (the run's settings, faults and operations),
-// reduced to what the failure needs.
+// Runs the seeds of `options`. On failure, the message contains the plan, reduced to what the failure needs.
 inline testing::AssertionResult Survives(const Application& application,
                                          const ChaosOptions& options = {}) {
   return AsAssertion(FindFailure(application, options));

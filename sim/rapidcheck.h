@@ -1,5 +1,5 @@
-// Chaos properties with RapidCheck, which shrinks the plan (a run's settings, faults and operations) together with the
-// other values that it has generated (docs/develop/library.md):
+// Chaos properties with RapidCheck, which shrinks the plan together with the other values that it has generated
+// (docs/develop/library.md):
 //
 //   RC_GTEST_PROP(Worker, SurvivesWithAnyTtl, ()) {
 //     lockstep::sim::AssertSurvivesAnyPlan(WorkerApplication(*rc::gen::inRange(2, 10)));

@@ -1,9 +1,7 @@
 // Runs an Application in the simulator: as a program, or from a test (docs/develop/library.md).
 //
 // A process can execute only one run at a time, and must be single-threaded while it shrinks, which forks.
-// The functions for tests throw std::invalid_argument for an invalid application or plan. A plan lists the settings,
-// faults and client operations of one simulated run. A hunt runs many seeds. Shrinking reduces a failing plan while it
-// still fails.
+// The functions for tests throw std::invalid_argument for an invalid application or plan.
 
 #ifndef LOCKSTEP_SIM_SIMULATOR_H_
 #define LOCKSTEP_SIM_SIMULATOR_H_

@@ -2,7 +2,7 @@
 //
 // The index must be intact. It has every key with its revisions and its value's digest, and all leases, users and
 // roles, so none of these is ever guessed or dropped. The state machine gets a placeholder for a corrupt value, and
-// no version that holds one is kept. A row is one stored record of the replicated state.
+// no version that holds one is kept.
 
 #ifndef LOCKSTEP_STORAGE_SALVAGE_H_
 #define LOCKSTEP_STORAGE_SALVAGE_H_

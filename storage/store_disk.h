@@ -1,6 +1,5 @@
-// Implements Disk, a replica's storage interface, on a node's files: the Raft log in log.db-entries, and the data in
-// state.db. A derived class measures the free space, because the disk may be real or simulated. A "part" is a snapshot
-// chunk.
+// Implements Disk on a node's files: the Raft log in log.db-entries, and the data in state.db. A derived class measures
+// the free space, because the disk may be real or simulated.
 
 #ifndef LOCKSTEP_STORAGE_STORE_DISK_H_
 #define LOCKSTEP_STORAGE_STORE_DISK_H_

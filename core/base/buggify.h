@@ -14,7 +14,7 @@ enum class BuggifyPoint : std::uint8_t {
   kShortestTimeout,  // an election timer gets its least value, so that votes split
   kOneEntry,         // an append carries one entry
   kPauseApplying,    // committed entries are applied later
-  kEarlyCheckpoint,  // a checkpoint (a write to state.db) begins before it is due
+  kEarlyCheckpoint,  // a checkpoint begins before it is due
   kEmptyCache,       // all values that are stored leave the cache
   kQueueRequest,     // a request waits, although there is capacity
   kRefuseRequest,    // a request finds the queue full

@@ -1,5 +1,4 @@
-// Authentication, permissions and alarms as plain data (docs/reference/auth.md). Cluster time is the timestamp of log
-// entries.
+// Authentication, permissions and alarms as plain data (docs/reference/auth.md).
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_TYPES_H_
 #define LOCKSTEP_CORE_KV_AUTH_TYPES_H_

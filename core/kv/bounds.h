@@ -1,5 +1,4 @@
-// Limits on sessions, on the replies that they keep for retries, and on memory segments. A session numbers a client's
-// commands, so that each is executed only once.
+// Limits on sessions, on the replies that they keep for retries, and on memory segments.
 
 #ifndef LOCKSTEP_CORE_KV_BOUNDS_H_
 #define LOCKSTEP_CORE_KV_BOUNDS_H_

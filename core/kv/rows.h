@@ -1,7 +1,6 @@
 // The replicated state as rows: one record for each session, lease, user, version of a key and so on. Checkpoints,
 // snapshots, files and recovery treat rows as opaque. Only core/kv interprets them (core/kv/format/tables.h), so that a
-// new kind of data changes nothing elsewhere. A checkpoint writes the applied changes to state.db. A session
-// deduplicates a client's retries. A digest is a hash by which replicas compare their data.
+// new kind of data changes nothing elsewhere.
 
 #ifndef LOCKSTEP_CORE_KV_ROWS_H_
 #define LOCKSTEP_CORE_KV_ROWS_H_

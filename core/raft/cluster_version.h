@@ -1,5 +1,5 @@
 // What a leader records in the configuration automatically: the cluster version (`rules`), the cluster's UUID
-// (`origin`), and each member's incarnation, the random ID of its data directory.
+// (`origin`), and each member's incarnation.
 //
 // A leader proposes an origin in one configuration and adopts it in the next, once the first is committed. Every later
 // leader then has the proposal, so the logs of one cluster never hold two origins, committed or not.

@@ -1,4 +1,4 @@
-// The output of a raft::Node: all that its owner must write, send and report. A "part" is a snapshot chunk.
+// The output of a raft::Node: all that its owner must write, send and report.
 
 #ifndef LOCKSTEP_CORE_RAFT_EFFECTS_H_
 #define LOCKSTEP_CORE_RAFT_EFFECTS_H_

@@ -1,5 +1,4 @@
-// Decides how far the Raft log is compacted after a checkpoint of the state machine. A checkpoint writes the applied
-// changes to state.db.
+// Decides how far the Raft log is compacted after a checkpoint of the state machine.
 //
 // The log keeps three groups of checkpointed entries: the last Config::entries_retained, up to entries_retained_bytes;
 // those that a live follower lacks; and those that follow a snapshot in flight. While disk space is short, it keeps

@@ -1,5 +1,5 @@
 // Records what peers have reported since this node started: their cluster, and the highest cluster version (`rules`)
-// that they support. Nothing here survives a restart. An incarnation is the random ID of a node's data directory.
+// that they support. Nothing here survives a restart.
 
 #ifndef LOCKSTEP_CORE_RAFT_MEMBERSHIP_CLAIMS_H_
 #define LOCKSTEP_CORE_RAFT_MEMBERSHIP_CLAIMS_H_

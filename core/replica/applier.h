@@ -1,5 +1,5 @@
-// Applies one committed entry at a time. An entry pauses when the slice, a budget of work, is used up, and while values
-// are loaded from disk. Raft continues meanwhile.
+// Applies one committed entry at a time. An entry pauses when the slice is used up, and while values are loaded from
+// disk. Raft continues meanwhile.
 
 #ifndef LOCKSTEP_CORE_REPLICA_APPLIER_H_
 #define LOCKSTEP_CORE_REPLICA_APPLIER_H_

@@ -1,5 +1,5 @@
 // Schedules and tracks a replica's writes to state.db: checkpoints of the applied state, and received snapshot chunks.
-// Both share one sequence of IDs. A checkpoint writes the rows (stored records) that have changed since the last one.
+// Both share one sequence of IDs.
 
 #ifndef LOCKSTEP_CORE_REPLICA_CHECKPOINTS_H_
 #define LOCKSTEP_CORE_REPLICA_CHECKPOINTS_H_
@@ -38,8 +38,7 @@ class Checkpoints {
   // Returns a checkpoint of `machine` if one is due and can start. One is always due if the disk `is_short` of space,
   // since deletes free nothing until then. Otherwise collects changes in batches, to avoid one long pause later.
   std::optional<Checkpoint> Begin(kv::Machine& machine, bool is_short);
-  // Collects the changed key rows (one for each version of a key) if there are at least `rows_max`, even in the middle
-  // of an entry.
+  // Collects the changed key rows if there are at least `rows_max`, even in the middle of an entry.
   void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max);
 
   // Records that a checkpoint is durable. Returns false if `id` is not in flight.

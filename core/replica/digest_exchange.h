@@ -1,4 +1,4 @@
-// Detects divergence: replicas piggyback the digests (hashes) of their data on Raft messages, and compare them.
+// Detects divergence: replicas piggyback the digests of their data on Raft messages, and compare them.
 
 #ifndef LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_
 #define LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_

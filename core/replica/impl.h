@@ -1,8 +1,6 @@
-// The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state. A
-// slice is a budget of work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in
-// flight began. `rules` is the cluster version. hosted() is the user-defined state machine, if any. A read of at least
-// large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at a time. A
-// checkpoint writes the applied changes to state.db.
+// The implementation of Replica (core/replica.h), the deterministic core of a node: Raft and the key-value state.
+// A read of at least large_read_bytes waits for a memory budget, and range reads above exclusive_read_bytes run one at
+// a time.
 #ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
 #define LOCKSTEP_CORE_REPLICA_IMPL_H_
 
@@ -415,7 +413,6 @@ class Replica::Impl {
   // Requests a step of scrubbing state.db and freeing its space, if one is due.
   void RequestMaintenanceIfDue();
   void TransferIfCheckpointStalls();
-  // A tick is an empty entry that advances cluster time, by which leases expire.
   void TickIfDue(Instant now);
   void ReplaceMachine(kv::Machine machine, Instant now);
   // Must be called after machine_ is loaded or replaced.

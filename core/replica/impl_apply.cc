@@ -1,5 +1,4 @@
-// After each input, a replica applies entries, serves watches and reads, and starts checkpoints. A slice is a budget of
-// work, after which Raft gets a turn. The backlog is the data applied since the checkpoint in flight began.
+// After each input, a replica applies entries, serves watches and reads, and starts checkpoints.
 
 #include <algorithm>
 #include <optional>
@@ -120,7 +119,7 @@ void Replica::Impl::TransferIfCheckpointStalls() {
              " ms, so this node transfers leadership");
   }
 }
-// Key rows are MVCC versions. TakeKeyRows() collects them for the next checkpoint in batches, to avoid one long pause.
+// TakeKeyRows() collects changed key rows for the next checkpoint in batches, to avoid one long pause.
 void Replica::Impl::ApplyCommitted() {
   Index expected = applied();
   const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
@@ -129,7 +128,6 @@ void Replica::Impl::ApplyCommitted() {
     const bool was_paused = machine_.is_applying();
     if (!was_paused) {
       const Index ahead = {applied().value + kv::Machine::kExpectedMax};
-      // Entries up to appliable_index() are both committed and durable on this node.
       while (expected < std::min(ahead, node_.appliable_index())) {
         expected = expected.Next();
         machine_.Expect(node_.log().At(expected));  // prefetches into the CPU cache
@@ -221,7 +219,6 @@ void Replica::Impl::RequestMaintenanceIfDue() {
   }
 }
 
-// A tick is an empty entry that advances cluster time, by which leases expire.
 void Replica::Impl::TickIfDue(Instant now) {
   if (now < clock_.NextTick(node_, machine_)) {
     return;
@@ -238,7 +235,6 @@ void Replica::Impl::TickIfDue(Instant now) {
 void Replica::Impl::ConfigureMachine() {
   machine_.Configure(config_.bounds, config_.segment_bytes);
   machine_.Host(config_.state_machine);
-  // A marker key names the user-defined state machine that wrote the data. hosted() is the one in this program.
   const kv::KeyRange markers{std::string(kv::kMarkerPrefix), std::string(kv::kMarkersEnd)};
   machine_.store().history().Walk(markers, Revision(), [this](const kv::Version& marker) {
     const std::string name(marker.key->key().substr(kv::kMarkerPrefix.size()));

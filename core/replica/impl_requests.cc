@@ -1,5 +1,4 @@
-// Admits requests, and turns commands into log entries. A member HoldsWrites() while its writes to state.db lag behind,
-// and a leader then also BlocksWrites() that others forward. hosted() is the user-defined state machine, if any.
+// Admits requests, and turns commands into log entries.
 
 #include <algorithm>
 #include <optional>
@@ -280,7 +279,6 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Invocation& invocation)
   }
   return "this cluster does not run the state machine \"" + invocation.machine + "\"";
 }
-// A state machine keeps its data in keys, called rows. Its marker is a key that records which machine owns them.
 std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) const {
   if (command.invocation.has_value()) {
     return ConflictWithMachine(*command.invocation);

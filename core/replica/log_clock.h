@@ -1,8 +1,8 @@
 // Decides when the leader writes a tick: an empty entry that advances cluster time.
 //
-// Sessions (which deduplicate retries) and leases expire by the timestamps of log entries, and compaction advances with
-// each entry. So the leader of an idle cluster must write a tick when either is due. A leader change loses the time
-// since the last entry, so the leader also ticks every 0.7 s while anything can expire.
+// Sessions and leases expire by the timestamps of log entries, and compaction advances with each entry. So the leader
+// of an idle cluster must write a tick when either is due. A leader change loses the time since the last entry, so the
+// leader also ticks every 0.7 s while anything can expire.
 
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_

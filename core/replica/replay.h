@@ -1,8 +1,8 @@
 // Tracks whether a restarted member has caught up with the state that it served before.
 //
-// A member starts from its last checkpoint (the state stored in state.db), which may be far older. The commit index is
-// not stored, so after a crash any entry may have been applied, or may never be committed. The member serves no local
-// state until a leader settles that.
+// A member starts from its last checkpoint, which may be far older. The commit index is not stored, so after a crash
+// any entry may have been applied, or may never be committed. The member serves no local state until a leader settles
+// that.
 
 #ifndef LOCKSTEP_CORE_REPLICA_REPLAY_H_
 #define LOCKSTEP_CORE_REPLICA_REPLAY_H_

@@ -1,5 +1,4 @@
-// Tracks a replica's pending requests and their deadlines. Each request gets exactly one reply. A session deduplicates
-// a client's retries.
+// Tracks a replica's pending requests and their deadlines. Each request gets exactly one reply.
 //
 // Requests completes the requests that wait for a log entry; other components complete the rest. An expired request
 // is refused here, so those components must check that a request is still pending before they respond.
@@ -202,8 +201,8 @@ class ProposedCommands {
 };
 
 // Queues commands until the cluster version is applied here, a leadership transfer ends, earlier commands commit, or
-// checkpoints (writes to state.db) catch up with the applied state, whose unwritten changes take memory. Without the
-// cluster version, a new or restarted member would refuse or degrade commands that its cluster supports.
+// checkpoints catch up with the applied state, whose unwritten changes take memory. Without the cluster version, a new
+// or restarted member would refuse or degrade commands that its cluster supports.
 class HeldCommands {
  public:
   // Accepts the request, so that its deadline and the limit of pending requests apply.

@@ -63,7 +63,7 @@ class ValueLoads {
   // Returns the new loads, for storage to perform.
   std::vector<ValuesWanted> TakeWanted() { return std::exchange(wanted_, {}); }
 
-  // While a snapshot replaces the data in state.db, loads may miss rows (stored records) of the previous data.
+  // While a snapshot replaces the data in state.db, loads may miss rows of the previous data.
   void SetInstalling(bool is_installing) { is_installing_ = is_installing; }
   // Whether state.db lacks a value that it must have.
   bool has_lost_value() const { return has_lost_value_; }

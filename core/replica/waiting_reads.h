@@ -2,8 +2,7 @@
 //
 // A read of keys sees the revision at which it starts, however long it takes, and entries are applied meanwhile. An
 // entry that removes data that a read needs preempts the read: a compaction past its revision, or any entry if the data
-// is not versioned. The read then restarts, and the next such entry waits for it. A slice is a budget of work, after
-// which Raft gets a turn.
+// is not versioned. The read then restarts, and the next such entry waits for it.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_

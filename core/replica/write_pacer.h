@@ -1,6 +1,5 @@
 // Spreads writes over the checkpoint in flight. Without it, writes that are faster than checkpoints would run freely
-// until the backlog (the bytes applied since that checkpoint began) reaches its limit, and then all wait for seconds. A
-// checkpoint writes the applied changes to state.db.
+// until the backlog reaches its limit, and then all wait for seconds.
 //
 // A sixteenth of the limit is admitted at once, and the rest at three quarters of the speed of the last checkpoint. The
 // checkpoints of a saturated node thus converge to a quarter of the limit, and follow each other without a gap.

@@ -1,5 +1,5 @@
-// Coverage probes count how often a run reaches each rare state. If a large hunt (a run of many seeds) never reaches a
-// probe, that state is untested.
+// Coverage probes count how often a run reaches each rare state. If a large hunt never reaches a probe, that state is
+// untested.
 
 #ifndef LOCKSTEP_SIM_BASE_PROBES_H_
 #define LOCKSTEP_SIM_BASE_PROBES_H_
@@ -11,19 +11,8 @@
 
 namespace lockstep::sim {
 
-// Each line has an enumerator and the probe's name. The names never change, because plans (the files that describe
-// runs) refer to them. Terms:
-//   operation           a client's read or write with all its attempts
-//   script              a simulated client's routine that sends requests and checks the responses
-//   library             the C++ client library
-//   step                one round of a replica's loop: it handles inputs, and does a bounded amount of work
-//   view                the read transaction from which a leader sends a snapshot
-//   given up            the node never runs under its ID again: its files are lost or corrupt, or it was removed
-//   first release       release 0.1
-//   bootstrap proposal  the initial members, as one new machine proposes them; decided once all have accepted
-//   beside backups      nodes that have all lost their volumes find backups, and refuse to start an empty cluster
-//   buggify point       a place where the simulator forces a legal but rare code path
-//   liveness phase      the time after the faults, in which a healthy quorum must serve every request
+// Each line has an enumerator and the probe's name. The names never change, because plans refer to them.
+// docs/glossary.md explains their words.
 // clang-format off
 #define LOCKSTEP_PROBES(PROBE) \
   PROBE(kElectionStarted, "election started") \

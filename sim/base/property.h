@@ -1,8 +1,4 @@
-// The registry of the properties that the simulator checks. docs/simulator/plans.md lists them. A plan lists the
-// settings, faults and client operations of one simulated run. In the liveness phase, after the faults, a healthy
-// quorum must serve every request. In a step, a replica handles inputs, and its effects (messages, writes, replies) are
-// carried out. A slice is a budget of work, after which Raft gets a turn. A drill tests an operator procedure on
-// private machines. A hosted state machine is one that a user of the library defines.
+// The registry of the properties that the simulator checks. docs/simulator/plans.md lists them.
 
 #ifndef LOCKSTEP_SIM_BASE_PROPERTY_H_
 #define LOCKSTEP_SIM_BASE_PROPERTY_H_

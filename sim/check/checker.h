@@ -1,6 +1,5 @@
-// A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge, which
-// tracks the committed log and the reference model, sees each step before the checkers do. In a step, a replica handles
-// inputs, and its effects (messages, writes, replies) are carried out.
+// A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge sees
+// each step before the checkers do.
 
 #ifndef LOCKSTEP_SIM_CHECK_CHECKER_H_
 #define LOCKSTEP_SIM_CHECK_CHECKER_H_
@@ -114,11 +113,11 @@ bool HasEvent(const Effects& effects, raft::Event::Kind kind);
 bool IsLive(const raft::Node& leader, NodeId member);
 // Whether the message is for this node of this cluster.
 bool IsAddressedTo(const SimNode& node, const raft::Message& message);
-// Whether the sender was removed, or has a different incarnation (ID of its files) than the member.
+// Whether the sender was removed, or has a different incarnation than the member.
 bool IsRemovedOrReplaced(const SimNode& node, const raft::Message& message);
 // Whether IsRemovedOrReplaced(), or either end belongs to another cluster, or the node is waiting to bootstrap.
 bool IsForeign(const SimNode& node, const raft::Message& message);
-// Whether the sender lacks the cluster's origin (its unique ID), which is committed here. Such a candidate cannot win.
+// Whether the sender lacks the cluster's origin, which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);
 

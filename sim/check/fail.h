@@ -1,4 +1,4 @@
-// Helpers that build the text and the evidence of a Violation, the exception for a broken property.
+// Helpers that build the text and the evidence of a Violation.
 
 #ifndef LOCKSTEP_SIM_CHECK_FAIL_H_
 #define LOCKSTEP_SIM_CHECK_FAIL_H_

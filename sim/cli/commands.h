@@ -1,6 +1,5 @@
 // The commands of lockstep-sim and of the simulators built for applications. Every int result is an ExitCode
-// (sim/hunt/hunt.h). `program` is the name by which the user invoked this executable. A plan lists the settings, faults
-// and client operations of one simulated run. Shrinking reduces a failing plan while it still fails.
+// (sim/hunt/hunt.h). `program` is the name by which the user invoked this executable.
 
 #ifndef LOCKSTEP_SIM_CLI_COMMANDS_H_
 #define LOCKSTEP_SIM_CLI_COMMANDS_H_
@@ -97,7 +96,7 @@ int ShrinkAndReport(const ShrinkCommand& command, const std::string& program);
 
 namespace explore {
 
-// An exhaustive search of Raft's states. A scope is a named starting state with bounds.
+// An exhaustive search of Raft's states.
 struct ExploreCommand {
   std::vector<std::string> scopes;  // empty: all
   bool list = false;                // prints the scopes and their bounds

@@ -1,4 +1,4 @@
-// bbolt databases in memory, for unit tests and drills (simulated operator procedures).
+// bbolt databases in memory, for unit tests and drills.
 
 #ifndef LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_
 #define LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_

@@ -1,6 +1,5 @@
-// A private cluster for drills (self-contained tests of operator procedures) that need running nodes. It has machines,
-// a reliable network, a client and its own virtual time, which advances while the drill waits or calls. It does not
-// affect the main simulated cluster.
+// A private cluster for drills that need running nodes. It has machines, a reliable network, a client and its own
+// virtual time, which advances while the drill waits or calls. It does not affect the main simulated cluster.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
 #define LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_

@@ -1,5 +1,5 @@
-// The base class of drills (self-contained tests of operator procedures) that run offline commands and start a node. It
-// has a private disk and no network, and does not affect the simulated cluster.
+// The base class of drills that run offline commands and start a node. It has a private disk and no network, and does
+// not affect the simulated cluster.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
 #define LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_

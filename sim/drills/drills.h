@@ -1,6 +1,5 @@
 // A drill is a self-contained test of an operator procedure, such as a restore. It runs on private machines and does
-// not affect the simulated cluster. Every function throws Violation if a check fails. The Judge tracks what the cluster
-// has committed.
+// not affect the simulated cluster. Every function throws Violation if a check fails.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILLS_H_
 #define LOCKSTEP_SIM_DRILLS_DRILLS_H_

@@ -418,8 +418,8 @@ class RestoreDrill : public DrillMachine {
     }
   }
 
-  // Members reject each other unless their origins (cluster UUIDs) are equal. The origin must depend only on the data,
-  // not on the member or on the file's other bytes.
+  // Members reject each other unless their origins are equal. The origin must depend only on the data, not on the
+  // member or on the file's other bytes.
   void CompareOrigins(server::bolt::Buckets buckets, Origin origin) {
     const bool differs = random().Chance(1, 2);
     buckets[etcd_files::kMembersBucket]["a member"] = "of the old cluster";

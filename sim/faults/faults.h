@@ -1,7 +1,5 @@
 // The table of fault kinds. Each row gives the name, the fields of Fault that the kind uses, how plans generate it, and
-// how it begins and ends. To add a kind, add a FaultKind and a row in the file of its subject. A plan lists the
-// settings, faults and client operations of one simulated run. In the liveness phase, after the faults, a healthy
-// quorum must serve every request.
+// how it begins and ends. To add a kind, add a FaultKind and a row in the file of its subject.
 
 #ifndef LOCKSTEP_SIM_FAULTS_FAULTS_H_
 #define LOCKSTEP_SIM_FAULTS_FAULTS_H_

@@ -1,6 +1,5 @@
 // The fault injector. Begins and ends faults as the table in faults.h specifies, crashes nodes, and restarts them as a
-// supervisor would. A plan lists the settings, faults and client operations of one simulated run. The Judge tracks what
-// the cluster has committed. `story` is the namespace of trace events.
+// supervisor would.
 
 #ifndef LOCKSTEP_SIM_FAULTS_NEMESIS_H_
 #define LOCKSTEP_SIM_FAULTS_NEMESIS_H_
@@ -149,7 +148,7 @@ class Nemesis {
   bool healed_ = false;
 };
 
-// Delays faults until a probe (a counter of a rare state) fires, so that they hit brief or one-time states.
+// Delays faults until a probe fires, so that they hit brief or one-time states.
 // Listens to all nodes, to know which one fired a probe.
 class Triggers : public NodeListener {
  public:

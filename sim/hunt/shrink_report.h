@@ -1,5 +1,4 @@
-// Formats the result of shrinking as a summary, as a plan and as JSON. A plan lists the settings, faults and client
-// operations of one simulated run. Shrinking reduces a failing plan while it still fails.
+// Formats the result of shrinking as a summary, as a plan and as JSON.
 
 #ifndef LOCKSTEP_SIM_HUNT_SHRINK_REPORT_H_
 #define LOCKSTEP_SIM_HUNT_SHRINK_REPORT_H_

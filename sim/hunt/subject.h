@@ -1,5 +1,4 @@
-// Helpers for the system under test: the store itself (a null application), or a user's application. A plan lists the
-// settings, faults and client operations of one simulated run.
+// Helpers for the system under test: the store itself (a null application), or a user's application.
 
 #ifndef LOCKSTEP_SIM_HUNT_SUBJECT_H_
 #define LOCKSTEP_SIM_HUNT_SUBJECT_H_

@@ -1,5 +1,5 @@
 // Simulates server::Driver: the inbox and the threads around the ReplicaLoop. It reports each step to the machine's
-// listeners. In a step, a replica handles inputs, and its effects (messages, writes, replies) are carried out.
+// listeners.
 
 #ifndef LOCKSTEP_SIM_MACHINE_DRIVER_H_
 #define LOCKSTEP_SIM_MACHINE_DRIVER_H_
@@ -20,8 +20,7 @@ namespace lockstep::sim {
 
 class SimDriver final : public server::ReplicaLoop {
  public:
-  // `thread_switch` is the time from a network thread to the core thread, which runs the replica. `machine` must
-  // outlive this.
+  // `thread_switch` is the time from a network thread to the core thread. `machine` must outlive this.
   SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
             const server::AdmissionLimits& limits, Duration thread_switch,
             std::uint64_t value_file_bytes_min);
@@ -69,8 +68,7 @@ class SimDriver final : public server::ReplicaLoop {
     const sim::Disk& disk_;
   };
 
-  // These pass inputs to the replica's loop. `caller` would permit running it inline, and is ignored. A Control is a
-  // status or checkpoint query, a watch input, or a report of corruption.
+  // These pass inputs to the replica's loop. `caller` would permit running it inline, and is ignored.
   void Enqueue(std::vector<ClientRequest> requests, Execution caller) override;
   void Enqueue(Control control) override;
   void SwitchThreads(std::vector<Input> inputs);
@@ -90,7 +88,7 @@ class SimDriver final : public server::ReplicaLoop {
   void WriteLogGroup();
   void QueueStateJob(storage::StateJob job) override;
   void BeginStateJob();
-  // `summary` is state.db's metadata (applied index, digest) after the job, or nullopt if the job changes no data.
+  // `summary` is state.db's metadata after the job, or nullopt if the job changes no data.
   void DoStateJob(const std::optional<kv::Summary>& summary);
   void LoadValues(std::vector<ValuesWanted> wanted) override;
   // `loader` is the index of a simulated thread that reads values from state.db.

@@ -1,5 +1,5 @@
 // A member of the simulated cluster. It runs on a Machine, starts as lockstepd does, and exchanges Raft's messages
-// through the Network by node ID. A spare is a machine that is not an initial member.
+// through the Network by node ID.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_H_

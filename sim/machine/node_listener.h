@@ -1,6 +1,5 @@
 // The callbacks through which a simulated node reports its events to the trace recorder, the checkers and the coverage
-// probes. A listener cannot change the node. In a step, a replica handles inputs, and its effects (messages, writes,
-// replies) are carried out.
+// probes. A listener cannot change the node.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_

@@ -1,5 +1,4 @@
-// The settings that lockstepd would get from its flags on each simulated machine. A spare is a machine that is not an
-// initial member.
+// The settings that lockstepd would get from its flags on each simulated machine.
 
 #ifndef LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_
 #define LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_

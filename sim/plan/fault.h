@@ -1,5 +1,4 @@
-// A fault in a plan: its kind, start time, target, duration and magnitude. A plan lists the settings, faults and client
-// operations of one simulated run. A probe counts how often a rare state is reached.
+// A fault in a plan: its kind, start time, target, duration and magnitude.
 
 #ifndef LOCKSTEP_SIM_PLAN_FAULT_H_
 #define LOCKSTEP_SIM_PLAN_FAULT_H_

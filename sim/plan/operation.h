@@ -1,5 +1,4 @@
-// A client operation in a plan: its time, client, action and keys. A plan lists the settings, faults and client
-// operations of one simulated run.
+// A client operation in a plan: its time, client, action and keys.
 
 #ifndef LOCKSTEP_SIM_PLAN_OPERATION_H_
 #define LOCKSTEP_SIM_PLAN_OPERATION_H_

@@ -1,6 +1,5 @@
 // A plan describes one run: the cluster, its settings, and every fault and client operation with its time. It is
-// generated from a seed (sim/plan/generate) or parsed (sim/plan/format), and executed by a World. A script is a
-// simulated client's routine that sends requests and checks the responses.
+// generated from a seed (sim/plan/generate) or parsed (sim/plan/format), and executed by a World.
 
 #ifndef LOCKSTEP_SIM_PLAN_PLAN_H_
 #define LOCKSTEP_SIM_PLAN_PLAN_H_

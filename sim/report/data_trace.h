@@ -1,5 +1,4 @@
-// Builds the trace events for the execution of committed entries and for watches. TraceRecorder records them. `story`
-// is the namespace of trace events. The Reference is a model that executes the committed log.
+// Builds the trace events for the execution of committed entries and for watches. TraceRecorder records them.
 
 #ifndef LOCKSTEP_SIM_REPORT_DATA_TRACE_H_
 #define LOCKSTEP_SIM_REPORT_DATA_TRACE_H_

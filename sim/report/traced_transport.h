@@ -1,5 +1,5 @@
 // Records the gRPC calls of a simulated process in the trace: the start and end of each call, and a note for each
-// message on a stream. `story` is the namespace of trace events.
+// message on a stream.
 
 #ifndef LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_
 #define LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_

@@ -1,7 +1,5 @@
 // The table of client actions. Each row gives the name, the number of keys, and how to build the request and record the
-// response. To add an action, add a ClientAction, a row in its workload's file, and code in sim/plan/generate. A plan
-// lists the settings, faults and client operations of one simulated run. The history is the record of operations that
-// is checked for linearizability.
+// response. To add an action, add a ClientAction, a row in its workload's file, and code in sim/plan/generate.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_
 #define LOCKSTEP_SIM_WORKLOAD_ACTIONS_H_

@@ -2,8 +2,7 @@
 // sessions, give up, and record a history for the linearizability check.
 //
 // A client with a session has up to Settings::in_flight_max operations in flight, as net::Client has. It acknowledges
-// the responses below the first of them. With more than one, it sometimes closes a session that is in use. In the
-// liveness phase, after the faults, a healthy quorum must serve every request.
+// the responses below the first of them. With more than one, it sometimes closes a session that is in use.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_CLIENT_H_

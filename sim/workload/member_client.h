@@ -1,6 +1,6 @@
 // Sends an operator's requests to lockstep.v1.Cluster and etcd's Cluster service, and checks the responses
 // (sim/check/membership/member_responses.h). Each function blocks, and retries at one running machine after another
-// until it gets a definite response or `should_retry()` is false. The Judge tracks what the cluster has committed.
+// until it gets a definite response or `should_retry()` is false.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_

@@ -2,8 +2,7 @@
 // concurrently with the workload. It also runs the cluster's name server.
 //
 // Tasks run one at a time, so that spare machines get their IDs in order. A task times out, unless it adds or moves a
-// machine: that may already have taken effect. A spare is a machine that is not an initial member. The Judge tracks
-// what the cluster has committed.
+// machine: that may already have taken effect.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
 #define LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_

@@ -1,7 +1,5 @@
-// A user of the cluster's gRPC APIs. It runs one script (a workload routine) as a task of its client's process: it
-// sends requests to the real services, and checks each response against the committed data. A script must set its own
-// deadlines. A plan lists the settings, faults and client operations of one simulated run. The Judge tracks what the
-// cluster has committed. In the liveness phase, after the faults, a healthy quorum must serve every request.
+// A user of the cluster's gRPC APIs. It runs one script as a task of its client's process: it sends requests to the
+// real services, and checks each response against the committed data. A script must set its own deadlines.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USER_H_
 #define LOCKSTEP_SIM_WORKLOAD_USER_H_

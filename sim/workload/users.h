@@ -1,5 +1,4 @@
-// Runs the workload scripts. Each simulated client has a process, in which each script runs as a User (user.h). A
-// script is a simulated client's routine that sends requests and checks the responses.
+// Runs the workload scripts. Each simulated client has a process, in which each script runs as a User (user.h).
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_USERS_H_
 #define LOCKSTEP_SIM_WORKLOAD_USERS_H_

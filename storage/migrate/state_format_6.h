@@ -1,6 +1,6 @@
 // state.db in format 6, of release 0.2. The contents of its blocks are in a plain file, state.db-blocks.
 //
-// LAYOUT  The metadata table `summary` and the two sides (sets of tables, _a and _b) are as in the current format.
+// LAYOUT  The metadata table `summary` and the two sides are as in the current format.
 //   placed_a        one row per block
 //     id              INTEGER  the ID of the block's first row, with its highest bit flipped
 //     place, bytes    INTEGER  the content's offset and size, at a multiple of 4096: the rows by ID, ascending,

@@ -1,6 +1,4 @@
-// Migrates state.db from the formats of earlier releases when a node starts. The file has two sets of tables, called
-// sides: one for the data, and one for an incoming snapshot. A row is one stored record of the replicated state. The
-// summary has the state's applied index, revision and digest.
+// Migrates state.db from the formats of earlier releases when a node starts.
 
 #ifndef LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_
 #define LOCKSTEP_STORAGE_MIGRATE_STATE_MIGRATION_H_

@@ -13,8 +13,8 @@
 
 namespace lockstep::storage {
 
-// Encodes one chunk. `image` has the whole state's metadata, but only this chunk's rows (stored records). `offset` is
-// the ID of the row before them, or 0. `last` means that no rows follow. REQUIRES: there are rows, or `last`.
+// Encodes one chunk. `image` has the whole state's metadata, but only this chunk's rows. `offset` is the ID of the row
+// before them, or 0. `last` means that no rows follow. REQUIRES: there are rows, or `last`.
 raft::SnapshotPart PackChunk(const kv::Image& image, std::uint64_t offset, bool last);
 // The inverse of PackChunk(). Returns nullopt and sets `error` if the chunk is corrupt.
 std::optional<kv::Image> UnpackChunk(const raft::SnapshotPart& part, std::string* error);

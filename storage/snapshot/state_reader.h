@@ -1,6 +1,5 @@
 // Iterates over a consistent view of state.db while the node keeps writing. SQLite's write-ahead log grows for as long
-// as the reader exists. A row is one stored record of the replicated state. The summary has the state's applied index,
-// revision and digest.
+// as the reader exists.
 
 #ifndef LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_
 #define LOCKSTEP_STORAGE_SNAPSHOT_STATE_READER_H_

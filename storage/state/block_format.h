@@ -1,5 +1,5 @@
-// Stores the rows (records of the replicated state) of state.db in blocks. Values are compressed, and kept apart from
-// the index, so that a start need not read them. A row without its value is called a head.
+// Stores the rows of state.db in blocks. Values are compressed, and kept apart from the index, so that a start need not
+// read them. A row without its value is called a head.
 //
 // LAYOUT of each side (a set of tables, _a or _b: one has the data, the other an incoming snapshot). Numbers within
 // blobs are little-endian.

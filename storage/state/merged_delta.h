@@ -1,5 +1,4 @@
-// Merges the deltas of a checkpoint, which the core collects in several steps. A delta lists the rows (stored records)
-// that were added, changed and removed.
+// Merges the deltas of a checkpoint, which the core collects in several steps.
 
 #ifndef LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_
 #define LOCKSTEP_STORAGE_STATE_MERGED_DELTA_H_

@@ -1,5 +1,5 @@
-// Writes the rows (records of the replicated state) of state.db in blocks (storage/state/block_format.h). The cost of a
-// checkpoint is proportional to its changes: new rows fill new blocks, and deleting a row sets one bit.
+// Writes the rows of state.db in blocks (storage/state/block_format.h). The cost of a checkpoint is proportional to its
+// changes: new rows fill new blocks, and deleting a row sets one bit.
 //
 // INVARIANTS
 //   (1) The rows of a block have lower IDs than those of the next block.

@@ -1,5 +1,5 @@
 // Turns a replica's effects on state.db into jobs that run sequentially. The server and the simulator share this code,
-// so both run the jobs in the same order. A "part" is a snapshot chunk.
+// so both run the jobs in the same order.
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_JOBS_H_

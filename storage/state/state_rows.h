@@ -1,6 +1,4 @@
-// Reads the rows of one side (set of tables) of state.db in ID order (storage/state/block_format.h). A row is one
-// stored record of the replicated state. The summary is the file's metadata, such as the applied index and the row
-// count. There are two sides: one has the data, and the other receives an incoming snapshot.
+// Reads the rows of one side of state.db in ID order (storage/state/block_format.h).
 
 #ifndef LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_
 #define LOCKSTEP_STORAGE_STATE_STATE_ROWS_H_

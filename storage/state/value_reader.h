@@ -21,7 +21,7 @@ class ValueReader {
   explicit ValueReader(const Connection& connection,
                        const std::shared_ptr<ValueFileReaders>& readers = nullptr);
 
-  // Returns the values of `rows` (stored versions of keys), whose IDs must ascend. The value of a missing row is empty.
+  // Returns the values of `rows`, whose IDs must ascend. The value of a missing row is empty.
   // A value that was stored as a frame of its own is returned as that frame, which is shorter than the value.
   absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
 
@@ -30,7 +30,7 @@ class ValueReader {
 
   const Connection& connection_;
   Statement select_side_;
-  // The file has two sets of tables, called sides; select_side_ finds the one that holds the data.
+  // select_side_ finds the side that holds the data.
   BlockCursor a_;
   BlockCursor b_;
 };

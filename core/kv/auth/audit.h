@@ -1,5 +1,4 @@
-// Builds the audit log's records for applied commands. A Task is a coroutine that pauses when its Work, a budget, runs
-// out or values must be loaded.
+// Builds the audit log's records for applied commands.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUDIT_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUDIT_H_

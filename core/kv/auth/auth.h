@@ -1,6 +1,4 @@
 // Users, roles, simple tokens and alarms, with etcd's semantics. core/kv/auth/authorize.h checks requests against them.
-// A simple token is a random string, as opposed to a JWT. A row is one stored record of the replicated state. A delta
-// holds the changed rows for the next checkpoint (a write of the applied state to state.db).
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_H_
@@ -57,8 +55,7 @@ class KeySet {
 
 class Auth {
  public:
-  // Loads stored rows. Returns nullopt and sets `error` if they are inconsistent with each other or with `summary`, the
-  // state's applied index and time.
+  // Loads stored rows. Returns nullopt and sets `error` if they are inconsistent with each other or with `summary`.
   static std::optional<Auth> FromRows(const Summary& summary, const AuthRows& rows,
                                       std::string* error);
 

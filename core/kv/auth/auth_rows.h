@@ -1,5 +1,5 @@
-// The rows (stored records) of users, roles, tokens and alarms (core/kv/format/tables.h). A row's `number` is the index
-// of the log entry that created it.
+// The rows of users, roles, tokens and alarms (core/kv/format/tables.h). A row's `number` is the index of the log entry
+// that created it.
 
 #ifndef LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_
 #define LOCKSTEP_CORE_KV_AUTH_AUTH_ROWS_H_

@@ -99,8 +99,7 @@ const InvocationView* InvocationOf(const CommandView& command);
 // `command` must outlive the view.
 CommandView ViewOf(const Command& command);
 
-// Returns true if the command can grow the data. Sessions (which deduplicate retries) do not count: their size is
-// bounded, and deletes need them.
+// Returns true if the command can grow the data. Sessions do not count: their size is bounded, and deletes need them.
 bool AddsData(const CommandView& command);
 
 }  // namespace lockstep::kv

@@ -1,7 +1,6 @@
 // A large value is compressed once, by the member that receives the request. The log entry, the value cache and the
-// disk of every member then hold that frame, and only a read decompresses it. Digests (hashes of the data), quotas and
-// limits stay those of the plain value, so the entry also carries its size and its hash (CompressedValue in
-// core/kv/command.proto).
+// disk of every member then hold that frame, and only a read decompresses it. Digests, quotas and limits stay those of
+// the plain value, so the entry also carries its size and its hash (CompressedValue in core/kv/command.proto).
 
 #ifndef LOCKSTEP_CORE_KV_COMMAND_COMPRESSED_VALUE_H_
 #define LOCKSTEP_CORE_KV_COMMAND_COMPRESSED_VALUE_H_
@@ -13,7 +12,7 @@
 
 namespace lockstep::kv {
 
-// Smaller values compress much better together, in a checkpoint (a write of the applied state to state.db).
+// Smaller values compress much better together, in a checkpoint.
 inline constexpr std::uint64_t kCompressedBytesMin = 1024;
 
 // Sets Put::compressed for the values of at least `bytes_min` that shrink by an eighth or more, except in nested

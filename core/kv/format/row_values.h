@@ -1,5 +1,5 @@
 // Separates the row of a key from its value, and joins them again. Storage keeps the two apart, so that a start
-// reads the index without the values. A row is one stored record of the replicated state. Its digest is its hash.
+// reads the index without the values.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_
 #define LOCKSTEP_CORE_KV_FORMAT_ROW_VALUES_H_

@@ -1,6 +1,4 @@
 // Holds the encoded rows of tables that change rarely, and tracks their digest and the changes for the next checkpoint.
-// A row is one stored record of the replicated state. A digest is a hash by which replicas compare their data. A
-// checkpoint writes the applied changes to state.db.
 
 #ifndef LOCKSTEP_CORE_KV_FORMAT_SMALL_ROWS_H_
 #define LOCKSTEP_CORE_KV_FORMAT_SMALL_ROWS_H_

@@ -1,10 +1,8 @@
-// The IDs and contents of the rows (stored records) of each table of the state. Both are formats on disk and
-// between nodes. A session deduplicates a client's retries. A digest is a hash by which replicas compare their data.
+// The IDs and contents of the rows of each table of the state. Both are formats on disk and between nodes.
 //
-// IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
-// second) above 16 bits of `sub`, the change's position in that revision. Later puts have higher IDs, so
-// that a checkpoint (a write of the applied state to state.db) adds keys only after the stored ones. For all other
-// tables the bit is 1; 7 bits of Table and 56 bits of number follow.
+// IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a second) above 16 bits of
+// `sub`, the change's position in that revision. Later puts have higher IDs, so that a checkpoint adds keys only after
+// the stored ones. For all other tables the bit is 1; 7 bits of Table and 56 bits of number follow.
 //
 // CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
 // much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay

@@ -1,9 +1,8 @@
 // Runs a user-defined StateMachine (core/state_machine.h) on the store.
 //
-// Its rows (the records that it saves) are keys, and a command's changes are one revision. So checkpoints (writes to
-// state.db), snapshots, digests (hashes of the data), backups, watches and the quota need not know of it. The instance
-// is only a cache of the rows: it is loaded when it is first needed, and discarded whenever it may differ from them. A
-// Task is a coroutine that pauses when its Work, a budget, runs out or values must be loaded.
+// Its rows are keys, and a command's changes are one revision. So checkpoints, snapshots, digests, backups, watches and
+// the quota need not know of it. The instance is only a cache of the rows: it is loaded when it is first needed, and
+// discarded whenever it may differ from them.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_HOSTED_MACHINE_H_
@@ -22,9 +21,9 @@
 
 namespace lockstep::kv {
 
-// The marker key records which user-defined state machine owns rows (the keys that hold its data) in a store. It is
-// written with the first row, so snapshots and backups carry it. A program without that state machine must not serve
-// the store, because it would let clients change the rows.
+// The marker key records which user-defined state machine owns rows in a store. It is written with the first row, so
+// snapshots and backups carry it. A program without that state machine must not serve the store, because it would let
+// clients change the rows.
 // The name of the state machine follows the prefix, and the value is empty. No client can put such a key.
 inline constexpr std::string_view kMarkerPrefix = "lockstep/.state-machine/";
 inline constexpr std::string_view kMarkersEnd = "lockstep/.state-machine0";

@@ -1,5 +1,4 @@
-// Builds the initial state of a recovered cluster from the data of the old one. An Image is a whole state, as rows
-// (stored records). A session deduplicates a client's retries. A digest is a hash by which replicas compare their data.
+// Builds the initial state of a recovered cluster from the data of the old one.
 
 #ifndef LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_
 #define LOCKSTEP_CORE_KV_MACHINE_RECOVERED_STATE_H_

@@ -1,9 +1,8 @@
 // The MVCC index: all keys, with every version that is not compacted.
 //
-// Each put and each delete adds a version, which is stored as a row (a record) with the ID (revision << 16) + position
-// in that revision. The row records its carry, position >> 16, so that the revision can be recovered; later revisions
-// skip the IDs that a carry has used. A delta holds the changed rows for a checkpoint (a write of the applied state to
-// state.db). A digest is a hash by which replicas compare their data.
+// Each put and each delete adds a version, which is stored as a row with the ID (revision << 16) + position in that
+// revision. The row records its carry, position >> 16, so that the revision can be recovered; later revisions skip the
+// IDs that a carry has used.
 //
 // Compact() sets the oldest readable revision, and Sweep() erases older versions incrementally. Its progress depends
 // only on the calls, so replicas that apply the same log hold the same versions. Until KeepHistory() is called, as in
@@ -75,8 +74,7 @@ class History {
   std::size_t Sweep(std::size_t versions);
   bool is_sweeping() const { return sweep_ != 0; }
 
-  // ---- Reading. Returned pointers are valid until the next change or Sweep(). A Task is a coroutine, which pauses
-  // when it has used up the budget in its Work.
+  // ---- Reading. Returned pointers are valid until the next change or Sweep().
 
   // Returns the key's current version, or null if the key does not exist.
   const Version* Find(std::string_view key) const { return Find(HashedKey{key}); }

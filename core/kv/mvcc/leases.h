@@ -1,6 +1,5 @@
-// Leases and their attached keys. Leases expire by cluster time, the timestamps of log entries, so all replicas expire
-// a lease at the same entry. Each lease is stored as a row (a record), whose number is the index of the entry that
-// granted it. A delta holds the changed rows for the next checkpoint (a write of the applied state to state.db).
+// Leases and their attached keys. Leases expire by cluster time, so all replicas expire a lease at the same entry. Each
+// lease is stored as a row, whose number is the index of the entry that granted it.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_LEASES_H_
 #define LOCKSTEP_CORE_KV_MVCC_LEASES_H_
@@ -35,7 +34,7 @@ class Leases {
   Leases& operator=(const Leases&) = delete;
 
   // Loads stored rows, sorted by number; the caller then attaches the keys. Returns nullopt and sets `error` if the
-  // rows are inconsistent with each other or with `summary`, the state's applied index and time.
+  // rows are inconsistent with each other or with `summary`.
   static std::optional<Leases> FromRows(const Summary& summary, const std::vector<LeaseRow>& rows,
                                         std::string* error);
 
@@ -75,7 +74,7 @@ class Leases {
   std::vector<LeaseRow> Rows() const;
   // Appends the changes since the last call, or since construction. REQUIRES: no lease has a number above `last`.
   void TakeDelta(Index last, Delta& delta);
-  std::uint64_t digest() const { return digest_; }  // sum of the digests (hashes) of all rows
+  std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
   std::size_t size() const { return leases_.size(); }
 
  private:

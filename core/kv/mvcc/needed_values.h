@@ -1,5 +1,5 @@
-// Cheap estimates, before a transaction runs, of the values that it will need. Values may be only on disk; a Work, the
-// context of an execution, loads them.
+// Cheap estimates, before a transaction runs, of the values that it will need. Values may be only on disk; a Work loads
+// them.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_NEEDED_VALUES_H_
 #define LOCKSTEP_CORE_KV_MVCC_NEEDED_VALUES_H_

@@ -1,5 +1,4 @@
-// Executes a range read, with its filters, sort order and limit. A Task is a coroutine that pauses when its Work, a
-// budget, runs out or values must be loaded.
+// Executes a range read, with its filters, sort order and limit.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_SELECTION_H_
 #define LOCKSTEP_CORE_KV_MVCC_SELECTION_H_

@@ -1,9 +1,9 @@
 // The values of keys that are in memory. All others are only in state.db, and are loaded when they are needed
 // (core/kv/mvcc/work.h).
 //
-// A new value stays until a checkpoint (a write of the applied state to state.db) has stored it. Stored values are
-// evicted first in, first out, with a second chance for those that were read. Once a quarter of the cache is used, a
-// value is also evicted when its successor is stored, since only lagging watches and reads of old revisions need it.
+// A new value stays until a checkpoint has stored it. Stored values are evicted first in, first out, with a second
+// chance for those that were read. Once a quarter of the cache is used, a value is also evicted when its successor is
+// stored, since only lagging watches and reads of old revisions need it.
 // What is cached is not part of the replicated state.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_VALUE_CACHE_H_

@@ -1,6 +1,6 @@
 // An arena for the versions of all keys, in write order. Their values are in the ValueCache, or only on disk. Each
 // version is stored as a row, whose ID packs its revision and its position in that revision. The carry is the part of a
-// very large position that overflows into the revision's bits. A row is a stored record, and its digest is its hash.
+// very large position that overflows into the revision's bits.
 //
 // Versions are allocated in segments of 256 KiB. Erasing one leaves a hole. Defragment() moves the remaining versions
 // out of a sparse segment and frees it, so that memory stays proportional to the data.

@@ -1,8 +1,7 @@
 // The context of one read, log entry or watch response while it is computed.
 //
-// The computation is a coroutine (Task). It pauses when it has used up its slice, a budget of work units; when it needs
-// values that are only on disk; and before large allocations. Its owner resumes it. No result depends on the pauses. A
-// row ID identifies a stored version of a key.
+// The computation is a coroutine (Task). It pauses when it has used up its slice; when it needs values that are only on
+// disk; and before large allocations. Its owner resumes it. No result depends on the pauses.
 
 #ifndef LOCKSTEP_CORE_KV_MVCC_WORK_H_
 #define LOCKSTEP_CORE_KV_MVCC_WORK_H_

@@ -1,7 +1,7 @@
-// Wraps all methods of a port (a listener and its thread), and resolves each call's credentials. The replica checks
-// them with every request. For a method that submits no request, the guard has the replica authorize the call first.
+// Wraps all methods of a port, and resolves each call's credentials. The replica checks them with every request. For a
+// method that submits no request, the guard has the replica authorize the call first.
 //
-// While another cluster claims the node's address (lists it as that of its own member), only diagnostics are served.
+// While another cluster claims the node's address, only diagnostics are served.
 //
 // The guard also sends etcd's clients to another member: those that require a leader (Go's WithRequireLeader()) while
 // this member has none, and those whose streams need new entries while its disk is stalled.

@@ -1,5 +1,5 @@
 // All services of a running node and its background tasks, as lockstepd and the simulator both assemble
-// them. The owner provides the ports (listeners, each with a thread) that carry the methods.
+// them. The owner provides the ports that carry the methods.
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_

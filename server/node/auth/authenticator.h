@@ -1,5 +1,4 @@
-// Turns the metadata of a call into credentials, and renews the simple tokens that are in use. A simple token is a
-// random string that the cluster stores, as opposed to a signed JWT.
+// Turns the metadata of a call into credentials, and renews the simple tokens that are in use.
 
 #ifndef LOCKSTEP_SERVER_NODE_AUTH_AUTHENTICATOR_H_
 #define LOCKSTEP_SERVER_NODE_AUTH_AUTHENTICATOR_H_

@@ -1,8 +1,7 @@
 // Streams the data of a running node as an etcd database, for Maintenance.Snapshot and for scheduled backups.
 //
-// The data comes from a read transaction on state.db, the node's key-value database, so it needs no copy on disk. But
-// the transaction pins SQLite's write-ahead log, which grows with every concurrent write. The snapshot is aborted
-// before that fills the disk.
+// The data comes from a read transaction on state.db, so it needs no copy on disk. But the transaction pins SQLite's
+// write-ahead log, which grows with every concurrent write. The snapshot is aborted before that fills the disk.
 
 #ifndef LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_
 #define LOCKSTEP_SERVER_NODE_BACKUP_NODE_SNAPSHOT_H_

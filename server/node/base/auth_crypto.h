@@ -31,7 +31,7 @@ class AuthCrypto {
   // Returns `count` letters from a cryptographically secure generator.
   virtual std::string RandomLetters(std::size_t count) = 0;
 
-  // Whether logins get a JWT instead of a simple token (a random string that the cluster stores).
+  // Whether logins get a JWT instead of a simple token.
   virtual bool uses_jwt() const = 0;
   // REQUIRES: uses_jwt().
   virtual absl::StatusOr<std::string> SignJwt(const std::string& user, std::uint64_t revision) = 0;

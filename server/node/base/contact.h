@@ -1,7 +1,7 @@
 // Parses URLs, and a member's name and client URLs as the member list stores them (raft::Member::client_address).
 //
 // The field is HOST:PORT for a member that was started with Lockstep's flags, and NAME=URL,URL, with any number of
-// URLs, for one that was started in etcd mode (`lockstepd etcd`, which takes etcd's flags).
+// URLs, for one that was started in etcd mode.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_CONTACT_H_
 #define LOCKSTEP_SERVER_NODE_BASE_CONTACT_H_

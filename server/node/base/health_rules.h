@@ -20,8 +20,7 @@ inline constexpr Duration kStalledLogSync = Seconds(5);
 inline constexpr Duration kCertificateWarning = Seconds(2'592'000);  // 30 days
 inline constexpr int kBackupOverdueAfterIntervals = 2;
 
-// In all releases, the entry of StatusResponse.troubles (a node's diagnostics) that reports a missing leader has this
-// prefix.
+// In all releases, the entry of StatusResponse.troubles that reports a missing leader has this prefix.
 inline constexpr char kNoLeaderPrefix[] = "no leader: ";
 
 // A reason why a member is not healthy. Lack of space is none: the member must stay in service for reads and deletes.

@@ -1,7 +1,7 @@
 // A node's settings, from its flags and its configuration file.
 //
-// The settings of the core (Raft and the key-value state) and their defaults are in ReplicaConfig (Settings::core). The
-// names, limits and help texts of all settings are in server/shell/config/table.cc.
+// The settings of the core and their defaults are in ReplicaConfig (Settings::core). The names, limits and help texts
+// of all settings are in server/shell/config/table.cc.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_SETTINGS_H_
 #define LOCKSTEP_SERVER_NODE_BASE_SETTINGS_H_
@@ -181,7 +181,7 @@ struct Settings {
   // The addresses at which peers and clients reach this node. REQUIRES: Check(*this) is OK.
   Address advertised_peer_address() const;
   Address advertised_client_address() const;
-  ReplicaConfig replica() const;  // without the incarnation, the random ID in the node's files
+  ReplicaConfig replica() const;  // without the incarnation
   raft::Membership initial_membership() const;
 };
 

@@ -1,5 +1,5 @@
-// The file `join` in a data directory records the node's progress in joining, bootstrapping or repairing itself
-// (rejoining under a new ID after corruption), so that a start can resume after a crash.
+// The file `join` in a data directory records the node's progress in joining, bootstrapping or repairing itself, so
+// that a start can resume after a crash.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_JOIN_RECORD_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_JOIN_RECORD_H_

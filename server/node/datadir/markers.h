@@ -18,9 +18,9 @@
 
 namespace lockstep::server {
 
-// The file `clean-stop` in the data directory records how far a stopped node had applied its log, if
-// the log goes beyond the last checkpoint (the state stored in state.db). With the file, the next process can serve
-// that state without a leader. Without it, the node starts as after a crash.
+// The file `clean-stop` in the data directory records how far a stopped node had applied its log, if the log goes
+// beyond the last checkpoint. With the file, the next process can serve that state without a leader. Without it, the
+// node starts as after a crash.
 
 // Writes the record, and stamps member/ (member_directory.h). REQUIRES: `replica` gets no more input.
 absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
@@ -51,8 +51,7 @@ inline void MarkSuspectOrLog(FileSystem& files, const std::filesystem::path& dat
 }
 
 // The marker file `diverged` records that the node's data differs from that of the other members, although its files
-// are intact. The files count as corrupt from then on, and a repair (a rebuild from peers) moves the marker aside with
-// them.
+// are intact. The files count as corrupt from then on, and a repair moves the marker aside with them.
 
 inline constexpr char kDivergedName[] = "diverged";
 

@@ -1,5 +1,5 @@
 // Exports state.db as a database that etcd can start from: all keys with their retained history, and all leases, users
-// and roles. Sessions (Lockstep's records for deduplicating retries), tokens, alarms and members are not exported.
+// and roles. Sessions, tokens, alarms and members are not exported.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_

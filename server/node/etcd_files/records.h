@@ -73,8 +73,7 @@ void Encode(const kv::Permission& permission, authpb::Permission* out);
 // Writes the three auth buckets. Tokens and alarms are not exported.
 absl::Status WriteAuth(kv::AuthRows rows, bolt::Writer& writer);
 
-// Returns no rows (records for state.db) if the database has never had a user or role. A DataLoss error names `file`
-// and the corrupt record.
+// Returns no rows if the database has never had a user or role. A DataLoss error names `file` and the corrupt record.
 absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::string& file);
 
 }  // namespace lockstep::server::etcd_files

@@ -1,7 +1,6 @@
 // Runs the bootstrap protocol (bootstrap_protocol.h) on a machine: polls the other machines, serves its own view,
 // and keeps its state in the file `forming` of the data directory. In that protocol, empty machines agree on a
-// Proposal: the first member list. A view is a machine's identity and protocol state. An incarnation is the random ID
-// of a node's files; new files get a new one.
+// Proposal: the first member list. A view is a machine's identity and protocol state.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_

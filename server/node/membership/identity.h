@@ -1,6 +1,4 @@
-// The rules that determine a node's identity. Bootstrap, join, repair and restore all follow them. A repair is a rejoin
-// under a new ID after corruption; an auto-join is the join of a node that was to bootstrap, but found its cluster
-// running.
+// The rules that determine a node's identity. Bootstrap, join, repair and restore all follow them.
 //
 // A member is one data directory at one peer address, and its cluster's member list records both. A name and its IP
 // address are one peer address (server/node/base/address_matcher.h).

@@ -1,5 +1,4 @@
-// Starts a node: as the member that its data directory names, or after a join, a bootstrap or a repair (a rejoin under
-// a new ID after corruption).
+// Starts a node: as the member that its data directory names, or after a join, a bootstrap or a repair.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_START_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_START_H_

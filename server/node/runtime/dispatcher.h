@@ -1,5 +1,4 @@
-// Connects the services to the replica (Raft and the key-value state): admits requests, and routes responses and watch
-// events back.
+// Connects the services to the replica: admits requests, and routes responses and watch events back.
 //
 // It has two sides. Services call the first from any thread. A subclass queues what they submit, and
 // ReplicaLoop passes it to the second side on the core thread: the thread that owns the Replica.
@@ -166,8 +165,8 @@ class Dispatcher {
   // Whether a linearizable read succeeds within `timeout`, or fails only for overload. Not on the core thread.
   bool CanRead(Duration timeout);
 
-  // Requests a checkpoint (a write to state.db), and calls `done` exactly once: with true on the core thread, when
-  // state.db durably holds all that is applied now, or with false if the node stops first. `done` must not block.
+  // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db durably holds all
+  // that is applied now, or with false if the node stops first. `done` must not block.
   void CheckpointApplied(std::function<void(bool stored)> done) {
     Enqueue(CheckpointQuery{std::move(done)});
   }

@@ -40,7 +40,7 @@ class HealthMonitor {
 
   void CheckLinks();
   void CheckStatus();
-  // On the leader, warns when client sessions (which deduplicate retries) approach their limit.
+  // On the leader, warns when client sessions approach their limit.
   void CheckSessions(const Status& status);
   void LogDiagnostics(const Status& status);
 

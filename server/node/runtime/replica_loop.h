@@ -1,7 +1,5 @@
-// The loop of the core thread, which owns the replica (Raft and the key-value state). It passes inputs to the replica,
-// and carries out its effects: the messages, disk writes and replies that it requests. lockstepd and the simulator both
-// run it. Their subclasses supply the inbox, the clock, the disk and the network. A checkpoint writes the applied
-// changes to state.db.
+// The loop of the core thread, which owns the replica. It passes inputs to the replica, and carries out its effects.
+// lockstepd and the simulator both run it. Their subclasses supply the inbox, the clock, the disk and the network.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_

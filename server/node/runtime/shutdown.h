@@ -17,8 +17,7 @@ namespace lockstep::server {
 // `timeout`.
 void TransferLeadershipBeforeStop(const ServiceContext& node, EventLog& log, Duration timeout);
 
-// Times a graceful shutdown: when a node that admits no more requests writes its last checkpoint (the applied state, to
-// state.db), and when it stops.
+// Times a graceful shutdown: when a node that admits no more requests writes its last checkpoint, and when it stops.
 //
 // Requests in flight get half of the timeout. A checkpoint that is not durable at the timeout is left to the next
 // start.

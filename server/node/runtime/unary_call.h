@@ -1,5 +1,5 @@
 // The path of a unary call in both APIs (etcd's, and the native lockstep.v1), and the tables in which services declare
-// their methods. A port is the listener and thread that carry the calls.
+// their methods.
 //
 // The handler in a method's table entry decodes the request on the port's thread, and submits it with a responder. The
 // reply returns the call to its port, which runs the responder to encode the response.

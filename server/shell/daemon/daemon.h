@@ -7,7 +7,7 @@
 
 namespace lockstep::server {
 
-// Under the name etcd, the program takes etcd's flags. `state_machine`, a user's extension of the store, may be null.
+// Under the name etcd, the program takes etcd's flags. `state_machine` may be null.
 // Returns an ExitCode if no node is started; otherwise it ends the process. REQUIRES: no other thread runs.
 int RunDaemon(int argc, char** argv, const StateMachineType* state_machine);
 

@@ -1,6 +1,5 @@
-// The production driver: carries out a Replica's effects (the messages, writes and replies that it requests) on real
-// threads, disks and the real clock, and decides nothing. It does not use gRPC, so that all of its threads can run
-// under ThreadSanitizer.
+// The production driver: carries out a Replica's effects on real threads, disks and the real clock, and decides
+// nothing. It does not use gRPC, so that all of its threads can run under ThreadSanitizer.
 //
 //   any thread ──▶ inbox ──▶ core thread (owns the Replica) ──┬──▶ log thread: group commit
 //                    ▲                                        ├──▶ state thread: checkpoints,
@@ -11,7 +10,7 @@
 //                    │                                        └──▶ PeerSender: messages
 //                    └──── "write 17 is durable" ◀── log, state and load thread
 //
-// Checkpoints, which store the applied key-value state, have their own thread and file, so they never delay a commit.
+// Checkpoints have their own thread and file, so they never delay a commit.
 // The log thread persists all pending writes together (group commit). The load threads read from state.db the keys'
 // values that are not in memory.
 //

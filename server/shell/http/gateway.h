@@ -1,5 +1,5 @@
 // etcd's API as JSON over HTTP: POST /v3/kv/range with {"key":"Zm9v"}. Each path maps to a gRPC method. In JSON, 64-bit
-// integers are strings, and bytes are base64. "The port's thread" is the I/O thread of the client port's gRPC server.
+// integers are strings, and bytes are base64.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_GATEWAY_H_

@@ -1,5 +1,5 @@
-// An HTTP/1.1 server for pages (read-only endpoints such as /metrics) and for an API (etcd's JSON gateway). One thread
-// serves all connections, and others render the pages. Idle connections time out.
+// An HTTP/1.1 server for pages such as /metrics, and for etcd's JSON gateway. One thread serves all connections, and
+// others render the pages. Idle connections time out.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_

@@ -1,6 +1,5 @@
-// Renders pages, the responses of read-only HTTP endpoints such as /metrics, on two threads: one for health checks that
-// may wait for the cluster, and one for all others. These need no credentials, so each thread is limited to an eighth
-// of a CPU.
+// Renders pages on two threads: one for health checks that may wait for the cluster, and one for all others. These need
+// no credentials, so each thread is limited to an eighth of a CPU.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_

@@ -1,5 +1,4 @@
-// The HTTP health endpoints, with etcd's paths and responses, for load balancers and supervisors. A page is one
-// endpoint's response.
+// The HTTP health endpoints, with etcd's paths and responses, for load balancers and supervisors.
 
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_

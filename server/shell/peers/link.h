@@ -24,7 +24,7 @@ enum class LinkKind : std::uint8_t {
   kSequence,  // ordered messages: appends with entries, snapshot chunks
 };
 
-// Sends the messages of one outbox (a bounded queue) to one peer, and reopens the stream when it breaks. Thread-safe.
+// Sends the messages of one outbox to one peer, and reopens the stream when it breaks. Thread-safe.
 //
 // The link's thread connects, reads, and writes large or delayed batches. The caller writes small messages inline,
 // which saves a wake-up. The thread shares ownership of the link and is not joined, because a DNS lookup cannot be

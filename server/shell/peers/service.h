@@ -42,7 +42,7 @@ class PeerService {
   // Called when a stream opens and when it closes, if its sender has identified itself (net/introduction.h).
   using OnPresence = std::function<void(const net::PeerAddress& peer, bool is_connected)>;
 
-  // Identifies this node on each stream by `self` and `incarnation`, the identity of its data files (0: omitted).
+  // Identifies this node on each stream by `self` and `incarnation` (0: omitted).
   PeerService(
       ClusterId cluster, NodeId self, Sink sink,
       OnPresence on_presence = [](const net::PeerAddress&, bool) {}, Incarnation incarnation = {});

@@ -1,5 +1,4 @@
-// Bounds what clients without credentials can make a port spend. A port is the gRPC server of one listen address; one
-// thread serves all its connections.
+// Bounds what clients without credentials can make a port spend.
 //
 // A connection is anonymous during its TLS handshake and, while the port requires credentials, until it has presented
 // a verified certificate, a valid token or a valid password. For anonymous connections:

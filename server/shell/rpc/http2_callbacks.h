@@ -1,4 +1,4 @@
-// The nghttp2 callbacks of Http2Connection, the server side of a gRPC connection. Internal to its implementation.
+// The nghttp2 callbacks of Http2Connection. Internal to its implementation.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CALLBACKS_H_

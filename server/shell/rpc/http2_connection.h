@@ -1,9 +1,8 @@
 // The server side of gRPC on one HTTP/2 connection, without the socket. It turns received bytes into calls, and
 // completed calls into bytes to send. Malformed input can at worst close this connection.
 //
-// An "exchange" is the handler of a streaming call, and a "page" is the response of a plain HTTP endpoint such as
-// /metrics. The "API" is etcd's JSON gateway. A connection belongs to the one thread of its "port", the server that
-// accepted it. It is "anonymous", and has tight limits, until it presents the credentials that the port requires.
+// A connection belongs to the one thread of its port. It is "anonymous", and has tight limits, until it presents the
+// credentials that the port requires.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_

@@ -1,6 +1,4 @@
-// The per-stream state of Http2Connection, the server side of a gRPC connection. Internal to its implementation. An
-// exchange is the handler of a streaming call. A page is the response of a read-only HTTP endpoint, such as /metrics. A
-// tail is the end of a large response, encoded as the client reads. The HTTP API is etcd's JSON gateway.
+// The per-stream state of Http2Connection. Internal to its implementation.
 
 #ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
 #define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_

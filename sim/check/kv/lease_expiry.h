@@ -2,7 +2,7 @@
 // renewal, even across leader changes. Each expires with the first entry that a leader appends after that, not counting
 // the gap between one leader's last entry and the next leader's first. The checks need all clocks to keep their drift
 // bound; the check for lateness also needs that no clock has stepped back. sessions.cc checks that leaders append an
-// entry every second. The Reference is a model that executes the committed log.
+// entry every second.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
 #define LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_

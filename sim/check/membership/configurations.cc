@@ -34,8 +34,8 @@ void CheckIsLastConfiguration(const SimNode& node, const char* which,
   }
 }
 
-// A node uses the last configuration in its log (§4.1). A leader sets the cluster's origin (its unique ID) only after a
-// committed proposal, and a node with another origin is recognized as foreign.
+// A node uses the last configuration in its log (§4.1). A leader sets the cluster's origin only after a committed
+// proposal, and a node with another origin is recognized as foreign.
 class ConfigurationChecker : public Checker {
  public:
   using Checker::Checker;

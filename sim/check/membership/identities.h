@@ -1,9 +1,8 @@
 // Checks the identities with which machines start:
 //   - the initial members agree on one cluster and one initial configuration;
-//   - a machine that is added gets one ID, and keeps its incarnation (the random ID of its files);
+//   - a machine that is added gets one ID, and keeps its incarnation;
 //   - a repair keeps the corrupt files, and gives the node a new ID and a new incarnation;
-//   - a machine is refused only for a reason, and one with intact data is not given up (stopped permanently under its
-// ID). The Judge tracks what the cluster has committed.
+//   - a machine is refused only for a reason, and one with intact data is not given up.
 
 #ifndef LOCKSTEP_SIM_CHECK_MEMBERSHIP_IDENTITIES_H_
 #define LOCKSTEP_SIM_CHECK_MEMBERSHIP_IDENTITIES_H_

@@ -1,4 +1,4 @@
-// Checks the responses to membership changes against the committed configurations, which the Judge tracks.
+// Checks the responses to membership changes against the committed configurations.
 
 #ifndef LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_
 #define LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_

@@ -1,6 +1,5 @@
 // Checks that replicas' data and responses equal the result of executing each committed command exactly once, and that
-// a command reported as "certainly not done" is never executed. The Reference is a model that executes the committed
-// log.
+// a command reported as "certainly not done" is never executed.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_

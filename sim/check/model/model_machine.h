@@ -1,6 +1,5 @@
 // The model of a user-defined state machine (core/kv/machine/hosted_machine.h): one instance applies all commands. It
-// also checks the user's code: an instance that is loaded from the rows (the records that it has saved) must behave the
-// same.
+// also checks the user's code: an instance that is loaded from the rows must behave the same.
 
 #ifndef LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_
 #define LOCKSTEP_SIM_CHECK_MODEL_MODEL_MACHINE_H_

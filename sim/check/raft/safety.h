@@ -1,5 +1,4 @@
-// Raft's safety properties over a whole run. Simulated runs and the exhaustive exploration both use them. A LogShadow
-// is the checker's copy of one node's log; the CanonicalLog has all entries that were committed anywhere.
+// Raft's safety properties over a whole run. Simulated runs and the exhaustive exploration both use them.
 
 #ifndef LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_
 #define LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_

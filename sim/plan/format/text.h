@@ -1,5 +1,4 @@
-// Plans as text that people can read, edit and commit (docs/simulator/plans.md). A plan lists the settings, faults and
-// client operations of one simulated run.
+// Plans as text that people can read, edit and commit (docs/simulator/plans.md).
 
 #ifndef LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_
 #define LOCKSTEP_SIM_PLAN_FORMAT_TEXT_H_

@@ -1,6 +1,5 @@
 // A plan under construction, and the steps that draw.cc applies to generate it from a seed. The steps leave faults and
-// operations unsorted. A plan lists the settings, faults and client operations of one simulated run. In the liveness
-// phase, after the faults, a healthy quorum must serve every request.
+// operations unsorted.
 
 #ifndef LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
 #define LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_

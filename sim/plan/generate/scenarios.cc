@@ -149,7 +149,7 @@ void AddStandaloneRuns(Random random, Draft& plan) {
       // The others bootstrap before they reach this node.
       plan.Add(kIsolate, 0, node, trial_us * 3 / 4);
       if (members >= 5) {
-        // They get no origin (cluster UUID) until they have heard from all members.
+        // They get no origin until they have heard from all members.
         plan.Add(kIsolate, 0, 1 + node % members, trial_us * 2);
       }
     }

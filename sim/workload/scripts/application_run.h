@@ -1,5 +1,4 @@
-// Runs the actions of an Application (a user's code under test, sim/application.h), owns their clients, and checks its
-// invariants.
+// Runs the actions of an Application (sim/application.h), owns their clients, and checks its invariants.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_APPLICATION_RUN_H_

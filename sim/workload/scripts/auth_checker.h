@@ -1,5 +1,4 @@
-// Holds a user's credentials, and checks responses against the permissions that were committed during each call. A User
-// is a simulated caller of the APIs.
+// Holds a user's credentials, and checks responses against the permissions that were committed during each call.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_AUTH_CHECKER_H_

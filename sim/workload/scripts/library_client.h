@@ -1,7 +1,6 @@
 // The C++ client library (net::Client) in the simulator, with random options. In addition to the run's faults, it may
 // encounter unreachable members, members without lockstep.v1.Kv/Execute, and connections that break just before a
-// response. A script is a simulated client's routine that sends requests and checks the responses. `story` is the
-// namespace of trace events.
+// response.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_

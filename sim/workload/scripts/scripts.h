@@ -1,5 +1,5 @@
-// The workload scripts, one for each action in sim/workload/api.cc. A script sends random requests as `user`, a
-// simulated caller, and throws Violation if a response is wrong.
+// The workload scripts, one for each action in sim/workload/api.cc. A script sends random requests as `user`, and
+// throws Violation if a response is wrong.
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_SCRIPTS_H_
 #define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_SCRIPTS_H_

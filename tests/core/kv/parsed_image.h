@@ -1,4 +1,4 @@
-// Lets tests build, inspect and compare an Image (the complete key-value state, as encoded rows) in parsed form.
+// Lets tests build, inspect and compare an Image in parsed form.
 
 #ifndef LOCKSTEP_TESTS_CORE_KV_PARSED_IMAGE_H_
 #define LOCKSTEP_TESTS_CORE_KV_PARSED_IMAGE_H_

@@ -309,7 +309,7 @@ class Replicas {
   bool has_lost_value_ = false;
 };
 
-// Gives each member an incarnation (the ID of its data directory), without which the cluster version is never raised.
+// Gives each member an incarnation, without which the cluster version is never raised.
 inline void WithIncarnations(ReplicaConfig& config) { config.raft.incarnation = {1}; }
 
 // Three replicas with a leader, at the latest cluster version.

@@ -13,8 +13,7 @@
 
 namespace lockstep::server::ctl {
 
-// Checks disks, space, certificates, backups and alarms, and compares digests (hashes of the data), versions and
-// settings.
+// Checks disks, space, certificates, backups and alarms, and compares digests, versions and settings.
 Findings CheckMembers(const Survey& survey);
 
 // Checks the quorum, and finds members that are unreachable or lag.
