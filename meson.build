@@ -51,8 +51,9 @@ zstd_dep = dependency('libzstd')
 absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('absl_flat_hash_map'),
   dependency('absl_str_format'), dependency('absl_strings')]
 
-# Unity builds compile a target's files in groups, so private names must be unique within a target.
-unity_options = ['unity=on', 'unity_size=36']
+# Each translation unit parses the same headers and instantiates the same templates again. Targets are therefore few,
+# and each is one unit (a unity build). Private names must be unique within a target.
+unity_options = ['unity=on', 'unity_size=1000']
 unity = get_option('grouped') ? unity_options : []
 test_unity = get_option('grouped_tests') ? unity_options : unity
 mutated_unity = get_option('mutants') ? [] : unity
@@ -65,6 +66,19 @@ if test_unity.length() > 0
       '-fmacro-prefix-map=' + meson.global_build_root() + '/../=',
     ]), language : 'cpp')
 endif
+
+# Cold code, where programs spend little of their time, is optimized for size, which takes the compiler less time.
+# The linker keeps the first copy of each template, so lockstepd and lockstep-sim link their other libraries first.
+cold = {'override_options' : unity}
+if get_option('optimization') == '2'
+  cold = {'override_options' : unity + ['optimization=s'],
+    # With -Os, gcc would replace memcpy() by `rep movsb`, which is slow for short strings.
+    'cpp_args' : cpp.get_supported_arguments('-mstringop-strategy=libcall')}
+endif
+
+# For tests and generated code. Sanitizers need the line tables for their reports.
+no_line_tables = get_option('buildtype') == 'debugoptimized' and get_option('b_sanitize') == 'none' ? ['-g0'] : []
+generated_code = {'cpp_args' : no_line_tables, 'override_options' : ['unity=off', 'warning_level=0', 'werror=false']}
 
 # The layers, lowest first. `core` and `sim` build without gRPC.
 with_grpc = get_option('grpc')

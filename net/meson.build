@@ -4,43 +4,25 @@ subdir('proto')
 # Without this, <error.h> and <status.h> of the system would be looked for among our headers first.
 own = {'implicit_include_directories' : false, 'include_directories' : root_inc}
 
-# What protoc wrote is not ours to warn of.
-generated_options = ['unity=off', 'warning_level=0', 'werror=false']
-
 peer_proto_lib = static_library('net_peer_proto', peer_pb, include_directories : root_inc,
-  dependencies : [protobuf_lite_dep], override_options : generated_options)
-
-# Protobuf <-> core for what peers say, without gRPC: the simulator speaks through it too.
-net_codec_lib = static_library('net_codec', files('codec.cc'), peer_pb[1], kwargs : own,
-  dependencies : [core_dep, protobuf_lite_dep, absl_dep])
-net_codec_dep = declare_dependency(link_with : [net_codec_lib, peer_proto_lib],
-  include_directories : root_inc, sources : [peer_pb[1]],
-  dependencies : [core_dep, protobuf_lite_dep, absl_dep])
+  dependencies : [protobuf_lite_dep], kwargs : generated_code)
 
 # The messages of both client APIs. Nodes serve them, also in the simulator.
 net_proto_lib = static_library('net_proto', service_pb, service_headers, peer_pb[1],
-  include_directories : root_inc, dependencies : protobuf_dep, override_options : generated_options)
+  include_directories : root_inc, dependencies : protobuf_dep, kwargs : generated_code)
 etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, include_directories : root_inc,
-  dependencies : protobuf_dep, override_options : generated_options)
+  dependencies : protobuf_dep, kwargs : generated_code)
 etcd_proto_dep = declare_dependency(link_with : etcd_proto_lib, sources : etcd_headers,
   dependencies : protobuf_dep)
 
-# The deterministic part of the client API.
+# The deterministic part, which the simulator runs too: the codecs of peer and client messages, and the client's logic.
 net_api_src = files(
   'cluster_codec.cc',
+  'codec.cc',
   'error.cc',
   'introduction.cc',
   'kv_codec.cc',
   'status.cc',
-)
-net_api_deps = [net_codec_dep, protobuf_dep, absl_dep]
-net_api_lib = static_library('net_api', net_api_src, service_headers, kwargs : own, dependencies : net_api_deps,
-  override_options : unity)
-net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib], sources : service_headers,
-  dependencies : net_api_deps)
-
-# The client's logic, which the simulator runs too.
-net_client_src = files(
   'client/auth_api.cc', 'client/caller.cc',
   'client/client.cc',
   'client/election.cc',
@@ -52,14 +34,15 @@ net_client_src = files(
   'client/session_writer.cc',
   'client/watcher.cc',
 )
-net_client_deps = [net_api_dep, etcd_proto_dep]
-net_client_lib = static_library('net_client', net_client_src, kwargs : own, dependencies : net_client_deps,
-  override_options : unity)
-net_client_dep = declare_dependency(link_with : net_client_lib, dependencies : net_client_deps)
+net_api_deps = [core_dep, etcd_proto_dep, protobuf_dep, absl_dep]
+net_api_lib = static_library('net_api', net_api_src, service_headers, peer_pb[1], kwargs : own,
+  dependencies : net_api_deps, override_options : unity)
+net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib, peer_proto_lib],
+  sources : [service_headers, peer_pb[1]], dependencies : net_api_deps)
 
 # net/shell is all that is not deterministic. Its threads need no gRPC, so that ThreadSanitizer can see all of them.
 net_threads_lib = static_library('net_threads', files('shell/outbox.cc', 'shell/system_environment.cc'),
-  kwargs : own, dependencies : [core_dep, threads_dep])
+  kwargs : own, dependencies : [core_dep, threads_dep], override_options : unity)
 net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
 
 if with_grpc
@@ -68,21 +51,22 @@ if with_grpc
   openssl_dep = dependency('openssl')
 
   net_src = files('shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
-  net_deps = [net_client_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
+  net_deps = [net_api_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
   net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps, override_options : unity)
   net_dep = declare_dependency(link_with : net_lib, dependencies : net_deps)
 
   # Generated services, for tests that speak gRPC by themselves.
   stubs_deps = [net_api_dep, etcd_proto_dep, grpcpp_dep]
   stubs_lib = static_library('stubs', stubs_pb, stubs_headers, etcd_stubs_pb, build_by_default : false,
-    dependencies : stubs_deps, override_options : generated_options + ['optimization=0'])
+    dependencies : stubs_deps, cpp_args : no_line_tables,
+    override_options : test_unity + ['optimization=0', 'warning_level=0', 'werror=false'])
   stubs_dep = declare_dependency(link_with : stubs_lib, sources : [stubs_headers, etcd_stubs_pb[1]],
     dependencies : stubs_deps)
 
   # For programs elsewhere (docs/develop/api.md): all of it in one archive.
   client_lib = static_library('lockstep', install : true,
-    link_whole : [net_lib, net_client_lib, net_api_lib, net_proto_lib, etcd_proto_lib, net_threads_lib, net_codec_lib,
-      peer_proto_lib, core_lib, core_proto_lib])
+    link_whole : [net_lib, net_api_lib, net_proto_lib, etcd_proto_lib, net_threads_lib, peer_proto_lib,
+      core_lib, core_proto_lib])
   pkgconfig.generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
     libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep, zstd_dep])

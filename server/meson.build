@@ -3,12 +3,14 @@ version_arg = '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version())
 subdir('node')
 subdir('tools/ctl/import')
 subdir('tools/ctl/doctor')
+ctl_logic_lib = static_library('ctl_logic', import_src, doctor_src, include_directories : root_inc,
+  dependencies : node_base_dep, kwargs : cold)
+ctl_logic_dep = declare_dependency(link_with : ctl_logic_lib, dependencies : node_base_dep)
 
 if with_grpc and not is_subproject
   # What the simulator's library and the node's have in common, beside the client (docs/develop/library.md).
   common_lib = static_library('lockstep-common', install : true,
-    link_whole : [storage_lib, node_base_lib, node_files_lib, node_runtime_lib, node_membership_lib,
-      node_services_lib, import_lib, doctor_lib])
+    link_whole : [storage_lib, node_services_lib, node_base_lib, node_files_lib, ctl_logic_lib])
   common_system_deps = [sqlite_dep, deflate_dep, zstd_dep, absl_dep]
 endif
 if 'node' not in libraries
@@ -22,7 +24,8 @@ endif
 subdir('tools/ctl')
 
 node_main_deps = [server_dep, ctl_dep]
-node_main_lib = static_library('node_main', files('tools/node/node_main.cc'), dependencies : node_main_deps)
+node_main_lib = static_library('node_main', files('tools/node/node_main.cc'), dependencies : node_main_deps,
+  kwargs : cold)
 node_main_dep = declare_dependency(link_with : node_main_lib, dependencies : node_main_deps)
 meson.override_dependency('lockstep-node', node_main_dep)
 if is_subproject
@@ -31,8 +34,7 @@ endif
 
 install_headers('node_main.h', subdir : 'lockstep/server')
 node_lib = static_library('lockstep-node', install : true,
-  link_whole : [node_main_lib, server_lib, http_lib, ctl_lib, settings_lib, peers_lib, rpc_lib, process_lib,
-    server_driver_lib, system_host_lib])
+  link_whole : [rpc_lib, server_driver_lib, http_lib, os_lib, node_main_lib, server_lib, ctl_lib, settings_lib])
 pkgconfig.generate(name : 'lockstep-node', filebase : 'lockstep-node', subdirs : 'lockstep',
   description : 'a Lockstep node with a state machine of your own',
   libraries : ['-L${libdir}', '-llockstep-node', '-llockstep-common', '-lwslay'] + common_system_deps + rpc_system_deps
@@ -44,9 +46,10 @@ subdir('tools/bench')
 # Sanitizers bring their own allocator.
 allocator_dep = get_option('b_sanitize') == 'none' ? dependency('jemalloc') : []
 lockstepd = executable('lockstepd', files('shell/daemon/main.cc'),
+  link_whole : request_path_libs + [rpc_lib, server_driver_lib, http_lib],
   dependencies : [server_dep, allocator_dep], install : true,
   install_tag : 'server')
-lockstepctl = executable('lockstepctl', files('tools/ctl/main.cc'), dependencies : ctl_dep,
+lockstepctl = executable('lockstepctl', files('tools/ctl/main.cc'), dependencies : ctl_dep, kwargs : cold,
   install : true, install_tag : 'tools')
 # Under the name of etcd, where it is in nobody's way.
 install_symlink('etcd', pointing_to : '../../bin/lockstepd', install_dir : 'lib/lockstep',

@@ -5,26 +5,27 @@ subdir('history')
 # The simulated world. Without implicit_include_directories : false, standard headers would be looked
 # for among ours first.
 sim_src = []
+sim_cold_src = []
 foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'program', 'drills', 'faults',
     'world', 'explore']
   subdir(layer)
 endforeach
-sim_deps = [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
-# In no group: tests/repo/layers_test.py lets only the object file of run.cc read the real clock.
-sim_run_lib = static_library('sim_run', 'world/run.cc', page_template, kwargs : own, dependencies : sim_deps)
-sim_lib = static_library('sim', sim_src, objects : sim_run_lib.extract_all_objects(recursive : false),
-  kwargs : own, dependencies : sim_deps, override_options : unity)
+sim_deps = [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep, dependency('nlohmann_json')]
+# In no group: tests/repo/layers_test.py lets only this object file read the real clock.
+sim_clock_lib = static_library('sim_clock', 'world/processor_time.cc', page_template, kwargs : own, dependencies : sim_deps)
+sim_hot_lib = static_library('sim_hot', sim_src, kwargs : own, dependencies : sim_deps, override_options : unity)
+sim_lib = static_library('sim', sim_cold_src, kwargs : own + cold, dependencies : sim_deps,
+  objects : [sim_hot_lib.extract_all_objects(recursive : false), sim_clock_lib.extract_all_objects(recursive : false)])
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
-  dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep])
+  dependencies : [node_services_dep, ctl_logic_dep, sim_disk_dep, sim_check_dep])
 
 subdir('hunt')
 
-# CLI11 is heavy to compile: it is in program.cc alone.
-sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc')
-sim_cli_lib = static_library('sim_cli', sim_cli_src,
-  include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_hunt_dep, dependency('CLI11')], override_options : unity)
-sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_hunt_dep)
+# Hunts and the command line. CLI11 is heavy to compile: it is in program.cc alone.
+sim_cli_src = sim_hunt_src + files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc')
+sim_cli_lib = static_library('sim_cli', sim_cli_src, objects : sim_version_lib.extract_all_objects(recursive : false),
+  dependencies : [sim_dep, dependency('CLI11')], kwargs : own + cold)
+sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_dep)
 meson.override_dependency('lockstep-sim', sim_cli_dep)
 if is_subproject
   subdir_done()
@@ -33,7 +34,7 @@ endif
 if with_grpc
   install_headers('application.h', 'gtest.h', 'rapidcheck.h', 'simulator.h', subdir : 'lockstep/sim')
   simulator_lib = static_library('lockstep-sim', install : true,
-    link_whole : [sim_cli_lib, sim_hunt_lib, sim_lib, sim_disk_lib, sim_check_lib])
+    link_whole : [sim_lib, sim_disk_lib, sim_check_lib, sim_cli_lib])
   pkgconfig.generate(name : 'lockstep-sim', filebase : 'lockstep-sim', subdirs : 'lockstep',
     description : 'the deterministic simulator of Lockstep, for applications and state machines of your own',
     libraries : ['-L${libdir}', '-llockstep-sim', '-llockstep-common'] + common_system_deps,
@@ -50,15 +51,19 @@ if get_option('b_sanitize') == 'none'
   endforeach
 endif
 
-sim_main = files('shell/main.cc')
 sim_main_deps = quick_deps + [sim_cli_dep]
 if with_grpc
-  sim_main += files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc',
+  sim_shell_src = files('shell/child.cc', 'shell/command_hunt.cc', 'shell/control.cc', 'shell/front.cc',
     'shell/live_run.cc', 'shell/serve.cc')
   sim_main_deps += http_dep
+else
+  sim_shell_src = []
+  sim_main_deps += declare_dependency(compile_args : '-DLOCKSTEP_CORE_ONLY')
 endif
+# A library, because a program's own objects would be linked first.
+sim_main_lib = static_library('sim_main', 'shell/main.cc', sim_shell_src, dependencies : sim_main_deps,
+  kwargs : own + cold)
 
-lockstep_sim = executable('lockstep-sim', sim_main, cpp_args : with_grpc ? [] : ['-DLOCKSTEP_CORE_ONLY'],
-  include_directories : root_inc, implicit_include_directories : false,
-  dependencies : sim_main_deps, override_options : unity,
+simulation_libs = request_path_libs + [sim_disk_lib, sim_lib]
+lockstep_sim = executable('lockstep-sim', link_whole : simulation_libs + [sim_main_lib], dependencies : sim_main_deps,
   install : true, install_tag : 'tools')

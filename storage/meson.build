@@ -8,9 +8,8 @@ storage_src = files('log/batch_file.cc', 'state/block_format.cc', 'file/checksum
   'state/state_store.cc', 'state/state_tables.cc', 'snapshot/state_view.cc', 'store_disk.cc', 'sqlite/wal_check.cc',
   'sqlite/page_eraser.cc', 'snapshot/snapshot_space.cc')
 
-# One group with capacity to spare: Meson 1.0 expects an extra object of a library whose last group is exactly full.
 storage_lib = static_library('storage', storage_src,
   include_directories : root_inc,
-  dependencies : [core_dep, sqlite_dep, deflate_dep], override_options : mutated_unity + ['unity_size=48'])
+  dependencies : [core_dep, sqlite_dep, deflate_dep], override_options : mutated_unity)
 storage_dep = declare_dependency(link_with : storage_lib, include_directories : root_inc,
   dependencies : [core_dep, sqlite_dep, deflate_dep])

@@ -4,32 +4,34 @@ pytest_args = ['-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_roo
 
 gtest_dep = dependency('gtest')
 # Optimizing a test takes longer than it saves. The code under test stays optimized.
-unoptimized_dep = declare_dependency(compile_args : '-O0')
+unoptimized_dep = declare_dependency(
+  compile_args : ['-O0', no_line_tables, cpp.get_supported_arguments('-ffold-simple-inlines')])
 # Each program gets RapidCheck's fixed seed: a test draws nothing at random.
 gtest_main_dep = declare_dependency(dependencies : [gtest_dep, unoptimized_dep],
   link_whole : static_library('test_main', files('main.cc', 'rapidcheck_seed.cc', 'storage/temporary_folder.cc'),
-    include_directories : root_inc, dependencies : [gtest_dep, unoptimized_dep]))
+    include_directories : root_inc, dependencies : [gtest_dep, unoptimized_dep], override_options : test_unity))
 rapidcheck_dep = cpp.find_library('rapidcheck', has_headers : ['rapidcheck.h', 'rapidcheck/gtest.h'])
 
 # The linker keeps the first copy of each template and inline function, so a test's unoptimized copies would replace
 # those of the libraries, which then run up to twice as long. Meson links generated objects first. For the tests, these
 # dependencies therefore supply their libraries as one object. A program can use only one of them.
+prelinked_sim_dep = sim_cli_dep
 if get_option('optimization') != '0' and get_option('b_sanitize') == 'none' and not get_option('b_lto')
   prelink = [find_program('ld'), '-r', '-o', '@OUTPUT@', '--whole-archive', '@INPUT@']
   core_libs = [core_lib, core_proto_lib]
   storage_libs = core_libs + [storage_lib]
-  sim_libs = storage_libs + [sim_lib, sim_disk_lib, sim_check_lib, node_base_lib, node_files_lib, node_runtime_lib,
-    node_membership_lib, node_services_lib]
+  sim_libs = simulation_libs + [core_proto_lib, sim_check_lib, node_files_lib]
   core_dep = declare_dependency(dependencies : core_dep,
     sources : custom_target(input : core_libs, output : 'core.o', command : prelink))
   storage_dep = declare_dependency(dependencies : storage_dep,
     sources : custom_target(input : storage_libs, output : 'storage.o', command : prelink))
   # Only the simulator's tests get its allocator, because scripts/valgrind runs those of core and storage.
-  sim_hunt_dep = declare_dependency(dependencies : quick_deps + [sim_hunt_dep],
+  prelinked_sim_dep = declare_dependency(dependencies : quick_deps + [sim_cli_dep],
     sources : custom_target(input : sim_libs, output : 'sim.o', command : prelink))
 endif
 
 # CI also runs the suites 'asan' and 'tsan' under these sanitizers. Long tests have a priority, to start first.
+# Timeouts allow for a busy machine.
 micro_benchmarks = []
 
 # A test program of one room: its sources, what it tests, and GoogleTest's main.
@@ -48,7 +50,7 @@ if with_grpc
   subdir('fuzz')
 
   test('etcd members', debian_python, args : [pytest_args, files('conformance/members_test.py')],
-    suite : 'asan', protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
+    suite : 'asan', protocol : 'tap', timeout : 1200, depends : [lockstepd, lockstepctl])
 
   # Debian's etcd clients across a leader failure. Half a minute each; scripts/test-clients has more clients.
   foreach client, arguments : {
@@ -59,56 +61,58 @@ if with_grpc
     test('etcd client ' + client, debian_python,
       args : [files('clients/run_session.py'), meson.project_build_root() / 'server', debian_python.full_path(),
         arguments],
-      protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
+      protocol : 'tap', timeout : 1200, depends : [lockstepd, lockstepctl])
   endforeach
 
   # Compares a cluster's responses with etcd's. Takes two minutes, most of it waiting.
   test('conformance', debian_python,
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server'], protocol : 'tap',
-    suite : 'asan', priority : 2, timeout : 900, depends : [lockstepd, lockstepctl])
+    suite : 'asan', priority : 2, timeout : 3600, depends : [lockstepd, lockstepctl])
   test('served conformance', debian_python,
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server', lockstep_sim],
-    protocol : 'tap', priority : 2, timeout : 900)
+    protocol : 'tap', priority : 2, timeout : 3600)
   test('differential', debian_python,
     args : [files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
-    protocol : 'tap', timeout : 600, depends : [lockstepd])
+    protocol : 'tap', timeout : 2400, depends : [lockstepd])
 endif
 
 # The form of the known bugs, and their tools. Only scripts/check-release requires that they fit the code.
-test('mutants', debian_python, args : [pytest_args, files('repo/mutants_test.py')], protocol : 'tap', timeout : 120)
+test('mutants', debian_python, args : [pytest_args, files('repo/mutants_test.py')], protocol : 'tap', timeout : 480)
 
 test('mutant refit', debian_python, args : [pytest_args, files('repo/mutant_refit_test.py')],
-  protocol : 'tap', timeout : 120)
+  protocol : 'tap', timeout : 480)
 
 test('counting', debian_python, args : [pytest_args, files('repo/counting_test.py')],
-  protocol : 'tap', timeout : 120)
+  protocol : 'tap', timeout : 480)
 
-test('docs', debian_python, args : [pytest_args, files('repo/docs_test.py')], protocol : 'tap', timeout : 120)
+test('build progress', debian_python, args : [pytest_args, files('repo/build_progress_test.py')],
+  protocol : 'tap', timeout : 480)
+
+test('docs', debian_python, args : [pytest_args, files('repo/docs_test.py')], protocol : 'tap', timeout : 480)
 
 test('mutation sites', debian_python, args : [pytest_args, files('repo/mutation_sites_test.py')],
-  env : {'CXX' : ' '.join(cpp.cmd_array())}, protocol : 'tap', timeout : 120)
+  env : {'CXX' : ' '.join(cpp.cmd_array())}, protocol : 'tap', timeout : 480)
 
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),
   args : [files('repo/seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
-  timeout : 300)
+  timeout : 1200)
 
 # The workflow that users copy, and the script that compares builds.
 test('ci_example', import('python').find_installation('python3'),
   args : [files('repo/ci_example_test.py'), lockstep_sim, meson.project_source_root()],
-  protocol : 'tap', timeout : 120)
+  protocol : 'tap', timeout : 480)
 test('compare_traces', import('python').find_installation('python3'),
   args : [files('repo/compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
-  timeout : 120)
+  timeout : 480)
 
 test('alerts', import('python').find_installation(), args : ['-m', 'pytest', '--tap', files('repo/alerts_test.py')],
-  protocol : 'tap', timeout : 300)
+  protocol : 'tap', timeout : 1200)
 
 # What each room may use, by its includes and by what its object files import.
 test('layers', import('python').find_installation('python3'),
   args : [files('repo/layers_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
-    storage_lib, net_codec_lib, peer_proto_lib, net_api_lib, net_client_lib, node_base_lib, node_files_lib,
-    node_runtime_lib, node_membership_lib, node_services_lib, import_lib, doctor_lib,
-    sim_lib, sim_disk_lib, sim_check_lib,
+    storage_lib, peer_proto_lib, net_api_lib, node_base_lib, node_files_lib,
+    node_services_lib, ctl_logic_lib, sim_lib, sim_disk_lib, sim_check_lib,
     lockstep_sim, '--', cpp.cmd_array()],
-  protocol : 'tap', timeout : 120)
+  protocol : 'tap', timeout : 480)

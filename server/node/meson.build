@@ -16,21 +16,15 @@ node_base_dep = declare_dependency(dependencies : node_deps, compile_args : vers
 # The data directory and etcd's file formats.
 node_files_lib_src = node_etcd_files_src + node_inspect_src + node_datadir_src
 node_files_lib = static_library('node_files', node_files_lib_src, include_directories : root_inc,
-  dependencies : node_base_dep, override_options : unity)
+  dependencies : node_base_dep, kwargs : cold)
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)
 
-node_runtime_src += node_auth_src + node_backup_src
-node_runtime_lib = static_library('node_runtime', node_runtime_src, include_directories : root_inc,
-  dependencies : node_files_dep, override_options : unity)
-node_runtime_dep = declare_dependency(dependencies : node_files_dep, link_with : node_runtime_lib)
-
-# Bootstrap, join and repair.
-node_membership_lib = static_library('node_membership', node_membership_src, include_directories : root_inc,
-  dependencies : node_runtime_dep, override_options : unity)
-node_membership_dep = declare_dependency(dependencies : node_runtime_dep, link_with : node_membership_lib)
-
-# Both client APIs, and their assembly.
-node_services_src = node_native_src + node_etcd_src + node_assembly_src
+# A running node: its replica, both client APIs, and bootstrap, join and repair.
+node_services_src = [node_runtime_src, node_auth_src, node_backup_src, node_membership_src, node_native_src,
+  node_etcd_src, node_assembly_src]
 node_services_lib = static_library('node_services', node_services_src, include_directories : root_inc,
-  dependencies : node_membership_dep, override_options : unity)
-node_services_dep = declare_dependency(dependencies : node_membership_dep, link_with : node_services_lib)
+  dependencies : node_files_dep, override_options : unity)
+node_services_dep = declare_dependency(dependencies : node_files_dep, link_with : node_services_lib)
+
+# The libraries that each request passes through; see `cold` in the top-level meson.build.
+request_path_libs = [core_lib, storage_lib, node_services_lib, node_base_lib]

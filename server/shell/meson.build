@@ -1,13 +1,13 @@
 # What connects a node to the operating system: sockets, TLS, HTTP framing, threads and system calls.
 
-# The real file system, for nodes and for tools.
-system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
-system_host_lib = static_library('system_host', files('os/system_host.cc', 'os/write_back.cc'),
-  include_directories : root_inc, dependencies : system_host_deps, override_options : unity)
-system_host_dep = declare_dependency(link_with : system_host_lib, dependencies : system_host_deps)
+# The real file system, signals and child processes, for nodes and for tools.
+os_src = files('os/descendants.cc', 'os/interrupt.cc', 'os/read_file.cc', 'os/system_host.cc', 'os/write_back.cc')
+os_deps = [node_base_dep, net_threads_dep]
+os_lib = static_library('os', os_src, include_directories : root_inc, dependencies : os_deps, override_options : unity)
+os_dep = declare_dependency(link_with : os_lib, dependencies : os_deps)
 
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
-server_driver_deps = [node_runtime_dep, system_host_dep]
+server_driver_deps = [node_services_dep, os_dep]
 server_driver_lib = static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
   include_directories : root_inc, dependencies : server_driver_deps, override_options : unity)
 server_driver_dep = declare_dependency(link_with : server_driver_lib, dependencies : server_driver_deps)
@@ -16,12 +16,7 @@ if not with_grpc
   subdir_done()
 endif
 
-# Signals and input files, for all programs.
-process_lib = static_library('process', files('os/descendants.cc', 'os/interrupt.cc', 'os/read_file.cc'),
-  include_directories : root_inc, dependencies : node_base_dep)
-process_dep = declare_dependency(link_with : process_lib, dependencies : node_base_dep)
-
-# gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
+# gRPC without its library: a port for all clients, the peer transport, and a client for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
 # Debian has it in all supported releases; the version number does not reveal the backport.
 rpc_args = []
@@ -30,6 +25,10 @@ if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies :
 endif
 rpc_src = files(
   'os/listener.cc',
+  'peers/link.cc',
+  'peers/service.cc',
+  'peers/stream.cc',
+  'peers/transport.cc',
   'rpc/anonymous.cc',
   'rpc/chain_verifier.cc',
   'rpc/client_connection.cc',
@@ -50,33 +49,26 @@ rpc_src = files(
   'rpc/x509.cc',
 )
 rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
-rpc_deps = [node_base_dep, process_dep] + rpc_system_deps
+rpc_deps = [node_base_dep, os_dep] + rpc_system_deps
 reflection_lib = static_library('reflection', reflection_pb, include_directories : root_inc,
-  dependencies : protobuf_dep, override_options : generated_options)
+  dependencies : protobuf_dep, kwargs : generated_code)
 rpc_lib = static_library('rpc', rpc_src, reflection_headers, link_whole : reflection_lib,
   cpp_args : rpc_args, include_directories : root_inc,
   dependencies : rpc_deps, override_options : unity)
 rpc_dep = declare_dependency(link_with : rpc_lib, sources : reflection_headers, dependencies : rpc_deps)
 
-# A library of its own, so that its test needs little else under ThreadSanitizer.
-peers_src = files('peers/link.cc', 'peers/service.cc', 'peers/stream.cc', 'peers/transport.cc')
-peers_deps = [rpc_dep, net_codec_dep, net_threads_dep]
-peers_lib = static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps,
-  override_options : unity)
-peers_dep = declare_dependency(link_with : peers_lib, dependencies : peers_deps)
-
 # The table of settings, by which lockstepctl reads some flags too.
 settings_src = files('config/ignored_settings.cc', 'config/rows.cc', 'config/table.cc')
 settings_deps = [node_base_dep, net_dep]
 settings_lib = static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps,
-  override_options : unity)
+  kwargs : cold)
 settings_dep = declare_dependency(link_with : settings_lib, dependencies : settings_deps)
 
 # HTTP/1.1, JSON, health checks and metrics, which `lockstep-sim serve` uses too.
 http_src = files('http/gateway.cc', 'http/http_server.cc', 'http/json_writer.cc', 'http/page_renderer.cc',
   'http/websocket.cc', 'observe/etcd_metrics.cc', 'observe/health_metrics.cc', 'observe/health_pages.cc',
   'observe/metrics.cc', 'os/process_stats.cc')
-http_deps = [node_services_dep, server_driver_dep, peers_dep, dependency('libmicrohttpd'),
+http_deps = [node_services_dep, server_driver_dep, rpc_dep, dependency('libmicrohttpd'),
   dependency('prometheus-cpp-core'), cpp.find_library('wslay')]
 http_lib = static_library('http', http_src, include_directories : root_inc, dependencies : http_deps,
   override_options : unity)
@@ -116,7 +108,7 @@ server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohtt
   dependency('tomlplusplus'), dependency('yaml-0.1')]
 status_page_html = custom_target('status_page_html', input : 'observe/status_page.html', output : 'status_page_html.h',
   command : [find_program('observe/embed_page.py'), '@INPUT@', '@OUTPUT@'])
-server_deps = [doctor_dep, http_dep, node_files_dep, peers_dep, settings_dep] + server_system_deps
+server_deps = [ctl_logic_dep, http_dep, node_files_dep, rpc_dep, settings_dep] + server_system_deps
 server_lib = static_library('server', server_src, status_page_html, include_directories : root_inc,
-  dependencies : server_deps + [cli11_dep], override_options : unity)
+  dependencies : server_deps + [cli11_dep], kwargs : cold)
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

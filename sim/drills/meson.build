@@ -1,4 +1,4 @@
-sim_src += files(
+sim_cold_src += files(
   'backup_drill.cc',
   'clean_stop_drill.cc',
   'corruption_drill.cc',

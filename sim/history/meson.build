@@ -11,6 +11,6 @@ linearizability_lib = static_library('linearizability', linearizability_src, kwa
 sim_check_lib = static_library('sim_check', sim_check_src,
   objects : linearizability_lib.extract_all_objects(recursive : false),
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [core_dep, absl_dep, dependency('nlohmann_json')], override_options : unity)
+  dependencies : [core_dep, absl_dep, dependency('nlohmann_json')], kwargs : cold)
 sim_check_dep = declare_dependency(link_with : sim_check_lib, include_directories : root_inc,
   dependencies : [core_dep, absl_dep])

@@ -6,8 +6,3 @@ sim_version = vcs_tag(input : 'version.cc.in', output : 'version.cc',
   command : ['git', '-C', meson.project_source_root(), '--git-dir=.git', 'describe', '--always', '--dirty'])
 # In no group, because it changes with each commit.
 sim_version_lib = static_library('sim_version', sim_version, kwargs : own, dependencies : sim_dep)
-sim_hunt_lib = static_library('sim_hunt', sim_hunt_src,
-  objects : sim_version_lib.extract_all_objects(recursive : false),
-  include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_dep, dependency('nlohmann_json')], override_options : unity)
-sim_hunt_dep = declare_dependency(link_with : sim_hunt_lib, dependencies : sim_dep)

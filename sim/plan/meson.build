@@ -1,4 +1,4 @@
-sim_src += files(
+sim_cold_src += files(
   'format/edit.cc',
   'format/recording.cc',
   'format/reference_page.cc',

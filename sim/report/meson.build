@@ -1,4 +1,4 @@
-sim_src += files(
+sim_cold_src += files(
   'data_trace.cc',
   'lines.cc',
   'proof.cc',

@@ -1,4 +1,4 @@
-sim_src += files(
+sim_cold_src += files(
   'actions.cc',
   'api.cc',
   'client.cc',

@@ -1,7 +1,6 @@
 #include "sim/world/run.h"
 
 #include <algorithm>
-#include <ctime>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -11,18 +10,11 @@
 #include "sim/report/lines.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/scripts/counters.h"
+#include "sim/world/processor_time.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
 namespace {
-
-// The simulation's only real clock, which times the run for the report. It measures the thread's CPU time, so that a
-// busy machine does not make the simulator look slow.
-Duration ProcessorTime() {
-  timespec time{};
-  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return Seconds(time.tv_sec) + Duration{time.tv_nsec};
-}
 
 std::string FirstNote(const Provenance& provenance) {
   return absl::StrCat(

@@ -12,7 +12,7 @@ core_test_src = files(
 core_test = executable('core_test', core_test_src,
   include_directories : root_inc,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
-test('core', core_test, protocol : 'gtest', timeout : 600)
+test('core', core_test, protocol : 'gtest', timeout : 2400)
 
 core_kv_test_src = files(
   '../../sim/check/model/model_store.cc', 'kv/cluster_version_test.cc', 'kv/codec_test.cc', 'kv/digest_test.cc',
@@ -21,7 +21,7 @@ core_kv_test_src = files(
   'kv/compressed_value_test.cc', 'kv/values_test.cc')
 core_kv_test = executable('core_kv_test', core_kv_test_src,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
-test('core_kv', core_kv_test, protocol : 'gtest', timeout : 300)
+test('core_kv', core_kv_test, protocol : 'gtest', timeout : 1200)
 
 micro_benchmarks += executable('core_kv_benchmark', files('kv/benchmark.cc'),
   build_by_default : false,

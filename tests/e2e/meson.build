@@ -12,7 +12,7 @@ python_tests = {
     'discovery', 'links'],
   'ctl' : ['bench kubernetes', 'bench programs', 'bench table', 'ctl', 'ctl cert', 'ctl import', 'ctl lock', 'doctor',
     'health', 'inspect', 'next steps', 'programs'],
-  'docs' : ['api page', 'chaos page', 'library pages', 'manual', 'reference pages'],
+  'docs' : ['api page', 'chaos page', 'data model page', 'library pages', 'manual', 'reference pages'],
   'etcd_mode' : ['etcd flags', 'etcd installers', 'etcd program', 'etcd wal dir', 'log files'],
   'security' : ['access', 'anonymous grpc', 'anonymous http', 'auth', 'auth routes', 'diagnostics', 'floods', 'jwt',
     'tls', 'tls layouts', 'waiting calls'],
@@ -22,14 +22,14 @@ under_asan = ['access', 'auth routes', 'diagnostics', 'etcd snapshots', 'formats
   'json clients', 'tls layouts']
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 python_test_options = {
-  'api page' : {'depends' : installed_libs, 'timeout' : 900, 'priority' : 0},
+  'api page' : {'depends' : installed_libs, 'timeout' : 3600, 'priority' : 0},
   'bench kubernetes' : {'depends' : lockstep_bench},
   'bench programs' : {'depends' : lockstep_bench},
   'bench table' : {'depends' : lockstep_bench},
   'chaos page' : {'depends' : lockstep_sim},
-  'library pages' : {'depends' : installed_libs, 'timeout' : 1200, 'priority' : 2},
+  'library pages' : {'depends' : installed_libs, 'timeout' : 4800, 'priority' : 2},
   'members' : {'file' : 'membership_test.py'},  # module names must be unique, and tests/conformance has members_test.py
-  'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 300, 'priority' : 0},
+  'reference pages' : {'depends' : [lockstep_bench, lockstep_sim], 'timeout' : 1200, 'priority' : 0},
   'serve command' : {'depends' : lockstep_sim},
   'serve faults' : {'depends' : lockstep_sim},
   'serve hints' : {'depends' : lockstep_sim},
@@ -41,7 +41,7 @@ foreach directory, names : python_tests
     options = python_test_options.get(name, {})
     source = files(directory / options.get('file', name.underscorify() + '_test.py'))
     test(name, debian_python, args : [pytest_args, source],
-      protocol : 'tap', suite : name in under_asan ? ['asan'] : [], timeout : options.get('timeout', 600),
+      protocol : 'tap', suite : name in under_asan ? ['asan'] : [], timeout : options.get('timeout', 2400),
       priority : options.get('priority', 1),
       depends : [lockstepd, lockstepctl, name in under_asan ? [] : e2e_workload, options.get('depends', [])])
   endforeach

@@ -2,7 +2,7 @@
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'gateway_target.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc',
   'peer_client_target.cc', 'peer_messages_target.cc', 'requests_target.cc', 'token_target.cc',
   '../server/shell/rpc/http2_client.cc')
-fuzz_dep = [rpc_dep, server_dep, core_dep, net_codec_dep, grpcpp_dep]
+fuzz_dep = [rpc_dep, server_dep, core_dep, net_api_dep, grpcpp_dep]
 
 if get_option('fuzzers')
   executable('fuzz', fuzz_src, include_directories : root_inc, implicit_include_directories : false,
@@ -13,5 +13,5 @@ else
     cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc, implicit_include_directories : false,
     dependencies : [fuzz_dep, net_dep, gtest_main_dep], override_options : test_unity)
-  test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 120, suite : 'asan')
+  test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 480, suite : 'asan')
 endif

@@ -84,8 +84,7 @@ INCLUDE_EXCEPTIONS = {
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
     ('storage/file/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',
     # Around the simulation, not in it: how long it took, how long to go on, with how many processes.
-    ('sim/world/run.cc', 'chrono'): 'measures real time for people',
-    ('sim/world/run.cc', 'ctime'): 'measures real time for people',
+    ('sim/world/processor_time.cc', 'ctime'): 'measures real time for people',
     ('sim/hunt/stopwatch.h', 'chrono'): 'searches for a given real time',
     ('sim/hunt/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
     ('sim/hunt/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
@@ -148,7 +147,7 @@ IMPORT_EXCEPTIONS = [
     # Never contended in a simulation, which has one thread.
     ('storage', r'value_file|storage-unity', r'^pthread_mutex_(un)?lock$'),
     # Real time for people, as for the include above.
-    ('sim', r'^world_run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
+    ('sim', r'^world_processor_time\.cc', r'^clock_gettime$'),
 ]
 
 
@@ -496,8 +495,7 @@ def main():
         name = os.path.basename(binary)
         if name.endswith('.a'):
             room = name[len('lib'):-len('.a')].split('_')[0]  # libcore_proto.a: core
-            room = {'node': 'server/node', 'import': 'server/tools/ctl/import',
-                    'doctor': 'server/tools/ctl/doctor'}.get(room, room)
+            room = {'node': 'server/node', 'ctl': 'server/tools/ctl'}.get(room, room)
             tap.check(f'{name} imports nothing impure', import_offences(binary, room))
             tap.check(f'{name} has no static state', static_state(binary, room, text_of(root, room)))
         else:

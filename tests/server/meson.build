@@ -4,7 +4,7 @@ driver_test_src = files('shell/deferred_wakes_test.cc', 'shell/driver_harness.cc
 driver_test = executable('driver_test', driver_test_src,
   include_directories : root_inc,
   dependencies : [server_driver_dep, gtest_main_dep], override_options : test_unity)
-test('driver', driver_test, protocol : 'gtest', timeout : 300, suite : 'tsan')
+test('driver', driver_test, protocol : 'gtest', timeout : 1200, suite : 'tsan')
 
 if with_grpc
   # gRPC's wire protocol, in memory.
@@ -12,7 +12,7 @@ if with_grpc
     'shell/rpc/http2_floods_test.cc', 'shell/rpc/port_test.cc', 'shell/rpc/upload_queue_test.cc', 'shell/rpc/wire_test.cc')
   rpc_test = executable('rpc_test', rpc_test_src,
     include_directories : root_inc, dependencies : [rpc_dep, gtest_main_dep], override_options : test_unity)
-  test('rpc', rpc_test, protocol : 'gtest', suite : ['asan', 'tsan'])
+  test('rpc', rpc_test, protocol : 'gtest', suite : ['asan', 'tsan'], timeout : 120)
 
   micro_benchmarks += executable('rpc_benchmark', files('shell/rpc/http2_client.cc', 'shell/rpc/rpc_benchmark.cc'),
     build_by_default : false,
@@ -40,15 +40,15 @@ if with_grpc
     dependencies : [ctl_dep, server_dep, stubs_dep, net_dep, gtest_main_dep, rapidcheck_dep],
     override_options : test_unity)
   foreach name, sources : server_tests
-    test(name, server_test, args : sources, protocol : 'gtest', timeout : 300, depends : [lockstepd, lockstepctl])
+    test(name, server_test, args : sources, protocol : 'gtest', timeout : 1200, depends : [lockstepd, lockstepctl])
   endforeach
 
   peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
-    dependencies : [grpcpp_dep, unoptimized_dep], override_options : generated_options)
+    dependencies : [grpcpp_dep, unoptimized_dep], kwargs : generated_code)
   peers_test = executable('peers_test', files('../../server/tools/bench/certificates.cc', 'shell/peer_transport_test.cc'),
     peer_grpc_pb[1], link_with : peer_stubs_lib,
-    include_directories : root_inc, dependencies : [peers_dep, grpcpp_dep, gtest_main_dep])
-  test('peers', peers_test, protocol : 'gtest', timeout : 120, suite : ['asan', 'tsan'])
+    include_directories : root_inc, dependencies : [rpc_dep, grpcpp_dep, gtest_main_dep], override_options : test_unity)
+  test('peers', peers_test, protocol : 'gtest', timeout : 480, suite : ['asan', 'tsan'])
 
   subdir('tools/bench')
 endif

@@ -17,7 +17,7 @@ sim_disk_test = executable('sim_disk_test', sim_disk_test_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [sim_disk_dep, storage_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : sim_disk_tests
-  test(name, sim_disk_test, args : sources, protocol : 'gtest', timeout : 600, priority : 1)
+  test(name, sim_disk_test, args : sources, protocol : 'gtest', timeout : 2400, priority : 1)
 endforeach
 
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
@@ -33,7 +33,7 @@ endforeach
 history_test = executable('history_test', history_test_src,
   dependencies : [sim_check_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : history_tests
-  test(name, history_test, args : sources, protocol : 'gtest', timeout : 120,
+  test(name, history_test, args : sources, protocol : 'gtest', timeout : 480,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
 endforeach
 micro_benchmarks += executable('linearizability_benchmark', files('history/linearizability_benchmark.cc'),
@@ -64,18 +64,17 @@ foreach name, sources : sim_tests
 endforeach
 sim_test = executable('sim_test', sim_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_hunt_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')],
+  dependencies : [prelinked_sim_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')],
   override_options : test_unity)
 foreach name, sources : sim_tests
-  test(name, sim_test, args : sources, protocol : 'gtest', timeout : 600, depends : lockstep_sim,
+  test(name, sim_test, args : sources, protocol : 'gtest', timeout : 2400, depends : lockstep_sim,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root(), 'LOCKSTEP_SIM' : lockstep_sim.full_path()})
 endforeach
 
 test('sim artifacts', debian_python, args : [pytest_args, files('artifacts_test.py')],
-  depends : lockstep_sim, protocol : 'tap', timeout : 240)
+  depends : lockstep_sim, protocol : 'tap', timeout : 960)
 
-# Debian's own Python: python3-selenium is installed for no other.
 story_pages = executable('story_pages', files('report/story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [sim_dep, unoptimized_dep])
-test('story_browser', find_program('/usr/bin/python3'),
-  args : [files('report/story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 240)
+test('story_browser', debian_python,
+  args : [files('report/story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 960)

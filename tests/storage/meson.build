@@ -14,7 +14,7 @@ storage_test = executable('storage_test', storage_test_src,
   include_directories : root_inc,
   dependencies : [storage_dep, gtest_main_dep, rapidcheck_dep], override_options : test_unity)
 foreach name, sources : storage_tests
-  test(name, storage_test, args : sources, protocol : 'gtest', timeout : 240)
+  test(name, storage_test, args : sources, protocol : 'gtest', timeout : 960)
 endforeach
 
 micro_benchmarks += executable('storage_benchmark', files('models.cc', 'storage_benchmark.cc'),

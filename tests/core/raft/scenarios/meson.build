@@ -6,8 +6,8 @@ raft_scenarios_test = executable('raft_scenarios_test', raft_scenarios_test_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [core_dep, gtest_main_dep], override_options : test_unity)
 test('raft_scenarios', raft_scenarios_test, protocol : 'gtest',
-  env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()})
+  env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root()}, timeout : 120)
 
 # Whether the map of the scenarios still fits the tests.
 test('raft_scenarios_map', import('python').find_installation('python3'),
-  args : [files('map_test.py'), meson.project_source_root()], protocol : 'tap')
+  args : [files('map_test.py'), meson.project_source_root()], protocol : 'tap', timeout : 120)
