@@ -256,6 +256,8 @@ int Main(int argc, char** argv, const Application* application, const ShellComma
                      "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
   hunt_app->add_flag("--keep-going", hunt.keep_going, "Continue after a failure");
+  hunt_app->add_flag("--probes", hunt.lists_probes,
+                     "List how often each fault, operation and coverage probe occurred");
   hunt_app->add_flag("--require-probes", hunt.require_probes,
                      "Fail if no seed reaches some coverage probe");
   hunt_app->add_flag("--shrink,!--no-shrink", hunt.shrink,

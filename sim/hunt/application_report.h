@@ -14,7 +14,7 @@
 namespace lockstep::sim {
 
 inline constexpr char kNothingChanged[] =
-    "no planned action changed a key: check that actions ran, and their commands and responses";
+    "no planned action changed a key: check their commands and responses";
 
 // Returns `counts` with a zero for each action and probe that it lacks.
 ApplicationCounts WithZeros(const Application& application, ApplicationCounts counts);

@@ -39,6 +39,7 @@ struct HuntOptions {
   bool double_check = false;    // each seed is run twice: what `run` is made to do
   bool keep_going = false;      // after a failure
   bool require_probes = false;  // a rare state that is never reached is a failure
+  bool lists_probes = false;    // the summary counts each fault, operation and probe
 
   // What is made of failures, in the end: for each cause, the quickest is shrunk, and with a folder
   // to write to its artifacts (hunt_report.h) go there.

@@ -60,30 +60,50 @@ std::string FormatCounts(const Json& counts, bool with_zeros = true) {
   return text;
 }
 
-// Returns n such that `seeds` clean seeds miss a bug that fails one seed in n with probability `permille`/1000. That
+// Returns n such that `seeds` clean seeds miss a bug that fails one seed in n with a probability of 5 %. That
 // probability is (1 - 1/n)^seeds.
-std::uint64_t MissedOneIn(std::uint64_t seeds, int permille) {
-  return static_cast<std::uint64_t>(static_cast<double>(seeds) /
-                                    -std::log(static_cast<double>(permille) / 1000.0));
+std::uint64_t MissedOneIn(std::uint64_t seeds) {
+  return static_cast<std::uint64_t>(static_cast<double>(seeds) / -std::log(0.05));
 }
 
-void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text) {
-  text += "faults struck: " + FormatCounts(FaultsOf(record)) + "\n";
-  text += "operations: " + FormatCounts(ActionsOf(record)) + "\n";
-  absl::StrAppendFormat(&text,
-                        "answers: %d ok, %d certainly not done, %d unknown; %d entries committed, "
-                        "%s with a leader\n",
-                        record.operations.ok, record.operations.failed, record.operations.unknown,
-                        record.committed, Counted(record.terms_led, "term"));
-  if (with_probes) {
-    text += "rare states reached:\n";
-    for (std::size_t i = 0; i < kProbeCount; ++i) {
-      absl::StrAppendFormat(&text, "  %12d  %s\n", record.probes.counts[i],
-                            Name(static_cast<Probe>(i)));
-    }
-    for (const Probe probe : record.NeverReached()) {
-      absl::StrAppendFormat(&text, "never reached: %s\n", Name(probe));
-    }
+// Formats counts as their list, or as "15 of 2 kinds".
+std::string DescribeCounts(const Json& counts, bool as_list, bool with_zeros = true) {
+  if (as_list) {
+    return FormatCounts(counts, with_zeros);
+  }
+  std::uint64_t total = 0;
+  std::uint64_t kinds = 0;
+  for (const Json& count : counts) {
+    total += count.get<std::uint64_t>();
+    kinds += count != 0 ? 1 : 0;
+  }
+  return total == 0 ? "none" : absl::StrFormat("%d, of %s", total, Counted(kinds, "kind"));
+}
+
+void PrintProbeTotal(std::size_t reached, std::size_t all, std::string& text) {
+  absl::StrAppendFormat(&text, "probes reached: %d of %d; --probes lists all counts\n", reached,
+                        all);
+}
+
+void PrintCoverage(const HuntRecord& record, bool in_detail, std::string& text) {
+  text += "faults struck: " + DescribeCounts(FaultsOf(record), in_detail) + "\n";
+  text += "operations: " + DescribeCounts(ActionsOf(record), in_detail) + "\n";
+  absl::StrAppendFormat(&text, "answers: %d ok, %d certainly not done, %d unknown\n",
+                        record.operations.ok, record.operations.failed, record.operations.unknown);
+  if (!in_detail) {
+    const auto unreached = static_cast<std::size_t>(std::ranges::count(record.probes.counts, 0U));
+    PrintProbeTotal(kProbeCount - unreached, kProbeCount, text);
+    return;
+  }
+  absl::StrAppendFormat(&text, "%d entries committed, %s with a leader\n", record.committed,
+                        Counted(record.terms_led, "term"));
+  text += "rare states reached:\n";
+  for (std::size_t i = 0; i < kProbeCount; ++i) {
+    absl::StrAppendFormat(&text, "  %12d  %s\n", record.probes.counts[i],
+                          Name(static_cast<Probe>(i)));
+  }
+  for (const Probe probe : record.NeverReached()) {
+    absl::StrAppendFormat(&text, "never reached: %s\n", Name(probe));
   }
 }
 
@@ -91,15 +111,21 @@ bool HasChangedNothing(const HuntRecord& record) {
   return record.seeds > 0 && record.failures.empty() && record.application.revisions == 0;
 }
 
-void PrintApplication(const Application& application, const HuntRecord& record, bool with_unreached,
+void PrintApplication(const Application& application, const HuntRecord& record, bool in_detail,
                       std::string& text) {
+  // An application's own counts are usually few enough to show.
+  constexpr std::size_t kLineWidth = 80;
   for (const auto& [label, line] : SummaryLines(application, record.application)) {
-    absl::StrAppendFormat(&text, "%s: %s\n", label, line);
+    const bool fits = in_detail || label.size() + 2 + line.size() <= kLineWidth;
+    absl::StrAppendFormat(&text, "%s: %s\n", label, fits ? line : "--probes lists the counts");
   }
-  if (with_unreached) {
-    for (const std::string& probe : UnreachedProbes(application, record.application)) {
+  const std::vector<std::string> unreached = UnreachedProbes(application, record.application);
+  if (in_detail) {
+    for (const std::string& probe : unreached) {
       absl::StrAppendFormat(&text, "never reached: %s\n", probe);
     }
+  } else if (!unreached.empty()) {
+    PrintProbeTotal(application.probes.size() - unreached.size(), application.probes.size(), text);
   }
   if (HasChangedNothing(record)) {
     absl::StrAppendFormat(&text, "warning: %s\n", kNothingChanged);
@@ -206,23 +232,28 @@ std::string HuntSummary::Text() const {
                         record.double_check ? ", each run twice," : "", took,
                         static_cast<double>(record.seeds) * 60 / took, options.jobs,
                         options.jobs == 1 ? "job" : "jobs");
+  // A hunt that fails for its probes must name them.
+  const bool in_detail =
+      options.lists_probes || (record.failures.empty() && Verdict().code == kExitFailure);
   if (options.external != nullptr) {
-    const std::string faults = FormatCounts(FaultsOf(record), /*with_zeros=*/false);
-    text +=
-        "faults injected: " + (faults.empty() ? "none; no request triggered one" : faults) + "\n";
+    const bool any =
+        std::ranges::any_of(record.faults, [](std::uint64_t count) { return count > 0; });
+    absl::StrAppendFormat(&text, "faults injected: %s\n",
+                          any ? DescribeCounts(FaultsOf(record), in_detail, /*with_zeros=*/false)
+                              : "none; no request triggered one");
   } else {
-    absl::StrAppendFormat(
-        &text,
-        "simulated time %.0f s, %.0f x real time and %.0f events a second per job; "
-        "%d events, %d messages\n",
-        InSeconds(record.simulated), InSeconds(record.simulated) / work,
-        static_cast<double>(record.events) / work, record.events, record.messages);
-  }
-  const bool with_probes = record.failures.empty() || options.keep_going;
-  if (options.application != nullptr) {
-    PrintApplication(*options.application, record, with_probes, text);
-  } else if (options.external == nullptr) {
-    PrintCoverage(record, with_probes, text);
+    absl::StrAppendFormat(&text, "simulated time %.0f s, %.0f x real time per job\n",
+                          InSeconds(record.simulated), InSeconds(record.simulated) / work);
+    if (in_detail) {
+      absl::StrAppendFormat(&text, "%.0f events a second per job; %d events, %d messages\n",
+                            static_cast<double>(record.events) / work, record.events,
+                            record.messages);
+    }
+    if (options.application != nullptr) {
+      PrintApplication(*options.application, record, in_detail, text);
+    } else {
+      PrintCoverage(record, in_detail, text);
+    }
   }
   if (record.excused > 0) {
     absl::StrAppendFormat(&text, "ended by what a lying disk had lost, which is excused: %d\n",
@@ -232,10 +263,9 @@ std::string HuntSummary::Text() const {
     text += "interrupted\n";
   }
   if (record.failures.empty() && record.seeds >= 30) {  // MissedOneIn() needs a large n
-    absl::StrAppendFormat(&text,
-                          "a bug that breaks one seed in %d would have been missed with a "
-                          "probability of 5 %%, one in %d with 50 %%\n",
-                          MissedOneIn(record.seeds, 50), MissedOneIn(record.seeds, 500));
+    absl::StrAppendFormat(
+        &text, "a bug that fails one seed in %d would be missed with a probability of 5 %%\n",
+        MissedOneIn(record.seeds));
   }
   const std::size_t failed = record.failures.size();
   absl::StrAppendFormat(&text, "%d passed, %d failed\n", record.seeds - failed, failed);

@@ -17,6 +17,7 @@
 #include <sstream>
 #include <string>
 
+#include "absl/strings/str_split.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
@@ -81,10 +82,37 @@ TEST_F(HuntTest, CountsWhatEverySeedDid) {
   EXPECT_EQ(json_["probes"]["split vote"], 300);
   EXPECT_EQ(json_["verdict"], "clean");
   // ln 20 is 2.996.
-  EXPECT_NE(said_.find("one seed in 100 would have been missed with a probability of 5 %"),
+  EXPECT_NE(said_.find("one seed in 100 would be missed with a probability of 5 %"),
             std::string::npos)
       << said_;
   EXPECT_NE(said_.find("300 passed, 0 failed\n"), std::string::npos) << said_;
+}
+
+TEST_F(HuntTest, ACleanSummaryFitsATerminal) {
+  const RunFunction busy = [](const Plan&, const RunOptions&) {
+    RunResult result;
+    result.probes.counts.fill(1'000'000);
+    result.probes.counts[0] = 0;
+    return result;
+  };
+  EXPECT_EQ(Hunt({.seeds = 40, .run = busy}), kExitClean);
+  const std::vector<std::string> lines = absl::StrSplit(said_, '\n', absl::SkipEmpty());
+  EXPECT_LE(lines.size(), 15U) << said_;
+  for (const std::string& line : lines) {
+    EXPECT_LE(line.size(), 80U) << line;
+  }
+  EXPECT_EQ(lines.back(), "40 passed, 0 failed");
+}
+
+TEST_F(HuntTest, ListsCountsAndProbesOnRequest) {
+  EXPECT_EQ(Hunt({.seeds = 10, .run = Runs(Never)}), kExitClean);
+  EXPECT_NE(said_.find("faults struck: 20, of 1 kind\n"), std::string::npos) << said_;
+  EXPECT_NE(said_.find("probes reached: 1 of "), std::string::npos) << said_;
+  EXPECT_EQ(Hunt({.seeds = 10, .lists_probes = true, .run = Runs(Never)}), kExitClean);
+  for (const char* const text :
+       {" 20 pause,", " 10  split vote\n", "never reached: leader elected\n"}) {
+    EXPECT_NE(said_.find(text), std::string::npos) << text;
+  }
 }
 
 TEST_F(HuntTest, AProbeThatIsNeverReachedFailsIfTheyAreRequired) {

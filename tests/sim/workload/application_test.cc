@@ -401,7 +401,7 @@ TEST(ApplicationTest, AHuntWarnsIfOnlyTheSetupChangedAKey) {
   Hunted idle = HuntOf(ApplicationOf({.perform = [](Actor&) {}, .set_up = PutAKey}), {.seeds = 3});
   ExpectHas(idle.text, " act, 3 set-up\ncalls: ");
   ExpectHas(idle.text, "revisions: 0\nwarning: no planned action changed a key");
-  ExpectHas(idle.text, "would have been missed", false);
+  ExpectHas(idle.text, "would be missed", false);
   EXPECT_EQ(idle.json["application"]["warnings"].size(), 1U);
   const Hunted busy = HuntOf(ApplicationOf({PutAKey}), {.seeds = 1});
   ExpectHas(busy.text, "warning", false);
