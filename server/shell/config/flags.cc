@@ -1,6 +1,8 @@
 // The flags: the only place in lockstepd that sees CLI11, whose header takes seconds to compile.
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
+#include <iterator>
 #include <list>
 #include <sstream>
 
@@ -46,11 +48,29 @@ std::string Wrapped(const std::string& text) {
   return wrapped;
 }
 
+// Returns the setting's position in kCommonSettings. All others share the next rank, and the internal ones the last.
+std::size_t HelpRank(const Setting* setting) {
+  const auto position =
+      std::ranges::find(kCommonSettings, setting->name) - std::begin(kCommonSettings);
+  return static_cast<std::size_t>(position) + (setting->group == kInternalGroup ? 1 : 0);
+}
+
+// CLI11 lists groups and options in the order in which they are added.
+std::vector<const Setting*> SettingsInHelpOrder() {
+  std::vector<const Setting*> settings;
+  for (const Setting& setting : AllSettings()) {
+    settings.push_back(&setting);
+  }
+  std::ranges::stable_sort(settings, {}, &HelpRank);
+  return settings;
+}
+
 void AddSetting(CLI::App& app, const Setting& setting, Given* given) {
   given->setting = &setting;
   given->option =
       app.add_option(absl::StrCat("--", setting.name), given->values, Wrapped(setting.help));
-  given->option->group(setting.group)
+  const bool is_common = HelpRank(&setting) < std::size(kCommonSettings);
+  given->option->group(is_common ? "Common" : setting.group)
       ->type_name(setting.value_name)
       ->expected(1)
       ->allow_extra_args(false)
@@ -102,8 +122,10 @@ std::string DescribeExitCodes() {
 }
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
-  CLI::App app("Runs one node of a Lockstep cluster, a replicated, linearizable key-value store.",
-               "lockstepd");
+  CLI::App app(
+      "Runs one node of a Lockstep cluster, a replicated, linearizable key-value store.\n"
+      "To try it, run 'lockstepd etcd': one node that serves clients at 127.0.0.1:2379.",
+      "lockstepd");
   app.get_formatter()->column_width(34);
   app.set_help_flag("");  // handled here, so that a wrong flag beside it is still an error
   std::vector<std::string> config_files;
@@ -123,8 +145,8 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
       ->group("Program");
   app.add_flag("--help,-h", help, "Print this help and exit.")->group("Program");
   std::list<Given> given;  // options keep pointers to their values
-  for (const Setting& setting : AllSettings()) {
-    AddSetting(app, setting, &given.emplace_back());
+  for (const Setting* const setting : SettingsInHelpOrder()) {
+    AddSetting(app, *setting, &given.emplace_back());
   }
   app.footer(
       "A setting's key in the TOML file is its flag without the dashes: election-timeout-ms = "

@@ -188,10 +188,10 @@ std::vector<Setting> MakeSettings() {
       Either("early-election", "Timing", kOn, kOff, &R::early_election,
              "Start an election immediately after a restart, without waiting for "
              "election-timeout-ms. No effect with lease-reads."),
-      Number("retransmit-ms", "Timing", kMilliseconds, 1, kHour, &R::retransmit_timeout,
+      Number("retransmit-ms", kInternalGroup, kMilliseconds, 1, kHour, &R::retransmit_timeout,
              "Time after which an unacknowledged AppendEntries request is considered lost. "
              "Extended automatically on slow or distant links."),
-      Number("snapshot-timeout-ms", "Timing", kMilliseconds, 1, kHour, &R::snapshot_timeout,
+      Number("snapshot-timeout-ms", kInternalGroup, kMilliseconds, 1, kHour, &R::snapshot_timeout,
              "Time after which an unacknowledged snapshot chunk is considered lost. Extended "
              "automatically on slow links."),
       Number("disk-stall-timeout-ms", "Timing", kMilliseconds, 10, kHour, &R::disk_stall_timeout,
@@ -210,34 +210,35 @@ std::vector<Setting> MakeSettings() {
              "Maximum drift of any node's clock, in parts per million. Lease reads and "
              "bounded-staleness reads depend on it."),
 
-      Number("append-entries-max", "Replication", "ENTRIES", 1, 1'000'000, &R::append_entries_max,
+      Number("append-entries-max", kInternalGroup, "ENTRIES", 1, 1'000'000, &R::append_entries_max,
              "Maximum number of entries in one AppendEntries request."),
-      Number("append-bytes-max", "Replication", kBytes, 1, kGiB, &R::append_bytes_max,
+      Number("append-bytes-max", kInternalGroup, kBytes, 1, kGiB, &R::append_bytes_max,
              "Maximum size of one AppendEntries request; one entry is always allowed."),
-      Number("appends-in-flight-max", "Replication", "APPENDS", 1, 100'000,
+      Number("appends-in-flight-max", kInternalGroup, "APPENDS", 1, 100'000,
              &R::appends_in_flight_max,
              "Maximum number of unacknowledged AppendEntries requests per follower."),
-      Number("uncommitted-bytes-max", "Replication", kBytes, 1, 64 * kGiB,
+      Number("uncommitted-bytes-max", kInternalGroup, kBytes, 1, 64 * kGiB,
              &R::uncommitted_bytes_max,
              "Maximum size of uncommitted entries. Each member may fill an equal part; further "
              "writes wait."),
-      Number("entries-retained", "Replication", "ENTRIES", 0, 1'000'000'000, &R::entries_retained,
+      Number("entries-retained", kInternalGroup, "ENTRIES", 0, 1'000'000'000, &R::entries_retained,
              "Number of applied entries kept in the log after a checkpoint, so that a slightly "
              "lagging follower needs no snapshot."),
       Number(
-          "entries-retained-bytes", "Replication", kBytes, 0, 64 * kGiB, &R::entries_retained_bytes,
+          "entries-retained-bytes", kInternalGroup, kBytes, 0, 64 * kGiB,
+          &R::entries_retained_bytes,
           "Maximum total size of the entries that entries-retained keeps, in memory and on disk."),
 
-      Number("snapshot-part-bytes", "Snapshots", kBytes, 1, 64 << 20, &R::snapshot_part_bytes,
+      Number("snapshot-part-bytes", kInternalGroup, kBytes, 1, 64 << 20, &R::snapshot_part_bytes,
              "Approximate size of a chunk of a snapshot sent to a follower; one key is always "
              "allowed."),
-      Number("snapshot-bytes-per-second", "Snapshots", kBytes, 1000, 64 * kGiB,
+      Number("snapshot-bytes-per-second", "Limits", kBytes, 1000, 64 * kGiB,
              &R::snapshot_bytes_per_second,
              "Maximum rate at which a leader sends snapshots, to all followers together."),
-      Number("snapshot-kept-ms", "Snapshots", kMilliseconds, 1, kHour, &R::snapshot_kept,
+      Number("snapshot-kept-ms", kInternalGroup, kMilliseconds, 1, kHour, &R::snapshot_kept,
              "Time for which an interrupted snapshot transfer can be resumed. At least "
              "snapshot-timeout-ms."),
-      Number("snapshot-log-bytes-max", "Snapshots", kBytes, 0, 64 * kGiB,
+      Number("snapshot-log-bytes-max", kInternalGroup, kBytes, 0, 64 * kGiB,
              &R::snapshot_log_bytes_max,
              "Maximum size of the log that a leader keeps for a live follower that lags or is "
              "receiving a snapshot. Beyond it, the follower gets a new snapshot."),
@@ -246,7 +247,7 @@ std::vector<Setting> MakeSettings() {
              "Memory limit of the node. The index, the cache, the log, requests and responses each "
              "get a share, unless their own setting is given. 0: the limit of the cgroup, or the "
              "machine's memory. At least 64 MiB."),
-      Number("cache-bytes", "Memory", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
+      Number("cache-bytes", "Limits", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
              "Size of the cache of values. Other values are read from disk when needed."),
 
       Number("key-bytes-max", "Limits", kBytes, 1, kGiB, &L::key_bytes_max,
@@ -259,16 +260,19 @@ std::vector<Setting> MakeSettings() {
              "branches."),
       Number("request-bytes-max", "Limits", kBytes, 1, kRequestBytesMaxMax, &L::request_bytes_max,
              "Maximum size of a request."),
-      Number("pending-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &L::pending_requests_max,
+      Number("pending-requests-max", kInternalGroup, "REQUESTS", 1, 10'000'000,
+             &L::pending_requests_max,
              "Maximum number of requests in flight in the replica; further ones wait."),
-      Number("queued-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &S::queued_requests_max,
+      Number("queued-requests-max", kInternalGroup, "REQUESTS", 1, 10'000'000,
+             &S::queued_requests_max,
              "Maximum number of requests that wait for the replica. Beyond it, flow control holds "
              "gRPC clients back, and JSON requests are refused."),
-      Number("queued-peer-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB,
+      Number("queued-peer-bytes-max", kInternalGroup, kBytes, 1 << 20, 64 * kGiB,
              &S::queued_peer_bytes_max,
              "Maximum size of queued messages from peers. Beyond it, messages are dropped and "
              "later retransmitted."),
-      Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::response_bytes_max,
+      Number("answers-bytes-max", kInternalGroup, kBytes, 1 << 20, 64 * kGiB,
+             &S::response_bytes_max,
              "Maximum size of responses that clients have not received yet. Half is for large "
              "reads, half for other requests. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,
@@ -276,9 +280,9 @@ std::vector<Setting> MakeSettings() {
              "system's hard limit. A higher inherited limit stays. Each "
              "client takes one; some are reserved for peers, monitoring and data files."),
 
-      Number("checkpoint-entries", "Checkpoints", "ENTRIES", 1, 1'000'000'000,
+      Number("checkpoint-entries", kInternalGroup, "ENTRIES", 1, 1'000'000'000,
              &C::checkpoint_entries, "Number of log entries after which a checkpoint is written."),
-      Number("checkpoint-bytes", "Checkpoints", kBytes, 1, 64 * kGiB, &C::checkpoint_bytes,
+      Number("checkpoint-bytes", kInternalGroup, kBytes, 1, 64 * kGiB, &C::checkpoint_bytes,
              "Total size of log entries after which a checkpoint is written."),
       Number("history-age-ms", "History", kMilliseconds, 0, kYear, &C::history_age,
              "Retention time of key history (MVCC), for reads at old revisions and for watches; "

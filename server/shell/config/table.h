@@ -19,6 +19,14 @@ namespace lockstep::server {
 
 enum class SettingKind : std::uint8_t { kText, kNumber, kList };
 
+// The group of tuning parameters that operators rarely need. --help lists it last.
+inline constexpr char kInternalGroup[] = "Internal";
+
+// --help lists these settings first, instead of in their groups.
+inline constexpr const char* kCommonSettings[] = {
+    "data-dir",       "node-id",   "peer",     "join",       "listen-client",    "listen-peer",
+    "listen-metrics", "cert-file", "key-file", "backup-dir", "memory-bytes-max", "log-level"};
+
 // One row. The functions of server/shell/config/rows.h make one from a pointer to the field that it
 // sets.
 struct Setting {

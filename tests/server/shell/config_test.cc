@@ -237,6 +237,25 @@ TEST(FlagsTest, HelpTellsEverySettingAndEveryExitCode) {
   }
 }
 
+TEST(FlagsTest, HelpListsCommonSettingsFirstAndInternalOnesLast) {
+  const std::string help = ParseCommandLine({"--help"})->print.value_or("");
+  const auto position = [&help](const std::string& name) {
+    return help.find("\n  --" + name + " ");
+  };
+  const std::size_t after_common = help.find("\n\n", help.find("\nCommon:\n"));
+  const std::size_t internal = help.find("\nInternal:\n");
+  for (const char* const name : kCommonSettings) {
+    EXPECT_LT(position(name), after_common) << name;
+  }
+  std::size_t listed_first = 0;
+  for (const Setting& setting : AllSettings()) {
+    listed_first += position(setting.name) < after_common ? 1 : 0;
+    EXPECT_EQ(position(setting.name) > internal, setting.group == kInternalGroup) << setting.name;
+  }
+  EXPECT_EQ(listed_first, std::size(kCommonSettings));
+  EXPECT_GT(position("append-entries-max"), internal);
+}
+
 // What --help shows as default is what a node does without the flag: the text, given as a value,
 // changes nothing.
 TEST(FlagsTest, ShownDefaultsAreTheDefaults) {
