@@ -28,6 +28,7 @@ namespace pb = etcdserverpb;
 // The global flags, and the resources that the program provides to a command.
 struct Context {
   std::vector<std::string> endpoints;  // empty until discovery_srv, if set, has been looked up
+  bool uses_default_endpoint = false;
   std::string discovery_srv;
   net::DnsOptions dns;
   net::TlsFiles tls;

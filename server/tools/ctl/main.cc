@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "net/shell/mutex.h"
+#include "server/tools/ctl/default_endpoint.h"
 #include "server/tools/ctl/job/job.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output/output.h"
@@ -73,6 +74,21 @@ class TlsErrorLog {
   static inline std::string& last_ ABSL_GUARDED_BY(mutex_) = *new std::string;
 };
 
+// Runs the command. If it fails, appends the likely cause of a failed connection.
+Printed RunWithAdvice(Command& command, const Context& context) {
+  Printed printed = command.Run(context);
+  if (printed.code != ExitCode::kNotDone && printed.code < ExitCode::kWarning) {
+    return printed;
+  }
+  if (const std::string tls_error = TlsErrorLog::last(); !tls_error.empty()) {
+    absl::StrAppend(&printed.err, "lockstepctl: TLS: ", tls_error, "\n");
+  }
+  if (command.needs() >= Command::Needs::kEndpoints && context.uses_default_endpoint) {
+    printed.err += DefaultEndpointAdvice();
+  }
+  return printed;
+}
+
 int Main(const std::vector<std::string>& arguments) {
   if (!arguments.empty() && arguments.front() == kSupervisorArgument) {
     return SuperviseJob({arguments.begin() + 1, arguments.end()});
@@ -100,7 +116,7 @@ int Main(const std::vector<std::string>& arguments) {
     context.endpoints = *std::move(found);
   }
   if (command.needs() < Command::Needs::kClient) {
-    return WriteOutput(command.Run(context));
+    return WriteOutput(RunWithAdvice(command, context));
   }
   const absl::StatusOr<std::unique_ptr<net::Client>> client =
       net::Client::Connect(ClientOptionsOf(context));
@@ -109,13 +125,7 @@ int Main(const std::vector<std::string>& arguments) {
   }
   TlsErrorLog::Install();
   context.client = client->get();
-  Printed printed = command.Run(context);
-  const std::string tls_error = TlsErrorLog::last();
-  if (!tls_error.empty() &&
-      (printed.code == ExitCode::kNotDone || printed.code >= ExitCode::kWarning)) {
-    absl::StrAppend(&printed.err, "lockstepctl: TLS: ", tls_error, "\n");
-  }
-  return WriteOutput(printed);
+  return WriteOutput(RunWithAdvice(command, context));
 }
 
 }  // namespace

@@ -16,14 +16,13 @@
 #include "server/node/base/address.h"
 #include "server/node/base/version.h"
 #include "server/tools/ctl/command.h"
+#include "server/tools/ctl/default_endpoint.h"
 #include "server/tools/ctl/flags.h"
 #include "server/tools/ctl/job/program.h"
 #include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
-
-constexpr char kDefaultEndpoints[] = "127.0.0.1:7201";
 
 constexpr char kFooter[] =
     "A key or value that begins with a dash must follow --, as in: lockstepctl put -- -k -v\n\n"
@@ -93,7 +92,7 @@ void AddGlobalFlags(CLI::App& app, GlobalFlags* arguments) {
   app.add_option("--endpoints", arguments->endpoints,
                  "Client addresses of members, separated by commas.")
       ->type_name("HOST:PORT,...")
-      ->default_str(kDefaultEndpoints)
+      ->default_str(DefaultEndpoint())
       ->envname("LOCKSTEP_ENDPOINTS");
   app.add_option("--discovery-srv", arguments->discovery_srv,
                  "Domain whose SRV records, _lockstep-client._tcp.DOMAIN, replace --endpoints.")
@@ -142,8 +141,9 @@ absl::Status SetEndpoints(const GlobalFlags& a, Context* context) {
     context->dns.server = a.dns_server;
   }
   if (a.discovery_srv.empty()) {
+    context->uses_default_endpoint = a.endpoints.empty();
     LOCKSTEP_ASSIGN_OR_RETURN(
-        context->endpoints, ParseEndpoints(a.endpoints.empty() ? kDefaultEndpoints : a.endpoints));
+        context->endpoints, ParseEndpoints(a.endpoints.empty() ? DefaultEndpoint() : a.endpoints));
     return absl::OkStatus();
   }
   if (!a.endpoints.empty()) {

@@ -146,6 +146,27 @@ def test_hosts_file_needs_no_name_server(programs, tmp_path):
     assert 'revision 2' in result.stdout
 
 
+@pytest.mark.skipif(run('unshare', '-n', 'true', code=None).returncode != 0, reason='needs namespaces')
+def test_advice_if_nothing_listens_at_the_default_address(programs, tmp_path):
+    script = '''PATH=$0:$PATH
+        for command in 'put a b' 'get a' status doctor 'member list'; do
+            ! lockstepctl --timeout 200ms $command 2>"default $command"
+        done
+        ! lockstepctl --timeout 200ms --endpoints 127.0.0.1:7201 get a 2>explicit
+        trap 'kill $(jobs -p); wait' EXIT
+        lockstepd etcd &
+        lockstepctl --timeout 60s --endpoints 127.0.0.1:2379 put a b
+        lockstepd --node-id 1 --data-dir d --peer 1=127.0.0.1:7101,127.0.0.1:7201 --listen-metrics off &
+        lockstepctl --timeout 60s put a b
+        ! lockstepctl put a b --lease 1 2>listening'''
+    run('unshare', '-n', sys.executable, '-c', WITH_SILENT_DNS, 'bash', '-ec', script, programs, cwd=tmp_path)
+    advice = 'add --endpoints 127.0.0.1:2379'
+    assert [advice in path.read_text() for path in tmp_path.glob('default *')] == [True] * 5
+    for name, error in ('explicit', 'no connection'), ('listening', 'lease'):
+        text = (tmp_path / name).read_text()
+        assert error in text and advice not in text
+
+
 def test_blocked_log_does_not_block_the_member(member):
     """A hung log collector, a pager or Ctrl-S blocks the log."""
     os.mkfifo(member.directory / 'fifo')
