@@ -1,5 +1,7 @@
 """Changes a cluster's membership and leader through etcd's API. Each case continues from the previous one."""
 
+import time
+
 import grpc  # type: ignore[import]
 import pytest
 
@@ -113,3 +115,12 @@ def test_add_member_that_never_starts(api):
     assert (added.ID, added.name, list(added.peerURLs), list(added.clientURLs)) == (5, '', [url], [])
     assert api.call(api.leader(), 'MemberAdd', peerURLs=[url]) == URL_EXISTS
     assert learner_flags(api.call(api.follower(), 'MemberRemove', ID=5)) == THREE_VOTERS
+
+
+def test_refusal_arrives_before_the_deadline(api):
+    leader, follower = api.leader(), api.follower()
+    api.cluster[follower % 3 + 1].kill()
+    time.sleep(3)  # until the leader no longer counts the member as active
+    for node in (leader, follower):
+        wait('the refusal', lambda: api.start(node, 'MemberRemove', 5, ID=follower).exception().details()
+             == 'etcdserver: unhealthy cluster', timeout=20)

@@ -301,6 +301,9 @@ std::optional<MemberChange> MemberChanges::Next() {
 
 Outcome MemberChanges::Execute(const MemberChange& change) {
   absl::Status last_error = Error(Reason::kTimedOut);
+  // Retries end early, so that their error reaches the client, or the member that forwarded the change, in time.
+  const Instant began = node_.Now();
+  const Instant retries_end = began + (change.deadline - began) / 10 * 9;
   while (true) {
     if (std::optional<Outcome> outcome = Try(change, &last_error)) {
       return *std::move(outcome);
@@ -310,7 +313,7 @@ Outcome MemberChanges::Execute(const MemberChange& change) {
                         [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(monitor_) { return stop_; })) {
       return Error(Reason::kStopping);
     }
-    if (node_.Now() >= change.deadline) {
+    if (node_.Now() >= retries_end) {
       return last_error;
     }
   }
