@@ -3,10 +3,12 @@
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>
 #include <openssl/x509v3.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <memory>
 #include <utility>
 
@@ -25,6 +27,26 @@ Store StoreOf(const std::vector<SharedCertificate>& anchors) {
     X509_STORE_add_cert(store.get(), anchor.get());
   }
   return store;
+}
+
+// The OpenSSL of the archive and the wheel looks in Debian's directory. Where that does not exist,
+// and the environment names no CAs, uses the bundle of another distribution.
+void AddSystemCas(X509_STORE* store) {
+  X509_STORE_set_default_paths(store);
+  if (std::getenv(X509_get_default_cert_file_env()) != nullptr ||
+      std::getenv(X509_get_default_cert_dir_env()) != nullptr ||
+      access(X509_get_default_cert_area(), F_OK) == 0) {
+    return;
+  }
+  for (const char* const bundle :
+       {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/ca-bundle.pem"}) {
+    if (access(bundle, F_OK) == 0) {
+      X509_STORE_load_file(store, bundle);
+      ERR_clear_error();
+      return;
+    }
+  }
 }
 
 bool MatchesName(absl::string_view pattern, absl::string_view host) {
@@ -54,7 +76,7 @@ class ChainVerifier {
   explicit ChainVerifier(TrustSettings settings)
       : settings_(std::move(settings)), store_(StoreOf(settings_.anchors)) {
     if (settings_.anchors.empty()) {
-      X509_STORE_set_default_paths(store_.get());
+      AddSystemCas(store_.get());
     }
   }
 
