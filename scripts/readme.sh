@@ -25,7 +25,12 @@ while (($# > 0)); do
 done
 
 cd "$root"
-UPDATE=$update exec python3 - <<'PYTHON'
+# The commands use etcd's default port, and must not write to an etcd that runs on this machine.
+isolate=()
+if (exec 3<>/dev/tcp/127.0.0.1/2379) 2>/dev/null; then
+  isolate=(unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh)
+fi
+UPDATE=$update exec "${isolate[@]}" python3 - <<'PYTHON'
 import os
 import re
 import subprocess
