@@ -1,4 +1,4 @@
-"""Runs the examples of docs/develop/api.md, with the installed library and a real member."""
+"""Runs the examples of docs/develop/api.md and cpp-client.md, with the installed library and a real member."""
 
 import glob
 import re
@@ -13,6 +13,7 @@ from harness import ROOT, Background, wait
 from installed import Installation, code_blocks, configure_with_subproject, output_of
 
 PAGE = (ROOT / 'docs/develop/api.md').read_text()
+CLIENT_PAGE = (ROOT / 'docs/develop/cpp-client.md').read_text()
 
 
 @pytest.fixture(scope='module')
@@ -40,20 +41,85 @@ def page_command(start):
     return line.replace('\\\n', ' ')
 
 
-def test_each_installed_header_compiles_alone(installation, tmp_path):
+def included_by(header, headers):
+    """The header itself, and all installed ones that it includes, also indirectly."""
+    found = [header]
+    for name in found:
+        found += (set(re.findall(r'(?m)^#include "(.*)"', headers[name])) & set(headers)) - set(found)
+    return found
+
+
+def chains(headers):
+    """Divides the headers into lists in which each includes all before it."""
+    included = {header: included_by(header, headers) for header in headers}
+    result: list[list[str]] = []
+    for header in sorted(headers, key=lambda name: (-len(included[name]), name)):
+        fitting = [chain for chain in result if header in included[chain[0]]]
+        if fitting:
+            min(fitting, key=lambda chain: len(included[chain[0]])).insert(0, header)
+        else:
+            result.append([header])
+    return result
+
+
+def compile_headers(root, *flags):
+    """One compilation checks a whole chain: each header follows only those that it includes anyway."""
+    headers = {name: Path(root, name).read_text() for name in glob.glob('**/*.h', root_dir=root, recursive=True)}
+    for chain in chains(headers):
+        if chain[-1].endswith('.pb.h') and chain[-1] in included_by('net/client.h', headers):
+            continue  # protoc's headers are self-contained, and the client's chain shows that they are all installed
+        output_of('g++', '-std=c++20', '-fsyntax-only', *flags, '-x', 'c++', '-', cwd=root,
+                  stdin=''.join(f'#include "{name}"\n' for name in chain))
+
+
+def test_each_installed_header_compiles_alone(installation):
+    assert Path(installation.headers, 'net/client.h').exists()
     flags = shlex.split(output_of('pkg-config', '--cflags', 'lockstep', env=installation.env))
-    headers = glob.glob('**/*.h', root_dir=installation.headers, recursive=True)
-    assert 'net/client.h' in headers
-    for header in sorted(headers):
-        (tmp_path / 'alone.cc').write_text(f'#include "{header}"\n')
-        output_of('g++', '-std=c++20', '-fsyntax-only', *flags, 'alone.cc', cwd=tmp_path)
+    compile_headers(installation.headers, *flags)
+
+
+def test_finds_a_header_that_relies_on_its_includer(tmp_path):
+    for name, text in {'a.h': 'struct A {};', 'b.h': 'A b;', 'c.h': '#include "a.h"\n#include "b.h"'}.items():
+        (tmp_path / name).write_text(f'#pragma once\n{text}\n')
+    with pytest.raises(AssertionError, match=r'b\.h:2'):
+        compile_headers(tmp_path)
 
 
 def test_cpp_examples(installation, member):
-    for code, output in zip(code_blocks(PAGE, 'cpp'), code_blocks(PAGE, 'output'), strict=True):
-        (member.directory / 'greet.cc').write_text(code)
-        output_of('bash', '-c', page_command('g++'), cwd=member.directory, env=installation.env)
-        assert output_of('./greet', member.client, cwd=member.directory) == output
+    """Both pages make one program. The client's examples are functions, which run before the first page's main()."""
+    greet, = code_blocks(PAGE, 'cpp')
+    declarations, *examples = code_blocks(CLIENT_PAGE, 'cpp')
+    names = [re.findall(r'\Avoid (\w+)', example)[0] for example in examples]
+    outputs = code_blocks(CLIENT_PAGE, 'output')
+    assert len(outputs) == len(names)
+    main = 'int main(int argc, char** argv) {'
+    calls = f'for (auto example : {{{", ".join(names)}}}) example(*Open({{argv[1]}}).value());'
+    (member.directory / 'greet.cc').write_text(
+        '\n'.join([declarations, *examples, greet.replace(main, main + calls)]))
+    output_of('bash', '-c', page_command('g++'), cwd=member.directory, env=installation.env)
+    assert output_of('./greet', member.client, cwd=member.directory) == ''.join(outputs + code_blocks(PAGE, 'output'))
+
+
+def undocumented(header, page):
+    """The header's public functions, and fields of its options, that the page's prose does not name."""
+    code = re.sub(r'(?ms)^ private:.*?^};', '', re.sub(r'//.*', '', header))
+    functions = set(re.findall(r'(?m)^(?:  )?[\w[][^=(;{\n]*[\w>&*]\s+(\w+)\(', code))
+    options = ''.join(re.findall(r'(?ms)^struct \w+Options {(.*?)^};', code))
+    fields = set(re.findall(r'(\w+)(?: = .*|{})?;', options))
+    return sorted((functions - set(re.findall(r'`(?:\w+::)?(\w+)\(', page))) |
+                  (fields - set(re.findall(r'`(\w+)`', page))))
+
+
+def test_client_page_names_every_call_and_option(installation):
+    net = Path(installation.headers, 'net')
+    for header in (net / 'client.h', *(net / 'client').iterdir()):
+        assert undocumented(header.read_text(), ''), f'found no call in {header}'
+        assert undocumented(header.read_text(), CLIENT_PAGE) == []
+
+
+@pytest.mark.parametrize('name', ['Connect', 'RangePages', 'Close', 'options', 'Is', 'max_age', 'cancelled', 'tls'])
+def test_finds_a_name_that_the_page_lacks(name):
+    assert undocumented((ROOT / 'net/client.h').read_text(), re.sub(rf'\b{name}\b', 'other', CLIENT_PAGE)) == [name]
 
 
 def test_meson_example(directory):
