@@ -1,0 +1,78 @@
+"""The archive and the wheel install and run on this machine. minimal_roots_test.py tries them on other systems."""
+
+import re
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from harness import ROOT, run
+from install_page import PROGRAMS, block
+
+pytestmark = pytest.mark.skipif(not shutil.which('dpkg-query'), reason='packages are made on Debian')
+PACKAGE = ROOT / 'scripts/package'
+
+
+@pytest.fixture(scope='module')
+def packages(build_dir):
+    with tempfile.TemporaryDirectory(prefix='with space ') as path:  # pytest would keep the large files of tmp_path
+        run(PACKAGE, '--archive', '--wheel', '--from-build', build_dir, '--dir', path, timeout=900)
+        yield Path(path).resolve()
+
+
+@pytest.fixture(scope='module', params=['archive', 'wheel'])
+def prefix(request, packages):
+    if request.param == 'archive':
+        run('bash', '-ec', block('from-the-archive').code, cwd=packages)
+        run('sha256sum', '--check', 'SHA256SUMS', cwd=packages / 'lockstep')
+        return (packages / 'lockstep').rename(packages / 'moved')
+    # Running pip from its own wheel saves the seconds that installing it would take.
+    pip = max(Path('/usr/share/python-wheels').glob('pip-*.whl'))
+    run(sys.executable, '-m', 'venv', '--without-pip', packages / 'venv')
+    run(packages / 'venv/bin/python', pip / 'pip', '--isolated', 'install', '--no-index', *packages.glob('*.whl'),
+        timeout=300)
+    return packages / 'venv'
+
+
+def test_only_glibc_and_libgcc_come_from_the_system(prefix, tmp_path):
+    (tmp_path / 'libssl.so.3').write_text('not the bundled library')
+    listing = run('ldd', *(prefix / 'bin' / name for name in PROGRAMS), env={'LD_LIBRARY_PATH': tmp_path}).stdout
+    outside = {name for name, path in re.findall(r'(\S+) => (.*)', listing) if not path.startswith(str(prefix))}
+    assert outside == {'libc.so.6', 'libm.so.6', 'libgcc_s.so.1'}
+
+
+def test_no_file_needs_a_newer_glibc_than_the_wheel_declares(prefix, packages):
+    wheel, = packages.glob('*.whl')
+    declared, = re.findall(r'manylinux_2_(\d+)', wheel.name)
+    headers = run('objdump', '-p', *prefix.glob('bin/lockstep*'), *prefix.glob('libexec/lockstep/*'),
+                  env={'LC_ALL': 'C'}).stdout
+    required = ''.join(re.findall(r'required from lib[cm]\.so\.6:\n((?:    .*\n)+)', headers))
+    assert max(map(int, re.findall(r'GLIBC_2\.(\d+)', required))) == int(declared)
+
+
+def test_licenses(prefix):
+    licenses = prefix / 'share/doc/lockstep/licenses'
+    terms, = licenses.glob('libmicrohttpd*.copyright')
+    assert 'LGPL' in terms.read_text() and (licenses / 'common-licenses/LGPL-2.1').is_file()
+    assert {'openssl', 'grpc', 'cli11'} <= set(re.findall(r' (\S+)=', (licenses / 'packages.txt').read_text()))
+
+
+def test_member_runs_through_symbolic_links(prefix, new_cluster, tmp_path):
+    for name in PROGRAMS:
+        (tmp_path / name).symlink_to(prefix / 'bin' / name)
+    member = new_cluster(programs=tmp_path).start()[1]
+    # To supervise a command, lockstepctl executes itself again.
+    assert 'held' in member.ctl('lock', 'name', '--ttl', '60s', '--', 'echo', 'held').stdout
+
+
+def test_command_of_a_hunt_inherits_no_library_path(prefix, tmp_path):
+    run('env', '-u', 'LD_LIBRARY_PATH', prefix / 'bin/lockstep-sim', 'hunt', '--seeds', '1', '--', 'sh', '-c',
+        'test -z "$LD_LIBRARY_PATH" && "$0" put a b --timeout 60s', prefix / 'bin/lockstepctl', cwd=tmp_path)
+
+
+def test_incomplete_build_leaves_no_package(tmp_path):
+    result = run(PACKAGE, '--archive', '--from-build', tmp_path, '--dir', tmp_path, code=1)
+    assert 'has no server/lockstepd' in result.stderr
+    assert not list(tmp_path.iterdir())
