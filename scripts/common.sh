@@ -36,11 +36,11 @@ now_ms() { echo $(($(date +%s%N) / 1000000)); }
 # seconds MS: 12345 -> 12.3
 seconds() { printf '%d.%d' $(($1 / 1000)) $(($1 % 1000 / 100)); }
 
-# Jobs that fit: one per processor, and two gigabytes of memory for each compiler.
+# Jobs that fit: one per processor, and 2.5 GiB of memory for each compiler.
 default_jobs() {
-  local processors memory_gb
+  local processors compilers
   processors=$(nproc)
-  memory_gb=$(awk '/^MemAvailable:/ { print int($2 / 2097152) }' /proc/meminfo)
-  ((memory_gb >= 1)) || memory_gb=1
-  echo $((processors < memory_gb ? processors : memory_gb))
+  compilers=$(awk '/^MemAvailable:/ { print int($2 / 2621440) }' /proc/meminfo)
+  ((compilers >= 1)) || compilers=1
+  echo $((processors < compilers ? processors : compilers))
 }

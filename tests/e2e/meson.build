@@ -57,3 +57,10 @@ foreach name, example : {
 }
   executable(name, examples / example[0], dependencies : example[1], build_by_default : false)
 endforeach
+
+# Only scripts/check-release runs the other tests of tests/install.
+test('setup', debian_python, args : [pytest_args, files('../install/setup_test.py')], protocol : 'tap', timeout : 300)
+if get_option('b_sanitize') == 'none'
+  test('portable', debian_python, args : [pytest_args, files('../install/portable_test.py')], protocol : 'tap',
+    timeout : 1200, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
+endif

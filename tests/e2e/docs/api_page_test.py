@@ -41,48 +41,13 @@ def page_command(start):
     return line.replace('\\\n', ' ')
 
 
-def included_by(header, headers):
-    """The header itself, and all installed ones that it includes, also indirectly."""
-    found = [header]
-    for name in found:
-        found += (set(re.findall(r'(?m)^#include "(.*)"', headers[name])) & set(headers)) - set(found)
-    return found
-
-
-def chains(headers):
-    """Divides the headers into lists in which each includes all before it."""
-    included = {header: included_by(header, headers) for header in headers}
-    result: list[list[str]] = []
-    for header in sorted(headers, key=lambda name: (-len(included[name]), name)):
-        fitting = [chain for chain in result if header in included[chain[0]]]
-        if fitting:
-            min(fitting, key=lambda chain: len(included[chain[0]])).insert(0, header)
-        else:
-            result.append([header])
-    return result
-
-
-def compile_headers(root, *flags):
-    """One compilation checks a whole chain: each header follows only those that it includes anyway."""
-    headers = {name: Path(root, name).read_text() for name in glob.glob('**/*.h', root_dir=root, recursive=True)}
-    for chain in chains(headers):
-        if chain[-1].endswith('.pb.h') and chain[-1] in included_by('net/client.h', headers):
-            continue  # protoc's headers are self-contained, and the client's chain shows that they are all installed
-        output_of('g++', '-std=c++20', '-fsyntax-only', *flags, '-x', 'c++', '-', cwd=root,
-                  stdin=''.join(f'#include "{name}"\n' for name in chain))
-
-
-def test_each_installed_header_compiles_alone(installation):
-    assert Path(installation.headers, 'net/client.h').exists()
+def test_each_installed_header_compiles_alone(installation, tmp_path):
     flags = shlex.split(output_of('pkg-config', '--cflags', 'lockstep', env=installation.env))
-    compile_headers(installation.headers, *flags)
-
-
-def test_finds_a_header_that_relies_on_its_includer(tmp_path):
-    for name, text in {'a.h': 'struct A {};', 'b.h': 'A b;', 'c.h': '#include "a.h"\n#include "b.h"'}.items():
-        (tmp_path / name).write_text(f'#pragma once\n{text}\n')
-    with pytest.raises(AssertionError, match=r'b\.h:2'):
-        compile_headers(tmp_path)
+    headers = glob.glob('**/*.h', root_dir=installation.headers, recursive=True)
+    assert 'net/client.h' in headers
+    for header in sorted(headers):
+        (tmp_path / 'alone.cc').write_text(f'#include "{header}"\n')
+        output_of('g++', '-std=c++20', '-fsyntax-only', *flags, 'alone.cc', cwd=tmp_path)
 
 
 def test_cpp_examples(installation, member):
