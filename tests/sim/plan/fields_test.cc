@@ -5,11 +5,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <type_traits>
+#include <unordered_map>
 #include <variant>
 #include <vector>
 
@@ -19,6 +19,7 @@
 #include "sim/plan/generate/draw.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
+#include "tests/sim/seed_search.h"
 
 namespace lockstep::sim {
 namespace {
@@ -27,10 +28,9 @@ namespace {
 class FieldValues {
  public:
   template <class... Field>
-  void AddFields(const std::string& type, const std::string& names, const Field&... fields) {
-    const std::vector<std::string> split = absl::StrSplit(names, ", ");
+  void AddFields(const std::vector<std::string>& names, const Field&... fields) {
     std::size_t i = 0;
-    (Add(type + "." + split[i++], fields), ...);
+    (Add(names[i++], fields), ...);
   }
 
   // Returns the fields that have had only one value, and the variants that have missed an alternative.
@@ -91,13 +91,22 @@ class FieldValues {
     }
   }
 
-  std::map<std::string, Seen> fields_;
+  std::unordered_map<std::string, Seen> fields_;
 };
 
-#define FIELDS(Type, ...)                                      \
-  void RecordFields(FieldValues& values, const Type& object) { \
-    const auto& [__VA_ARGS__] = object;                        \
-    values.AddFields(#Type, #__VA_ARGS__, __VA_ARGS__);        \
+std::vector<std::string> QualifiedNames(const std::string& type, const std::string& fields) {
+  std::vector<std::string> names = absl::StrSplit(fields, ", ");
+  for (std::string& name : names) {
+    name.insert(0, type + ".");
+  }
+  return names;
+}
+
+#define FIELDS(Type, ...)                                           \
+  void RecordFields(FieldValues& values, const Type& object) {      \
+    static const auto kNames = QualifiedNames(#Type, #__VA_ARGS__); \
+    const auto& [__VA_ARGS__] = object;                             \
+    values.AddFields(kNames, __VA_ARGS__);                          \
   }
 
 FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_interval,
@@ -201,8 +210,24 @@ TEST(FieldsTest, SeedsVaryEveryRequestField) {
       "raft::NewMember.origin",
   };
   std::set<std::string> unvaried = {"all"};
-  for (std::uint64_t seed = 1; seed <= 800 && !unvaried.empty(); ++seed) {
-    const Plan plan = DrawPlan(seed, Budget::kWithin);
+  const auto has_users = [](const Plan& plan) { return HasAction(plan, ClientAction::kAuthUser); };
+  const auto has_alarms = [](const Plan& plan) { return HasAction(plan, ClientAction::kAlarm); };
+  const SearchHints hints = {
+      {"Request.body alternatives", has_alarms},
+      {"kv::Alarm.member", has_alarms},
+      {"kv::Alarm.type", has_alarms},
+      {"kv::SetAlarm.is_active", has_alarms},
+      {"kv::Credentials.number", has_users},
+      {"kv::LogIn.password_hash", has_users},
+      {"kv::LogIn.time_to_live", has_users},
+      {"kv::LogIn.token_digest", has_users},
+      {"kv::LogIn.user", has_users},
+      {"raft::MemberUpdate.peer_address",
+       [](const Plan& plan) { return HasFault(plan, FaultKind::kMove); }},
+      {"raft::MembershipChange.add", AddsMembers},
+      {"raft::NewMember.priority", AddsMembers},
+  };
+  SearchSeeds(800, unvaried, hints, [&](const Plan& plan) {
     Trace trace;
     World world(plan, trace);
     for (std::uint64_t id = 1; id <= world.node_count(); ++id) {
@@ -212,7 +237,7 @@ TEST(FieldsTest, SeedsVaryEveryRequestField) {
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
     unvaried = listener.values.Constant();
     std::erase_if(unvaried, [&](const std::string& name) { return exempt.contains(name); });
-  }
+  });
   EXPECT_EQ(unvaried, std::set<std::string>());
 }
 

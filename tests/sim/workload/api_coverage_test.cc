@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "sim/machine/rpc_port.h"
-#include "sim/plan/generate/draw.h"
 #include "sim/workload/actions.h"
 #include "sim/world/world.h"
+#include "tests/sim/seed_search.h"
 
 namespace lockstep::sim {
 namespace {
@@ -78,8 +78,13 @@ std::set<std::string> MethodsAndFields() {
 TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
   std::set<std::string> missing = MethodsAndFields();
   ASSERT_GT(missing.size(), 100U);
-  for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
-    Plan plan = DrawPlan(seed);
+  const SearchHints hints = {
+      {"etcdserverpb.MemberAddRequest.isLearner", AddsMembers},
+      {"lockstep.v1.AdvanceRevisionRequest.forward",
+       [](const Plan& plan) { return HasAction(plan, ClientAction::kLibraryWrite); }},
+      {"lockstep.v1.JoinClusterRequest.stay_learner", AddsMembers},
+  };
+  SearchSeeds(300, missing, hints, [&missing](Plan plan) {
     std::erase_if(plan.operations,
                   [](const PlannedOperation& each) { return !RowOf(each.action).is_script(); });
     Trace trace;
@@ -95,7 +100,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
     });
     world.Start();
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
-  }
+  });
   EXPECT_EQ(missing, std::set<std::string>())
       << "generate these in sim/workload/scripts or sim/workload";
 }
