@@ -6,16 +6,20 @@
 
 #include <rapidcheck.h>
 
+#include <algorithm>
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
 
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
+#include "core/random.h"
 
 namespace lockstep::kv {
 
@@ -25,51 +29,154 @@ rc::Gen<T> Short(rc::Gen<T> container) {
   return rc::gen::resize(8, std::move(container));
 }
 
-inline rc::Gen<std::string> AnyBytes() {
-  return rc::gen::container<std::string>(rc::gen::arbitrary<char>());
+// Draws conditions, operations and their fields. A property needs millions of fields, and a RapidCheck generator for
+// each would cost far more than the code under test. As in RapidCheck, numbers and lengths grow with `size`.
+class FieldSource {
+ public:
+  FieldSource(std::uint64_t seed, int size)
+      : random_(seed), size_(static_cast<std::uint64_t>(size)) {}
+
+  std::string DrawKey() {
+    if (random_.Chance(1, 13)) return DrawBytes();
+    return OneOf<std::string_view, std::string>(
+        {"a",
+         "b",
+         "c",
+         "ab",
+         "b\xff",
+         {"a\0", 2},
+         "a key that is longer than a short string may be"});
+  }
+
+  std::string DrawValue() {
+    const std::uint64_t kind = random_.Below(8);
+    if (kind == 0) return DrawBytes();
+    if (kind == 1) return std::string(300, 'v');
+    return OneOf<std::string_view, std::string>({"", "1", "2", "10", {"\0", 1}});
+  }
+
+  std::uint64_t DrawNumber() {
+    if (random_.Chance(8, 9)) return UpTo(7);
+    const std::uint64_t bits = random_.Next();
+    return size_ == 0 ? 0 : bits >> (64 - Scaled(64));
+  }
+
+  Revision DrawRevision() { return {random_.Chance(2, 3) ? 0 : 1 + UpTo(10)}; }
+  LeaseId DrawLease() { return {OneOf<std::uint64_t>({0, 0, 0, 0, 1, 1, 2, 3})}; }
+
+  KeyRange DrawKeyRange() {
+    return {.key = DrawKey(),
+            .end = DrawBool() ? DrawKey() : std::string(DrawBool() ? kNoEnd : "")};
+  }
+
+  Range DrawRange() {
+    return {.keys = DrawKeyRange(),
+            .revision = DrawRevision(),
+            .limit = UpTo(3),
+            .order = OneOf({SortOrder::kNone, SortOrder::kAscending, SortOrder::kDescending}),
+            .target = OneOf({SortTarget::kKey, SortTarget::kVersion, SortTarget::kCreateRevision,
+                             SortTarget::kModRevision, SortTarget::kValue}),
+            .mod_revision_min = DrawRevision(),
+            .mod_revision_max = DrawRevision(),
+            .create_revision_min = DrawRevision(),
+            .create_revision_max = DrawRevision(),
+            .keys_only = DrawBool(),
+            .count_only = DrawBool()};
+  }
+
+  Put DrawPut() {
+    Put put{DrawKey(), DrawValue(), DrawBool(), DrawLease()};
+    const std::uint64_t keeps = UpTo(7);
+    put.keeps_value = keeps == 1 || keeps == 3;
+    put.keeps_lease = keeps == 2 || keeps == 3;
+    if (put.keeps_value) put.value.clear();
+    if (put.keeps_lease) put.lease = {};
+    return put;
+  }
+
+  // "Old" conditions and operations have no ranges or leases.
+  Condition DrawOldCondition() {
+    return {.key = DrawKey(),
+            .target = OneOf(
+                {Target::kValue, Target::kVersion, Target::kCreateRevision, Target::kModRevision}),
+            .comparison = OneOf({Comparison::kEqual, Comparison::kNotEqual, Comparison::kLess,
+                                 Comparison::kGreater}),
+            .value = DrawValue(),
+            .number = DrawNumber()};
+  }
+
+  Operation DrawOldOperation() {
+    const std::uint64_t kind = random_.Below(3);
+    if (kind == 0) return Get{DrawKey()};
+    if (kind == 1) return Put{DrawKey(), DrawValue(), DrawBool()};
+    return Delete{DrawKey()};
+  }
+
+  Condition DrawCondition() {
+    Condition condition = DrawOldCondition();
+    condition.end = DrawKeyRange().end;
+    if (DrawBool()) {
+      condition.target = Target::kLease;
+      condition.number = DrawLease().value;
+    }
+    return condition;
+  }
+
+  // Returns any operation but a nested transaction.
+  Operation DrawOperation() {
+    const std::uint64_t kind = random_.Below(7);
+    if (kind < 2) return DrawOldOperation();
+    if (kind < 4) return DrawPut();
+    if (kind < 6) return DrawRange();
+    return DeleteRange{DrawKeyRange(), DrawBool()};
+  }
+
+ private:
+  template <class T, class Result = T>
+  Result OneOf(std::initializer_list<T> choices) {
+    return Result(choices.begin()[random_.Below(choices.size())]);
+  }
+  bool DrawBool() { return random_.Chance(1, 2); }
+  std::uint64_t Scaled(std::uint64_t max) const { return std::min(max, (max * size_ + 50) / 100); }
+  std::uint64_t UpTo(std::uint64_t max) { return random_.Next() % (Scaled(max) + 1); }
+
+  // Has its own stream, so that a smaller size leaves the other fields as they are.
+  std::string DrawBytes() {
+    Random random(random_.Next());
+    std::string bytes(random.Below(size_ + 1), '\0');
+    const std::int64_t values = 1 << Scaled(8);
+    for (char& byte : bytes) byte = static_cast<char>(random.Between(0, values - 1) - values / 2);
+    return bytes;
+  }
+
+  Random random_;
+  std::uint64_t size_;
+};
+
+// A value shrinks by being drawn again from the same seed, with a smaller size.
+template <class T>
+rc::Shrinkable<T> Drawn(T (FieldSource::*draw)(), std::uint64_t seed, int size) {
+  return rc::shrinkable::lambda([=] { return (FieldSource(seed, size).*draw)(); },
+                                [=] {
+                                  return rc::seq::map(
+                                      rc::shrink::towards(size, 0),
+                                      [=](int smaller) { return Drawn(draw, seed, smaller); });
+                                });
 }
 
-inline rc::Gen<std::string> AnyKey() {
-  return rc::gen::weightedOneOf<std::string>(
-      {{12, rc::gen::element<std::string>("a", "b", "c", "ab", "b\xff", std::string("a\0", 2),
-                                          "a key that is longer than a short string may be")},
-       {1, AnyBytes()}});
+template <class T>
+rc::Gen<T> GenOf(T (FieldSource::*draw)()) {
+  return [draw](rc::Random random, int size) { return Drawn(draw, random.next(), size); };
 }
 
-inline rc::Gen<std::string> AnyValue() {
-  return rc::gen::weightedOneOf<std::string>(
-      {{6, rc::gen::element<std::string>("", "1", "2", "10", std::string("\0", 1))},
-       {1, rc::gen::just(std::string(300, 'v'))},
-       {1, AnyBytes()}});
-}
-
-inline rc::Gen<std::uint64_t> AnyNumber() {
-  return rc::gen::weightedOneOf<std::uint64_t>(
-      {{8, rc::gen::inRange<std::uint64_t>(0, 8)}, {1, rc::gen::arbitrary<std::uint64_t>()}});
-}
-
-inline rc::Gen<Condition> AnyCondition() {
-  return rc::gen::build<Condition>(
-      rc::gen::set(&Condition::key, AnyKey()),
-      rc::gen::set(&Condition::target,
-                   rc::gen::element(Target::kValue, Target::kVersion, Target::kCreateRevision,
-                                    Target::kModRevision)),
-      rc::gen::set(&Condition::comparison,
-                   rc::gen::element(Comparison::kEqual, Comparison::kNotEqual, Comparison::kLess,
-                                    Comparison::kGreater)),
-      rc::gen::set(&Condition::value, AnyValue()), rc::gen::set(&Condition::number, AnyNumber()));
-}
-
-inline rc::Gen<Operation> AnyOperation() {
-  return rc::gen::oneOf(
-      rc::gen::map(AnyKey(), [](std::string key) { return Operation(Get{std::move(key)}); }),
-      rc::gen::map(rc::gen::tuple(AnyKey(), AnyValue(), rc::gen::arbitrary<bool>()),
-                   [](std::tuple<std::string, std::string, bool> put) {
-                     auto& [key, value, without_previous] = put;
-                     return Operation(Put{std::move(key), std::move(value), without_previous});
-                   }),
-      rc::gen::map(AnyKey(), [](std::string key) { return Operation(Delete{std::move(key)}); }));
-}
+inline rc::Gen<std::string> AnyKey() { return GenOf(&FieldSource::DrawKey); }
+inline rc::Gen<std::string> AnyValue() { return GenOf(&FieldSource::DrawValue); }
+inline rc::Gen<std::uint64_t> AnyNumber() { return GenOf(&FieldSource::DrawNumber); }
+inline rc::Gen<Revision> FewRevisions() { return GenOf(&FieldSource::DrawRevision); }
+inline rc::Gen<LeaseId> FewLeases() { return GenOf(&FieldSource::DrawLease); }
+inline rc::Gen<KeyRange> AnyKeyRange() { return GenOf(&FieldSource::DrawKeyRange); }
+inline rc::Gen<Range> AnyRange() { return GenOf(&FieldSource::DrawRange); }
+inline rc::Gen<Put> AnyPut() { return GenOf(&FieldSource::DrawPut); }
 
 // Few conditions: most of them fail.
 inline rc::Gen<Transaction> TransactionOf(const rc::Gen<Condition>& condition,
@@ -87,79 +194,14 @@ inline rc::Gen<Transaction> TransactionOf(const rc::Gen<Condition>& condition,
 
 // What the first releases know.
 inline rc::Gen<Transaction> AnyTransaction() {
-  return TransactionOf(AnyCondition(), AnyOperation());
-}
-
-inline rc::Gen<KeyRange> AnyKeyRange() {
-  return rc::gen::build<KeyRange>(
-      rc::gen::set(&KeyRange::key, AnyKey()),
-      rc::gen::set(&KeyRange::end,
-                   rc::gen::weightedOneOf<std::string>({{1, rc::gen::just(std::string())},
-                                                        {2, AnyKey()},
-                                                        {1, rc::gen::just(std::string(kNoEnd))}})));
-}
-
-inline rc::Gen<Revision> FewRevisions() {
-  return rc::gen::weightedOneOf<Revision>(
-      {{2, rc::gen::just(Revision())},
-       {1, rc::gen::map(rc::gen::inRange<std::uint64_t>(1, 12),
-                        [](std::uint64_t value) { return Revision{value}; })}});
-}
-
-inline rc::Gen<LeaseId> FewLeases() {
-  return rc::gen::map(rc::gen::weightedElement<std::uint64_t>({{4, 0}, {2, 1}, {1, 2}, {1, 3}}),
-                      [](std::uint64_t id) { return LeaseId{id}; });
-}
-
-inline rc::Gen<Range> AnyRange() {
-  return rc::gen::build<Range>(
-      rc::gen::set(&Range::keys, AnyKeyRange()), rc::gen::set(&Range::revision, FewRevisions()),
-      rc::gen::set(&Range::limit, rc::gen::inRange<std::uint64_t>(0, 4)),
-      rc::gen::set(&Range::order, rc::gen::element(SortOrder::kNone, SortOrder::kAscending,
-                                                   SortOrder::kDescending)),
-      rc::gen::set(&Range::target, rc::gen::element(SortTarget::kKey, SortTarget::kVersion,
-                                                    SortTarget::kCreateRevision,
-                                                    SortTarget::kModRevision, SortTarget::kValue)),
-      rc::gen::set(&Range::mod_revision_min, FewRevisions()),
-      rc::gen::set(&Range::mod_revision_max, FewRevisions()),
-      rc::gen::set(&Range::create_revision_min, FewRevisions()),
-      rc::gen::set(&Range::create_revision_max, FewRevisions()), rc::gen::set(&Range::keys_only),
-      rc::gen::set(&Range::count_only));
-}
-
-inline rc::Gen<Put> AnyPut() {
-  return rc::gen::map(rc::gen::tuple(AnyKey(), AnyValue(), rc::gen::arbitrary<bool>(), FewLeases(),
-                                     rc::gen::inRange(0, 8)),
-                      [](std::tuple<std::string, std::string, bool, LeaseId, int> parts) {
-                        auto& [key, value, without_previous, lease, keeps] = parts;
-                        Put put{std::move(key), std::move(value), without_previous, lease};
-                        put.keeps_value = keeps == 1 || keeps == 3;
-                        put.keeps_lease = keeps == 2 || keeps == 3;
-                        if (put.keeps_value) put.value.clear();
-                        if (put.keeps_lease) put.lease = {};
-                        return put;
-                      });
+  return TransactionOf(GenOf(&FieldSource::DrawOldCondition),
+                       GenOf(&FieldSource::DrawOldOperation));
 }
 
 // With all that there is, nested transactions of the plainer kind too.
 inline rc::Gen<Transaction> AnyNewTransaction() {
-  const rc::Gen<Condition> condition = rc::gen::map(
-      rc::gen::tuple(AnyCondition(), AnyKeyRange(), rc::gen::arbitrary<bool>(), FewLeases()),
-      [](std::tuple<Condition, KeyRange, bool, LeaseId> parts) {
-        auto& [made, keys, is_of_lease, lease] = parts;
-        made.end = keys.end;
-        if (is_of_lease) made.target = Target::kLease, made.number = lease.value;
-        return made;
-      });
-  const auto as_operation = [](auto operation) { return Operation(std::move(operation)); };
-  const rc::Gen<Operation> flat = rc::gen::weightedOneOf<Operation>(
-      {{2, AnyOperation()},
-       {2, rc::gen::map(AnyPut(), as_operation)},
-       {2, rc::gen::map(AnyRange(), as_operation)},
-       {1, rc::gen::map(rc::gen::pair(AnyKeyRange(), rc::gen::arbitrary<bool>()),
-                        [](std::pair<KeyRange, bool> parts) {
-                          return Operation(DeleteRange{std::move(parts.first), parts.second});
-                        })}});
+  const rc::Gen<Condition> condition = GenOf(&FieldSource::DrawCondition);
+  const rc::Gen<Operation> flat = GenOf(&FieldSource::DrawOperation);
   const rc::Gen<Operation> nested =
       rc::gen::map(Short(TransactionOf(condition, flat)),
                    [](Transaction inner) { return Operation(Nested{{std::move(inner)}}); });
