@@ -3,13 +3,14 @@
 // usage: workload ENDPOINTS [CA_FILE CERT_FILE KEY_FILE]
 //
 // Reads commands from stdin, and prints one line for each. harness/workload.py describes and sends them. Values are in
-// hex, and times are nanoseconds of CLOCK_MONOTONIC. An unexpected error aborts the program.
+// base64, and times are nanoseconds of CLOCK_MONOTONIC. An unexpected error aborts the program.
 
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <functional>
 #include <iostream>
@@ -315,10 +316,19 @@ bool WriteConcurrently(int threads, std::uint64_t count,
   return all_done;
 }
 
+// A compressible value would not fill the log.
+std::string RandomValue(std::uint64_t seed, std::size_t bytes) {
+  Random random(seed);
+  std::string value(bytes, '\0');
+  for (std::size_t at = 0; at < bytes; at += sizeof(std::uint64_t)) {
+    const std::uint64_t word = random.Next();
+    std::memcpy(&value[at], &word, std::min(sizeof word, bytes - at));
+  }
+  return value;
+}
+
 bool Fill(net::Client& client, std::uint64_t keys, std::uint64_t value_bytes) {
-  std::string value(value_bytes, 'v');
-  Random random(1);  // a compressible value would not fill the log
-  std::generate(value.begin(), value.end(), [&] { return static_cast<char>(random.Next()); });
+  const std::string value = RandomValue(1, value_bytes);
   return WriteConcurrently(
       64, keys, [&](std::uint64_t n) { return client.Put(absl::StrCat("key", n), value).done(); });
 }
@@ -328,10 +338,7 @@ bool FillRandom(net::Client& client, std::uint64_t keys, std::uint64_t value_byt
   return WriteConcurrently(16, (keys + batch - 1) / batch, [&](std::uint64_t i) {
     kv::Transaction transaction;
     for (std::uint64_t n = i * batch; n < std::min((i + 1) * batch, keys); ++n) {
-      std::string value(value_bytes, 'v');
-      Random random(n);
-      std::generate(value.begin(), value.end(), [&] { return static_cast<char>(random.Next()); });
-      transaction.then.emplace_back(kv::Put{absl::StrCat("key", n), std::move(value)});
+      transaction.then.emplace_back(kv::Put{absl::StrCat("key", n), RandomValue(n, value_bytes)});
     }
     return client.Transact(transaction, {Seconds(60)}).done();
   });
@@ -367,11 +374,8 @@ std::string Execute(const std::vector<std::string>& words, net::Client& client,
                     Workload& workload) {
   const std::string& command = words.at(0);
   if (command == "put") {
-    std::string
-        value;  // Debian 12 and 13 have no absl::HexStringToBytes() in common that is not deprecated
-    for (std::size_t i = 0; i < words.at(2).size(); i += 2) {
-      value.push_back(static_cast<char>(std::stoi(words[2].substr(i, 2), nullptr, 16)));
-    }
+    std::string value;
+    if (!absl::Base64Unescape(words.at(2), &value)) throw std::invalid_argument("not base64");
     return OutcomeName(client.Put(words.at(1), value));
   } else if (command == "delete") {
     return OutcomeName(client.Delete(words.at(1)));
@@ -379,7 +383,7 @@ std::string Execute(const std::vector<std::string>& words, net::Client& client,
     const auto outcome = client.Get(words.at(1));
     if (!outcome.done()) return "failed";
     const history::Value value = ValueOf(outcome.value().keys.at(0));
-    return value ? absl::BytesToHexString(*value) : "absent";
+    return value ? absl::Base64Escape(*value) : "absent";
   } else if (command == "applied-index") {
     const auto status = client.Status(words.at(1), {Seconds(1)});
     return std::to_string(status.done() ? status.value().applied_index() : 0);

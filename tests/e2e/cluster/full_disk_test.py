@@ -22,9 +22,8 @@ INCOMPRESSIBLE = random.Random(1).randbytes(env_int('LOCKSTEP_VALUE_BYTES', 100_
 
 
 class FreeSpace(Repeater):
-    interval = 0.002
-
-    def __init__(self, cluster):
+    def __init__(self, cluster, interval=0.002):
+        self.interval = interval
         self.disks = [f'/proc/{member.process.pid}/root{member.data_dir}' for member in cluster]
         self.minimum_mib = float('inf')
 
@@ -75,7 +74,7 @@ def test_full_cluster_is_read_emptied_and_refilled(new_cluster, build_dir):
         with ThreadPoolExecutor(len(arguments)) as pool:
             return list(pool.map(call, arguments))
 
-    with FreeSpace(cluster) as free:
+    with FreeSpace(cluster, 0.002 if LARGE_DISK_MIB else 0.1) as free:  # only printed
         for _ in range(3):
             keys = in_parallel(fill, writers)
             stored, when_full = sum(map(len, keys)), free.minimum_mib

@@ -1,5 +1,6 @@
 """Drives the program tests/e2e/workload.cc, and helps tests that measure."""
 
+import base64
 import os
 import statistics
 import subprocess
@@ -66,7 +67,7 @@ class Workload:
     # Single requests. Values are bytes. A write returns 'ok', or the kind of its error.
 
     def put(self, key, value):
-        return self._call('put', key, value.hex())
+        return self._call('put', key, base64.b64encode(value).decode())
 
     def delete(self, key):
         return self._call('delete', key)
@@ -76,7 +77,7 @@ class Workload:
         response = self._call('get', key)
         if response == 'failed':
             return False
-        return None if response == 'absent' else bytes.fromhex(response)
+        return None if response == 'absent' else base64.b64decode(response)
 
     def applied_index(self, member):
         """Returns 0 if the member does not respond."""
