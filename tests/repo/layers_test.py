@@ -280,8 +280,10 @@ def import_offences(archive, room):
 
 def declared_const(text, name):
     """Whether `text` declares `name` as a constant. A pointer must itself be const."""
-    for line in re.findall(rf'^.*\b{re.escape(name)}\b.*$', text, re.MULTILINE):
-        before = re.split(rf'\b{re.escape(name)}\b', line)[0]
+    for line in [line for line in text.split('\n') if name in line]:
+        before, *after = re.split(rf'\b{re.escape(name)}\b', line)
+        if not after:
+            continue
         before = re.split(r'[;{}]', before)[-1]  # the declaration alone
         while '<' in before and before != (stripped := re.sub(r'<[^<>]*>', '', before)):
             before = stripped  # a template's arguments say nothing of the object

@@ -133,7 +133,7 @@ class World {
   // long as nobody was wiped, even one machine that decided is as good as all.) Two sets that have
   // different addresses, and no member in common that has kept its disk, are two clusters by right:
   // nobody is left who could know.
-  bool HasTwoClusters() const {
+  bool FindTwoClusters() const {
     std::vector<Proposal> clusters;
     for (const auto& [proposal, machines] : Decisions()) {
       if (!HasBeenWiped() || machines > expects_ / 2) {
@@ -150,6 +150,7 @@ class World {
     }
     return false;
   }
+  bool HasTwoClusters() const { return has_two_clusters_; }
 
   // Whether every machine has decided, or knows why it is not one of them.
   bool Settled() const {
@@ -221,14 +222,19 @@ class World {
   }
   void Wipe(std::size_t i) {
     machines_[i].incarnation = {++wiped_};
-    machines_[i].stored = {};
+    Store(machines_[i], {});
+  }
+  // Only a write to a disk can change which clusters there are.
+  void Store(Machine& machine, const BootstrapState& state) {
+    machine.stored = state;
+    has_two_clusters_ = FindTwoClusters();
   }
   void Advance(std::size_t i, bool crash_before_it_shows) {
     Machine& machine = machines_[i];
     if (const auto next = machine.protocol->Next()) {
       EXPECT_EQ(Validate(*next), "");
       CheckStep(machine, *next);
-      machine.stored = *next;
+      Store(machine, *next);
       if (crash_before_it_shows) {
         Crash(i);
       } else {
@@ -269,6 +275,7 @@ class World {
   std::vector<Machine> machines_;
   std::vector<std::string> addresses_;
   std::uint64_t wiped_ = 0;
+  bool has_two_clusters_ = false;
 };
 
 TEST(BootstrapProtocolTest, ThereAreNeverTwoClustersAndOneInTheEnd) {

@@ -14,12 +14,15 @@ constexpr int kRowsEach = 3;
 // What row `part` of a transaction holds. Sizes go past a page now and then.
 std::string Body(int transaction, int part) {
   Random random(static_cast<std::uint64_t>(transaction * kRowsEach + part));
-  std::string body(100 + random.Below(1200), ' ');
-  std::uint64_t letter = random.Below(26);
-  for (char& c : body) {
-    c = static_cast<char>('a' + letter);
-    letter = (letter + 7) % 26;
+  const std::uint64_t size = 100 + random.Below(1200);
+  std::string body;
+  for (std::uint64_t letter = random.Below(26); body.size() < 26; letter = (letter + 7) % 26) {
+    body += static_cast<char>('a' + letter);
   }
+  while (body.size() < size) {
+    body += body;
+  }
+  body.resize(size);
   return body;
 }
 
