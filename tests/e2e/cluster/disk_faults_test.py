@@ -40,7 +40,8 @@ def test_io_error_stops_the_member_and_loses_no_write(member, call, action, file
     keys = write_until_injected(member, call, action, file)
     assert member.wait_exit(20) == EXIT_DISK and file.removesuffix('-wal') in member.log()
     member.cluster.start().put('last')
-    assert [key for key in keys if member.get(key) != LARGE] == []
+    stored = member.contents()
+    assert [key for key in keys if stored.get(key) != LARGE] == []
 
 
 def test_missing_system_call_is_tolerated(member):

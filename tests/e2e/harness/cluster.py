@@ -5,6 +5,7 @@ import shutil
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from .certificates import Certificates
@@ -92,10 +93,14 @@ class Cluster(CtlTarget):
             return status['header']['member_id'], status.get('leader')
 
         def find():
-            views = {member: own_and_leader_id(member) for member in self.running()}
+            views = {}
+            for member in self.running():
+                views[member] = own_and_leader_id(member)
+                if not views[member][1]:
+                    return None  # each further view would cost a process
             leaders = {leader for _, leader in views.values()}
             return next((member for member, (own, _) in views.items() if own and leaders == {own}), None)
-        return wait('a leader', find)
+        return wait('a leader', find, backoff=True)
 
     def put(self, key, value='v'):
         """Repeats the write with lockstepctl until a running member acknowledges it."""
@@ -105,7 +110,9 @@ class Cluster(CtlTarget):
     def wait_converged(self):
         """Waits until the running members have applied all committed entries, and returns their common digest."""
         def digests():
-            statuses = [member.status() for member in self.running()]
+            # While a session is open, the log keeps growing. On a busy machine, successive samples would never agree.
+            with ThreadPoolExecutor(len(self.members)) as pool:
+                statuses = list(pool.map(Member.status, self.running()))
             indexes = {status.get(field) for status in statuses for field in ('applied_index', 'commit_index')}
             return len(indexes) == 1 and None not in indexes and {status['digest'] for status in statuses}
         found = wait('equal applied indexes', digests)
@@ -119,7 +126,7 @@ class Cluster(CtlTarget):
             expected = {(node_id, 'voter') for node_id in ids.values()}
             lists = (member.ctl_json('member', 'list').get('members', []) for member in ids)
             return all({(each['node_id'], each['standing']) for each in listed} == expected for listed in lists) and ids
-        return wait('one voter for each running member', node_ids, 90)
+        return wait('one voter for each running member', node_ids, 90, backoff=True)
 
     def log_tails(self):
         return '\n'.join(f'--- {member} (exit code {member.process.poll()})\n{member.log(all_starts=True)[-3000:]}'

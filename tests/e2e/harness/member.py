@@ -180,14 +180,14 @@ class Member(CtlTarget):
         with socket.socket() as probe:
             return probe.connect_ex(('127.0.0.1', self.client_port)) == 0
 
-    def wait(self, what, condition, timeout=60):
+    def wait(self, what, condition, timeout=60, backoff=False):
         """Waits like wait(), but fails early if the process has exited."""
         def check():
             was_running = self.is_running()
             result = condition()
             assert result or was_running, f'{self} exited while waiting for: {what}\n{self.log()[-1000:]}'
             return result
-        return wait(f'{self}: {what}', check, timeout)
+        return wait(f'{self}: {what}', check, timeout, backoff)
 
     def wait_listening(self):
         self.wait('an open client port', self.is_listening)
@@ -267,7 +267,7 @@ class Member(CtlTarget):
         return response['ok'] and (response['keys'][0] or {}).get('value')
 
     def wait_value(self, key, value):
-        self.wait(f'the value of {key}', lambda: self.get(key) == value)
+        self.wait(f'the value of {key}', lambda: self.get(key) == value, backoff=True)
 
     def save_snapshot(self, *flags, name='snapshot'):
         self.ctl('--timeout=120s', *flags, 'snapshot', 'save', self.directory / name)

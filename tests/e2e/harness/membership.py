@@ -54,7 +54,7 @@ def voter_ids(*voters):
 
 
 def wait_voters(*running, stopped=()):
-    ids = wait(f'the voters {[*running, *stopped]}', lambda: voter_ids(*running, *stopped))
+    ids = wait(f'the voters {[*running, *stopped]}', lambda: voter_ids(*running, *stopped), backoff=True)
     assert all(member.is_running() for member in running)
     return ids
 

@@ -11,13 +11,17 @@ ROOT = Path(__file__).resolve().parents[3]
 MIB = 1 << 20
 
 
-def wait(what, condition, timeout=60):
-    """Polls condition() until it returns a true value, and returns that value."""
-    deadline = time.monotonic() + timeout
+def wait(what, condition, timeout=60, backoff=False):
+    """Polls condition() until it returns a true value, and returns that value.
+
+    With `backoff`, the pauses grow. Use it for a condition that starts processes, and that stays true once it is.
+    """
+    start = time.monotonic()
     while not (result := condition()):
-        if time.monotonic() > deadline:
+        elapsed = time.monotonic() - start
+        if elapsed > timeout:
             raise AssertionError(f'timed out after {timeout} s waiting for: {what}')
-        time.sleep(0.05)
+        time.sleep(0.05 + (min(elapsed / 4, 0.5) if backoff else 0))
     return result
 
 
