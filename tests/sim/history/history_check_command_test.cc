@@ -1,6 +1,5 @@
 #include <gtest/gtest.h>
 
-#include <cstdio>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -8,6 +7,7 @@
 #include "sim/history/check_command.h"
 #include "sim/history/file.h"
 #include "tests/sim/history/linearizability_histories.h"
+#include "tests/storage/temporary_folder.h"
 
 namespace lockstep::sim {
 namespace {
@@ -21,17 +21,13 @@ using history::Put;
 
 class CheckCommandTest : public testing::Test {
  private:
-  std::vector<std::string> written_;
+  const storage::TemporaryFolder directory_;
 
  protected:
-  ~CheckCommandTest() override {
-    for (const std::string& path : written_) std::remove(path.c_str());
-  }
-
   std::string Write(const std::string& name, const History& history) {
-    written_.push_back(testing::TempDir() + "check_command_test_" + name);
-    EXPECT_TRUE(history::WriteHistoryFile(history, written_.back()).ok());
-    return written_.back();
+    const std::string path = directory_ / name;
+    EXPECT_TRUE(history::WriteHistoryFile(history, path).ok());
+    return path;
   }
 
   const std::string good_ =

@@ -2,7 +2,6 @@
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
 
-#include <cstdio>
 #include <fstream>
 #include <sstream>
 #include <string>
@@ -10,6 +9,7 @@
 
 #include "sim/history/file.h"
 #include "tests/sim/history/linearizability_histories.h"
+#include "tests/storage/temporary_folder.h"
 
 namespace lockstep::sim::history {
 namespace {
@@ -241,7 +241,8 @@ TEST(HistoryFileTest, AFileThatIsNotThereIsNamed) {
 }
 
 TEST(HistoryFileTest, AMalformedHistoryIsNotWritten) {
-  const std::string path = testing::TempDir() + "history_file_test.jsonl";
+  const storage::TemporaryFolder directory;
+  const std::string path = directory / "history.jsonl";
   const History good = HistoryOf(Model::kKv, {Ok({0, 1}, Put("k", "a"))});
   ASSERT_TRUE(WriteHistoryFile(good, path).ok());
   const History bad = HistoryOf(Model::kKv, {Ok({0, 1}, Put("k", "a")), Ok({2, 3}, Read())});
@@ -252,7 +253,6 @@ TEST(HistoryFileTest, AMalformedHistoryIsNotWritten) {
   EXPECT_FALSE(WriteHistoryFile(not_text, path).ok());
   EXPECT_EQ(ReadHistoryFile(path).value(), good);
   EXPECT_FALSE(WriteHistoryFile(good, "no/such/folder/file").ok());
-  std::remove(path.c_str());
 }
 
 std::string DrawBytes() {
