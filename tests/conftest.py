@@ -12,6 +12,7 @@ import pytest
 pytest.register_assert_rewrite('harness')
 
 from harness import ETCD_MODE, NATIVE, ROOT, Cluster  # noqa: E402
+from optional_tools import skip_reason  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -77,9 +78,31 @@ def etcd_member(new_cluster):
     return new_cluster(1, ETCD_MODE)[1]
 
 
+def skip_if_tool_is_missing(report, node, error):
+    if reason := skip_reason(error):
+        report.outcome, report.longrepr = 'skipped', (str(node.path), 1, reason)
+
+
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_make_collect_report(collector):
     report = (yield).get_result()
+    if report.failed:
+        error = report.call.excinfo.value
+        skip_if_tool_is_missing(report, collector, error.__cause__ or error)  # pytest wraps an ImportError
+
+
+def pytest_sessionfinish(session, exitstatus):
+    """A file that is skipped as a whole has no cases, which is otherwise an error."""
+    reports = session.config.pluginmanager.get_plugin('terminalreporter').stats
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and 'skipped' in reports:
+        session.exitstatus = pytest.ExitCode.OK
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = (yield).get_result()
+    if call.excinfo:
+        skip_if_tool_is_missing(report, item, call.excinfo.value)
     if report.failed:
         report.sections += [(f'Logs of {cluster.directory}', cluster.log_tails()) for cluster in list(Cluster.active)]
 

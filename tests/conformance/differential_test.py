@@ -10,7 +10,6 @@ import argparse
 import contextlib
 import os
 import re
-import shutil
 import sys
 import tempfile
 from typing import Iterator
@@ -83,14 +82,13 @@ def summarize(stats: Stats, version: Version) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('bin', help='the directory of lockstepd')
-    parser.add_argument('--etcd', default=shutil.which('etcd'), help='the reference; by default the one in PATH')
+    parser.add_argument('--etcd', help='the reference; by default the one in PATH')
     parser.add_argument('--requests', type=int, default=3000)
     parser.add_argument('--seed', type=int, default=1)
     options = parser.parse_args()
-    if options.etcd is None:
-        parser.error('etcd is not in PATH: use --etcd')
     with tempfile.TemporaryDirectory(prefix='lockstep-test-') as directory:
-        runner = Runner(os.path.abspath(options.etcd), options.bin, methods(str(ROOT), directory))
+        etcd = os.path.abspath(options.etcd) if options.etcd else 'etcd'
+        runner = Runner(etcd, options.bin, methods(str(ROOT), directory))
         stats = runner.run(options.seed, options.requests)
         planted = runner.run(1, PLANTED_REQUESTS, '--max-txn-ops=2')
     summarize(stats, runner.version)

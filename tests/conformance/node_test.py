@@ -14,11 +14,12 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'e2e'))
 
+import optional_tools  # noqa: E402
 from harness import Cluster, ServedCluster  # noqa: E402
 
 
 def run_cases(cluster: Cluster) -> int:
-    return subprocess.call([sys.executable, HERE / 'run.py', '--endpoint', cluster.endpoints(),
+    return subprocess.call([sys.executable, optional_tools.__file__, HERE / 'run.py', '--endpoint', cluster.endpoints(),
                             '--differences', HERE / 'differences.txt'])
 
 

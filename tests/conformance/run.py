@@ -11,11 +11,7 @@ import tempfile
 import time
 from typing import Any
 
-try:
-    import grpc  # type: ignore[import]
-except ImportError:
-    print('1..0 # SKIP there is no python3-grpcio')
-    sys.exit(0)
+import grpc  # type: ignore[import]
 
 from case_runner import CaseRunner
 from notation import Case

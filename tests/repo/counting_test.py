@@ -1,10 +1,12 @@
 """Plants skips, known failures and empty tests, and checks that none is counted as a pass."""
 
+import re
 import shutil
 import sys
 
 import pytest
 
+import optional_tools
 from harness import ROOT, run
 
 # The output of a test called "clients", and how many cases pass, fail and are skipped.
@@ -83,3 +85,23 @@ def test_assertion_without_a_message_is_reported(tmp_path):
     output = run(sys.executable, '-m', 'pytest', '-p', 'conftest', '--tap', script, code=1, cwd=tmp_path,
                  env={'PYTHONPATH': f'{ROOT}/tests:{ROOT}/tests/e2e'}).stdout
     assert output == f'1..1\nnot ok 1 - test_a\n# {script}:2: assert 1 > 2\n'
+
+
+@pytest.mark.parametrize('source, missing', [
+    ("def test_a(): subprocess.run('promtool')", 'program promtool'),
+    ("def test_a(): subprocess.run('lockstepd')", None),
+    ("sys.modules['grpc'] = None; import grpc", 'Python module grpc'),
+    ('import misspelled', None),
+], ids=['tool', 'other program', 'module', 'other module'])
+@pytest.mark.parametrize('runner', ['-m pytest -p conftest --tap', ''], ids=['pytest', 'script'])
+def test_only_a_missing_tool_is_a_skip(tmp_path, runner, source, missing):
+    (tmp_path / 'a_test.py').write_text(f"import subprocess, sys\n{source}\nif __name__ == '__main__': test_a()\n")
+    result = run(sys.executable, optional_tools.__file__, *runner.split(), 'a_test.py', code=None, cwd=tmp_path,
+                 env={'PYTHONPATH': ROOT / 'tests', 'PATH': tmp_path})
+    assert re.findall('# SKIP needs the (.*):', result.stdout) == ([missing] if missing else [])
+    assert (result.returncode == 0) == bool(missing)
+
+
+def test_missing_pytest_is_a_skip():
+    output = run(sys.executable, '-ES', optional_tools.__file__, '-m', 'pytest').stdout  # without site-packages
+    assert output.startswith('1..0 # SKIP needs the Python module pytest')

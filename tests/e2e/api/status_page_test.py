@@ -9,6 +9,7 @@ from selenium.webdriver.chrome.service import Service  # type: ignore[import]
 
 from harness import AUTHORITY, ETCD_MODE, TLS_TIMING, wait
 from harness.auth import FAST_BCRYPT, enable_auth, log_in, password
+from optional_tools import require
 
 WIDTH = 360
 MARKUP = '<img src=x onerror=alert(1)>'
@@ -41,6 +42,7 @@ class Browser:
 
 @pytest.fixture(scope='module')
 def driver():
+    require('/usr/bin/chromedriver')
     options = webdriver.ChromeOptions()
     for argument in ('--headless=new', '--no-sandbox', '--disable-dev-shm-usage', '--disable-gpu', '--no-proxy-server',
                      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'):

@@ -3,12 +3,14 @@
 import json
 
 from harness import ROOT, run
+from optional_tools import require
 
 FORMATS = ROOT / 'tests/data/formats'
 ARCHIVES = sorted(path.name for path in FORMATS.glob('log-*.tar.xz'))
 
 
 def unpack(archive, cluster):
+    require('xz')
     run('tar', '-xf', FORMATS / archive, '-C', cluster.directory)
 
 

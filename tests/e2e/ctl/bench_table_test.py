@@ -5,10 +5,12 @@ from xml.etree import ElementTree
 import pytest
 
 from harness import ROOT, run
+from optional_tools import require
 
 
 @pytest.fixture
 def compare(programs, tmp_path):
+    require('etcd')
     return lambda *arguments, **options: run(
         ROOT / 'scripts/compare-with-etcd', '--programs', programs, '--dir', tmp_path, '--rounds=1', '--keys=100',
         '--time-scale=0.02', *arguments, timeout=300, **options)
@@ -24,6 +26,7 @@ def test_table_has_both_stores_and_their_ratio(compare):
 
 
 def test_plot_is_an_svg_of_both_stores(compare, tmp_path):
+    require('gnuplot')
     # On a busy machine, a store may not keep up with the lowest default rate, and the plot would be empty.
     compare('plot', '--rates', 50, 100, 200, 500, 1000, '--svg', tmp_path / 'plot.svg')
     text = ''.join(ElementTree.parse(tmp_path / 'plot.svg').getroot().itertext())

@@ -22,6 +22,7 @@ from harness.rpc import Client
 from harness.steps import Loop
 from monitored_cluster import (CRITICAL, FIRED, IN_MEMORY, ONE_YEAR, TIMEOUT_S, UNREACHABLE, WARNING, MonitoredCluster,
                                poll, tls_flags)
+from optional_tools import require
 
 ALL = [1, 2, 3]
 SLOW_ELECTIONS = ['--election-timeout-ms=3000', '--heartbeat-ms=300']
@@ -516,6 +517,7 @@ def test_mismatched_versions(programs, old_programs, prometheus):
 
 def test_every_rule_has_fired(prometheus):
     """Needs all of the scenarios above."""
+    require('openssl', 'strace')
     missing = prometheus.all_alerts - FIRED
     if missing == {('LockstepDiskFilling', 'warning'), ('LockstepNoSnapshotSpace', 'warning')} and not can_mount():
         pytest.skip('needs a mount namespace')

@@ -11,6 +11,7 @@ from harness import ROOT, run
 from manual_machines import ISOLATE
 from manual_pages import Block
 from manual_reader import BUMP_SNAPSHOT, PAGES, PRECONDITIONS, REPLACEMENTS, WALKTHROUGHS
+from optional_tools import require
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or run(*ISOLATE, 'true', code=None).returncode != 0,
                                 reason='needs root and namespaces')
@@ -18,6 +19,7 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0 or run(*ISOLATE, 'true', code=
 
 @functools.cache
 def follow(programs, *pages):
+    require('/usr/sbin/adduser', 'curl', 'etcd', 'etcdctl', 'ip', 'openssl')
     return run(*ISOLATE, sys.executable, manual_reader.__file__, programs, *pages, code=None, timeout=600,
                env={'PYTHONPATH': ROOT / 'tests/e2e'})
 

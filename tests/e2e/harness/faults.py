@@ -8,6 +8,8 @@ import time
 import weakref
 from typing import Callable, Optional
 
+from optional_tools import require
+
 from .process import run
 
 
@@ -27,6 +29,7 @@ class SyscallFault:
     """
 
     def __init__(self, member, call, action, path=None):
+        require('strace')
         self.trace = member.directory / f'{member.id}.strace'
         # With -D the program stays our child, and strace exits with it. LeakSanitizer does not work under ptrace.
         self.wrapper = ['sh', '-c', 'ASAN_OPTIONS="$ASAN_OPTIONS:detect_leaks=0" exec strace "$@"', 'sh',

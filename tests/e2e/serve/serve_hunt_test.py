@@ -7,6 +7,7 @@ import pytest
 
 from harness import run
 from harness.rpc import ALL_KEYS, Client
+from optional_tools import require
 
 pytest_plugins = ['serve_fixtures']
 
@@ -17,6 +18,8 @@ FRAGILE = f'! {PUTS} | grep -o "request timed out"'
 
 @pytest.fixture
 def hunt(sim):
+    require('curl')
+
     def call(script, *flags, seeds=3, code=1):
         return sim('hunt', '--seeds', seeds, '--jobs', 1, '--faults', 'lose-response,expire-token', *flags,
                    '--', 'sh', '-c', script, code=code)
