@@ -1,6 +1,7 @@
 # The Python that runs Meson has Debian's modules.
 debian_python = import('python').find_installation()
-pytest_args = ['-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_root()]
+optional_tools = files('e2e/optional_tools.py')
+pytest_args = [optional_tools, '-m', 'pytest', '--tap', '--build-dir=' + meson.project_build_root()]
 
 gtest_dep = dependency('gtest')
 # Optimizing a test takes longer than it saves. The code under test stays optimized.
@@ -18,6 +19,9 @@ rapidcheck_dep = cpp.find_library('rapidcheck', has_headers : ['rapidcheck.h', '
 prelinked_sim_dep = sim_cli_dep
 if get_option('optimization') != '0' and get_option('b_sanitize') == 'none' and not get_option('b_lto')
   prelink = [find_program('ld'), '-r', '-o', '@OUTPUT@', '--whole-archive', '@INPUT@']
+  strings_lib = static_library('optimized_strings', 'optimized_strings.cc')
+  gtest_main_dep = declare_dependency(dependencies : gtest_main_dep,
+    sources : custom_target(input : strings_lib, output : 'strings.o', command : prelink))
   core_libs = [core_lib, core_proto_lib]
   storage_libs = core_libs + [storage_lib]
   sim_libs = simulation_libs + [core_proto_lib, sim_check_lib, node_files_lib]
@@ -72,7 +76,7 @@ if with_grpc
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server', lockstep_sim],
     protocol : 'tap', priority : 2, timeout : 3600)
   test('differential', debian_python,
-    args : [files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
+    args : [optional_tools, files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
     protocol : 'tap', timeout : 2400, depends : [lockstepd])
 endif
 
@@ -106,7 +110,7 @@ test('compare_traces', import('python').find_installation('python3'),
   args : [files('repo/compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 480)
 
-test('alerts', import('python').find_installation(), args : ['-m', 'pytest', '--tap', files('repo/alerts_test.py')],
+test('alerts', debian_python, args : [pytest_args, files('repo/alerts_test.py')],
   protocol : 'tap', timeout : 1200)
 
 # What each room may use, by its includes and by what its object files import.

@@ -2,7 +2,7 @@
 project('lockstep-examples', 'cpp', default_options : ['cpp_std=c++20', 'buildtype=debugoptimized'])
 
 # Installed libraries, or else the subproject.
-options = ['libraries=sim,node', 'grouped=true']
+options = ['libraries=sim,node']
 sim = dependency('lockstep-sim', default_options : options)
 node = dependency('lockstep-node', default_options : options)
 

@@ -15,8 +15,8 @@ import shutil
 import sys
 
 PROGRAMS = {'adduser', 'chromedriver', 'chromium', 'curl', 'dnsmasq', 'etcd', 'etcdctl', 'gnuplot', 'ip', 'nghttp',
-            'openssl', 'patch', 'prometheus', 'promtool', 'strace', 'xz'}
-MODULES = {'ensurepip', 'etcd3', 'google', 'google.protobuf', 'grpc', 'pytest', 'selenium', 'yaml'}
+            'openssl', 'patch', 'patchelf', 'prometheus', 'promtool', 'strace', 'xz'}
+MODULES = {'ensurepip', 'etcd3', 'google', 'google.protobuf', 'grpc', 'pytest', 'selenium', 'wheel', 'yaml'}
 
 
 def require(*programs):

@@ -1,5 +1,6 @@
 """The archive and the wheel install and run on this machine. minimal_roots_test.py tries them on other systems."""
 
+import importlib
 import re
 import shutil
 import sys
@@ -10,6 +11,7 @@ import pytest
 
 from harness import ROOT, run
 from install_page import PROGRAMS, block
+from optional_tools import require
 
 pytestmark = pytest.mark.skipif(not shutil.which('dpkg-query'), reason='packages are made on Debian')
 PACKAGE = ROOT / 'scripts/package'
@@ -17,6 +19,9 @@ PACKAGE = ROOT / 'scripts/package'
 
 @pytest.fixture(scope='module')
 def packages(build_dir):
+    require('patchelf')
+    for module in 'wheel', 'ensurepip':
+        importlib.import_module(module)  # skips the tests if it is missing
     with tempfile.TemporaryDirectory(prefix='with space ') as path:  # pytest would keep the large files of tmp_path
         run(PACKAGE, '--archive', '--wheel', '--from-build', build_dir, '--dir', path, timeout=900)
         yield Path(path).resolve()

@@ -77,4 +77,5 @@ test('sim artifacts', debian_python, args : [pytest_args, files('artifacts_test.
 story_pages = executable('story_pages', files('report/story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [sim_dep, unoptimized_dep])
 test('story_browser', debian_python,
-  args : [files('report/story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 960)
+  args : [optional_tools, files('report/story_browser_test.py'), story_pages, lockstep_sim],
+  protocol : 'tap', timeout : 960)

@@ -1,6 +1,7 @@
 """Runs the examples of docs/develop/api.md and cpp-client.md, with the installed library and a real member."""
 
 import glob
+import importlib
 import re
 import shlex
 import sys
@@ -11,6 +12,7 @@ import pytest
 
 from harness import ROOT, Background, wait
 from installed import Installation, code_blocks, configure_with_subproject, output_of
+from optional_tools import require
 
 PAGE = (ROOT / 'docs/develop/api.md').read_text()
 CLIENT_PAGE = (ROOT / 'docs/develop/cpp-client.md').read_text()
@@ -97,6 +99,7 @@ def test_meson_example(directory):
 
 
 def test_python_example(installation, member):
+    importlib.import_module('grpc')  # skips the test if it is missing
     code, = code_blocks(PAGE, 'python')
     (member.directory / 'greet.py').write_text(code)
     protoc = page_command('protoc').replace('/usr/include/lockstep', shlex.quote(installation.headers))
@@ -106,6 +109,7 @@ def test_python_example(installation, member):
 
 
 def test_curl_examples(member):
+    require('curl')
     address, env = '127.0.0.1:7201', {'no_proxy': '*'}
     put, get, watch = (page_command(f'curl {start}').replace(address, member.client)
                        for start in (f'http://{address}/v3/kv/put', f'http://{address}/v3/kv/range', '--no-buffer'))

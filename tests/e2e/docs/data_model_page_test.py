@@ -2,6 +2,7 @@
 
 from harness import ROOT, Background, run, wait
 from manual_pages import Block, parse
+from optional_tools import require
 
 PAGE = 'docs/data-model.md'
 
@@ -16,6 +17,7 @@ def output_of(block, env):
 
 
 def test_examples(etcd_member):
+    require('etcdctl')
     etcd_member.start()
     env = {'ETCDCTL_ENDPOINTS': etcd_member.client, 'ETCDCTL_DIAL_TIMEOUT': '60s', 'ETCDCTL_COMMAND_TIMEOUT': '60s'}
     blocks = [step for step in parse(PAGE, (ROOT / PAGE).read_text()) if isinstance(step, Block)]

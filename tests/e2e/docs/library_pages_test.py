@@ -108,7 +108,7 @@ def test_examples_build_with_a_subproject(directory):
     output_of('ninja', '-C', 'build', 'ledger.p/ledger_ledger.cc.o', cwd=project)
     # A generated source, and a unity group.
     for name in ('net/libnet_proto.a.p/meson-generated_.._proto_health.pb.cc',
-                 'net/libnet_api.a.p/meson-generated_net_api-unity0.cpp'):
+                 'net/libnet_threads.a.p/meson-generated_net_threads-unity0.cpp'):
         output_of('ninja', '-C', 'build', f'subprojects/lockstep/{name}.o', cwd=project)
     links = output_of('ninja', '-C', 'build', '-t', 'commands', 'ledger', 'ledger-sim', cwd=project)
     assert 'libsim_cli.a' in links and 'libnode_main.a' in links

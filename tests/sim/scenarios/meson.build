@@ -3,5 +3,5 @@ scenarios_test_src = files('catch_up_test.cc', 'client_test.cc', 'cluster.cc', '
     'reads_test.cc')
 scenarios_test = executable('scenarios_test', scenarios_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_dep, gtest_main_dep], override_options : test_unity)
+  dependencies : [prelinked_sim_dep, gtest_main_dep], override_options : test_unity)
 test('scenarios', scenarios_test, protocol : 'gtest', timeout : 480)
