@@ -8,6 +8,7 @@
 #   --help
 #
 # A block that begins with ```console is run: lines with "$ " are commands, those below their output.
+# A command must exit with 0, or with 1 if it ends with "# fails".
 # Ends with "N passed, N failed", one per command. Exit code: 0 if nothing failed.
 
 set -euo pipefail
@@ -101,7 +102,7 @@ def main():
     passed = failed = 0
     for (command, expected), (code, output) in zip(commands, outputs):
         same = shape(expected) == shape(output) or os.environ['UPDATE'] == 'true'
-        if code == 0 and same:
+        if code == (1 if command[-1].endswith('# fails') else 0) and same:
             passed += 1
             continue
         failed += 1

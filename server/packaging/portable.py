@@ -6,6 +6,8 @@ used because it would put a Python wrapper in front of each program.
 """
 
 import argparse
+import contextlib
+import fcntl
 import hashlib
 import os
 import platform
@@ -15,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from typing import Iterator
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -98,6 +101,19 @@ def add_licenses(libraries: set[Path], directory: Path) -> None:
     (directory / 'README').write_text(NOTICE)
 
 
+def add_manual(directory: Path) -> None:
+    """A link to a file outside the manual becomes that file's path in the sources."""
+    manual = ROOT / 'docs'
+    shutil.copytree(manual, directory, ignore=shutil.ignore_patterns('__pycache__', 'build', 'subprojects'))
+    for page in directory.rglob('*.md'):
+        text = page.read_text('utf-8')
+        for link in re.finditer(r'\[([^]]+)\]\((\.\./[^)#]*)[^)]*\)', text):
+            target = (manual / page.parent.relative_to(directory) / link[2]).resolve()
+            if not target.is_relative_to(manual):
+                text = text.replace(link[0], f'{link[1]} (`{target.relative_to(ROOT)}` in the sources)')
+        page.write_text(text, 'utf-8')
+
+
 def bundle(build: Path, tree: Path) -> int:
     """Creates the tree of both formats. Returns the minor version of the oldest glibc that runs it."""
     for name in PROGRAMS:
@@ -116,7 +132,7 @@ def bundle(build: Path, tree: Path) -> int:
         # Unlike RUNPATH, RPATH also applies to the libraries' libraries, and precedes a user's LD_LIBRARY_PATH.
         run('patchelf', '--force-rpath', '--set-rpath', f'$ORIGIN/../{LIBRARIES}', program)
     glibc = lower_glibc_requirement(programs + copies, tree / LIBRARIES)
-    shutil.copytree(ROOT / 'docs', tree / DOCS, ignore=shutil.ignore_patterns('__pycache__', 'build', 'subprojects'))
+    add_manual(tree / DOCS)
     shutil.copytree(HERE / 'monitoring', tree / 'share/lockstep/monitoring')
     shutil.copyfile(ROOT / 'LICENSE', tree / DOCS / 'LICENSE')
     add_licenses(libraries, tree / DOCS / 'licenses')
@@ -155,6 +171,19 @@ def make_wheel(tree: Path, work: Path, version: str, glibc: int) -> Path:
     return work / f'{name}-{tag}.whl'
 
 
+@contextlib.contextmanager
+def work_directory(out: Path) -> Iterator[Path]:
+    """Lies in `out`, so that a rename makes a package appear complete. A run removes what a killed one has left."""
+    fcntl.flock(os.open(out, os.O_RDONLY), fcntl.LOCK_EX)  # until the process exits
+    work = out / '.lockstep-package'
+    shutil.rmtree(work, ignore_errors=True)
+    try:
+        work.mkdir()
+        yield work
+    finally:
+        shutil.rmtree(work, ignore_errors=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--archive', action='store_true')
@@ -163,9 +192,7 @@ def main() -> None:
     parser.add_argument('out', type=Path)
     options = parser.parse_args()
     os.umask(0o022)
-    # In `out`, so that a rename makes each package appear complete or not at all.
-    with tempfile.TemporaryDirectory(prefix='.package-', dir=options.out) as directory:
-        work = Path(directory)
+    with work_directory(options.out) as work:
         tree = work / 'tree'
         glibc = bundle(options.build, tree)
         version = run(options.build / PROGRAMS[0], '--version').split()[1]
@@ -182,3 +209,5 @@ if __name__ == '__main__':
         main()
     except (PackagingError, OSError) as error:
         sys.exit(f'package: {error}')
+    except KeyboardInterrupt:
+        sys.exit(130)

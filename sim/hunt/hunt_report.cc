@@ -88,13 +88,13 @@ void PrintProbeTotal(std::size_t reached, std::size_t all, std::string& text) {
 void PrintCoverage(const HuntRecord& record, bool in_detail, std::string& text) {
   text += "faults struck: " + DescribeCounts(FaultsOf(record), in_detail) + "\n";
   text += "operations: " + DescribeCounts(ActionsOf(record), in_detail) + "\n";
-  absl::StrAppendFormat(&text, "answers: %d ok, %d certainly not done, %d unknown\n",
-                        record.operations.ok, record.operations.failed, record.operations.unknown);
   if (!in_detail) {
     const auto unreached = static_cast<std::size_t>(std::ranges::count(record.probes.counts, 0U));
     PrintProbeTotal(kProbeCount - unreached, kProbeCount, text);
     return;
   }
+  absl::StrAppendFormat(&text, "answers: %d ok, %d certainly not done, %d unknown\n",
+                        record.operations.ok, record.operations.failed, record.operations.unknown);
   absl::StrAppendFormat(&text, "%d entries committed, %s with a leader\n", record.committed,
                         Counted(record.terms_led, "term"));
   text += "rare states reached:\n";
@@ -232,9 +232,8 @@ std::string HuntSummary::Text() const {
                         record.double_check ? ", each run twice," : "", took,
                         static_cast<double>(record.seeds) * 60 / took, options.jobs,
                         options.jobs == 1 ? "job" : "jobs");
-  // A hunt that fails for its probes must name them.
-  const bool in_detail =
-      options.lists_probes || (record.failures.empty() && Verdict().code == kExitFailure);
+  const bool lacks_probes = record.failures.empty() && Verdict().code == kExitFailure;
+  const bool in_detail = options.lists_probes || lacks_probes;
   if (options.external != nullptr) {
     const bool any =
         std::ranges::any_of(record.faults, [](std::uint64_t count) { return count > 0; });
@@ -266,6 +265,9 @@ std::string HuntSummary::Text() const {
     absl::StrAppendFormat(
         &text, "a bug that fails one seed in %d would be missed with a probability of 5 %%\n",
         MissedOneIn(record.seeds));
+  }
+  if (lacks_probes) {
+    text += "--require-probes fails this hunt, because some probes were never reached\n";
   }
   const std::size_t failed = record.failures.size();
   absl::StrAppendFormat(&text, "%d passed, %d failed\n", record.seeds - failed, failed);

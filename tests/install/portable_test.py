@@ -81,3 +81,15 @@ def test_incomplete_build_leaves_no_package(tmp_path):
     result = run(PACKAGE, '--archive', '--from-build', tmp_path, '--dir', tmp_path, code=1)
     assert 'has no server/lockstepd' in result.stderr
     assert not list(tmp_path.iterdir())
+
+
+def test_manual_has_no_dead_links(prefix):
+    links = [page.parent / link for page in prefix.glob('share/doc/lockstep/**/*.md')
+             for link in re.findall(r'\]\((\.\./[^)#]*)', page.read_text())]
+    assert links and [link for link in links if not link.exists()] == []
+
+
+def test_removes_what_a_killed_run_has_left(tmp_path):
+    (tmp_path / '.lockstep-package/tree').mkdir(parents=True)
+    run(PACKAGE, '--archive', '--from-build', tmp_path, '--dir', tmp_path, code=1)
+    assert list(tmp_path.iterdir()) == []

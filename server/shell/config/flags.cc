@@ -194,7 +194,10 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     }
   }
   if (const absl::Status status = Check(invocation.settings); !status.ok()) {
-    return status;
+    return !arguments.empty() ? status
+                              : absl::InvalidArgumentError(absl::StrCat(
+                                    status.message(),
+                                    "; see --help, or run 'lockstepd etcd' to try a single node"));
   }
   invocation.checks_only = check_config;
   return invocation;

@@ -43,9 +43,9 @@ std::string DefaultEndpointAdvice() {
   }
   return absl::StrCat("lockstepctl: nothing listens at the default address, ", DefaultEndpoint(),
                       R"(.
-  For a node on etcd's port:  add --endpoints 127.0.0.1:2379
-  For a node elsewhere:       add --endpoints HOST:PORT or set LOCKSTEP_ENDPOINTS
-  To start a node:            run 'lockstepd etcd', which listens on etcd's port
+  If your node uses etcd's port, add --endpoints 127.0.0.1:2379.
+  If it runs elsewhere, add --endpoints HOST:PORT or set LOCKSTEP_ENDPOINTS.
+  If you have none, start 'lockstepd etcd' and add --endpoints 127.0.0.1:2379.
 )");
 }
 

@@ -167,6 +167,10 @@ def test_advice_if_nothing_listens_at_the_default_address(programs, tmp_path):
         assert error in text and advice not in text
 
 
+def test_lockstepd_without_arguments_says_how_to_start(programs):
+    assert "'lockstepd etcd'" in run(programs / 'lockstepd', code=2).stderr
+
+
 def test_blocked_log_does_not_block_the_member(member):
     """A hung log collector, a pager or Ctrl-S blocks the log."""
     os.mkfifo(member.directory / 'fifo')
