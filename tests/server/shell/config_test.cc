@@ -203,7 +203,7 @@ TEST(FlagsTest, EachMistakeIsNamed) {
        "join-replaces does not apply to a node with a static peer list"},
       {Valid({"--advertise-client", "c:1"}),
        "advertise-client does not apply to a node with a static peer list"},
-      {{}, "node-id is required"},
+      {{}, "node-id is required; see --help, or run 'lockstepd etcd' to try a single node"},
       {{"--node-id", "1"}, "data-dir is required"},
       {{"--node-id", "1", "--data-dir", "d"},
        "peer is required, once for each member of the cluster"},
