@@ -10,24 +10,24 @@
 namespace lockstep::net {
 namespace {
 
-absl::Status Wrong(const char* field, const std::string& what) {
+absl::Status InvalidField(const char* field, const std::string& what) {
   return absl::InvalidArgumentError(absl::StrCat(field, ": ", what));
 }
 
 absl::Status CheckId(const char* field, std::uint64_t id) {
   if (id == 0 || id > INT64_MAX) {
-    return Wrong(field, absl::StrCat(id, " is not a valid node ID"));
+    return InvalidField(field, absl::StrCat(id, " is not a valid node ID"));
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckAddress(const char* field, const std::string& address) {
   if (address.size() > raft::kAddressBytesMax) {
-    return Wrong(field, absl::StrCat("has ", address.size(), " bytes; at most ",
-                                     raft::kAddressBytesMax, " are allowed"));
+    return InvalidField(field, absl::StrCat("has ", address.size(), " bytes; at most ",
+                                            raft::kAddressBytesMax, " are allowed"));
   }
   if (address.empty()) {
-    return Wrong(field, "is empty");
+    return InvalidField(field, "is empty");
   }
   return absl::OkStatus();
 }
@@ -41,7 +41,7 @@ absl::StatusOr<raft::MembershipChange> OneStanding(std::uint64_t id, raft::Stand
 
 absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest& request) {
   if (request.incarnation() == 0 || request.incarnation() > INT64_MAX) {
-    return Wrong("incarnation", "must be from 1 to 2^63-1");
+    return InvalidField("incarnation", "must be from 1 to 2^63-1");
   }
   for (const absl::Status& status : {CheckAddress("peer_address", request.peer_address()),
                                      CheckAddress("client_address", request.client_address())}) {
@@ -52,7 +52,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest
   if (request.replaces() != 0) {
     LOCKSTEP_RETURN_IF_ERROR(CheckId("replaces", request.replaces()));
     if (request.stay_learner()) {
-      return Wrong("replaces", "a node that stays a learner cannot replace a member");
+      return InvalidField("replaces", "a node that stays a learner cannot replace a member");
     }
   }
   raft::MembershipChange change;
@@ -105,7 +105,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::UpdateMemberReques
     update.priority = request.priority();
   }
   if (update == raft::MemberUpdate{.id = update.id}) {
-    return Wrong("node_id", "the request updates nothing");
+    return InvalidField("node_id", "the request updates nothing");
   }
   return raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}};
 }
