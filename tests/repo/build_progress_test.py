@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 SPEC = importlib.util.spec_from_file_location('progress', Path(__file__).parents[2] / 'scripts/lib/build_progress.py')
+assert SPEC and SPEC.loader
 progress = importlib.util.module_from_spec(SPEC)
 SPEC.loader.exec_module(progress)
 
