@@ -22,11 +22,11 @@ bool DefaultPortRefuses() {
     return false;
   }
   const timeval timeout{.tv_sec = 1};  // connect() blocks while a listener's backlog is full
-  setsockopt(probe, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
   const sockaddr_in address{.sin_family = AF_INET,
                             .sin_port = htons(kDefaultClientPort),
                             .sin_addr = {htonl(INADDR_LOOPBACK)}};
   const bool refuses =
+      setsockopt(probe, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) == 0 &&
       connect(probe, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0 &&
       errno == ECONNREFUSED;
   close(probe);
