@@ -318,7 +318,7 @@ def static_state(archive, room, text):
 def text_of(root, room):
     text = []
     for file in source_files(root):
-        if file.startswith(room + '/'):
+        if file.startswith(room + '/') and is_deterministic(file):
             with open(os.path.join(root, file), encoding='utf-8') as source:
                 text.append(source.read())
     return '\n'.join(text)
