@@ -11,9 +11,9 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/fail.h"
 #include "sim/base/phases.h"
-#include "sim/check/fail.h"
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 #include "sim/check/model/majorities.h"
 #include "sim/machine/node.h"
 #include "sim/plan/plan.h"

@@ -95,7 +95,7 @@ void Clients::StartNext(Client& client) {
       }
       // Seeded by the operation's time, so that removing one operation from a plan does not change another.
       User user(world_, *client.process, operation,
-                random_.Child(2).Child(static_cast<std::uint64_t>(operation.at.ns)));
+                random_.Child(2).Child(static_cast<std::uint64_t>(operation.at.ns)), 's');
       return RowOf(operation.action).make_request != nullptr
                  ? PerformRecorded(client, task, user)
                  : PerformUnrecorded(client, task, user);

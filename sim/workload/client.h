@@ -22,7 +22,7 @@
 #include "sim/history/history.h"
 #include "sim/workload/actions.h"
 #include "sim/workload/sessions.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

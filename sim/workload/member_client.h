@@ -15,7 +15,7 @@
 #include "sim/check/membership/member_responses.h"
 #include "sim/machine/node.h"
 #include "sim/report/traced_transport.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

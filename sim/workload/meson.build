@@ -25,6 +25,6 @@ sim_cold_src += files(
   'scripts/reconnect_script.cc',
   'scripts/watch_scripts.cc',
   'store.cc',
-  'user.cc',
+  'user/user.cc',
   'users.cc',
 )

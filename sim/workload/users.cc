@@ -86,7 +86,8 @@ void Users::StartScript(const PlannedOperation& operation) {
   const auto perform = [this, &operation](Process& process) {
     // Seeded by the operation's time, so that removing one operation from a plan does not change another.
     User user(world_, process, operation,
-              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
+              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)),
+              RowOf(operation.action).is_script() ? 'u' : 's');
     user.RunTask([&] {
       if (operation.action == ClientAction::kApplication) {
         application_->Perform(operation, process);

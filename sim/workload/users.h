@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "sim/workload/scripts/application_run.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

@@ -31,7 +31,9 @@ MAY_USE = {
 
 # The directories of a room, from the bottom up: each may include only itself and those before it.
 LAYERS = {
-    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'drills', 'workload', 'program',
+    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine',
+            'check/model', 'check/judge', 'check', 'check/raft', 'check/kv', 'check/storage', 'check/membership',
+            'check/liveness', 'report', 'drills', 'workload/user', 'workload/scripts', 'workload', 'program',
             'faults', 'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli', 'shell'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/inspect', 'node/datadir', 'node/runtime',
                'node/auth', 'node/backup', 'node/native',
@@ -178,6 +180,9 @@ def is_deterministic(path):
 def layer_of(path):
     """The position of its directory in LAYERS; None if it is in none."""
     room = path.split('/')[0]
+    if room == 'sim':  # a directory that shared its parent's layer could form a cycle with it
+        directory = os.path.dirname(path).removeprefix('sim/')
+        return LAYERS[room].index(directory) if directory in LAYERS[room] else None
     layers = [layer for layer in LAYERS[room] if path.startswith(f'{room}/{layer}/')]
     return LAYERS[room].index(max(layers, key=len)) if layers else None
 
@@ -354,6 +359,13 @@ PLANTED_INCLUDES = [
     ('sim/world/f.cc', '#include "sim/machine/node.h"', False),
     ('sim/world/g.cc', '#include <atomic>', True),
     ('sim/machine/a.cc', '#include "sim/world/world.h"', True),
+    ('sim/check/model/a.cc', '#include "sim/check/checker.h"', True),
+    ('sim/check/model/b.cc', '#include "sim/check/judge/judge.h"', True),
+    ('sim/check/judge/a.cc', '#include "sim/check/kv/watch_responses.h"', True),
+    ('sim/check/kv/a.cc', '#include "sim/check/checker.h"', False),
+    ('sim/check/unlisted/a.cc', '', True),
+    ('sim/workload/scripts/a.cc', '#include "sim/workload/actions.h"', True),
+    ('sim/workload/a.cc', '#include "sim/workload/scripts/scripts.h"', False),
     ('sim/loose.cc', '', True),
     ('sim/unlisted/a.cc', '', True),
     ('server/loose.h', '', True),

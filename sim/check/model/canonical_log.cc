@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 
 namespace lockstep::sim {
 namespace {

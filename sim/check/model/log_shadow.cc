@@ -1,7 +1,7 @@
 #include "sim/check/model/log_shadow.h"
 
 #include "core/assert.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {

@@ -7,7 +7,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/command/compressed_value.h"
 #include "core/kv/command/requests.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

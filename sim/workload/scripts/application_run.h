@@ -18,7 +18,7 @@
 #include "sim/base/violation.h"
 #include "sim/report/proof.h"
 #include "sim/trace/trace.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

@@ -10,7 +10,7 @@
 
 #include "core/kv/types.h"
 #include "sim/check/model/model_auth.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

@@ -3,8 +3,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "sim/base/fail.h"
 #include "sim/base/pick.h"
-#include "sim/check/fail.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {

@@ -17,7 +17,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "net/client.h"
 #include "net/transport.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "sim/check/kv/watch_responses.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

@@ -1,7 +1,7 @@
 // What the judge itself looks at: that disks keep what was synced, and that nodes are what they
 // write.
 
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 
 #include <gtest/gtest.h>
 

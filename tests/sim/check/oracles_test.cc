@@ -14,13 +14,13 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
-#include "sim/check/kv/lease_expiry.h"
+#include "sim/check/judge/exactly_once.h"
+#include "sim/check/judge/lease_expiry.h"
+#include "sim/check/judge/safety.h"
 #include "sim/check/kv/watch_responses.h"
 #include "sim/check/model/canonical_log.h"
-#include "sim/check/model/exactly_once.h"
 #include "sim/check/model/log_shadow.h"
 #include "sim/check/model/reference.h"
-#include "sim/check/raft/safety.h"
 #include "tests/sim/helpers.h"
 
 namespace lockstep::sim {

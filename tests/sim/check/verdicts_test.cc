@@ -12,12 +12,12 @@
 #include "core/kv/command/requests.h"
 #include "core/kv/machine/machine.h"
 #include "sim/base/violation.h"
+#include "sim/check/judge/exactly_once.h"
+#include "sim/check/judge/judge.h"
+#include "sim/check/judge/safety.h"
 #include "sim/check/model/canonical_log.h"
-#include "sim/check/model/exactly_once.h"
-#include "sim/check/model/judge.h"
 #include "sim/check/model/log_shadow.h"
 #include "sim/check/model/reference.h"
-#include "sim/check/raft/safety.h"
 #include "tests/sim/helpers.h"
 
 namespace lockstep::sim {

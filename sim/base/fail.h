@@ -1,7 +1,7 @@
 // Helpers that build the text and the evidence of a Violation.
 
-#ifndef LOCKSTEP_SIM_CHECK_FAIL_H_
-#define LOCKSTEP_SIM_CHECK_FAIL_H_
+#ifndef LOCKSTEP_SIM_BASE_FAIL_H_
+#define LOCKSTEP_SIM_BASE_FAIL_H_
 
 #include <cstdint>
 #include <string>
@@ -53,4 +53,4 @@ template <class... Words>
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_FAIL_H_
+#endif  // LOCKSTEP_SIM_BASE_FAIL_H_

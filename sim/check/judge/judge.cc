@@ -1,4 +1,4 @@
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 
 #include <algorithm>
 #include <string>
@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/machine/machine.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/check/model/majorities.h"
 
 namespace lockstep::sim {

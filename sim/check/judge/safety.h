@@ -1,7 +1,7 @@
 // Raft's safety properties over a whole run. Simulated runs and the exhaustive exploration both use them.
 
-#ifndef LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_
-#define LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_
+#ifndef LOCKSTEP_SIM_CHECK_JUDGE_SAFETY_H_
+#define LOCKSTEP_SIM_CHECK_JUDGE_SAFETY_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -129,4 +129,4 @@ class Digests {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_RAFT_SAFETY_H_
+#endif  // LOCKSTEP_SIM_CHECK_JUDGE_SAFETY_H_

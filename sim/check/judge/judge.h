@@ -1,8 +1,8 @@
 // The model of the cluster over a whole run: what each node has in memory and on disk, and what is committed. It checks
 // Raft's safety properties and the replicas' state as it is told of each step, and throws Violation or AssertionFailure.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_JUDGE_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_JUDGE_H_
+#ifndef LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_
+#define LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_
 
 #include <cstddef>
 #include <map>
@@ -18,12 +18,12 @@
 #include "core/types.h"
 #include "sim/base/probes.h"
 #include "sim/base/sim_time.h"
-#include "sim/check/kv/lease_expiry.h"
+#include "sim/check/judge/exactly_once.h"
+#include "sim/check/judge/lease_expiry.h"
+#include "sim/check/judge/safety.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/clock_bounds.h"
-#include "sim/check/model/exactly_once.h"
 #include "sim/check/model/log_shadow.h"
-#include "sim/check/raft/safety.h"
 
 namespace lockstep::sim {
 
@@ -177,4 +177,4 @@ class Judge {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_JUDGE_H_
+#endif  // LOCKSTEP_SIM_CHECK_JUDGE_JUDGE_H_

@@ -1,9 +1,9 @@
-#include "sim/check/kv/lease_expiry.h"
+#include "sim/check/judge/lease_expiry.h"
 
 #include <algorithm>
 #include <string>
 
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

@@ -1,4 +1,4 @@
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,13 +6,12 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "sim/machine/node_services.h"
-#include "sim/workload/actions.h"
 
 namespace lockstep::sim {
 
 // The keys of the history begin with "k". They sort first, so no range without an end deletes them.
 User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
-           const Random& stream)
+           const Random& stream, char prefix)
     : world(shared),
       process(client),
       transport(shared.calls, client, {.client = planned.client, .connection = shared.users + 1},
@@ -20,7 +19,7 @@ User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
       operation(planned),
       random(stream),
       number(++shared.users),
-      key_prefix(RowOf(planned.action).is_script() ? 'u' : 's') {}
+      key_prefix(prefix) {}
 
 std::string User::DrawKey() {
   return key_prefix +

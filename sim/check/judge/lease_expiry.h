@@ -4,8 +4,8 @@
 // bound; the check for lateness also needs that no clock has stepped back. sessions.cc checks that leaders append an
 // entry every second.
 
-#ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
-#define LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
+#ifndef LOCKSTEP_SIM_CHECK_JUDGE_LEASE_EXPIRY_H_
+#define LOCKSTEP_SIM_CHECK_JUDGE_LEASE_EXPIRY_H_
 
 #include <cstddef>
 #include <map>
@@ -49,4 +49,4 @@ class LeaseExpiryChecker {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_KV_LEASE_EXPIRY_H_
+#endif  // LOCKSTEP_SIM_CHECK_JUDGE_LEASE_EXPIRY_H_

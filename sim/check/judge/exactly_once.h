@@ -1,8 +1,8 @@
 // Checks that replicas' data and responses equal the result of executing each committed command exactly once, and that
 // a command reported as "certainly not done" is never executed.
 
-#ifndef LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
-#define LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
+#ifndef LOCKSTEP_SIM_CHECK_JUDGE_EXACTLY_ONCE_H_
+#define LOCKSTEP_SIM_CHECK_JUDGE_EXACTLY_ONCE_H_
 
 #include <cstdint>
 #include <optional>
@@ -62,4 +62,4 @@ class ExactlyOnce {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_CHECK_MODEL_EXACTLY_ONCE_H_
+#endif  // LOCKSTEP_SIM_CHECK_JUDGE_EXACTLY_ONCE_H_

@@ -1,8 +1,8 @@
 // A user of the cluster's gRPC APIs. It runs one script as a task of its client's process: it sends requests to the
 // real services, and checks each response against the committed data. A script must set its own deadlines.
 
-#ifndef LOCKSTEP_SIM_WORKLOAD_USER_H_
-#define LOCKSTEP_SIM_WORKLOAD_USER_H_
+#ifndef LOCKSTEP_SIM_WORKLOAD_USER_USER_H_
+#define LOCKSTEP_SIM_WORKLOAD_USER_USER_H_
 
 #include <google/protobuf/message.h>
 
@@ -21,8 +21,8 @@
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
+#include "sim/check/judge/judge.h"
 #include "sim/check/model/etcd_model.h"
-#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
@@ -86,7 +86,8 @@ Response ParseAs(const std::string& bytes) {
 
 class User {
  public:
-  User(UserWorld& shared, Process& client, const PlannedOperation& planned, const Random& stream);
+  User(UserWorld& shared, Process& client, const PlannedOperation& planned, const Random& stream,
+       char prefix);
 
   UserWorld& world;
   Process& process;
@@ -198,4 +199,4 @@ class User {
 
 }  // namespace lockstep::sim
 
-#endif  // LOCKSTEP_SIM_WORKLOAD_USER_H_
+#endif  // LOCKSTEP_SIM_WORKLOAD_USER_USER_H_

@@ -1,10 +1,10 @@
-#include "sim/check/model/exactly_once.h"
+#include "sim/check/judge/exactly_once.h"
 
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/command/requests.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {

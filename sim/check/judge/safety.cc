@@ -1,11 +1,11 @@
-#include "sim/check/raft/safety.h"
+#include "sim/check/judge/safety.h"
 
 #include <algorithm>
 #include <string>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/check/model/majorities.h"
 
 namespace lockstep::sim {
