@@ -12,7 +12,7 @@
 #include "core/types.h"
 #include "server/node/datadir/recover.h"
 #include "sim/base/probes.h"
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 #include "sim/disk/disk.h"
 #include "sim/machine/node.h"
 #include "sim/plan/plan.h"

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/check/raft/safety.h"
+#include "sim/check/judge/safety.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::explore {

@@ -16,7 +16,7 @@
 #include "sim/base/phases.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 #include "sim/disk/disk.h"
 #include "sim/faults/faults.h"
 #include "sim/machine/network.h"

@@ -18,7 +18,7 @@
 #include "net/transport.h"
 #include "sim/plan/recording.h"
 #include "sim/program/hints.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 

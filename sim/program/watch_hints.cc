@@ -4,7 +4,7 @@
 #include "net/proto/etcd/rpc.pb.h"
 #include "sim/program/hints.h"
 #include "sim/trace/describe.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 namespace {

@@ -9,7 +9,7 @@
 #include "sim/program/hints.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
-#include "sim/workload/user.h"
+#include "sim/workload/user/user.h"
 
 namespace lockstep::sim {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 #include "sim/machine/node.h"
 #include "sim/report/data_trace.h"
 #include "sim/trace/describe.h"

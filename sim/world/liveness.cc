@@ -6,8 +6,8 @@
 #include "core/kv/machine/machine.h"
 #include "core/raft/node.h"
 #include "server/node/base/contact.h"
+#include "sim/base/fail.h"
 #include "sim/base/violation.h"
-#include "sim/check/fail.h"
 #include "sim/trace/describe.h"
 #include "sim/world/world.h"
 

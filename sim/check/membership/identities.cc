@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/member_file.h"
-#include "sim/check/fail.h"
+#include "sim/base/fail.h"
 #include "sim/machine/node.h"
 #include "sim/machine/server_settings.h"
 

@@ -14,7 +14,7 @@
 
 #include "core/raft/membership.h"
 #include "core/types.h"
-#include "sim/check/model/judge.h"
+#include "sim/check/judge/judge.h"
 #include "sim/machine/node_listener.h"
 #include "sim/plan/plan.h"
 

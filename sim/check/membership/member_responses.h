@@ -10,8 +10,8 @@
 #include "core/types.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
-#include "sim/check/fail.h"
-#include "sim/check/model/judge.h"
+#include "sim/base/fail.h"
+#include "sim/check/judge/judge.h"
 
 namespace lockstep::sim {
 
