@@ -164,7 +164,9 @@ std::vector<WatchResponse> Watches::TakeResponses() {
 
 bool Watches::has_starved_watch() const {
   return std::ranges::any_of(awaiting_memory_, [this](std::uint64_t number) {
-    return watches_.at(number)->stream->unread_bytes < limits_.unread_bytes_max;
+    const Stream& stream = *watches_.at(number)->stream;
+    return stream.unread_bytes < limits_.unread_bytes_max &&
+           large_bytes_ - stream.large_bytes >= limits_.large_bytes_max;
   });
 }
 

@@ -113,6 +113,24 @@ TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
   EXPECT_FALSE(watches.has_starved_watch());
 }
 
+TEST(WatchesTest, WatchThatWaitsForItsOwnStreamIsNotStarved) {
+  WatchedMachine w;
+  w.Put("large", std::string(5000, 'v'));
+  Watches watches(Seconds(600),
+                  {.unread_bytes_max = 8000, .large_bytes = 1000, .large_bytes_max = 4000}, {},
+                  &w.loads);
+  const auto create = [&](std::uint64_t stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"large"}, .start = {1}}, w.machine, w.now);
+    return watches.TakeResponses().size();
+  };
+  ASSERT_EQ(create(1), 2U);
+  ASSERT_EQ(create(2), 2U);
+  ASSERT_EQ(create(2), 1U);  // its event waits
+  EXPECT_FALSE(watches.has_starved_watch());
+  ASSERT_EQ(create(3), 1U);
+  EXPECT_TRUE(watches.has_starved_watch());
+}
+
 TEST(WatchesTest, RevisionOfACreationDoesNotArriveAheadOfALargeBacklog) {
   WatchedMachine w;
   w.Put("small", std::string(100'000, 'v'));
