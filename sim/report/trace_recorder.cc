@@ -94,6 +94,7 @@ void TraceRecorder::Record(Event event) {
   }
   RecordExecutions();
   event.at = scheduler_.now();
+  event.text = EscapeBinary(event.text);
   trace_.Tell(event);
 }
 
@@ -108,6 +109,7 @@ void TraceRecorder::RecordExecutions() {
     executed_ = executed_.Next();
     for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {
       event.at = scheduler_.now();
+      event.text = EscapeBinary(event.text);
       trace_.Tell(event);
     }
   }

@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "core/base/parsing.h"
 #include "core/kv/auth/audit.h"
 #include "core/kv/codec.h"
 #include "core/kv/command/requests.h"
@@ -464,6 +465,17 @@ std::string Printable(std::string_view text) {
                                                                : std::string(1, c);
   }
   return line;
+}
+
+std::string EscapeBinary(std::string_view text) {
+  std::string escaped;
+  while (!text.empty()) {
+    const std::size_t length = text.front() == '\0' ? 0 : Utf8Length(text);
+    const std::string next(text.substr(0, std::max<std::size_t>(length, 1)));
+    escaped += length == 0 ? absl::CHexEscape(next) : next;
+    text.remove_prefix(next.size());
+  }
+  return escaped;
 }
 
 std::string Quoted(std::string_view bytes) {

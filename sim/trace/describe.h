@@ -64,6 +64,8 @@ class TraceSink final : public raft::StateSink {
 
 // Escapes control characters, so that the result is one line.
 std::string Printable(std::string_view text);
+// Escapes zero bytes and those that are not UTF-8, for a text that may name any key.
+std::string EscapeBinary(std::string_view text);
 // Returns `bytes` as a C string literal. A long value is truncated.
 std::string Quoted(std::string_view bytes);
 // Quotes `text` as one word of a POSIX shell.

@@ -57,7 +57,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
       world.Run(options.events_max);
     }
   } catch (const Violation& violation) {
-    result.failure = Failure{violation.property(), violation.what()};
+    result.failure = Failure{violation.property(), EscapeBinary(violation.what())};
     evidence = violation.evidence();
   } catch (const OutOfEvents&) {
     result.cut_off = true;

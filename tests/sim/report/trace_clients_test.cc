@@ -21,6 +21,7 @@
 #include "sim/report/html/page.h"
 #include "sim/report/lines.h"
 #include "sim/report/proof.h"
+#include "sim/trace/describe.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim::story {
@@ -135,6 +136,10 @@ TEST_F(ClientEventsTest, TheVerdictHasTheCountsOfTheRun) {
   const nlohmann::json totals = nlohmann::json::parse(JsonLine(events().back()))["totals"];
   EXPECT_EQ(totals["events"], world_.events());
   EXPECT_EQ(totals["ok"], world_.clients().counts().ok);
+}
+
+TEST(TraceTextTest, BinaryKeysAreEscaped) {
+  EXPECT_EQ(EscapeBinary(std::string("u\0\xff \xc3\xa4\n", 7)), "u\\x00\\xff \xc3\xa4\n");
 }
 
 TEST(ListenerTest, ChangesNeitherTheTraceHashNorCallIds) {
