@@ -173,10 +173,12 @@ class RefusalChecker : public Checker {
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
-      // An acceptance excuses an unknown outcome only if the entry may have overtaken it.
-      if (reply->refusal != 0 || reply->position.index <= judge_.canonical().last_index()) {
+      // An acceptance excuses an unknown outcome only if the network has delivered the entry's commit before it.
+      if (reply->refusal != 0 || reply->position.index <= state_.commit_delivered) {
         state_.relayed[reply->refusal] = state_.step + 1;
       }
+    } else if (const auto* const append = std::get_if<raft::AppendEntries>(&message.body)) {
+      state_.commit_delivered = std::max(state_.commit_delivered, append->leader_commit);
     } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
       state_.forwards.try_emplace({message.from, forward->number}, forward->command,
                                   ArrivalAt(node));
@@ -297,6 +299,7 @@ class RefusalChecker : public Checker {
     // By sender and number.
     std::map<std::pair<NodeId, std::uint64_t>, std::pair<Bytes, Arrival>> forwards;
     std::uint64_t step = 0;
+    Index commit_delivered;  // the highest commit index in a message to the node
     Term term;
     NodeId leader;
     bool transfers = false;
